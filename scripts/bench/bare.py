@@ -2,6 +2,7 @@
 
 import sys
 import time
+from contextlib import ExitStack
 from typing import Any
 
 HIDDEN, CLASSES, FEATURES, BATCH, WINDOW = 64, 10, 64, 32, 10  # as of `distopt run` on the digits
@@ -37,18 +38,19 @@ def compute() -> None:
     jax.block_until_ready(window(params, local.init(params), x, y))
 
 
-def with_ray() -> None:
+def with_ray(stack: ExitStack) -> None:
     """Start Ray and an actor that does that."""
-    import ray
+    from distopt.launchers.ray import local_cluster
 
     class Actor:
         def work(self) -> None:
             compute()
 
-    ray.init(address="local", num_cpus=2, include_dashboard=False, log_to_driver=False, logging_level="ERROR")
+    ray = stack.enter_context(local_cluster.started(2))
     ray.get(ray.remote(Actor).remote().work.remote())
 
 
 if __name__ == "__main__":
-    (with_ray if "ray" in sys.argv else compute)()
-    print(time.time())
+    with ExitStack() as running:
+        with_ray(running) if "ray" in sys.argv else compute()
+        print(time.time())

@@ -1,6 +1,5 @@
 """Real workers: their steps over those of the plain loop, and what an exchange with the server costs."""
 
-import os
 import statistics
 import time
 from collections.abc import Callable, Iterator
@@ -9,6 +8,7 @@ from typing import Any
 
 import numpy as np
 
+from distopt.launchers.ray import local_cluster
 from scripts.bench.tools import LIMITED, Line, plain_loop, run
 
 THESIS = ["model=mlp_thesis", "dataset=npz", "batch_size=128", "optimizer.window=10", *LIMITED]
@@ -69,19 +69,15 @@ def _median_ms(work: Callable[[], Any], repeats: int = 40) -> float:
 
 def _call_ms(size: int) -> float:
     """Return the median milliseconds in which an actor takes an array of that many bytes and returns it."""
-    import ray
 
     class Echo:
         async def echo(self, *arrays: np.ndarray) -> tuple[np.ndarray, ...]:
             return arrays
 
-    os.environ["RAY_worker_niceness"] = "0"  # noqa: SIM112 - as the actors of a run
-    ray.init(address="local", num_cpus=2, include_dashboard=False, log_to_driver=False, logging_level="ERROR")
-    actor = ray.remote(Echo).options(num_cpus=0).remote()
-    arrays = [np.ones(size, np.uint8)] if size else []
-    found = _median_ms(lambda: ray.get(actor.echo.remote(*arrays)))
-    ray.shutdown()
-    return found
+    with local_cluster.started(2) as ray:
+        actor = ray.remote(Echo).options(num_cpus=0).remote()
+        arrays = [np.ones(size, np.uint8)] if size else []
+        return _median_ms(lambda: ray.get(actor.echo.remote(*arrays)))
 
 
 def memory(data: Path) -> Iterator[Line]:

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import psutil
 
-from scripts.tools.processes import OPEN, kill
+from scripts.tools.processes import kill, node_environment
 
 LIMIT_S = 240
 
@@ -21,7 +21,8 @@ class Node:
         options = f"--address={address} --block --num-cpus=1 --disable-usage-stats --object-store-memory=100000000"
         with self._log.open("w") as file:
             command = [str(Path(sys.executable).with_name("ray")), "start", *options.split()]
-            self._process = subprocess.Popen(command, stdout=file, stderr=subprocess.STDOUT, env=os.environ | OPEN)
+            environment = os.environ | node_environment(folder)
+            self._process = subprocess.Popen(command, stdout=file, stderr=subprocess.STDOUT, env=environment)
 
     def __enter__(self) -> "Node":
         """Wait until the node has joined."""

@@ -16,12 +16,13 @@ from pathlib import Path
 
 import psutil
 
+from scripts.tools.processes import node_environment
+
 SWITCH = str(Path(__file__).with_name("switch.py"))
 RAY = str(Path(sys.executable).with_name("ray"))
 PORT = 6379
 LIMIT_S = 240
-QUIET = {"RAY_AUTH_MODE": "disabled", "RAY_USAGE_STATS_ENABLED": "0", "RAY_ENABLE_UV_RUN_RUNTIME_ENV": "0"}
-QUIET |= {"RAY_worker_niceness": "0"}
+QUIET = {"RAY_ENABLE_UV_RUN_RUNTIME_ENV": "0", "RAY_worker_niceness": "0"}
 
 
 def unavailable() -> str | None:
@@ -53,7 +54,7 @@ class Network:
         self._folder = Path(tempfile.mkdtemp(prefix="dt", dir="/tmp"))  # a short name: Ray's sockets lie below it
         self._names = {host: f"{self._folder.name}-{host}" for host in range(1, len(cores) + 1)}
         self._start = [f"delay {delay}", *(f"rate {self.ip(host)} {rate}" for host in self._names)]
-        self.environment = QUIET | environment | {"HOME": str(self._folder)}
+        self.environment = QUIET | environment | node_environment(self._folder)
 
     @property
     def address(self) -> str:

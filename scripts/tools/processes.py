@@ -2,6 +2,7 @@
 
 import contextlib
 import os
+import secrets
 import signal
 import socket
 import subprocess
@@ -15,8 +16,20 @@ import psutil
 
 EXECUTABLE = str(Path(sys.executable).with_name("distopt"))
 LIMIT_S = 240  # so that no command of a test hangs
-OPEN = {"RAY_AUTH_MODE": "disabled"}  # of a cluster that others on this machine may join
-JOINED = {"RAY_ADDRESS", *OPEN}  # variables with which a command joins a cluster instead of starting its own
+TOKEN = {"RAY_AUTH_MODE": "token", "RAY_AUTH_TOKEN": secrets.token_hex(32)}  # of the clusters that this process starts
+JOINED = {"RAY_ADDRESS", *TOKEN}  # variables with which a command joins a cluster instead of starting its own
+
+
+def node_environment(folder: Path) -> dict[str, str]:
+    """Return the variables for `ray start`: the token, and a home below a folder.
+
+    A head node queries cloud metadata services unless its home has a cluster configuration, and it reports that usage
+    statistics are off unless it has no URL to report to.
+    """
+    home = folder / "ray-home"
+    home.mkdir(exist_ok=True)
+    (home / "ray_bootstrap_config.yaml").write_text("{}\n")
+    return {**TOKEN, "HOME": str(home), "RAY_USAGE_STATS_ENABLED": "0", "RAY_USAGE_STATS_REPORT_URL": ""}
 
 
 def distopt(*arguments: str, cwd: Path) -> subprocess.CompletedProcess[str]:
@@ -124,7 +137,7 @@ class Cluster:
 
     def __init__(self, folder: Path, **environment: str) -> None:
         self._log = folder / "cluster.txt"
-        self._environment = os.environ | environment | OPEN
+        self._environment = os.environ | environment | node_environment(folder)
         with socket.socket() as probe:
             probe.bind(("127.0.0.1", 0))
             self._port = probe.getsockname()[1]

@@ -5,15 +5,13 @@ snapshots of the center after it. So neither compilation nor evaluation takes ti
 checkpoints, `stop.accuracy`, `stop.loss` or `stop.target` need evaluations during training.
 """
 
-import signal
-import threading
 from collections import Counter
-from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
+from collections.abc import Sequence
+from contextlib import AbstractContextManager
 from typing import Any
 
 from distopt.datasets.dataset import in_memory
-from distopt.launchers.ray import all_together, local_state, nodes, servers
+from distopt.launchers.ray import all_together, local_cluster, local_state, nodes, servers
 from distopt.launchers.ray.calls import Lost, Stopped
 from distopt.launchers.ray.driver import Crew
 from distopt.launchers.ray.layout import Layout, layout
@@ -62,8 +60,11 @@ def _crowded(experiment: Experiment, planned: Layout) -> list[str]:
 def launch(experiments: Sequence[Experiment], watch: Watch, interrupted: Interrupted) -> Launch:
     """Train on Ray; see `distopt.launchers`."""
     (experiment,) = experiments
-    with _own_handler(signal.SIGTERM):
-        ray = _connect(experiment)
+    with _cluster(experiment) as ray:
+        yield from _train(ray, experiment, watch, interrupted)
+
+
+def _train(ray: Any, experiment: Experiment, watch: Watch, interrupted: Interrupted) -> Launch:
     restored: Counter[int] = Counter()  # number of restores from each checkpoint, by its update
     epoch = experiment.start.numbers["epoch"] + 1 if experiment.start else 0
     crew = Crew(ray, experiment, watch, interrupted, epoch)
@@ -96,18 +97,6 @@ def launch(experiments: Sequence[Experiment], watch: Watch, interrupted: Interru
         yield News([], [], outcome=Outcome(status, reason, crew.center(), details))
     finally:
         crew.dismiss()
-        ray.shutdown()
-
-
-@contextmanager
-def _own_handler(number: signal.Signals) -> Iterator[None]:
-    """Keep the handler of a signal: that of Ray would end this process on the spot."""
-    handler = signal.getsignal(number)
-    try:
-        yield
-    finally:
-        if handler is not None and threading.current_thread() is threading.main_thread():
-            signal.signal(number, handler)
 
 
 def _can_restore(experiment: Experiment, times: int) -> bool:
@@ -115,15 +104,16 @@ def _can_restore(experiment: Experiment, times: int) -> bool:
     return experiment.config["launcher"]["on_server_loss"] == "restore" and times < RESTORED
 
 
-def _connect(experiment: Experiment) -> Any:
-    """Start a local cluster or join an existing one; return the module `ray`."""
+def _cluster(experiment: Experiment) -> AbstractContextManager[Any]:
+    """Return a local cluster or the connection to an existing one, which yields the module `ray`."""
     settings = experiment.config["launcher"]
     if settings["address"] is not None:
-        return nodes.join(settings["address"], settings["log_to_driver"])
+        return nodes.joined(settings["address"], settings["log_to_driver"])
     data = in_memory((data.train, data.validation)) if (data := experiment.dataset) else 0
     kept = experiment.workers * tree_bytes(local_state.layout(experiment))  # travels with checkpoints and late commits
     copies = 8
     if experiment.optimizer.above:  # the commit of each region's server may be under way, or the reply
         copies += 2 * (experiment.optimizer.synchrony.groups or 1)
     needed = int(1.5 * data) + copies * 4 * experiment.parameters + 3 * kept
-    return nodes.start(settings["object_store_bytes"] or max(200 * 2**20, needed), settings["log_to_driver"])
+    memory = settings["object_store_bytes"] or max(200 * 2**20, needed)
+    return local_cluster.started(cores(), memory, settings["log_to_driver"])

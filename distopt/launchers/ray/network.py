@@ -22,10 +22,11 @@ import jax
 import numpy as np
 
 from distopt.errors import DistoptError
-from distopt.launchers.ray import nodes
+from distopt.launchers.ray import local_cluster, nodes
 from distopt.launchers.ray.collective import AXIS, Group, place
 from distopt.launchers.ray.host import Host, environment, packed
 from distopt.launchers.ray.liveness import cause
+from distopt.runs.provenance import cores
 
 Step = list[tuple[int, int]]  # who sends to whom at once
 PATTERNS = ("send", "broadcast", "reduce", "gather", "all-reduce")
@@ -106,9 +107,7 @@ def measure(address: str | None, processes: int) -> tuple[int, dict[str, list[tu
     """
     if address is not None:
         nodes.call(address)
-    ray = nodes.start(OBJECT_STORE) if address is None else nodes.join(address)
-    members: list[Any] = []
-    try:
+    with local_cluster.started(cores(), OBJECT_STORE) if address is None else nodes.joined(address) as ray:
         places = [node for node in ray.nodes() if node["Alive"]]
         if address is None:
             places *= processes
@@ -117,12 +116,12 @@ def measure(address: str | None, processes: int) -> tuple[int, dict[str, list[tu
                 f"launcher.address={address}: the cluster has one node, and a network needs two; without an address "
                 "the processes of this machine are measured"
             )
-        members += [_member(ray, node) for node in places]
-        return len(members), _measured(ray, members, places[0]["NodeManagerAddress"])
-    finally:
-        for member in members:
-            ray.kill(member)
-        ray.shutdown()
+        members = [_member(ray, node) for node in places]
+        try:
+            return len(members), _measured(ray, members, places[0]["NodeManagerAddress"])
+        finally:
+            for member in members:
+                ray.kill(member)
 
 
 def _member(ray: Any, node: Mapping[str, Any]) -> Any:

@@ -12,7 +12,7 @@ import pytest
 
 from distopt.config import compose, validate
 from distopt.errors import DistoptError
-from distopt.launchers.ray import launch, nodes
+from distopt.launchers.ray import launch, local_cluster
 from distopt.runs import results
 from distopt.training.building import build
 from scripts.tools.processes import LIMIT_S, Launched
@@ -55,15 +55,14 @@ def joins(address: str, **environment: str) -> subprocess.CompletedProcess[str]:
     )
 
 
-@pytest.mark.slow
 def test_only_those_with_the_token_join_the_cluster_of_a_run(tmp_path: Path) -> None:
-    with Launched(*BOOTH, "stop.seconds=200", cwd=tmp_path) as launched:
+    with Launched(*BOOTH, "stop.seconds=200", cwd=tmp_path, RAY_AUTH_MODE="disabled") as launched:
         launched.wait_for((tmp_path / "results" / "run" / "commits.arrow").is_file)
         (port,) = {c.laddr.port for c in launched.head().net_connections("inet") if c.status == psutil.CONN_LISTEN}
         stranger = joins(f"127.0.0.1:{port}", RAY_AUTH_TOKEN="x" * 64)
         assert stranger.returncode != 0
         assert "token" in stranger.stderr
-        member = joins(f"127.0.0.1:{port}")
+        member = joins(f"127.0.0.1:{port}", RAY_AUTH_TOKEN=launched.head().environ()["RAY_AUTH_TOKEN"])
         assert "1 node" in member.stdout, member.stderr
 
 
@@ -125,9 +124,9 @@ def test_a_home_that_cannot_be_written_is_not_needed(tmp_path: Path) -> None:
 def test_sockets_have_names_that_the_system_allows(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.delenv("RAY_TMPDIR", raising=False)
     monkeypatch.setattr("tempfile.tempdir", "/tmp")
-    assert nodes._short_folder() == {}
+    assert local_cluster._short_folder() == {}
     monkeypatch.setattr("tempfile.tempdir", "/tmp/" + 4 * "long_scratch_folder_")
-    assert nodes._short_folder() == {"_temp_dir": "/tmp/ray"}
+    assert local_cluster._short_folder() == {"_temp_dir": "/tmp/ray"}
     monkeypatch.setattr("os.access", lambda path, mode: False)
     with pytest.raises(DistoptError, match="set RAY_TMPDIR to a folder with a short name"):
-        nodes._short_folder()
+        local_cluster._short_folder()

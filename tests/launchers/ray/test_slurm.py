@@ -9,6 +9,7 @@ import pytest
 
 from distopt.runs import results
 from scripts.tools.network import LIMIT_S, Network, unavailable
+from scripts.tools.processes import JOINED
 from tests.launchers.records import assert_complete
 
 WHY = unavailable()
@@ -42,10 +43,15 @@ def test_the_batch_script_makes_a_run_on_all_nodes(tmp_path: Path) -> None:
         names = [network.on(host)[-1] for host in (1, 2)]
         (tmp_path / "bin").mkdir()
         (tmp_path / ".venv").symlink_to(Path(sys.executable).parent.parent)
-        stand_in(tmp_path / "bin", "srun", SRUN.format(hosts=" ".join(names), folder=network.environment["HOME"]))
+        stand_in(
+            tmp_path / "bin",
+            "srun",
+            SRUN.format(hosts=" ".join(names), folder=Path(network.environment["HOME"]).parent),
+        )
         stand_in(tmp_path / "bin", "scontrol", f"#!/bin/bash\necho {network.ip(1)}\necho {network.ip(2)}\n")
         slurm = {"JOB_NODELIST": "host[1-2]", "NNODES": "2", "CPUS_PER_TASK": "1", "SUBMIT_DIR": str(tmp_path)}
         environment = os.environ | network.environment | {f"SLURM_{name}": value for name, value in slurm.items()}
+        environment = {name: value for name, value in environment.items() if name not in JOINED}  # it makes a token
         environment["PATH"] = f"{tmp_path / 'bin'}:{environment['PATH']}"
         arguments = ["workers=2", "epochs=1", "name=run", "launcher.placement=STRICT_SPREAD", "evaluate.points=1"]
         made = subprocess.run(

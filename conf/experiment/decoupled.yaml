@@ -11,6 +11,8 @@ cluster:
   stragglers:
     chance: 0.1  # of the windows take
     factor: 5.0  # times as long
+fragments:
+  blend: 0.0
 quorum:
   size: 2
   grace: 0.02  # two local steps

@@ -15,6 +15,8 @@ batch_size: 16
 tokens: 2000000
 optimizer:
   window: 20
+fragments:
+  overlap: 15
 local:
   learning_rate: 0.003
 hydra:

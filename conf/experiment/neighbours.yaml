@@ -4,6 +4,7 @@
 #   distopt run -m experiment=neighbours
 #   distopt run -m experiment=neighbours topology=none optimizer=synchronous
 defaults:
+  - override /optimizer: dpsgd
   - override /dataset: digits
   - override /model: logistic
   - override /local: sgd
@@ -12,6 +13,8 @@ defaults:
 workers: 16
 epochs: null
 batch_size: 90  # all that a worker has: what is left is the bias of the method
+optimizer:
+  window: 1
 dataset:
   partition: label
 model:
@@ -27,5 +30,4 @@ hydra:
   sweeper:
     params:
       optimizer: dpsgd,gossip_pga,exact_diffusion,gradient_tracking
-      optimizer.window: 1
       topology: ring,torus,complete

@@ -13,6 +13,8 @@ optimizer:
 fragments:
   count: 4
   pattern: strided  # as the paper deals out layers
+  overlap: 4
+  blend: 0.5
 hydra:
   sweeper:
     params:

@@ -15,6 +15,7 @@ defaults:
 workers: 4
 epochs: 2
 optimizer:  # model averaging by updates, which needs no momentum
+  window: 20
   learning_rate: 1.0
   momentum: 0.0
 evaluate:
@@ -22,5 +23,4 @@ evaluate:
 hydra:
   sweeper:
     params:
-      optimizer.window: 20
       compression: none,int8,topk,randomk,sparse_loco,ef21,both

@@ -3,6 +3,7 @@
 # About 20 s per run, 8 runs per seed.
 #   distopt run -m experiment=unequal seed=0,1,2
 defaults:
+  - override /optimizer: downpour
   - override /dataset: digits
   - override /model: logistic
   - override /local: sgd
@@ -10,6 +11,8 @@ defaults:
   - override /cluster: heterogeneous
 workers: 8
 epochs: null  # all workers train to the end, however fast
+optimizer:
+  window: 1
 dataset:
   partition: label
 model:
@@ -27,4 +30,3 @@ hydra:
   sweeper:
     params:
       optimizer: synchronous,downpour,fedasync,ssp,rescaled,iag,ca2fl,ringleader
-      optimizer.window: 1

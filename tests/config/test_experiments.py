@@ -1,5 +1,6 @@
 """The packaged experiments: each composes with all it sweeps, and its smallest version runs."""
 
+import re
 from pathlib import Path
 
 import pytest
@@ -8,8 +9,11 @@ import distopt
 from distopt import config as configuration
 from distopt import datasets
 from distopt.config import choices, combine, compose, validate
+from distopt.config.combinations import _values
+from distopt.config.overrides import base, parse
 from distopt.config.resolvers import first_found
 from distopt.errors import ConfigError
+from distopt.settings import flat
 from tests.marks import quick, slow
 
 EXPERIMENTS = choices("experiment")
@@ -34,6 +38,7 @@ def test_there_are_the_experiments_that_the_documentation_names() -> None:
     assert sum(name.startswith("thesis/") for name in EXPERIMENTS) >= 13
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize("name", quick(EXPERIMENTS, ["compare", "thesis/grid"]))
 def test_the_smallest_version_runs(name: str, tmp_path: Path) -> None:
     run = distopt.run([*smallest(name), f"output={tmp_path}"])
@@ -50,6 +55,7 @@ def test_every_experiment_says_what_it_answers_and_how_long_it_takes(name: str) 
     assert "?" in comments[1] or name == "thesis/setup"
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize("name", ["bandwidth", slow("stragglers"), slow("thesis/grid"), slow("thesis/learning_rate")])
 def test_what_an_experiment_sweeps_is_valid_at_both_ends(name: str) -> None:
     swept = combine([f"experiment={name}", "seed=0,1"])
@@ -59,6 +65,7 @@ def test_what_an_experiment_sweeps_is_valid_at_both_ends(name: str) -> None:
     assert [swept[0].config.seed, swept[-1].config.seed] == [0, 1]
 
 
+@pytest.mark.thorough
 def test_compare_takes_every_optimizer() -> None:
     swept = combine(["experiment=compare", "seed=0,1"])
     assert [c.config.optimizer.name for c in swept[::2]] == list(choices("optimizer"))
@@ -98,3 +105,27 @@ def test_an_experiment_of_ones_own_must_say_that_it_is_about_everything(tmp_path
         compose(["experiment=mine"], str(tmp_path))
     file.write_text("# @package _global_\nworkers: 64\n")
     assert compose(["experiment=mine"], str(tmp_path)).workers == 64
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize("name", EXPERIMENTS)
+def test_with_and_without_multirun_an_experiment_is_what_it_describes(name):
+    text = (Path(configuration.__file__).parents[2] / "conf" / "experiment" / f"{name}.yaml").read_text()
+    single = validate(compose([f"experiment={name}"]))
+    swept = parse([f"{key}={values}" for key, values in (base([f"experiment={name}"])[0].sweeper.params or {}).items()])
+    runs = 1
+    for override in swept:
+        key, values = override.key_or_group, [each.value() for each in parse(_values(override))]
+        runs *= len(values)
+        if key != "experiment":
+            value = flat(single)[f"{key}.name" if key in configuration.GROUPS else key]
+            assert value in values if isinstance(value, str) else min(values) <= value <= max(values), key
+    assert {int(count) for count in re.findall(r"(\d+) runs", text)} <= {runs}
+
+
+@pytest.mark.parametrize(
+    ("name", "fragments"), [("streaming", (4, 4, 0.5)), ("decoupled", (4, 4, 0)), ("fragments", (1, 15, 0))]
+)
+def test_experiments_on_overlap_have_one_without_multirun(name, fragments):
+    found = compose([f"experiment={name}"]).fragments
+    assert (found["count"], found.overlap, found.blend) == fragments

@@ -3,8 +3,11 @@ PYTHON ?= python3
 VENV := .venv
 BIN := $(VENV)/bin
 READY := $(VENV)/.ready
+LOWEST := build/lowest
+# Old libraries call what their own, newer dependencies have deprecated.
+OLD_WARNINGS := -W ignore::DeprecationWarning
 
-.PHONY: run test test-thorough test-all fuzz chaos plots lint docs bench thesis study clean
+.PHONY: run test test-thorough test-all test-lowest fuzz chaos plots lint docs bench thesis study clean
 
 $(READY): pyproject.toml constraints.txt
 	$(PYTHON) -m venv $(VENV)
@@ -15,14 +18,21 @@ $(READY): pyproject.toml constraints.txt
 run: $(READY)  ## the main job: ADAG on the digits with 4 workers on real processes
 	$(BIN)/distopt run workers=4
 
-test: $(READY)  ## the quick tests, about eight minutes on two cores: every kind of optimizer and launcher, real Ray, a killed worker, a browser
+test: $(READY)  ## the quick tests: every launcher, real Ray, a browser
 	$(BIN)/python -m pytest -n 2 --dist loadgroup -m "not slow and not thorough"
 
-test-thorough: $(READY)  ## what the quick tests leave out because it takes long, another half an hour; for who changes something
+test-thorough: $(READY)  ## what the quick tests leave out because it takes long; CI runs both
 	$(BIN)/python -m pytest -n 2 --dist loadgroup -m "thorough and not slow"
 
 test-all: $(READY)  ## all tests: also those marked slow, which repeat with other settings what the quick ones cover
 	$(BIN)/python -m pytest -n 2 --dist loadgroup
+
+test-lowest: $(READY)  ## the quick and tracker tests with every dependency at its lower bound
+	$(PYTHON) -m venv --clear $(LOWEST)
+	$(BIN)/python -m scripts.lowest > $(LOWEST)/bounds.txt
+	$(LOWEST)/bin/python -m pip install --quiet --constraint $(LOWEST)/bounds.txt --editable '.[dev]'
+	$(LOWEST)/bin/python -m pytest $(OLD_WARNINGS) -n 2 --dist loadgroup -m "not slow and not thorough"
+	$(LOWEST)/bin/python -m pytest $(OLD_WARNINGS) tests/trackers
 
 fuzz: $(READY)  ## damaged files and strange settings, as many as there are in half an hour
 	DISTOPT_FUZZ=many $(BIN)/python -m pytest tests/fuzz
@@ -47,12 +57,11 @@ docs: $(READY)  ## the documentation, into site/
 bench: $(READY)  ## speed and memory, as a table and JSON, in some hours
 	$(BIN)/python -m scripts.bench --json results/performance/measured.json
 
-thesis: $(READY)  ## the claims of the thesis, measured anew within an hour on two cores; goes on where it stopped
+thesis: $(READY)  ## the claims of the thesis, at reduced scale, within an hour on two cores; goes on where it stopped
 	$(BIN)/python -m scripts.thesis
 
 study: $(READY)  ## 48 optimizers tuned and compared on five workloads, in an hour or two on two cores; goes on where it stopped
 	$(BIN)/distopt study full processes=2 || [ $$? = 1 ]  # 1: an optimizer has no setting that works, which the page says
-	cp study/full/*.csv study/full/*.md study/full/*.png study/full/*.svg results/study/full
 
 clean:
 	rm -rf $(VENV) build dist *.egg-info

@@ -29,6 +29,7 @@ seeds: null  # several seeds, such as [0,1,2]: one run each, sharing compiled pr
 output: results  # the folder for run folders
 name: null  # name of the run's folder; null: from time, optimizer, model, data set, workers and seed
 resume: null  # the folder of an interrupted run to go on with, which also gives the configuration
+trust_code: false  # let a foreign folder given as resume or teacher run the unpackaged code (module:attribute) that it names
 trackers: []  # other tools that also record the run: tensorboard, wandb (offline), mlflow (SQLite)
 trackers_output: null  # the folder for trackers; null: the run's folder
 diagnostics: null  # [progress]: also record the direction of commits; costs the server two passes over memory each
@@ -50,7 +51,7 @@ distillation:  # how much is learnt from a teacher
   share: 0.5  # of the teacher in what workers minimize, 0 .. 1; the rest is that of the labels
 
 evaluate:
-  points: 40  # evaluations of the center, spread evenly over the expected updates
+  points: 40  # evaluations of the center, spread evenly over the expected updates, or over stop.seconds
   every: null  # updates between evaluations; set it to override `points`
   samples: 10000  # size of the fixed training subset that is evaluated
   average: null  # also evaluate an average of the center over its updates: ema, a moving one, or polyak, the mean of all
@@ -64,7 +65,7 @@ stop:  # the first criterion that is met ends the run, or epochs; null: not used
   metric: null  # any other metric of the task, with its target
   target: null  # value of that metric to reach
 
-checkpoint:  # at the first of these; null: not used. In virtual time, vectorized runs wait for the next evaluation
+checkpoint:  # at the first of these; null: not used. With either, a stop signal also takes one, and the same command resumes
   every: null  # updates between checkpoints
   seconds: null  # seconds of real time between checkpoints
 

@@ -7,7 +7,7 @@ import os
 import sys
 from collections.abc import Sequence
 
-from distopt import garbage
+from distopt import garbage, signals
 from distopt.errors import DistoptError, out_of_memory, unwritten
 
 COMMANDS = (
@@ -30,7 +30,8 @@ LONGEST, MOST_LINES = 1000, 30  # characters of a line, and lines, of an error
 def command() -> int:
     """Run the command line of this process, which ends then; return the exit code."""
     garbage.look_rarely()
-    code = main()
+    with signals.as_keyboard_interrupt():
+        code = main()
     gc.freeze()  # else Python looks for garbage in all of JAX before it ends, for a fifth of a second
     return code
 

@@ -38,6 +38,7 @@ class Peering(NamedTuple):
     lag: int = 0  # V: neighbours hear what was sent V rounds ago
     whole: int | None = None  # every so many rounds everybody hears everybody, at equal weights
     seed: int = 0  # of the draws of partners
+    push_sum: bool = False  # see `Rounds.push_sum`
 
     @property
     def told(self) -> dict[str, Any]:
@@ -74,7 +75,7 @@ class Peering(NamedTuple):
         heard = self._graph(number, workers, missing)
         if self.lag:
             sources, weights = np.repeat(heard.sources[:, :1], heard.sources.shape[1], axis=1), 0 * heard.weights
-            weights[:, 0] = 1  # nothing arrives yet: what is sent is kept as well, or little would be left
+            weights[:, 0] = heard.weights[:, 0] if self.push_sum else 1  # nothing arrives yet
             if number > self.lag:
                 earlier = self._graph(number - self.lag, workers, missing)
                 sources, weights = earlier.sources, earlier.weights.copy()

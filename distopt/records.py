@@ -55,6 +55,8 @@ class Event(NamedTuple):
 Kind = Literal["classes", "numbers", "tokens", "labels", "ratings", "ranking", "quadratics"]
 """What is to be predicted: a class, a number, the next token of a text, labels that hold or not, a user's rating, the
 items of a user; of quadratics nothing, the samples are functions to minimize."""
+ANALYTIC = ("beale", "booth", "rosenbrock", "quadratic")
+"""The packaged analytic functions: the only models that readers of a run build, so that a folder imports nothing."""
 BYTES = 256
 """The vocabulary of a text whose tokens are its bytes."""
 SHOWN = "sample.txt"
@@ -185,6 +187,7 @@ class News(NamedTuple):
     undone: str | None = None  # why everything after the last checkpoint is undone; it will be repeated
     outcome: Outcome | None = None  # how training ended; these are then the last news of the run
     warnings: Sequence[str] = ()  # of what showed only as the run began
+    center: dict[str, np.ndarray] | None = None  # the final one, to be saved before the remaining evaluations
 
 
 Training = Generator[News, None, Outcome]

@@ -13,6 +13,8 @@ import jax
 import numpy as np
 import optax
 
+from distopt import compat
+from distopt.declarations import Declared, declared
 from distopt.synchrony import ALL, ASYNCHRONOUS, BARRIER, Synchrony
 from distopt.topologies import Topology
 from distopt.windows import Judged, Planned, Until, WhenFree
@@ -166,6 +168,7 @@ class Steps(NamedTuple):
         return steps
 
 
+@compat.old_fields
 class WorkerRule(NamedTuple):
     """The worker's half: what it sends at the end of a window, and how it goes on from the reply."""
 
@@ -183,6 +186,7 @@ class WorkerRule(NamedTuple):
         return self.sends in ("elastic", "difference", "encoded elastic")
 
 
+@compat.old_fields
 class ServerRule(NamedTuple):
     """The server's half: fold the commits of a quorum into the center.
 
@@ -193,6 +197,33 @@ class ServerRule(NamedTuple):
 
     init: Callable[[Params, int], State]  # θ̃₀, number of workers
     update: Callable[[Commits, State, Params], Update]
+
+    def declare(self, *, mean_only: bool | None = None, elementwise: bool | None = None) -> "ServerRule":
+        """Return the rule with what it promises about its update; `distopt.testing.check` verifies both.
+
+        They belong to this very `update`: a rule that wraps or replaces it is undeclared (None) again.
+
+        Args:
+            mean_only: center, state and replies depend on the messages through their mean alone, and all committers
+                get the same reply. Then it may be all-reduced, and a robust fold may replace the mean.
+            elementwise: each parameter is updated from its own coordinate of messages and state, whatever array it is
+                in. Then it may be sharded over several servers.
+        """
+        return self._replace(update=Declared(self.update, mean_only, elementwise))
+
+    def around(self, init: Callable[[Params, int], State], update: Callable[..., Update]) -> "ServerRule":
+        """Return a rule that wraps this one, and keeps its declarations because it breaks neither."""
+        return ServerRule(init, update).declare(mean_only=self.mean_only, elementwise=self.elementwise)
+
+    @property
+    def mean_only(self) -> bool | None:
+        """Whether the update may be all-reduced; see `declare`."""
+        return declared(self.update).mean_only
+
+    @property
+    def elementwise(self) -> bool | None:
+        """Whether the update may be sharded; see `declare`."""
+        return declared(self.update).elementwise
 
 
 Needs = Callable[[Topology, Sequence[int]], str | None]
@@ -218,6 +249,7 @@ class Rounds(NamedTuple):
     whole: int | None = None  # every so many rounds everybody hears everybody, at equal weights
     needs: Needs = any_graph
     decode: Callable[[Message, Params], Any] | None = None  # message, like θ → what it encodes, whose norm is recorded
+    push_sum: bool = False  # messages are mass: what is sent leaves its worker, also while nothing arrives yet
 
 
 class Meetings(NamedTuple):
@@ -289,6 +321,7 @@ def _no_warnings(workers: int, window: int) -> list[str]:
     return []
 
 
+@compat.old_fields
 class DistributedOptimizer(NamedTuple):
     """A distributed optimizer: who computes what, and when commits make an update.
 

@@ -20,34 +20,23 @@ FIRST = "PYTEST_XDIST_WORKER" not in os.environ  # of several processes that run
 if FIRST:
     os.environ[SHARED] = tempfile.mkdtemp(prefix="distopt-tests-")
     os.environ["JAX_COMPILATION_CACHE_DIR"] = str(Path(os.environ[SHARED]) / "programs")
+    os.environ["XDG_STATE_HOME"] = str(Path(os.environ[SHARED]) / "state")
 os.environ["JAX_PERSISTENT_CACHE_MIN_COMPILE_TIME_SECS"] = "0"
 os.environ["JAX_PERSISTENT_CACHE_MIN_ENTRY_SIZE_BYTES"] = "-1"
 # Tests compile thousands of programs and run each for a moment: what only makes programs faster is left out.
 os.environ.setdefault("XLA_FLAGS", "--xla_cpu_parallel_codegen_split_count=1 --xla_cpu_use_fusion_emitters=false")
+os.environ.update(WANDB_ERROR_REPORTING="false", WANDB_MODE="offline", MLFLOW_DISABLE_TELEMETRY="true")
 os.environ["RAY_worker_niceness"] = "0"  # noqa: SIM112 - or real workers wait for the tests that run beside them
 
-THOROUGH = Path(__file__).with_name("thorough.txt")  # lists what is marked `thorough`
-UNUSED = pytest.StashKey[set[str]]()  # lines of it that fit no test
+COLLECTED = pytest.StashKey[list[pytest.Item]]()  # all tests, before markers deselect some
 
 _running = ExitStack()  # the cluster that real runs join, once there is one
 
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
-    """Mark the thorough tests.
-
-    Let tests with real processes run one after the other, each uses all cores; and first, they take the longest.
-    """
-    lines = [line for line in THOROUGH.read_text().splitlines() if line and not line.startswith("#")]
-    unused = {*lines}
-    for item in items:
-        name = item.nodeid.removeprefix("tests/")
-        places = {name, name.partition("[")[0], name.partition("::")[0]}  # a row, its test and its file
-        if found := [line for line in lines if line.lstrip("!") in places]:
-            unused -= {*found}
-            if not found[-1].startswith("!"):
-                item.add_marker(pytest.mark.thorough)
-    config.stash[UNUSED] = unused
+    """Run tests with real processes one after the other, as each uses all cores; and first, as they take longest."""
+    config.stash[COLLECTED] = list(items)
     for item in items:
         if item.get_closest_marker("ray"):
             item.add_marker(pytest.mark.xdist_group("ray"))

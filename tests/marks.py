@@ -7,13 +7,18 @@ import pytest
 
 
 def slow(*values: Any, id: str | None = None) -> Any:
-    """Return a row that `make test` leaves out: it repeats with other settings what another row covers."""
+    """Return a row that only `make test-all` runs: it repeats with other settings what another row covers."""
     return pytest.param(*values, marks=pytest.mark.slow, id=id)
 
 
-def quick(rows: Iterable[Any], kept: Iterable[Any]) -> list[Any]:
+def thorough(*values: Any) -> Any:
+    """Return a row that CI runs, and `make test` leaves out because it takes long."""
+    return pytest.param(*values, marks=pytest.mark.thorough)
+
+
+def quick(rows: Iterable[Any], kept: Iterable[Any], others: Any = slow) -> list[Any]:
     """Return rows of one value each, of which `make test` takes those to be kept."""
     rows, kept = list(rows), list(kept)
     missing = [row for row in kept if row not in rows]
     assert not missing, f"no such rows: {missing}"
-    return [row if row in kept else slow(row) for row in rows]
+    return [row if row in kept else others(row) for row in rows]

@@ -33,6 +33,7 @@ def run(home: Path) -> Path:
     return home / "results" / "first"
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize("command", COMMANDS)
 def test_help_is_there_for_every_command(command: str, tmp_path: Path) -> None:
     ended = distopt(command, "--help", cwd=tmp_path)
@@ -41,6 +42,7 @@ def test_help_is_there_for_every_command(command: str, tmp_path: Path) -> None:
     assert list(tmp_path.iterdir()) == []
 
 
+@pytest.mark.thorough
 def test_wrong_usage_is_told_apart_from_failure(tmp_path: Path) -> None:
     assert distopt("nonsense", cwd=tmp_path).returncode == 2
     failed = distopt("replay", "nowhere", cwd=tmp_path)
@@ -67,6 +69,7 @@ def test_list_names_every_choice(tmp_path: Path) -> None:
     assert only == listed["models"]
 
 
+@pytest.mark.thorough
 def test_doctor_tells_what_there_is(tmp_path: Path) -> None:
     ended = distopt("doctor", "--format", "json", cwd=tmp_path)
     told = json.loads(ended.stdout)
@@ -76,6 +79,7 @@ def test_doctor_tells_what_there_is(tmp_path: Path) -> None:
     assert told["datasets"]["digits"]
 
 
+@pytest.mark.thorough
 @pytest.mark.xdist_group("cli")
 def test_a_replay_is_identical_until_something_is_changed(run: Path, tmp_path: Path) -> None:
     same = distopt("replay", str(run), cwd=tmp_path)
@@ -91,6 +95,7 @@ def test_a_replay_is_identical_until_something_is_changed(run: Path, tmp_path: P
     assert list(tmp_path.iterdir()) == [changed]
 
 
+@pytest.mark.thorough
 @pytest.mark.xdist_group("cli")
 def test_a_replay_with_two_neighbouring_commits_swapped_is_different(run: Path, tmp_path: Path) -> None:
     swapped = shutil.copytree(run, tmp_path / "swapped")
@@ -102,6 +107,7 @@ def test_a_replay_with_two_neighbouring_commits_swapped_is_different(run: Path, 
     assert distopt("replay", str(swapped), cwd=tmp_path).returncode == 1
 
 
+@pytest.mark.thorough
 def test_a_sweep_goes_on_after_a_failure_and_ends_with_a_table(tmp_path: Path) -> None:
     ended = distopt("run", "-m", *TINY[1:], "optimizer=agn,adag", "workers=2,5000", cwd=tmp_path)
     assert ended.returncode == 1
@@ -115,6 +121,7 @@ def test_a_sweep_goes_on_after_a_failure_and_ends_with_a_table(tmp_path: Path) -
     assert "TE" in table
 
 
+@pytest.mark.thorough
 @pytest.mark.xdist_group("cli")
 def test_an_existing_name_is_refused_and_the_old_run_untouched(run: Path, home: Path) -> None:
     before = {path: path.read_bytes() for path in run.rglob("*") if path.is_file()}
@@ -124,6 +131,7 @@ def test_an_existing_name_is_refused_and_the_old_run_untouched(run: Path, home: 
     assert {path: path.read_bytes() for path in run.rglob("*") if path.is_file()} == before
 
 
+@pytest.mark.thorough
 def test_a_run_that_diverges_says_where_and_keeps_its_records(tmp_path: Path) -> None:
     explosive = ("model=rosenbrock", "dataset=none", "local=sgd", "local.learning_rate=0.002", "optimizer=downpour")
     ended = distopt(*TINY, *explosive, "workers=4", "stop.updates=10000", "name=high", cwd=tmp_path)
@@ -135,6 +143,7 @@ def test_a_run_that_diverges_says_where_and_keeps_its_records(tmp_path: Path) ->
     assert ended.stdout.splitlines()[-1] == f"results: {run.folder}"
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize(
     ("overrides", "said"),
     [
@@ -195,6 +204,7 @@ def test_seeds_that_make_no_sense_are_refused(tmp_path: Path) -> None:
         assert "seeds=" in refused.stderr
 
 
+@pytest.mark.thorough
 def test_a_run_goes_on_when_nobody_reads_what_it_prints(tmp_path: Path) -> None:
     command = [EXECUTABLE, "run", "launcher=sim", "epochs=1", "name=run", f"output={tmp_path}"]
     with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, cwd=tmp_path) as process:

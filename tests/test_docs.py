@@ -60,13 +60,5 @@ def test_relative_links_lead_to_files(page: Path) -> None:
     assert sorted(str(file) for file in files if file != GENERATED and not file.exists()) == []
 
 
-def test_the_readme_says_what_the_study_found() -> None:
-    page = (README.parent / "results" / "study" / "full" / "study.md").read_text(encoding="utf-8")
-    answers = [line for line in page.partition("![")[0].splitlines() if line.startswith("- ")]
-    assert answers
-    readme = " ".join(README.read_text(encoding="utf-8").split())  # where lines are cut
-    assert [line for line in answers if line not in readme] == []
-
-
 def test_the_readme_is_short() -> None:
     assert len(README.read_text(encoding="utf-8").splitlines()) <= 150

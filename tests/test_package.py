@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 ROOT = Path(__file__).parent.parent
-SOURCES = ("pyproject.toml", "README.md", "LICENSE", "distopt", "conf", "results/study/full")
+SOURCES = ("pyproject.toml", "README.md", "LICENSE", "distopt", "conf")
 
 pytestmark = pytest.mark.xdist_group("package")
 
@@ -44,12 +44,12 @@ def test_every_module_and_every_configuration_is_in_the_wheel(wheel: Path) -> No
     page = ROOT / "distopt" / "report" / "page"
     wanted |= {f"distopt/report/page/{path.name}" for path in page.iterdir() if path.suffix in (".html", ".css", ".js")}
     wanted |= {f"distopt/conf/{path.relative_to(ROOT / 'conf')}" for path in (ROOT / "conf").rglob("*.yaml")}
-    wanted |= {f"distopt/study/published/{name}.csv" for name in ("ranking", "races", "workloads")}
     assert len(wanted) > 60
     assert wanted | {"distopt/py.typed"} <= packed
     assert not [name for name in packed if name.startswith(("tests/", "conf/")) or name.endswith(".pyc")]
 
 
+@pytest.mark.thorough
 def test_the_installed_wheel_composes_and_validates_away_from_the_checkout(wheel: Path, tmp_path: Path) -> None:
     target = tmp_path / "site"
     python("-m", "pip", "install", str(wheel), "--no-deps", "--target", str(target), cwd=tmp_path)

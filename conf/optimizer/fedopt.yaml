@@ -4,9 +4,10 @@ window: 10  # as averaging
 server:
   name: adam  # adam, yogi or adagrad
   learning_rate: 0.01  # about the movement of a weight in ten local Adam steps at 1e-3; the paper tunes it
-  b1: 0.9  # as in Flower
-  b2: 0.99  # as in Flower; adagrad does not use it
+  b1: 0.9  # Flower's FedAdagrad has 0
+  b2: 0.99  # adagrad does not use it
   eps: 1.0e-3  # adaptivity: the size of a weight's movement below which it is no longer scaled up
-  initial_accumulator_value: 1.0e-6  # eps squared, so that first steps are no larger than later steps
+  initial_accumulator_value: 1.0e-6  # eps squared, so that first steps are no larger than later steps; Flower has 0
+  bias_correction: none  # of adam: none, as in the paper; adam, as in Adam; flower, as in Flower's FedAdam
 # @tune window=tag(log,interval(2,50))
 # @tune server.learning_rate=tag(log,interval(0.001,0.1))

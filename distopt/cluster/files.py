@@ -7,6 +7,7 @@ from typing import Any
 import yaml
 
 from distopt.errors import ResultsError
+from distopt.files.formats import VERSIONS
 
 
 def write(path: Path, settings: Mapping[str, Any], comment: str) -> str:
@@ -17,7 +18,10 @@ def write(path: Path, settings: Mapping[str, Any], comment: str) -> str:
     """
     try:
         path.parent.mkdir(parents=True, exist_ok=True)
-        path.write_text(f"# {comment}\n{yaml.safe_dump(dict(settings), sort_keys=False)}", encoding="utf-8")
+        path.write_text(
+            f"# {comment}\nformat: {VERSIONS['cluster']}\n{yaml.safe_dump(dict(settings), sort_keys=False)}",
+            encoding="utf-8",
+        )
     except OSError as error:
         raise ResultsError(f"--output={path}: cannot be written ({error.strerror}); choose another file") from None
     if path.suffix == ".yaml" and path.parent.name == "cluster":

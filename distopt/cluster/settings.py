@@ -11,6 +11,7 @@ from distopt.cluster.collectives import NAMES, Collective
 from distopt.cluster.laws import LAWS, Law
 from distopt.cluster.links import Link
 from distopt.errors import ConfigError
+from distopt.files import formats
 from distopt.files.untrusted import BROKEN, read_csv, reason
 from distopt.settings import FLAG, WORD, Check, flat, list_of, number, one_of, or_null, problem, whole
 
@@ -170,6 +171,7 @@ RULES: dict[str, Check] = {
 def check_settings(settings: Mapping[str, Any]) -> list[str]:
     """Return everything that is wrong with the `cluster` group of a configuration; empty if nothing is."""
     given = flat(settings)
+    formats.require_known("cluster", given.pop("format", None), f"cluster={given.get('name')}")
     missing = ", ".join(f"cluster.{key}" for key in RULES if key not in given)
     problems = [f"{missing} missing; see cluster=homogeneous"] if missing else []
     problems += [

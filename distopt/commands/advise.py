@@ -22,7 +22,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     """Declare the command's arguments."""
     parser.add_argument("overrides", nargs="*", help="as of `distopt run`, such as workers=32 cluster=wan model=mlp")
     parser.add_argument(
-        "--study", type=Path, metavar="DIR", help="what `distopt study` left; default: the published one"
+        "--study", type=Path, metavar="DIR", help="the output of `distopt study`, whose ranks are then shown"
     )
     parser.add_argument("--config-dir", metavar="DIR", help="with configuration files of your own")
     parser.add_argument("--format", choices=("table", "csv", "markdown", "latex", "json"), default="table")
@@ -37,7 +37,7 @@ def main(args: argparse.Namespace) -> int:
     if resumed := next((word for word in args.overrides if word.startswith("resume=")), None):
         raise ConfigError(f"{resumed}: advice is for runs that have not begun; give its settings instead")
     given = [word for word in args.overrides if word.startswith("optimizer=")]
-    ranks = advice.read(args.study or advice.PUBLISHED)
+    ranks = advice.read(args.study) if args.study else advice.NO_STUDY
     optimizers = given[-1].partition("=")[2].split(",") if given else ranks.candidates
     words = [word for word in args.overrides if word not in given]
     frame, unfit = advice.advise(words, optimizers, ranks, args.config_dir)
@@ -46,14 +46,17 @@ def main(args: argparse.Namespace) -> int:
     if args.format in ("csv", "json"):
         print(render(frame, args.format), end="")
         return 0
-    lines = [
-        "speed: predicted by the model of the cluster, not measured; it does not say what a sample teaches",
-        f"place: among {ranks.optimizers} tuned optimizers, in brackets what chance leaves open, on these workloads:",
-        *(f"  {name}: {words}" for name, words in ranks.workloads.items()),
-        "the less your run is like them, the less the places say",
-    ]
+    lines = ["throughput: predicted by the cluster model, not measured; it says nothing about convergence"]
+    if args.study:
+        lines += [
+            f"place: among {ranks.optimizers} tuned optimizers, in brackets those not significantly different, on:",
+            *(f"  {name}: {words}" for name, words in ranks.workloads.items()),
+            "the less your run is like them, the less the places say",
+        ]
+    else:
+        lines += ["this is no ranking by time to a target: measure that with `distopt tune`, or give --study DIR"]
     bounds = frame.set_index("optimizer").pop("bounds")
-    frame = frame.drop(columns="bounds")
+    frame = frame.drop(columns=["bounds"] if args.study else ["bounds", "place"])
     print(titled(args.format, lines, frame, HEADERS), end="")
     for optimizer, bound in bounds[bounds != ""].items():
         print(f"\n{optimizer}: {bound}")

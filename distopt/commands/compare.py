@@ -140,6 +140,7 @@ def _heading(rows: "pd.DataFrame") -> list[str]:
         *lines,
         f"{first['metric']}, {target}; TE, SE: temporal and statistical efficiency {over}",
         "n seeds; ± and [ ]: 95 % confidence intervals (final: mean; time: median); TE, difference, p: paired by seed",
+        "–: no interval or test, as with equal values in most seeds, or a median of fewer than 6",
     ]
 
 

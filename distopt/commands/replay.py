@@ -31,7 +31,11 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         metavar="T",
         type=partial(finite, least=0),
         help="distance of the centers over their norm that counts as the same; default: 0, which means every bit, and "
-        f"{ROUNDED} for runs on GPUs, with launcher.exchange=allreduce, and of small models in virtual time",
+        f"{ROUNDED} for runs of other releases or library versions, on GPUs, with launcher.exchange=allreduce, and of "
+        "small models in virtual time",
+    )
+    parser.add_argument(
+        "--trust-code", action="store_true", help="run the unpackaged code (module:attribute) that a foreign run names"
     )
 
 
@@ -47,7 +51,7 @@ def main(args: argparse.Namespace) -> int:
     process.set_up()
     from distopt.errors import ResultsError
     from distopt.runner import run as runner
-    from distopt.runs import results
+    from distopt.runs import results, trust
 
     recorded = results.load(args.folder)
     if not (recorded.folder / "model.npz").is_file():
@@ -75,6 +79,10 @@ def main(args: argparse.Namespace) -> int:
             "trackers": [],
             "trackers_output": None,
         }
+        if args.trust_code:
+            config["trust_code"] = True
+        else:
+            trust.require(recorded.folder, config, "--trust-code")
         replayed = runner.run(config)
         if not (replayed.finished or replayed.status == recorded.status == "diverged"):
             raise ResultsError(f"{recorded.folder}: the replay ended as {replayed.status}: {replayed.info['reason']}")
@@ -99,17 +107,20 @@ def _compare(recorded: "Run", replayed: "Run", pairs: "list[tuple[np.ndarray, np
     launcher = recorded.config["launcher"]
     together = recorded.info.get("vectorized", launcher["name"] == "sim")  # runs of earlier versions do not tell
     reordered = together or launcher.get("exchange") == "allreduce" or devices[0] - {"cpu"}
-    tolerance = most if most is not None else ROUNDED if reordered else 0
+    upgraded = recorded.info.get("code") != replayed.info["code"]
+    upgraded |= any("previous" in entry for entry in recorded.info.get("resumed", []))
+    tolerance = most if most is not None else ROUNDED if reordered or upgraded else 0
     gap = max(float(np.max(np.abs(a - b))) for a, b in pairs)
     apart = sum(float(np.sum(np.square(a - b, dtype=np.float64))) for a, b in pairs)
     share = (apart / sum(float(np.sum(np.square(a, dtype=np.float64))) for a, _ in pairs)) ** 0.5
     told = f"{commits} commits replayed, the final centers differ by up to {gap:.3g}, by {share:.2g} of their norm"
+    note = "; the run was computed by other code or library versions" if upgraded else ""
     if share <= tolerance:
-        print(f"alike: {told}, within the tolerance of {tolerance:g}")
+        print(f"alike: {told}, within the tolerance of {tolerance:g}{note}")
         return 0
     if devices[0] != devices[1]:
         told += f"; the run was on {' and '.join(sorted(devices[0]))}, its replay on {' and '.join(sorted(devices[1]))}"
-    print(f"different: {told}")
+    print(f"different: {told}{note}")
     return 1
 
 

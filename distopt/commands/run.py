@@ -54,8 +54,12 @@ def main(arguments: list[str]) -> int:
         raise ConfigError(f"{own[-1]}: is for several runs, and this is one; leave it out")
     from distopt.runner import run as runner
     from distopt.runner.display import Terminal
+    from distopt.runs import checkpoints
 
     finished = runner.run(runs[0].config, Terminal(), watch, signals=True)
+    if finished.status == "interrupted" and checkpoints.exists(finished.folder):
+        process.mute_unread_output()
+        print("the run has a checkpoint: repeat the command to resume it", file=sys.stderr)
     _show(finished)
     return EXIT_CODES.get(finished.status, 1)
 

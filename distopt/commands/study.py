@@ -28,6 +28,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 def main(args: argparse.Namespace) -> int:
     """Carry out the study; return 1 if an optimizer has no setting that finishes, 130 if interrupted."""
     from distopt import process
+    from distopt.files import formats
     from distopt.runner.display import Terminal
     from distopt.study import page
     from distopt.study.carry_out import carry_out, cost
@@ -37,6 +38,7 @@ def main(args: argparse.Namespace) -> int:
 
     process.set_up()
     study = plan(read(args.study, args.overrides), args.config_dir)
+    formats.check_folder("study", study.output)
     count = len(study.asked.optimizers)
     print(f"{count} optimizer{'s' * (count > 1)} on {', '.join(study.asked.workloads)}: {cost(study)}")
     if args.cost:

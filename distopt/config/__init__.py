@@ -1,9 +1,10 @@
 """Configuration: composing it, checking it, and comparing two of them."""
 
+from distopt import compat
 from distopt.config.combinations import Combination, combine
 from distopt.config.identity import contents, fingerprint, located, programs, workload
 from distopt.config.overrides import GROUPS, check_overrides, choices, compose, words
-from distopt.config.recorded import recorded, resuming
+from distopt.config.recorded import continuing, recorded, resuming
 from distopt.config.resolvers import register
 from distopt.config.validation import from_plain, validate
 
@@ -15,6 +16,7 @@ __all__ = [
     "combine",
     "compose",
     "contents",
+    "continuing",
     "fingerprint",
     "from_plain",
     "located",
@@ -27,3 +29,6 @@ __all__ = [
 ]
 
 register()
+
+
+__getattr__ = compat.old_names(__name__)

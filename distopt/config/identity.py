@@ -7,14 +7,16 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
+from distopt.compat.settings import completed
 from distopt.files import digest
 from distopt.settings import flat, numbers
 
 #: settings that do not change what a run computes, only where it is written and how it is watched and kept
 IRRELEVANT = {"output", "name", "seeds", "trackers", "trackers_output", "launcher.log_to_driver", "launcher.timeout"}
 IRRELEVANT |= {"resume", "checkpoint.every", "checkpoint.seconds", "launcher.on_server_loss", "dataset.resident"}
+IRRELEVANT |= {"trust_code"}
 #: settings that do, and may all the same be changed when a run is resumed
-ADJUSTABLE = {"launcher.on_worker_loss"}
+ADJUSTABLE = {"launcher.on_worker_loss", "launcher.address"}
 DISTILLATION = {"distillation.temperature", "distillation.share"}
 #: settings that name files: their content counts, not their path; a folder counts by the files in it
 FILES = {"dataset.file", "dataset.validation_file", "launcher.trace", "cluster.step.trace", "teacher"}
@@ -42,6 +44,8 @@ ABSENT = (
     ("evaluate.average", None),
     ("evaluate.decay", 0.999),
     ("held_out", None),
+    ("local.eps_in_sqrt", True),
+    ("optimizer.server.bias_correction", "none"),
 )
 #: settings that mostly decide how long a run takes, by key or by group
 COSTLY = {"launcher", "model", "dataset", "workers", "batch_size", "epochs", "steps", "tokens", "evaluate", "stop"}
@@ -60,6 +64,24 @@ def fingerprint(plain: Mapping[str, Any]) -> str:
     ignored = IRRELEVANT if plain.get("teacher") else IRRELEVANT | DISTILLATION
     settings = {key: value for key, value in _settings(plain).items() if key not in ignored}
     return _hash({key: _content(key, value) if key in FILES else value for key, value in settings.items()})
+
+
+def continues(plain: Mapping[str, Any], stored: Mapping[str, Any], recorded: Any) -> bool:
+    """Return whether a configuration is that of a stored run, but for `ADJUSTABLE` settings.
+
+    Args:
+        plain: the configuration.
+        stored: the run's own, as its release wrote it.
+        recorded: the run's fingerprint, which covers the settings of that release and what its files held then.
+    """
+    had = flat(stored)
+    now = flat(plain) | {key: had[key] for key in ADJUSTABLE & had.keys()}
+    implied = flat(completed(stored))
+    if any(now[key] != implied.get(key) for key in now.keys() - had.keys() - IRRELEVANT - DISTILLATION):
+        return False
+    then = {key: now.get(key) for key in had}
+    first = then.keys() - IRRELEVANT - {"launcher.on_worker_loss"}  # what the first release hashed
+    return recorded in (fingerprint(then), _hash({k: _content(k, then[k]) if k in FILES else then[k] for k in first}))
 
 
 def workload(plain: Mapping[str, Any]) -> str:

@@ -16,7 +16,9 @@ from omegaconf import DictConfig, OmegaConf, open_dict
 from omegaconf.errors import OmegaConfBaseException
 
 from distopt.choices import described, descriptions
+from distopt.compat.settings import completed
 from distopt.errors import ConfigError, listed
+from distopt.files import formats
 from distopt.files.untrusted import BROKEN, read_mapping, reason, regular
 from distopt.settings import flat, shown
 
@@ -32,20 +34,22 @@ GROUPS = (
 )
 
 
-def compose(overrides: Sequence[str] = (), folder: str | None = None) -> DictConfig:
+def compose(overrides: Sequence[str] = (), folder: str | None = None, name: str = "config") -> DictConfig:
     """Compose a configuration from the packaged defaults and Hydra overrides (`optimizer=agn`, `workers=8`).
 
     Args:
         overrides: as on the command line, each with one value; see `words`.
         folder: the user's own files, in subfolders as in `conf/`.
+        name: the primary configuration.
 
     Raises:
         ConfigError: with every override that names something unknown, or with one that has several values.
     """
     overrides = words(overrides)
-    check_overrides(overrides, folder)
+    if name == "config":
+        check_overrides(overrides, folder)
     check_single(overrides)
-    return compose_unchecked(overrides, folder)
+    return compose_unchecked(overrides, folder, name)
 
 
 def words(overrides: Any) -> list[str]:
@@ -135,6 +139,11 @@ def _load(chosen: tuple[str, ...], folder: str | None, name: str) -> tuple[DictC
     hydra = copy.deepcopy(composed).hydra  # which may refer to the others
     with open_dict(composed):
         del composed["hydra"]
+        if isinstance(cluster := composed.get("cluster"), DictConfig):
+            formats.require_known("cluster", cluster.pop("format", None), f"cluster={cluster.get('name')}")
+        if folder is not None:  # the user's files may be older than a setting that an override names
+            given: Any = OmegaConf.to_container(composed)
+            composed.merge_with(completed(given))
     if composed.get("experiment"):  # else its settings would be without effect
         raise ConfigError("experiment: the first line of its file must be `# @package _global_`")
     return hydra, composed

@@ -1,15 +1,21 @@
 """The configuration of a run that is resumed, from its folder."""
 
+import copy
 import os
 from collections.abc import Sequence
+from contextlib import suppress
 from pathlib import Path
 
 from omegaconf import DictConfig, OmegaConf
 
+from distopt.compat.settings import completed
 from distopt.config.identity import ADJUSTABLE, IRRELEVANT
 from distopt.config.overrides import GROUPS, parse
+from distopt.config.validation import from_plain
 from distopt.errors import ConfigError
+from distopt.files import formats
 from distopt.files.untrusted import BROKEN, read_mapping, reason
+from distopt.runs import trust
 from distopt.settings import flat, shown
 
 PLACE = {"output", "name", "seeds", "resume"}  # the run's folder stays where it is
@@ -34,13 +40,17 @@ def recorded(overrides: Sequence[str]) -> DictConfig | None:
 def resuming(folder: Path, given: dict[str, object] | None = None) -> DictConfig:
     """Return the configuration with which the run in a folder goes on; see `recorded`."""
     try:
-        plain = read_mapping(folder / "config.yaml")
+        plain = completed(read_mapping(folder / "config.yaml"))
     except BROKEN as error:
         raise ConfigError(
             f"resume={folder}: no run there (config.yaml: {reason(error)}); give what `results:` named"
         ) from None
-    config = OmegaConf.create({"checkpoint": {"every": None, "seconds": None}} | plain)
-    had = flat(plain) | {group: plain[group].get("name") for group in GROUPS if group in plain}
+    with suppress(*BROKEN):  # `pick_up` says so
+        formats.require_known("run", read_mapping(folder / "run.json").get("schema"), folder / "run.json", "schema")
+    if (given or {}).get("trust_code") is not True:
+        trust.require(folder, plain, "trust_code=true")
+    config = from_plain(plain)
+    had = flat(plain) | {group: plain[group].get("name") for group in GROUPS if isinstance(plain.get(group), dict)}
     problems = []
     for key, value in (given or {}).items():
         if key in IRRELEVANT | ADJUSTABLE:
@@ -51,3 +61,10 @@ def resuming(folder: Path, given: dict[str, object] | None = None) -> DictConfig
         raise ConfigError(problems)
     config["resume"] = str(folder)
     return config
+
+
+def continuing(config: DictConfig, folder: Path) -> DictConfig:
+    """Return a configuration that resumes an earlier attempt at itself; no setting is taken from the folder."""
+    resumed = copy.deepcopy(config)
+    resumed["resume"] = str(folder)
+    return resumed

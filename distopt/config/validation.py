@@ -8,6 +8,7 @@ from omegaconf.errors import OmegaConfBaseException
 
 from distopt import cluster, datasets, trackers
 from distopt.choices import packaged
+from distopt.compat.settings import completed
 from distopt.config.overrides import GROUPS, unknown
 from distopt.errors import ConfigError, listed
 from distopt.files.untrusted import reason
@@ -54,6 +55,7 @@ CHECKS: Mapping[str, Check] = {
     "trackers": KNOWN_TRACKERS,
     "trackers_output": or_null(FOLDER),
     "resume": or_null(PATH._replace(words="the folder of a run")),
+    "trust_code": FLAG,
     "teacher": or_null(PATH._replace(words="the folder of a run")),
     "distillation.temperature": POSITIVE,
     "distillation.share": SHARE,
@@ -85,6 +87,7 @@ CHECKS: Mapping[str, Check] = {
     "local.adam": or_null(list_of(TEXT, "a list of patterns of parameters' names")),
     "local.stacked": list_of(TEXT, "a list of patterns of parameters' names"),
     "local.eps": number(0),
+    "local.eps_in_sqrt": FLAG,
     "local.initial_accumulator_value": number(0),
     "local.on_pull": one_of("keep", "reset"),
     "launcher.workers_per_actor": or_null(whole(1)),
@@ -150,7 +153,8 @@ def validate(config: DictConfig) -> dict[str, Any]:
 
 def _plain(config: DictConfig) -> dict[str, Any]:
     """Resolve interpolations; refuse a configuration in which a part is missing or of the wrong kind."""
-    plain: Any = OmegaConf.to_container(config, resolve=True)
+    given: Any = OmegaConf.to_container(config, resolve=True)
+    plain = completed(given)
     parts = [*GROUPS[:-1], *(key for key, value in packaged("config").items() if isinstance(value, dict))]
     if wrong := [key for key in parts if plain.get(key) and not isinstance(plain[key], dict)]:
         raise ConfigError([f"{key}={shown(plain[key])} must hold settings by name" for key in wrong])

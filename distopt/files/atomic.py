@@ -12,6 +12,8 @@ def replacing(path: Path) -> Iterator[IO[bytes]]:
     """Open a file that replaces `path` once it is written and on the disk."""
     partial = path.with_name(f".{path.name}.partial")
     try:
+        if partial.is_symlink():  # in a foreign folder it could point to any of the user's files
+            partial.unlink()
         with partial.open("w+b") as file:
             yield file
             file.flush()

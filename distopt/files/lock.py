@@ -2,6 +2,7 @@
 
 import fcntl
 import os
+import time
 import weakref
 from collections.abc import Callable
 from contextlib import suppress
@@ -9,20 +10,33 @@ from pathlib import Path
 
 from distopt.errors import ResultsError
 
+LOCK = ".lock"  # a file: on NFS the lock of a directory is not seen by other machines
+PATIENCE_S, POLL_S = 0.2, 0.02  # `held` takes the lock for a moment
+
 
 def held(folder: Path) -> bool:
     """Return whether a process writes the folder; True where that cannot be told."""
+    return _locked(folder / LOCK) is not False or bool(_locked(folder))
+
+
+def _locked(path: Path) -> bool | None:
+    """Return whether a file is locked, or a folder, as earlier releases lock them; None where that cannot be told."""
     try:
-        handle = os.open(folder, os.O_RDONLY)
-    except OSError:
-        return True
+        handle = os.open(path, os.O_RDONLY | os.O_NONBLOCK)
+    except OSError as error:
+        return False if isinstance(error, FileNotFoundError) else None
     try:
         fcntl.flock(handle, fcntl.LOCK_SH | fcntl.LOCK_NB)
-    except OSError:  # somebody does, or the file system has no locks
-        return True
+    except OSError as error:
+        return isinstance(error, BlockingIOError) or None
     finally:
         os.close(handle)
     return False
+
+
+def is_free(folder: Path) -> bool:
+    """Return whether no process is known to write the folder."""
+    return not (_locked(folder / LOCK) or _locked(folder))
 
 
 class Lock:
@@ -34,15 +48,12 @@ class Lock:
         Raises:
             ResultsError: another process holds the lock.
         """
-        handle = os.open(folder, os.O_RDONLY)
-        self.release = weakref.finalize(self, os.close, handle)
-        try:
-            fcntl.flock(handle, fcntl.LOCK_EX | fcntl.LOCK_NB)
-        except BlockingIOError:
-            self.release()
-            raise ResultsError(f"{folder}: its run is still going on; wait for its end, or stop it") from None
-        except OSError:  # a file system without locks
-            pass
+        deadline = time.monotonic() + PATIENCE_S
+        while _locked(folder) or not (claim := Claim(folder / LOCK)).taken:
+            if time.monotonic() > deadline:
+                raise ResultsError(f"{folder}: its run is still going on; wait for its end, or stop it")
+            time.sleep(POLL_S)
+        self.release = claim.release
 
 
 class Claim:
@@ -66,13 +77,13 @@ class Claim:
             if self.taken and not self._is_there(handle):  # its owner removed it in the meantime
                 os.close(handle)
                 continue
-            self._end = weakref.finalize(self, os.close, handle)
+            self._end = weakref.finalize(self, _give_back, handle, path.absolute() if self.taken else None)
             return
 
     def _open(self) -> int | None:
         try:
             self._path.parent.mkdir(parents=True, exist_ok=True)
-            return os.open(self._path, os.O_RDWR | os.O_CREAT, 0o666)
+            return os.open(self._path, os.O_RDWR | os.O_CREAT | os.O_NOFOLLOW, 0o666)
         except OSError:  # whoever cannot write here says so when making the run's folder
             return None
 
@@ -84,7 +95,11 @@ class Claim:
 
     def release(self) -> None:
         """Give the lock back."""
-        if self.taken:
-            with suppress(OSError):
-                self._path.unlink()
         self._end()
+
+
+def _give_back(handle: int, path: Path | None) -> None:
+    if path is not None:
+        with suppress(OSError):
+            os.unlink(path)
+    os.close(handle)

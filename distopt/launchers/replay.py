@@ -5,6 +5,7 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
+from distopt.compat.settings import completed
 from distopt.errors import ResultsError
 from distopt.launchers import trace
 from distopt.launchers.inprocess.in_parts import InParts
@@ -13,7 +14,6 @@ from distopt.launchers.inprocess.one_by_one import Single
 from distopt.metrics import staleness
 from distopt.records import Interrupted, Launch, News, Watch
 from distopt.runs import results
-from distopt.runs.older import completed
 from distopt.settings import flat
 from distopt.training import devices
 from distopt.training.building import taught
@@ -33,6 +33,7 @@ FREE = {
     "output",
     "name",
     "resume",
+    "trust_code",
     "checkpoint",
     "seeds",
     "trackers",

@@ -71,6 +71,8 @@ def _train(experiments: Sequence[Experiment], first: int, watch: Watch, interrup
     watch.enter("compile")
     replicas = [Replica(experiment, brief=True) for experiment in experiments]
     wide = width(experiments)
+    if start := experiments[0].start:  # the engine that wrote it: another release or device may choose the other one
+        wide = max(wide, WORTHWHILE) if "idle" in start.numbers["engine"] else 1
     pool = Pool(experiments, replicas, watch, wide) if wide >= WORTHWHILE else None
     active: dict[int, Training] = {}
     for i, (experiment, replica) in enumerate(zip(experiments, replicas, strict=True)):

@@ -7,6 +7,7 @@ import jax
 import jax.numpy as jnp
 import optax
 
+from distopt.declarations import elementwise
 from distopt.errors import ConfigError
 from distopt.local.muon import muon, orthogonalised
 from distopt.local.names import mask
@@ -14,7 +15,7 @@ from distopt.local.schedule_free import averages, paired, schedule_free_adamw, s
 from distopt.rules import Params
 from distopt.settings import TEXT, Check, list_of, number, or_null, present, problem
 
-__all__ = ["MAKERS", "averages", "build", "has_units", "orthogonalised", "paired"]
+__all__ = ["MAKERS", "averages", "build", "coupling", "has_units", "orthogonalised", "paired"]
 
 MAKERS: dict[str, Callable[..., optax.GradientTransformation]] = {
     "sgd": optax.sgd,
@@ -80,11 +81,18 @@ def build(settings: Mapping[str, Any], scheduled: bool = False) -> optax.Gradien
             parts.append(_scaled())
         if (radius := settings.get("max_norm")) is not None:
             parts.append(projected(radius))
-        return optax.chain(*parts) if len(parts) > 1 else parts[0]
+        return elementwise(optax.chain(*parts) if len(parts) > 1 else parts[0], coupling(settings) is None)
     except KeyError:
         raise ConfigError(f"local.name={name}: no such optimizer; choose from {', '.join(MAKERS)}") from None
     except TypeError as error:
         raise ConfigError(f"local={name}: {error}") from None
+
+
+def coupling(settings: Mapping[str, Any]) -> str | None:
+    """Return the setting because of which a method needs whole arrays or their names; None: it is elementwise."""
+    if settings["name"] == "muon":
+        return "local=muon"
+    return next((f"local.{key}" for key in ("clip_norm", "max_norm", "decayed") if settings.get(key) is not None), None)
 
 
 def _problem(settings: Mapping[str, Any], key: str) -> str | None:

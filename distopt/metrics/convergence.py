@@ -11,6 +11,7 @@ import numpy as np
 import numpy.typing as npt
 import pandas as pd
 
+from distopt import compat
 from distopt.errors import ResultsError
 from distopt.metrics import traffic
 from distopt.records import Better
@@ -37,6 +38,7 @@ class Band(NamedTuple):
     high: Array
 
 
+@compat.old_arguments("commits_as_bytes")
 def curve(
     evals: Mapping[str, Any] | pd.DataFrame,
     metric: str = "accuracy",
@@ -90,11 +92,13 @@ def lost(evals: pd.DataFrame) -> bool:
     return bool((first & ~last).any())
 
 
+@compat.old_arguments("metric_as_direction")
 def reached(y: Array, target: float, better: Better = "higher") -> npt.NDArray[np.bool_]:
     """Tell where `y` is at least as good as `target`: not below it, or where lower is better not above it."""
     return y <= target if better == "lower" else y >= target
 
 
+@compat.old_arguments("metric_as_direction")
 def best(y: Array, better: Better = "higher") -> float:
     """Return the best finite value of a curve: the largest, or where lower is better the smallest; NaN if none is."""
     finite = y[np.isfinite(y)]
@@ -103,6 +107,7 @@ def best(y: Array, better: Better = "higher") -> float:
     return float(finite.min() if better == "lower" else finite.max())
 
 
+@compat.old_arguments("metric_as_direction")
 def to_target(curve: Curve, target: float, better: Better = "higher", *, interpolate: bool = False) -> float:
     """Return the x at which `curve` first reaches `target`, and infinity if it never does.
 
@@ -145,12 +150,13 @@ def area(curve: Curve, until: Array, offset: float = 0.0) -> Array:
     return whole[left] + (until - x[left]) * (y[left] + np.interp(until, x, y)) / 2
 
 
-def aggregate(curves: Sequence[Curve], seeds: Sequence[int]) -> Band:
+def aggregate(curves: Sequence[Curve], seeds: Sequence[int] | None = None) -> Band:
     """Return mean and range of several curves, linearly interpolated on the x of the most finely evaluated one.
 
     Every point is over all curves: one that has ended keeps its last value. The mean is over seeds: the repetitions of
-    a seed share its weight.
+    a seed share its weight; by default every curve has a seed of its own.
     """
+    seeds = range(len(curves)) if seeds is None else seeds
     kept = [seed for seed, c in zip(seeds, curves, strict=True) if c.x.size]
     curves = [c for c in curves if c.x.size]
     if not curves:
@@ -166,3 +172,6 @@ def aggregate(curves: Sequence[Curve], seeds: Sequence[int]) -> Band:
     with np.errstate(invalid="ignore"):  # of infinities of both signs
         mean = np.average(values, axis=0, weights=weights) if (weights != 1).any() else values.mean(axis=0)
         return Band(grid, mean, values.min(axis=0), values.max(axis=0))
+
+
+__getattr__ = compat.old_names(__name__)

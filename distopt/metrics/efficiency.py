@@ -11,8 +11,9 @@ import numpy as np
 import numpy.typing as npt
 import pandas as pd
 
+from distopt import compat
 from distopt.metrics.convergence import Curve, area
-from distopt.metrics.statistics import half_width
+from distopt.metrics.statistics import ROUNDING, half_width
 from distopt.records import Better
 
 Array = npt.NDArray[np.float64]
@@ -27,6 +28,7 @@ def ratio(b: float, a: float) -> float:
     return float("inf") if a == 0 else b / a
 
 
+@compat.old_arguments("metric_as_direction")
 def temporal_efficiency(
     a: Curve, b: Curve, better: Better = "higher", *, integrand: Integrand = "metric", classes: int | None = None
 ) -> float:
@@ -56,10 +58,14 @@ def _efficiencies(
     return areas.T / areas if better == "lower" else areas / areas.T
 
 
+@compat.old_arguments("metric_as_direction")
 def matrix(
     curves: Sequence[Sequence[Curve]],
     seeds: Sequence[Sequence[int]],
     better: Better = "higher",
+    *,
+    integrand: Integrand = "metric",
+    classes: int | None = None,
 ) -> Array:
     """Return TE(row, column), second definition, for configurations given as their curves and seeds, with its interval.
 
@@ -70,7 +76,7 @@ def matrix(
     flat = [curve for repeated in curves for curve in repeated]
     size, first = len(curves), np.cumsum([0, *map(len, curves)])
     with np.errstate(divide="ignore", invalid="ignore"):
-        logs = np.log(_efficiencies(flat, better)) if flat else np.empty((0, 0))
+        logs = np.log(_efficiencies(flat, better, integrand, classes)) if flat else np.empty((0, 0))
     total, squares, count = np.zeros((3, size, size))
     runs: dict[int, list[tuple[int, int]]] = {}
     for i, own in enumerate(seeds):
@@ -87,7 +93,7 @@ def matrix(
     with np.errstate(divide="ignore", invalid="ignore"):
         mean = total / count
         spread = np.sqrt(np.maximum(0.0, squares - count * mean**2) / (count - 1))
-        half = np.where(count > 1, half_width(spread, count), np.nan)
+        half = np.where((count > 1) & (spread > ROUNDING), half_width(spread, count), np.nan)
         for i, j in zip(*np.nonzero(count == 0), strict=True):
             block = logs[first[i] : first[i + 1], first[j] : first[j + 1]]
             mean[i, j] = block.mean() if block.size else np.nan
@@ -124,3 +130,6 @@ def _total(commits: pd.DataFrame, column: str) -> float:
 
 def _ratio(a: float, b: float) -> float:
     return a / b if b > 0 else float("nan")
+
+
+__getattr__ = compat.old_names(__name__)

@@ -20,6 +20,7 @@ from distopt.metrics.statistics import CONFIDENCE, UNKNOWN, Interval
 
 Array = npt.NDArray[np.float64]
 LEAST = 3  # runs
+JACKKNIFE = 5  # runs from which its interval keeps its level
 
 
 class ImplicitMomentum(NamedTuple):
@@ -35,7 +36,7 @@ def implicit_momentum(centers: Array, gradients: Array) -> ImplicitMomentum:
     Least squares without a constant over all updates and coordinates. Regressing the means of R runs on each other
     would find too little momentum, because the mean of the regressors still has noise. So every moment is taken over
     pairs of *different* runs, whose noise is independent: Σ_{r≠s} xᵣᵀ xₛ in place of (Σ xᵣ)ᵀ (Σ xₛ). The intervals are
-    of the jackknife, which leaves out one run at a time.
+    of the jackknife, which leaves out one run at a time, and need five runs.
 
     Args:
         centers: θ̃ₜ after every update, shape (runs, updates + 1, d).
@@ -58,7 +59,8 @@ def implicit_momentum(centers: Array, gradients: Array) -> ImplicitMomentum:
     without = total - moments.sum(axis=1) - moments.sum(axis=0)  # shape (runs, 3, 3)
     fitted, left = _solve(total[None])[0], _solve(without)
     error = np.sqrt((runs - 1) / runs * ((left - left.mean(axis=0)) ** 2).sum(axis=0))
-    half = scipy.special.stdtrit(runs - 1, (1 + CONFIDENCE) / 2) * error
+    half = scipy.special.stdtrit(runs - 1, (1 + CONFIDENCE) / 2) * np.where(error > 0, error, np.nan)
+    half = half if runs >= JACKKNIFE else np.full(2, np.nan)
     momentum, rate = (
         Interval(float(v), float(v - h), float(v + h)) if np.isfinite(v) else UNKNOWN
         for v, h in zip(fitted, half, strict=True)

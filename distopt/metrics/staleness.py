@@ -4,6 +4,7 @@ import numpy as np
 import numpy.typing as npt
 import pandas as pd
 
+from distopt import compat
 from distopt.records import RESTARTS
 
 
@@ -104,3 +105,6 @@ def _meetings(commits: pd.DataFrame) -> npt.NDArray[np.int64]:
         if partner >= 0:
             met[partner] = met.get(partner, 0) + 1
     return np.array(found, np.int64)
+
+
+__getattr__ = compat.old_names(__name__)

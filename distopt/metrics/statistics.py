@@ -1,24 +1,24 @@
 """Statistics over repetitions: intervals, success rates and paired comparisons of few runs.
 
-Every interval is a 95 % confidence interval and comes with its estimate. With a single repetition, or a value that is
-not finite, the spread cannot be estimated and the ends are NaN: not available, never zero. The bootstrap draws from a
-fixed seed, so the same runs give the same interval. With n repetitions the percentile interval of a median cannot be
-wider than the sample and so covers 1 - 2^(1 - n) at most: 75 % for 3, 93.75 % for 5.
-
-Source: B. Efron and R. Tibshirani, An Introduction to the Bootstrap, 1993, chapters 12-13.
+Every interval is a 95 % confidence interval and comes with its estimate. Where the values cannot support one, its ends
+are NaN: with a single repetition; with mostly equal values, which a discrete metric such as accuracy gives by chance;
+and for a median with fewer than six, whose whole range covers it with probability 1 - 2^(1 - n) < 95 %.
 """
 
 from collections.abc import Sequence
-from functools import lru_cache
 from typing import NamedTuple
 
 import numpy as np
 import numpy.typing as npt
 import scipy
 
+from distopt import compat
+
 Array = npt.NDArray[np.float64]
 CONFIDENCE = 0.95
-RESAMPLES = 10_000
+FEWEST = 6  # values that give an interval of their median
+ROUNDING = 2e-7  # relative; values in float32 that are closer are equal
+UNTIED = 5  # values beside the most frequent one, from which ties no longer matter
 
 
 class Interval(NamedTuple):
@@ -45,10 +45,16 @@ def mean_interval(values: Sequence[float] | Array, low: float = float("-inf"), h
     if not x.size:
         return UNKNOWN
     mean = float(x.mean())
-    if x.size < 2 or not np.isfinite(x).all():
+    if x.size < 2 or not np.isfinite(x).all() or _tied(x, np.abs(x).max()):
         return Interval(mean, float("nan"), float("nan"))
     half = float(half_width(x.std(ddof=1), x.size))
     return Interval(mean, max(mean - half, low), min(mean + half, high))
+
+
+def _tied(x: Array, scale: float) -> bool:
+    """Return whether all values are equal, or most of four or more; Student's interval then misses up to 12 %."""
+    others = int((np.abs(x - np.median(x)) > ROUNDING * scale).sum())  # a majority holds the median
+    return others == 0 or (x.size > 3 and others < min(x.size / 2, UNTIED))
 
 
 def half_width(spread: float | Array, n: float | Array) -> Array:
@@ -68,24 +74,18 @@ def geometric_mean_interval(ratios: Sequence[float] | Array) -> Interval:
 
 
 def median_interval(values: Sequence[float] | Array) -> Interval:
-    """Return the median with its percentile bootstrap interval; infinite values (target never reached) take part.
+    """Return the median with its exact interval, see `sign_test`; infinite values (target never reached) take part.
 
     With an even number of values, the median is infinite if the upper middle value is.
     """
-    x = np.asarray(values, np.float64)
-    if not x.size or np.isnan(x).any():
-        return UNKNOWN
-    median = float(np.median(x))
-    if x.size < 2:
-        return Interval(median, float("nan"), float("nan"))
-    return Interval(median, *_ends(_medians(x)))
+    return sign_test(values)[0]
 
 
 def median_ratio_interval(above: Sequence[float] | Array, below: Sequence[float] | Array) -> Interval:
-    """Return median(above) / median(below) of paired costs, with the bootstrap interval over pairs.
+    """Return median(above) / median(below) of paired costs, with the exact interval of the median ratio of a pair.
 
-    The percentile interval is the same for the ratio and its logarithm. Costs may be infinite. A drawn ratio that is
-    undefined (∞ / ∞ or 0 / 0) counts as 0 for the lower end and as ∞ for the upper.
+    Both estimate the same factor if one cost is distributed like a multiple of the other; the interval is widened to
+    hold the value. A ratio that is undefined (∞ / ∞ or 0 / 0) counts as 0 for the lower end and as ∞ for the upper.
 
     Args:
         above: costs of the reference, one per pair, shape (n,).
@@ -94,29 +94,25 @@ def median_ratio_interval(above: Sequence[float] | Array, below: Sequence[float]
     a, b = np.asarray(above, np.float64), np.asarray(below, np.float64)
     if not a.size or np.isnan(a).any() or np.isnan(b).any():
         return UNKNOWN
-    value = float(_divide(np.median(a), np.median(b)))
-    if a.size < 2 or np.isnan(value):
-        return Interval(value, float("nan"), float("nan"))
-    order = np.argsort(a)
-    drawn = _divide(_medians(a), np.median(b[order][_draws(a.size)], axis=1))
-    low, _ = _ends(np.where(np.isnan(drawn), 0.0, drawn))
-    _, high = _ends(np.where(np.isnan(drawn), np.inf, drawn))
-    return Interval(value, low, high)
+    value, ratios = float(_divide(np.median(a), np.median(b))), _divide(a, b)
+    low = median_interval(np.where(np.isnan(ratios), 0.0, ratios)).low
+    high = median_interval(np.where(np.isnan(ratios), np.inf, ratios)).high
+    return Interval(value, float(np.minimum(low, value)), float(np.maximum(high, value)))
 
 
 def paired_difference(a: Sequence[float] | Array, b: Sequence[float] | Array) -> tuple[Interval, float]:
     """Return mean(a - b) with Student's interval, and the two-sided p-value of the paired t-test.
 
-    The p-value is not corrected for comparing many configurations. NaN with fewer than two pairs; 1 if all pairs are
-    equal.
+    The p-value is not corrected for comparing many configurations. There is neither with fewer than two pairs, or if
+    most pairs differ by the same amount.
     """
     difference = np.asarray(a, np.float64) - np.asarray(b, np.float64)
     interval = mean_interval(difference)
     if np.isnan(interval.low):
         return interval, float("nan")
+    if _tied(difference, np.abs(np.append(a, b)).max()):
+        return UNKNOWN._replace(value=interval.value), float("nan")
     error = difference.std(ddof=1) / np.sqrt(difference.size)
-    if error == 0:
-        return interval, float(interval.value == 0)
     return interval, float(2 * scipy.special.stdtr(difference.size - 1, -abs(interval.value) / error))
 
 
@@ -159,33 +155,10 @@ def holm(p_values: Sequence[float] | Array) -> Array:
     return found
 
 
-def _ends(drawn: Array) -> tuple[float, float]:
-    """Return the ends of the central 95 % of drawn values, without interpolation, as values may be infinite."""
-    outside = round((1 - CONFIDENCE) / 2 * drawn.size)
-    ordered = np.partition(drawn, [outside, drawn.size - 1 - outside])
-    return float(ordered[outside]), float(ordered[drawn.size - 1 - outside])
-
-
-def _medians(x: Array) -> Array:
-    """Return the median of each resample of the values in ascending order, shape (RESAMPLES,)."""
-    ordered, (lower, upper) = np.sort(x), _middle(x.size)
-    return np.asarray((ordered[lower] + ordered[upper]) / 2)
-
-
-@lru_cache(maxsize=16)
-def _draws(n: int) -> npt.NDArray[np.intp]:
-    """Return the repetitions, of n, that each resample takes, shape (RESAMPLES, n)."""
-    return np.random.default_rng(0).integers(n, size=(RESAMPLES, n))
-
-
-@lru_cache(maxsize=16)
-def _middle(n: int) -> tuple[npt.NDArray[np.intp], npt.NDArray[np.intp]]:
-    """Return the ranks of the two middle values (equal for odd n) of each resample; they depend only on n."""
-    ordered = np.sort(_draws(n), axis=1)
-    return ordered[:, (n - 1) // 2], ordered[:, n // 2]
-
-
 def _divide(a: Array | np.floating, b: Array | np.floating) -> Array:
     """Divide costs: 0 where only b is infinite, ∞ where only a is or b is 0, NaN for 0 / 0 and ∞ / ∞."""
     with np.errstate(divide="ignore", invalid="ignore"):
         return np.asarray(np.divide(a, b))
+
+
+__getattr__ = compat.old_names(__name__)

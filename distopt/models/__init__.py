@@ -11,10 +11,11 @@ import inspect
 from collections.abc import Callable, Mapping
 from typing import Any
 
-from distopt import plugins
+from distopt import compat, plugins
+from distopt.compat.models import as_task
 from distopt.errors import ConfigError, listed
 from distopt.files.untrusted import reason
-from distopt.records import Kind
+from distopt.records import ANALYTIC, Kind
 from distopt.tasks import Task, labels, precision, tokens
 
 WORDS: dict[Kind, str] = {
@@ -35,7 +36,6 @@ EXAMPLES: dict[Kind, str] = {
     "ranking": "dataset=ratings dataset.kind=ranking",
     "quadratics": "dataset=quadratics",
 }
-ANALYTIC = ("beale", "booth", "rosenbrock", "quadratic")
 TRAINABLE: dict[str, tuple[Kind, ...]] = {
     "mlp": ("classes", "numbers", "labels"),
     "mlp_thesis": ("classes",),
@@ -96,7 +96,7 @@ def build(
         raise ConfigError(f"model.name={name}: no such model; choose from {', '.join([*TRAINABLE, *ANALYTIC])}")
     try:
         inspect.signature(make).bind(**arguments)
-        task = make(**arguments)
+        task = as_task(make(**arguments))
     except (TypeError, ValueError) as error:
         raise ConfigError(f"model={name}: {error}") from None
     except Exception as error:  # code of others may fail in any way
@@ -133,3 +133,6 @@ def _takes(make: Any, name: str) -> bool:
 
 def _trainable(name: str) -> Callable[..., Task] | None:
     return getattr(importlib.import_module(f"distopt.models.{name}"), name) if name in TRAINABLE else None
+
+
+__getattr__ = compat.old_names(__name__)

@@ -39,4 +39,4 @@ def ace(*, learning_rate: float, forget_after: int | None) -> DistributedOptimiz
         mean = table.mean(forget_after)
         return Update(jax.tree.map(lambda c, d: c + learning_rate * d, center, mean), table)
 
-    return DistributedOptimizer(DELTA, ServerRule(Table.empty, update))
+    return DistributedOptimizer(DELTA, ServerRule(Table.empty, update).declare(mean_only=False, elementwise=True))

@@ -104,7 +104,8 @@ def at_server(scaling: Scaling, carried: bool = False) -> tuple[WorkerRule, Serv
         center = jax.tree.map(lambda c, s: c + jnp.sum(s, axis=0), center, steps)
         return Update(center, state, metrics=metrics, norm=norms(message))
 
-    return WorkerRule(commit, adopt_center, sends=None if carried else "delta"), ServerRule(stateless, update)
+    server = ServerRule(stateless, update).declare(mean_only=False, elementwise=scaling.form is not FORMS["norm"])
+    return WorkerRule(commit, adopt_center, sends=None if carried else "delta"), server
 
 
 def at_worker(scaling: Scaling) -> tuple[WorkerRule, ServerRule]:

@@ -21,4 +21,6 @@ def averaging() -> DistributedOptimizer:
         del center
         return Update(mean(commits.message), state)
 
-    return DistributedOptimizer(PARAMETERS, ServerRule(stateless, update), BARRIER)
+    return DistributedOptimizer(
+        PARAMETERS, ServerRule(stateless, update).declare(mean_only=True, elementwise=True), BARRIER
+    )

@@ -65,4 +65,6 @@ def ca2fl(*, buffer: int, learning_rate: float) -> DistributedOptimizer:
         mean = jax.tree.map(lambda new, old: jnp.where(moves, new, old), table.mean(), state.mean)
         return Update(center, Calibrated(table, mean, rest, jnp.where(moves, 0, held)))
 
-    return DistributedOptimizer(DELTA, ServerRule(init, update), Synchrony(period=buffer))
+    return DistributedOptimizer(
+        DELTA, ServerRule(init, update).declare(mean_only=False, elementwise=True), Synchrony(period=buffer)
+    )

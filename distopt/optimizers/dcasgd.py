@@ -17,6 +17,7 @@ import jax
 import jax.numpy as jnp
 import optax
 
+from distopt.declarations import is_elementwise
 from distopt.optimizers.parts import GRADIENT, zeros
 from distopt.rules import Commits, DistributedOptimizer, Params, ServerRule, State, Update
 from distopt.settings import require_flag, require_number
@@ -59,4 +60,6 @@ def dcasgd(
         step, optimizer = local.update(gradient, optimizer, center)
         return Update(optax.apply_updates(center, step), (optimizer, square))
 
-    return DistributedOptimizer(GRADIENT, ServerRule(init, update))
+    return DistributedOptimizer(
+        GRADIENT, ServerRule(init, update).declare(mean_only=False, elementwise=is_elementwise(local))
+    )

@@ -13,6 +13,7 @@ DiLoCo of torchft had the wrong sign of P.
 
 import optax
 
+from distopt.declarations import elementwise
 from distopt.optimizers.parts import DELTA, additive, mean
 from distopt.rules import BARRIER, DistributedOptimizer
 from distopt.settings import require_number
@@ -28,4 +29,4 @@ def diloco(*, learning_rate: float, momentum: float) -> DistributedOptimizer:
     require_number("learning_rate", learning_rate)
     require_number("momentum", momentum, positive=False, most=1, below=True)
     outer = optax.chain(optax.trace(momentum, nesterov=True), optax.scale(learning_rate))
-    return DistributedOptimizer(DELTA, additive(outer, mean), BARRIER)
+    return DistributedOptimizer(DELTA, additive(elementwise(outer), mean), BARRIER)

@@ -51,7 +51,11 @@ def ensemble() -> DistributedOptimizer:
         return Update(center, jax.tree.map(put, members, commits.message), replies=(), norm=norm)
 
     worker = PARAMETERS._replace(adopt=_go_on)
-    return DistributedOptimizer(worker, ServerRule(init, update), result=Result(lambda members: members, members=True))
+    return DistributedOptimizer(
+        worker,
+        ServerRule(init, update).declare(mean_only=False, elementwise=True),
+        result=Result(lambda members: members, members=True),
+    )
 
 
 def _go_on(reply: Reply, window: Window, state: State) -> tuple[Params, State]:

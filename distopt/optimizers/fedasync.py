@@ -57,4 +57,4 @@ def fedasync(
         return Update(jax.tree.map(lambda c, p: kept.astype(c.dtype) * c + p, center, part), state)
 
     worker = PARAMETERS._replace(steps=drawn_back(proximal))
-    return DistributedOptimizer(worker, ServerRule(stateless, update))
+    return DistributedOptimizer(worker, ServerRule(stateless, update).declare(mean_only=False, elementwise=True))

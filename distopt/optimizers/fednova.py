@@ -50,4 +50,6 @@ def fednova(*, momentum: float, dynamic: bool) -> DistributedOptimizer:
         return Update(jax.tree.map(jnp.add, center, step), state)
 
     worker = DELTA._replace(steps=Steps(until=Planned(proportional))) if dynamic else DELTA
-    return DistributedOptimizer(worker, ServerRule(stateless, update), BARRIER)
+    return DistributedOptimizer(
+        worker, ServerRule(stateless, update).declare(mean_only=False, elementwise=True), BARRIER
+    )

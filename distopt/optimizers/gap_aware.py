@@ -60,4 +60,4 @@ def gap_aware(*, decay: float, eps: float) -> DistributedOptimizer:
         metrics = scale_metrics(scale(sample(now), sample(commits.pulled), sample(usual)))
         return Update(jax.tree.map(jnp.add, center, step), Usual(square, t), metrics=metrics)
 
-    return DistributedOptimizer(DELTA, ServerRule(init, update))
+    return DistributedOptimizer(DELTA, ServerRule(init, update).declare(mean_only=False, elementwise=True))

@@ -38,5 +38,7 @@ def hierarchical(*, regions: int, period: int, workers: int) -> DistributedOptim
         share = members[commits.worker]
         return Update(weighted_sum(share / jnp.sum(share), commits.message), state)
 
-    above = DistributedOptimizer(PARAMETERS, ServerRule(stateless, update), BARRIER)
+    above = DistributedOptimizer(
+        PARAMETERS, ServerRule(stateless, update).declare(mean_only=False, elementwise=True), BARRIER
+    )
     return in_regions(averaging(), above, regions=regions, period=period, waits=True)

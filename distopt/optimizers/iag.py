@@ -19,6 +19,7 @@ waiting for everybody.
 
 import optax
 
+from distopt.declarations import is_elementwise
 from distopt.optimizers.parts import GRADIENT
 from distopt.optimizers.parts.table import Table
 from distopt.rules import Commits, DistributedOptimizer, Params, ServerRule, State, Update
@@ -43,4 +44,6 @@ def iag(*, local: optax.GradientTransformation, forget_after: int | None) -> Dis
         step, optimizer = local.update(table.mean(forget_after), optimizer, center)
         return Update(optax.apply_updates(center, step), (optimizer, table))
 
-    return DistributedOptimizer(GRADIENT, ServerRule(init, update))
+    return DistributedOptimizer(
+        GRADIENT, ServerRule(init, update).declare(mean_only=False, elementwise=is_elementwise(local))
+    )

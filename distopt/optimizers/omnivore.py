@@ -18,6 +18,7 @@ group's gradient is the mean over its workers. Groups are workers with neighbour
 
 import optax
 
+from distopt.declarations import elementwise, is_elementwise
 from distopt.optimizers.parts import additive, mean
 from distopt.optimizers.synchronous import synchronous
 from distopt.rules import ALL, DistributedOptimizer, Synchrony
@@ -35,5 +36,5 @@ def omnivore(*, groups: int, momentum: float, local: optax.GradientTransformatio
     require_whole("groups", groups)
     require_number("momentum", momentum, least=-1, most=1, below=True)
     tx = optax.chain(local, optax.trace(momentum)) if momentum else local
-    server = additive(tx, mean)
+    server = additive(elementwise(tx, is_elementwise(local)), mean)
     return synchronous(local=local)._replace(server=server, synchrony=Synchrony(ALL, groups=groups))

@@ -57,4 +57,4 @@ def rescaled(*, limit: float | None) -> DistributedOptimizer:
         step = weighted_sum(weight, commits.message)
         return Update(jax.tree.map(jnp.add, center, step), state, metrics={"weight": weight})
 
-    return DistributedOptimizer(DELTA, ServerRule(init, update))
+    return DistributedOptimizer(DELTA, ServerRule(init, update).declare(mean_only=False, elementwise=True))

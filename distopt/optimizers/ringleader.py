@@ -29,6 +29,7 @@ import jax
 import jax.numpy as jnp
 import optax
 
+from distopt.declarations import is_elementwise
 from distopt.optimizers.parts import GRADIENT, weighted_sum
 from distopt.rules import Commits, DistributedOptimizer, Params, ServerRule, State, Update
 from distopt.settings import require_whole
@@ -108,7 +109,9 @@ def ringleader(*, local: optax.GradientTransformation, forget_after: int | None)
         delay = jnp.minimum(before.moves - before.pulled[commits.worker], commits.staleness).astype(jnp.float32)
         return Update(center, (optimizer, state), metrics={"delay": delay})
 
-    return DistributedOptimizer(GRADIENT, ServerRule(init, update))
+    return DistributedOptimizer(
+        GRADIENT, ServerRule(init, update).declare(mean_only=False, elementwise=is_elementwise(local))
+    )
 
 
 def _choose(which: jax.Array, one: Any, other: Any) -> Any:

@@ -131,7 +131,7 @@ def sandblaster(
     )
     return DistributedOptimizer(
         worker,
-        ServerRule(init, update),
+        ServerRule(init, update).declare(mean_only=False, elementwise=False),
         local=optax.identity(),
         warnings=_warnings(portions),
         result=Result(lambda state: state.memory.params),

@@ -80,4 +80,6 @@ def scaffold(*, learning_rate: float) -> DistributedOptimizer:
         return Update(center, state, replies)
 
     worker = WorkerRule(commit, adopt, init, sends="several", steps=Steps("both", correct=correct))
-    return DistributedOptimizer(worker, ServerRule(stateless, update), BARRIER)
+    return DistributedOptimizer(
+        worker, ServerRule(stateless, update).declare(mean_only=True, elementwise=True), BARRIER
+    )

@@ -10,9 +10,9 @@ the order `atc`.
     overlap = V > 0:   a worker keeps its own share at once, and hears what its neighbours sent V rounds ago
 
 It then waits for nobody who is at most V rounds behind. This is overlap SGP (OSGP). In the first V rounds nothing
-arrives, and it keeps what it sends as well: else w would fall towards 0, and steps of θ = x / w would grow.
+arrives, so w falls to Pₖₖ to the power V and the steps of θ = x / w grow by as much: keep V small on dense graphs.
 
-From then on Σ x, with what is on its way, changes by the u alone, and Σ w stays as it is; without an overlap it is n. A
+Counting what is in flight, Σ x changes by the u alone and Σ w stays n, so θ moves at the nominal learning rate. A
 worker that is done takes its share of both along, so that the mean of the others is that of what they have.
 
 Source: M. Assran, N. Loizou, N. Ballas, M. Rabbat, "Stochastic Gradient Push for Distributed Deep Learning", 2019
@@ -59,4 +59,4 @@ def sgp(*, overlap: int) -> DistributedOptimizer:
         overlap: V ≥ 0, rounds after which a message is heard.
     """
     require_whole("overlap", overlap, least=0)
-    return in_rounds(WorkerRule(_commit, _adopt, _init), lag=overlap, needs=any_graph)
+    return in_rounds(WorkerRule(_commit, _adopt, _init), lag=overlap, needs=any_graph, push_sum=True)

@@ -13,6 +13,7 @@ workers keep or reset their own momentum; the paper tries both.
 
 import optax
 
+from distopt.declarations import elementwise
 from distopt.optimizers.parts import DELTA, additive, mean
 from distopt.rules import BARRIER, DistributedOptimizer
 from distopt.settings import require_number
@@ -28,4 +29,4 @@ def slowmo(*, momentum: float, learning_rate: float) -> DistributedOptimizer:
     require_number("momentum", momentum, positive=False, most=1, below=True)
     require_number("learning_rate", learning_rate)
     outer = optax.chain(optax.trace(momentum), optax.scale(learning_rate))
-    return DistributedOptimizer(DELTA, additive(outer, mean), BARRIER)
+    return DistributedOptimizer(DELTA, additive(elementwise(outer), mean), BARRIER)

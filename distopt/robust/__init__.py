@@ -13,7 +13,7 @@ import jax.numpy as jnp
 
 from distopt.robust import attacks, folds
 from distopt.robust.attacks import attackers
-from distopt.rules import Commits, DistributedOptimizer, Message, Params, State, Update, Window
+from distopt.rules import Commits, DistributedOptimizer, Message, Params, ServerRule, State, Update, Window
 from distopt.trees import norms, sample
 
 __all__ = ["attacked", "attackers", "folded"]
@@ -66,7 +66,7 @@ def folded(optimizer: DistributedOptimizer, settings: Settings, workers: int) ->
         return result._replace(state=Folding(result.state, kept), metrics=metrics, norm=norms(commits.message))
 
     return _whole(optimizer)._replace(
-        server=server._replace(init=init, update=update),
+        server=ServerRule(init, update).declare(mean_only=False, elementwise=fold.elementwise and server.elementwise),
         result=inside and inside.within(lambda state: state.rule),
     )
 
@@ -110,7 +110,9 @@ def attacked(optimizer: DistributedOptimizer, settings: Settings, workers: int) 
 
     return _whole(optimizer)._replace(
         worker=worker._replace(commit=commit, sends="several") if attack.random else worker,
-        server=server._replace(update=update),
+        server=server._replace(update=update).declare(
+            mean_only=False, elementwise=not attack.random and server.elementwise
+        ),
         warnings=warnings,
     )
 

@@ -60,6 +60,7 @@ class Fold(NamedTuple):
     of: Callable[[Message, State], tuple[Message, State]]
     least: int = 3  # the fewest messages in which it can tell whom to leave out
     init: Callable[[Params], State] = _nothing
+    elementwise: bool = False  # it folds every coordinate by itself
 
 
 def minority(q: int) -> int:
@@ -73,7 +74,7 @@ def median() -> Fold:
     def of(messages: Message, state: State) -> tuple[Message, State]:
         return jax.tree.map(middle, messages), state
 
-    return Fold(of)
+    return Fold(of, elementwise=True)
 
 
 def trimmed_mean(*, faulty: int | None) -> Fold:
@@ -87,7 +88,7 @@ def trimmed_mean(*, faulty: int | None) -> Fold:
     def of(messages: Message, state: State) -> tuple[Message, State]:
         return jax.tree.map(lambda leaf: _trimmed(leaf, count(len(leaf))), messages), state
 
-    return Fold(of, least=_twice(faulty) + 1)
+    return Fold(of, least=_twice(faulty) + 1, elementwise=True)
 
 
 def krum(*, faulty: int | None) -> Fold:

@@ -20,11 +20,12 @@ from rich.console import Console
 from distopt import config as configuration
 from distopt import process
 from distopt.errors import DistoptError, unwritten
-from distopt.files.lock import Claim
+from distopt.files.lock import Claim, is_free
 from distopt.runner import run as runner
-from distopt.runner.finished import History, Past, claim, is_free
+from distopt.runner.finished import History, Past, claim
 from distopt.runs import provenance
 from distopt.settings import changed, numbers
+from distopt.signals import Interrupt, as_keyboard_interrupt
 
 if TYPE_CHECKING:
     from distopt.runs.results import Run
@@ -85,11 +86,13 @@ class Made(NamedTuple):
     runs: Sequence["Run | Past | str | None"]  # or why there are no results; None: the run was not started
     seconds: float = 0.0
     elsewhere: bool = False  # another process is making them
+    signalled: bool = False  # a stop signal came, possibly after their training had ended
 
     @property
     def interrupted(self) -> bool:
-        """Whether Ctrl-C ended one of them."""
-        return any(not isinstance(run, str | None) and run.status == "interrupted" for run in self.runs)
+        """Whether a signal asked to stop while they were made."""
+        ended = (run.status for run in self.runs if not isinstance(run, str | None))
+        return self.signalled or "interrupted" in ended
 
 
 def attempt(
@@ -127,7 +130,7 @@ def _found(job: Job, console: Console, *, alone: bool) -> Past | Job:
     if cut is None:
         _make_way(job, history, console)
         return job
-    return job._replace(config=configuration.resuming(cut))
+    return job._replace(config=configuration.continuing(job.config, cut))
 
 
 def _make_way(job: Job, history: History, console: Console) -> None:
@@ -144,10 +147,10 @@ def _make_way(job: Job, history: History, console: Console) -> None:
 
 def _carry_out(configs: Sequence[DictConfig], console: Console, said: set[str] | None) -> Made:
     """Make runs together; every end but Ctrl-C is a result. If they cannot be made together, each is made alone."""
-    started = time.monotonic()
+    started, interrupt = time.monotonic(), Interrupt(listens=True)
     try:
-        runs = runner.run_together(configs, console, signals=True, said=said)
-        return Made(runs, time.monotonic() - started)
+        runs = runner.run_together(configs, console, interrupt=interrupt, said=said)
+        return Made(runs, time.monotonic() - started, signalled=interrupt())
     except DistoptError as error:
         reason = str(error)
     except OSError as error:
@@ -155,15 +158,15 @@ def _carry_out(configs: Sequence[DictConfig], console: Console, said: set[str] |
     except Exception as error:  # no bug, here or in a library, may end a long sweep
         traceback.print_exc()
         reason = f"{type(error).__name__}: {error}"
-    if len(configs) == 1:
-        return Made([reason])
+    if len(configs) == 1 or interrupt():
+        return Made([reason] * len(configs), signalled=interrupt())
     each: list[Run | Past | str | None] = []
     for config in configs:  # one of them may be to blame
         made = _carry_out([config], console, said)
         each += made.runs
         if made.interrupted:
             break
-    return Made([*each, *[None] * (len(configs) - len(each))], time.monotonic() - started)
+    return Made([*each, *[None] * (len(configs) - len(each))], time.monotonic() - started, signalled=made.signalled)
 
 
 def set_up(threads: int) -> None:
@@ -193,10 +196,10 @@ def attempt_elsewhere(jobs: Sequence[Job]) -> Made:
     """Make runs together in another process than the sweep's, which only then minds Ctrl-C."""
     signal.signal(signal.SIGINT, signal.default_int_handler)
     try:
-        with _AT_WORK:
+        with _AT_WORK, as_keyboard_interrupt():
             return attempt(jobs, Console(quiet=True))
     except KeyboardInterrupt:  # pressed before the first run began
-        return Made([None] * len(jobs))
+        return Made([None] * len(jobs), signalled=True)
     finally:
         be_idle()
 

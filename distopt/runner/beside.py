@@ -40,6 +40,11 @@ class Lane:
             self.end()
             return self.begin(jobs)
 
+    def stop(self) -> None:
+        """Ask the process to save its run and stop; a signal may have reached the parent alone."""
+        for process in self._pool._processes.values() if self._pool else ():
+            process.terminate()
+
     def end(self) -> None:
         """End the process; a new one will take its place if there is more to make."""
         if self._pool:
@@ -91,6 +96,8 @@ def _spread(
                 done, _ = wait(under_way, return_when=FIRST_COMPLETED)
             except KeyboardInterrupt:
                 pressed = stopped = True
+                for lane, _ in under_way.values():
+                    lane.stop()
                 continue
             for future in done:
                 lane, numbers = under_way.pop(future)
@@ -103,6 +110,8 @@ def _spread(
                 if made:
                     yield numbers, made
     finally:
+        for lane, _ in under_way.values():
+            lane.stop()
         for lane in lanes:
             lane.end()
     if pressed:

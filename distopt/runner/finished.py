@@ -6,8 +6,7 @@ from collections.abc import Iterable, Mapping
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from distopt.errors import ResultsError
-from distopt.files.lock import Claim, Lock
+from distopt.files.lock import Claim, is_free
 from distopt.files.untrusted import BROKEN, read_mapping, reason
 from distopt.records import ANSWERED, FINISHED
 from distopt.runs import checkpoints
@@ -68,11 +67,11 @@ class History:
         found = [past for past in self._past.get(fingerprint, []) if folder in (None, past.folder)]
         return next((past for past in found if past.code == code), found[-1] if found else None)
 
-    def unfinished(self, fingerprint: str, code: str, folder: Path | None = None) -> Path | None:
-        """Return a run of the same configuration, by the same code, that was cut off and can go on; see `answer`."""
-        cut = [past.folder for past in self._cut.get(fingerprint, []) if past.code == code]
+    def unfinished(self, fingerprint: str, code: str | None, folder: Path | None = None) -> Path | None:
+        """Return a run of the same configuration, by the same code (None: any), that can be resumed; see `answer`."""
+        cut = [past.folder for past in self._cut.get(fingerprint, []) if code in (None, past.code)]
         cut = [each for each in cut if folder in (None, each)]
-        return next((each for each in cut if checkpoints.exists(each) and is_free(each)), None)
+        return next((each for each in reversed(cut) if checkpoints.exists(each) and is_free(each)), None)
 
     def has(self, fingerprint: str, folder: Path) -> bool:
         """Return whether a folder holds a run of a configuration, however it ended."""
@@ -97,15 +96,6 @@ class History:
 def claim(output: str | Path, fingerprint: str, code: str) -> Claim:
     """Return a lock on making a run, which one process at a time has."""
     return Claim(Path(output).absolute() / f".{fingerprint[:16]}-{code[:16]}.claim")
-
-
-def is_free(folder: Path) -> bool:
-    """Return whether no process is at work on a run."""
-    try:
-        Lock(folder).release()
-    except ResultsError:
-        return False
-    return True
 
 
 def expect(workloads: Iterable[str], history: History, so_far: Iterable[float] = ()) -> tuple[float | None, int]:

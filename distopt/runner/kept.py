@@ -1,6 +1,7 @@
 """What is kept of one run: its folder, what `run.json` says, and the trackers that follow it."""
 
 from collections.abc import Mapping
+from contextlib import ExitStack
 from typing import TYPE_CHECKING, Any
 
 import jax
@@ -9,6 +10,7 @@ from rich.console import Console
 from distopt import config as configuration
 from distopt.errors import unwritten
 from distopt.files.atomic import write_atomically
+from distopt.files.lock import Lock
 from distopt.records import SHOWN, News, Outcome
 from distopt.robust import attackers
 from distopt.runner.resume import Cut
@@ -43,19 +45,21 @@ class Records:
         if not silently:
             self._console.print(f"warning: {warning}", style="yellow", markup=False, soft_wrap=True, highlight=False)
 
-    def open(self) -> None:
-        """Make the folder, or open the one of the run to resume."""
+    def open(self, locks: ExitStack) -> None:
+        """Make the folder, or open the one of the run to resume; it stays locked until `locks` closes at most."""
         config, cut = self._experiment.config, self._cut
         folder = cut.folder if cut else make_folder(config, self._info)
+        lock = cut.lock if cut else Lock(folder)
+        locks.callback(lock.release)
         self._tracking = Tracking(config, self._info, folder, self._experiment.evaluate_every, self.warn)
         for problem in cut.problems if cut else ():
             self.warn(problem)
-        self._recorder = Recorder(folder, self._info, cut and cut.lock, cut and cut.start)
+        self._recorder = Recorder(folder, self._info, lock, cut and cut.start)
         if cut:
-            self._undo(cut.reason)
+            self._undo(cut.reason, **cut.change)
 
-    def _undo(self, reason: str | None) -> None:
-        lost = self._recorder.undo(reason)
+    def _undo(self, reason: str | None, **notes: Any) -> None:
+        lost = self._recorder.undo(reason, **notes)
         self._tracking.undo(lost["update"])
         words = "goes on after update {update}; {lost_updates} later updates ({lost_commits} commits) are undone"
         told = f"{f'{reason}: ' if reason else ''}{words.format(**lost)}"

@@ -1,10 +1,7 @@
 """One run from its configuration to its folder: the only place where launchers, recorder and display meet."""
 
-import signal
-import sys
 from collections.abc import Mapping, Sequence
-from contextlib import suppress
-from types import FrameType
+from contextlib import ExitStack
 from typing import TYPE_CHECKING, Any
 
 import jax
@@ -12,14 +9,15 @@ from omegaconf import DictConfig, OmegaConf
 from rich.console import Console
 
 from distopt import config as configuration
-from distopt import garbage, process
+from distopt import garbage
 from distopt.errors import ConfigError, DistoptError, out_of_memory, unwritten
 from distopt.launchers import launcher as launcher_of
 from distopt.records import Outcome, Watch
 from distopt.runner.display import Display
 from distopt.runner.kept import Records
-from distopt.runner.resume import pick_up
+from distopt.runner.resume import Cut, earlier_attempt, pick_up
 from distopt.runs.checkpoints import wanted
+from distopt.signals import Interrupt
 from distopt.training import adding, building, devices, shape_check
 from distopt.training.experiment import Experiment
 from distopt.training.warnings import warnings_of
@@ -29,44 +27,6 @@ if TYPE_CHECKING:
 
 
 ABORTED = "aborted"
-
-
-class Interrupt:
-    """Turns the first SIGINT, SIGTERM or SIGHUP into a request to stop, the second into KeyboardInterrupt."""
-
-    def __init__(self, *, listens: bool) -> None:
-        """Prepare; without `listens` signals are left to the caller."""
-        self.requested = False
-        self._numbers = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP) if listens else ()
-        self._previous: dict[int, Any] = {}
-
-    def __enter__(self) -> "Interrupt":
-        """Install the handlers; outside the main thread signals are left alone."""
-        try:
-            for number in self._numbers:
-                if signal.getsignal(number) is not signal.SIG_IGN:  # as of `nohup`
-                    self._previous[number] = signal.signal(number, self._handle)
-        except ValueError:
-            pass
-        return self
-
-    def __exit__(self, *_: object) -> None:
-        """Restore the handlers."""
-        for number, handler in self._previous.items():
-            signal.signal(number, handler)
-
-    def __call__(self) -> bool:
-        """Return whether the run should stop."""
-        return self.requested
-
-    def _handle(self, number: int, frame: FrameType | None) -> None:
-        del frame
-        if self.requested:
-            raise KeyboardInterrupt
-        self.requested = True
-        process.mute_unread_output()
-        with suppress(OSError):  # the reader may go at this very moment
-            print(f"distopt: {signal.Signals(number).name}: stopping; once more to abort at once", file=sys.stderr)
 
 
 def run(
@@ -82,7 +42,7 @@ def run(
         config: as composed by Hydra (`distopt.config.compose`), or the same as plain containers.
         console: where progress is shown; None: nowhere.
         watch: started with the command; None: starts now.
-        signals: take SIGINT, SIGTERM and SIGHUP as requests to stop, which end the run as `interrupted`. Without it
+        signals: take `distopt.signals.STOP_SIGNALS` as requests to stop, which end the run as `interrupted`. Without it
             they are the caller's; a KeyboardInterrupt is raised again once the run has kept what there is.
 
     Raises:
@@ -92,7 +52,9 @@ def run(
     composed = config if isinstance(config, DictConfig) else configuration.from_plain(config)
     if composed.get("seeds") is not None:
         raise ConfigError(f"seeds={composed.seeds} are several runs: use `distopt run`, or call this once per seed")
-    (finished,) = run_together([composed], console, watch, signals=signals)
+    if folder := earlier_attempt(configuration.validate(composed), console or Console(quiet=True)):
+        composed = configuration.continuing(composed, folder)
+    (finished,) = run_together([composed], console, watch, interrupt=Interrupt(listens=signals))
     return finished
 
 
@@ -101,7 +63,7 @@ def run_together(
     console: Console | None = None,
     watch: Watch | None = None,
     *,
-    signals: bool = False,
+    interrupt: Interrupt | None = None,
     said: set[str] | None = None,
 ) -> list["Run"]:
     """Run experiments that differ only in seed and numbers; several need a launcher with `TOGETHER`. See `run`.
@@ -112,19 +74,39 @@ def run_together(
     watch = watch or Watch()
     console = console or Console(quiet=True)
     plain = [configuration.located(configuration.validate(config)) for config in configs]
-    cuts = [pick_up(each) if each["resume"] else None for each in plain]
+    interrupt = interrupt or Interrupt(listens=False)
+    with ExitStack() as locks:
+        cuts = [pick_up(each, locks) if each["resume"] else None for each in plain]
+        built, records = _prepare(plain, cuts, console, set() if said is None else said)
+        with interrupt:
+            for record in records:
+                record.open(locks)
+            for start in [cut.start for cut in cuts if cut and cut.start]:
+                watch.add(start.numbers["seconds"])
+            outcomes = _drive(built, launcher_of(plain[0]), records, watch, console, interrupt)
+            watch.enter("evaluate")
+            seconds = {phase: value / len(built) for phase, value in watch.seconds.items()}
+            finished = [record.finish(outcome, seconds) for record, outcome in zip(records, outcomes, strict=True)]
+    if not interrupt.listens and any(outcome.reason == ABORTED for outcome in outcomes):
+        raise KeyboardInterrupt
+    return finished
+
+
+def _prepare(
+    plain: Sequence[Mapping[str, Any]], cuts: Sequence[Cut | None], console: Console, said: set[str]
+) -> tuple[list[Experiment], list[Records]]:
+    """Build and check experiments, and show their warnings; nothing is written yet."""
     devices.ask(plain[0])
     first = building.build(plain[0])
     for cut in filter(None, cuts):
         cut.check(first.dataset)
     built = [first, *(building.build(each, first.dataset) for each in plain[1:])]
     built = [each._replace(start=cut and cut.start) for each, cut in zip(built, cuts, strict=True)]
-    launcher, found = launcher_of(configs[0]), check(built)
+    launcher, found = launcher_of(plain[0]), check(built)
     records = [
         Records(experiment, launcher.CLOCK, len(built), console, cut)
         for experiment, cut in zip(built, cuts, strict=True)
     ]
-    said = set() if said is None else said
     for line in first.dataset.told if first.dataset else ():
         if line not in said:
             console.print(line, markup=False, soft_wrap=True, highlight=False)
@@ -132,17 +114,7 @@ def run_together(
     for i, (record, warnings) in enumerate(zip(records, found, strict=True)):
         for warning in warnings:
             record.warn(warning, silently=i > 0)
-    for record in records:
-        record.open()
-    for start in [cut.start for cut in cuts if cut and cut.start]:
-        watch.add(start.numbers["seconds"])
-    outcomes = _drive(built, launcher, records, watch, console, signals)
-    watch.enter("evaluate")
-    seconds = {phase: value / len(built) for phase, value in watch.seconds.items()}
-    finished = [record.finish(outcome, seconds) for record, outcome in zip(records, outcomes, strict=True)]
-    if not signals and any(outcome.reason == ABORTED for outcome in outcomes):
-        raise KeyboardInterrupt
-    return finished
+    return built, records
 
 
 def check(built: Sequence[Experiment]) -> list[list[str]]:
@@ -188,22 +160,19 @@ def _drive(
     records: Sequence[Records],
     watch: Watch,
     console: Console,
-    signals: bool,
+    interrupted: Interrupt,
 ) -> list[Outcome]:
     """Let the launcher train while its news are recorded and shown; every end becomes an outcome."""
     garbage.look_as_usual()
     updates, outcomes = built[0].expected_updates, dict[int, Outcome]()
-    with (
-        Interrupt(listens=signals) as interrupted,
-        Display(
-            console,
-            title(built),
-            built[0].train_samples,
-            updates,
-            built[0].model.metrics,
-            built[0].optimizer.evaluated_words,
-        ) as display,
-    ):
+    with Display(
+        console,
+        title(built),
+        built[0].train_samples,
+        updates,
+        built[0].model.metrics,
+        built[0].optimizer.evaluated_words,
+    ) as display:
         training = launcher.launch(built, watch, interrupted)
         try:
             for news in training:

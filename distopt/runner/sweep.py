@@ -18,6 +18,7 @@ from distopt.runner.attempts import Job, Made, attempt
 from distopt.runner.beside import side_by_side
 from distopt.runner.finished import History, Past, expect
 from distopt.runner.grouping import MANY, alike, even, in_turn, together, twins_of
+from distopt.runner.resume import by_other_code
 from distopt.runs import provenance
 
 if TYPE_CHECKING:
@@ -142,9 +143,11 @@ class Sweep:
     def _resumed(self, job: Job, history: History) -> Job:
         """Return a job that resumes a run that was cut off, if there is one with a checkpoint, else the same job."""
         if (folder := history.unfinished(job.fingerprint, job.code, job.folder)) is None:
+            if not job.folder and (other := history.unfinished(job.fingerprint, None)):
+                self._say(f"{job.label}: {by_other_code(other)}")
             return job
         self._say(f"{job.label}: goes on in {folder.name}, where it was cut off")
-        return job._replace(config=configuration.resuming(folder))
+        return job._replace(config=configuration.continuing(job.config, folder))
 
     def _make(self, pending: Mapping[int, Job], history: History, elsewhere: list[int]) -> Iterator[tuple[int, End]]:
         """Make the pending runs and yield their ends; stop when one is interrupted.

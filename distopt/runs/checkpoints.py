@@ -16,7 +16,9 @@ import jax
 import jax.numpy as jnp
 import numpy as np
 
+from distopt.compat.checkpoints import migrated
 from distopt.errors import ResultsError
+from distopt.files import formats
 from distopt.files.atomic import replacing, write_atomically
 from distopt.files.npz import read_arrays
 from distopt.files.untrusted import BROKEN, read_mapping, reason, regular
@@ -37,8 +39,10 @@ class Due:
         self._seconds: float | None = settings["seconds"]
         self._update, self._since = update, time.monotonic()
 
-    def __call__(self, update: int) -> bool:
-        """Return whether one is due after an update."""
+    def __call__(self, update: int, stopping: bool = False) -> bool:
+        """Return whether one is due after an update; a run that keeps checkpoints takes one when it is `stopping`."""
+        if stopping and (self._every or self._seconds):
+            return update > self._update
         late = self._seconds is not None and time.monotonic() - self._since >= self._seconds
         return update > self._update and (late or (self._every is not None and update - self._update >= self._every))
 
@@ -106,9 +110,8 @@ def write(folder: Path, checkpoint: Checkpoint) -> None:
         "same": {name: other for name, other in same.items() if other != name},
         "arrays": digest,
     }
-    write_atomically(
-        path.with_suffix(".json"), json.dumps({"content": content, "checksum": _checksum(content)}).encode()
-    )
+    told = {"format": formats.VERSIONS["checkpoint"], "content": content, "checksum": _checksum(content)}
+    write_atomically(path.with_suffix(".json"), json.dumps(told).encode())
     for old in _paths(folder)[KEPT:]:
         _remove(old)
 
@@ -124,14 +127,14 @@ def latest(folder: Path, run: Mapping[str, Any], rows: Mapping[str, int]) -> tup
 
     Args:
         folder: the run's.
-        run: seed, fingerprint and code that it must have.
+        run: seed and fingerprint that it must have.
         rows: the number of rows in each table; a checkpoint that needs more is not used.
     """
     problems: list[str] = []
     for path in _paths(folder):
         try:
             found = read(path)
-            if found.run != run:
+            if not run.items() <= found.run.items():
                 raise ValueError("it is of another run")
             if short := [name for name, count in found.rows.items() if rows.get(name, 0) < count]:
                 raise ValueError(f"rows of {', '.join(short)} before it are missing")
@@ -143,8 +146,13 @@ def latest(folder: Path, run: Mapping[str, Any], rows: Mapping[str, int]) -> tup
 
 
 def read(path: Path) -> Checkpoint:
-    """Read a checkpoint by its JSON file and verify it; raises one of `distopt.files.untrusted.BROKEN`."""
+    """Read a checkpoint by its JSON file and verify it; raises one of `distopt.files.untrusted.BROKEN`.
+
+    Raises:
+        ResultsError: it has a newer format; if it counted as damaged, a resume would delete it.
+    """
     told = read_mapping(path)
+    formats.require_known("checkpoint", told.get("format"), path)
     content = told.get("content")
     if not isinstance(content, dict) or told.get("checksum") != _checksum(content) or set(content) != set(_CONTENT):
         raise ValueError("its checksum is wrong")
@@ -155,7 +163,8 @@ def read(path: Path) -> Checkpoint:
     types = content.pop("types")
     arrays = {name: array.view(jnp.dtype(types[name])) for name, array in read_arrays(archive).items()}
     arrays |= {name: arrays[other] for name, other in content.pop("same").items()}
-    return Checkpoint(**content | {"arrays": arrays})
+    found = Checkpoint(**content | {"arrays": arrays})
+    return found if "format" in told else migrated(found)
 
 
 def forget(folder: Path, after: int) -> None:

@@ -18,10 +18,12 @@ import pyarrow.parquet as pq
 import yaml
 
 from distopt.errors import ResultsError, listed, unwritten
+from distopt.files import formats
 from distopt.files.atomic import replacing, write_atomically
 from distopt.files.lock import Lock
-from distopt.records import COLUMNS, FINISHED, RESTARTS, Checkpoint, News, Outcome
-from distopt.runs import checkpoints
+from distopt.files.untrusted import BROKEN, read_mapping
+from distopt.records import ANSWERED, COLUMNS, FINISHED, RESTARTS, Checkpoint, News, Outcome
+from distopt.runs import checkpoints, trust
 from distopt.runs.growing_table import Stream
 
 if TYPE_CHECKING:
@@ -29,7 +31,7 @@ if TYPE_CHECKING:
 
 RESERVE, RESERVED = ".reserve", 2**18  # bytes reserved for the end of the run, in case the disk fills up
 _YAML: Any = getattr(yaml, "CSafeDumper", yaml.SafeDumper)
-BEGUN = {"schema": 1, "status": "running", "reason": None}
+BEGUN = {"schema": formats.VERSIONS["run"], "status": "running", "reason": None}
 
 
 def make_folder(config: Mapping[str, Any], info: Mapping[str, Any]) -> Path:
@@ -43,6 +45,7 @@ def make_folder(config: Mapping[str, Any], info: Mapping[str, Any]) -> Path:
     try:
         hidden.mkdir(parents=True, exist_ok=True)
         (hidden / "config.yaml").write_bytes(yaml.dump(dict(config), Dumper=_YAML, sort_keys=False).encode())
+        trust.sign(hidden, config)
         (hidden / RESERVE).write_bytes(os.urandom(RESERVED))  # zeros might take no room
         (hidden / "run.json").write_bytes(_json(info))
         for attempt in range(1 if config["name"] else 1000):
@@ -57,8 +60,20 @@ def make_folder(config: Mapping[str, Any], info: Mapping[str, Any]) -> Path:
     finally:
         shutil.rmtree(hidden, ignore_errors=True)
     if config["name"]:
-        raise ResultsError(f"name={name}: {folder} exists; choose another name, or remove it")
+        way = f"continue its run with resume={folder}, or choose another name"
+        way = way if checkpoints.exists(folder) and unfinished(folder) else "choose another name, or remove it"
+        raise ResultsError(f"name={name}: {folder} exists; {way}")
     raise ResultsError(f"output={config['output']}: no free name for the run's folder")
+
+
+def unfinished(folder: Path) -> bool:
+    """Return whether a folder holds a run that has not reached an end of its own."""
+    try:
+        return (
+            read_mapping(folder / "run.json").get("status") not in ANSWERED or not (folder / "summary.json").is_file()
+        )
+    except BROKEN:
+        return False
 
 
 def named_after(fingerprint: str) -> str:
@@ -95,6 +110,7 @@ class Recorder:
         self.folder = folder
         self._last = start and start._replace(arrays={})
         self.info = {"started": datetime.now(UTC).isoformat(), **info, **BEGUN}
+        self._saved: Mapping[str, Any] | None = None
         self._lock = lock or Lock(folder)
         self._streams = {name: Stream(folder / f"{name}.arrow", list(first)) for name, first in COLUMNS.items()}
         self._reserve = folder / RESERVE
@@ -114,17 +130,21 @@ class Recorder:
             run = checkpoints.identity(self.info)
             checkpoints.write(self.folder, news.checkpoint._replace(rows=rows, run=run))
             self._last = news.checkpoint._replace(rows=rows, arrays={})
+        with suppress(OSError):  # `finish` tries again with the reserved space, and reports it
+            self._save(news.center)
 
-    def undo(self, reason: str | None = None) -> dict[str, Any]:
+    def undo(self, reason: str | None = None, **notes: Any) -> dict[str, Any]:
         """Remove what was recorded after the last checkpoint, or everything without one; return its `resumed` entry.
 
         The removed rows are kept below `undone/`, in files numbered like the entries of `resumed` in `run.json`.
         """
-        for name in ("summary.json", "model.npz"):
-            (self.folder / name).unlink(missing_ok=True)
+        (self.folder / "summary.json").unlink(missing_ok=True)
+        if (model := self.folder / "model.npz").exists():  # the resumed run may fail before it has a new one
+            (self.folder / "undone").mkdir(exist_ok=True)
+            model.replace(self.folder / "undone" / model.name)
         resumed = self.info.setdefault("resumed", [])
         update, rows = (self._last.update, self._last.rows) if self._last else (0, {})
-        entry = {"at": datetime.now(UTC).isoformat(), "reason": reason, "update": update}
+        entry = {"at": datetime.now(UTC).isoformat(), "reason": reason, "update": update, **notes}
         entry |= {"lost_updates": 0, "lost_commits": 0}
         for name, stream in self._streams.items():
             undone = stream.cut(rows.get(name, 0))
@@ -192,10 +212,11 @@ class Recorder:
         return replace(run)  # without the tables, which whoever needs them reads anew
 
     def _save(self, center: Mapping[str, Any] | None) -> None:
-        if center is None:
+        if center is None or center is self._saved:
             return
         with replacing(self.folder / "model.npz") as file:
             np.savez(file, **center)
+        self._saved = center
 
     def _write_info(self) -> None:
         write_atomically(self.folder / "run.json", _json(self.info))

@@ -11,15 +11,16 @@ import numpy as np
 import numpy.typing as npt
 import pandas as pd
 
+from distopt.compat.settings import completed
 from distopt.errors import ResultsError
+from distopt.files import formats
 from distopt.files.lock import held
 from distopt.files.untrusted import BROKEN, read_mapping, reason
 from distopt.metrics import convergence
 from distopt.peering import Peering
-from distopt.records import FINISHED, LOSS, Metric
+from distopt.records import ANALYTIC, FINISHED, LOSS, Metric
 from distopt.runs.exchanges import recorded
 from distopt.runs.growing_table import read_table
-from distopt.runs.older import completed
 from distopt.runs.schema import CONFIG, INFO, NUMBER, REQUIRED, Rules, check_mapping, check_table
 from distopt.runs.summary import metrics, summarize, twice
 
@@ -95,6 +96,11 @@ class Run:
     def optimizer(self) -> str:
         """The optimizer's name."""
         return str(self.config["optimizer"]["name"])
+
+    @property
+    def analytic(self) -> bool:
+        """Whether the model is one of the packaged analytic functions."""
+        return self.config.get("model", {}).get("name") in ANALYTIC
 
     @cached_property
     def metrics(self) -> tuple[Metric, ...]:
@@ -211,6 +217,7 @@ def _read_mapping(path: Path, rules: Rules | None = None, keys: Sequence[str] = 
         content = read_mapping(path)
     except BROKEN as error:
         raise ResultsError(f"{path}: cannot be read ({reason(error)}); delete the folder or repeat the run") from None
+    formats.require_known("run", content.get("schema"), path, "schema")
     if absent := [key for key in keys if key not in content]:
         raise ResultsError(f"{path}: has no {', '.join(absent)}; delete the folder or repeat the run")
     check_mapping(path, content, dict.fromkeys(content, NUMBER) if rules is None else rules)

@@ -10,6 +10,7 @@ import pandas as pd
 from distopt.cluster import predict
 from distopt.config import compose, validate
 from distopt.errors import ConfigError, ResultsError
+from distopt.files import formats
 from distopt.files.untrusted import BROKEN, reason, regular
 from distopt.launchers.workload import cluster, experiment_from_config, workload
 from distopt.metrics.traffic import sent
@@ -19,8 +20,6 @@ from distopt.study.answers import SURE
 USUAL = ("synchronous", "averaging", "diloco", "downpour", "dynsgd", "adag", "aeasgd")
 """Optimizers to begin with: with and without a barrier, with short and with long windows."""
 BEST = 4  # of a study that are tried beside these
-PUBLISHED = Path(__file__).parent / "published"
-"""The study that comes with the package."""
 UPDATES = 2000  # that are predicted; by then waiting and staleness are what they stay
 SLOW = 0.5  # of the samples per second of the quickest one
 WAITING = 0.5  # share of the workers' time that is worth a word
@@ -54,6 +53,9 @@ class Ranks(NamedTuple):
     def candidates(self) -> list[str]:
         """The best optimizers of the study, and the usual ones."""
         return [*dict.fromkeys([*list(self.places)[:BEST], *USUAL])]
+
+
+NO_STUDY = Ranks(Path(), {}, {}, 0)
 
 
 def advise(
@@ -140,6 +142,7 @@ def read(folder: Path) -> Ranks:
     Raises:
         ResultsError: no study has written its tables there.
     """
+    formats.check_folder("study", folder)
     try:
         ranking, races, rows = (
             pd.read_csv(regular(folder / f"{name}.csv")) for name in ("ranking", "races", "workloads")

@@ -10,6 +10,7 @@ from pathlib import Path
 import matplotlib
 import pandas as pd
 
+from distopt.files import formats
 from distopt.files.atomic import write_atomically
 from distopt.report.figures.heatmap import times_figure
 from distopt.report.figures.plots import save
@@ -45,7 +46,8 @@ RANKING = (
     "cannot run, it counts as never at the target. *Times as fast as {reference}* is the median over pairs of runs "
     "with equal workload and seed, where both ran, with its exact 95 % interval. *p* is of the sign test, corrected by "
     "Holm's method for all rows. *Surely* means p < 0.05. An interval is for its row alone, and may exclude 1 where p "
-    "is larger."
+    "is larger. Tests and intervals compare the chosen settings, not the optimizers: they leave out the variance of "
+    "the search, and another search may rank differently."
 )
 ENDS = (
     "Times are medians over seeds, final values means; ± and [ ] are 95 % intervals. *More than {reference}* is the "
@@ -79,6 +81,7 @@ def write(study: Study, results: Sequence[Result]) -> Path:
     """
     found = judge(results)
     study.output.mkdir(parents=True, exist_ok=True)
+    formats.stamp_folder("study", study.output)
     for name, table in {"workloads": found.workloads, "ranking": found.ranking, "races": found.races}.items():
         write_atomically(study.output / f"{name}.csv", table.to_csv(index=False, float_format="%.6g").encode())
     names = [each.workload.name for each in results if len(each.tuned) > 1]

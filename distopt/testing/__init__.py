@@ -24,12 +24,24 @@ from distopt import cluster
 from distopt import config as configuration
 from distopt.datasets import Dataset
 from distopt.datasets.dataset import classified
+from distopt.declarations import elementwise
 from distopt.launchers.inprocess import loop
 from distopt.launchers.inprocess.one_by_one import Single
 from distopt.optimizers import GIVEN, LAUNCHER_SETTINGS
 from distopt.records import News, Watch
 from distopt.rules import DistributedOptimizer, Message, State, Window
-from distopt.testing.rules import NEIGHBOURS, WINDOW, WORKERS, check_rules, draws, many, peered, same
+from distopt.testing.rules import (
+    CROWD,
+    NEIGHBOURS,
+    WINDOW,
+    WORKERS,
+    check_declarations,
+    check_rules,
+    draws,
+    many,
+    peered,
+    same,
+)
 from distopt.training import building
 from distopt.training.admission import Admission
 from distopt.training.experiment import Experiment
@@ -126,16 +138,23 @@ def check(factory: Callable[..., DistributedOptimizer], **settings: Any) -> None
     assert same(again.center, trained.center), "the same settings, seed and commit order give other bits"
     other = train(_experiment(optimizer, window, LOGISTIC, seed=1), order)
     assert not same(other.center, trained.center), "another seed gives the same center: it ignores what workers send"
+    try:
+        crowded = _build(factory, settings, CROWD), optimizer.workers or CROWD
+    except ValueError:  # the settings suit only a few workers
+        crowded = optimizer, many(optimizer)
+    check_declarations(*crowded)
 
 
-def _build(factory: Callable[..., DistributedOptimizer], settings: dict[str, Any]) -> DistributedOptimizer:
+def _build(
+    factory: Callable[..., DistributedOptimizer], settings: dict[str, Any], n: int = WORKERS
+) -> DistributedOptimizer:
     taken = GIVEN & set(inspect.signature(factory).parameters)
 
     def build(workers: int) -> DistributedOptimizer:
-        given = {"local": optax.sgd(LEARNING_RATE), "workers": workers}
+        given = {"local": elementwise(optax.sgd(LEARNING_RATE)), "workers": workers}
         return factory(**settings | {name: given[name] for name in taken})
 
-    optimizer = build(WORKERS)
+    optimizer = build(n)
     assert isinstance(optimizer, DistributedOptimizer), (
         f"the factory returns {type(optimizer)}, no DistributedOptimizer"
     )

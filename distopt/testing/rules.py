@@ -14,11 +14,13 @@ from distopt.records import RECORDED
 from distopt.rules import CommitKind, Commits, DistributedOptimizer, Links, Meetings, Params, State, Update, Window
 from distopt.training.trial import landing, trial_commit, trial_window
 from distopt.training.update import idle
+from distopt.training.verification import refutes_elementwise, refutes_mean_only
 from distopt.trees import is_key
 
 WORKERS = 3
 NEIGHBOURS = 4  # workers without a server: of three on a ring, each hears all
 WINDOW = 4
+CROWD = 20  # workers with which declarations are checked: a rule may treat few commits like their mean
 
 
 def many(optimizer: DistributedOptimizer) -> int:
@@ -40,7 +42,7 @@ def peered(optimizer: DistributedOptimizer, workers: int, seed: int = 0) -> Peer
     assert suits, "needs: neither a ring nor a graph in which everybody hears everybody suits the optimizer"
     if isinstance(peers, Meetings):
         return Peering(suits[0], meetings=True, seed=seed)
-    return Peering(suits[0], lag=peers.lag, whole=peers.whole, seed=seed)
+    return Peering(suits[0], lag=peers.lag, whole=peers.whole, seed=seed, push_sum=peers.push_sum)
 
 
 def check_rules(optimizer: DistributedOptimizer) -> None:
@@ -64,6 +66,17 @@ def check_rules(optimizer: DistributedOptimizer) -> None:
     assert random or moved < 1e-6, f"windows that end where they started moved the center by {moved:.3g} at staleness 0"
     for version in range(1, 5):
         examined.exchange(version, sorted((version * q + j) % examined.workers for j in range(q)), step=0.1)
+
+
+def check_declarations(optimizer: DistributedOptimizer, workers: int) -> None:
+    """Raise AssertionError if random commits of so many workers refute what the server rule declares."""
+    params = {"w": jnp.zeros((4, 5)), "b": jnp.zeros(3)}
+    assert not (optimizer.server.mean_only and refutes_mean_only(optimizer, params, workers)), (
+        f"mean_only=True: with {workers} workers the update of their sum differs, or their replies do"
+    )
+    assert not (optimizer.server.elementwise and refutes_elementwise(optimizer, params, workers)), (
+        f"elementwise=True: with {workers} workers the update differs when it is made shard by shard"
+    )
 
 
 def draws(optimizer: DistributedOptimizer) -> bool:

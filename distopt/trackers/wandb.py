@@ -3,7 +3,9 @@
 import os
 from collections.abc import Mapping
 from pathlib import Path
-from typing import Any
+from typing import Any, cast
+
+os.environ.setdefault("WANDB_ERROR_REPORTING", "false")  # an offline run contacts nothing
 
 import wandb
 
@@ -39,7 +41,7 @@ def start(config: Mapping[str, Any], info: Mapping[str, Any], folder: Path, plac
         name=folder.name,
         dir=str(place),
         config={**config, "fingerprint": info["fingerprint"]},
-        mode=os.environ.get("WANDB_MODE", "offline"),
+        mode=cast(Any, os.environ.get("WANDB_MODE", "offline")),
         reinit="create_new",  # runs that train together are open at the same time
         settings=quiet,
     )

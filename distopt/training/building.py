@@ -43,7 +43,7 @@ def build(config: Mapping[str, Any], dataset: Dataset | str | None = "load") -> 
     given = (data.shape, data.classes, data.kind, data.sparse) if data else (None, None)
     model = _attempt(problems, once, models.build, config["model"], *given)
     if model and config["teacher"] is not None:
-        data = _attempt(problems, teacher.bring, data, config["teacher"], config["dataset"])
+        data = _attempt(problems, teacher.bring, data, config["teacher"], config["dataset"], config["trust_code"])
         model = once(distilled, config["distillation"], model, data.kind) if data else None
     workers = min(config["workers"], optimizer.workers or config["workers"])
     divided = _attempt(problems, divide, config, data, workers)
@@ -88,7 +88,7 @@ def peered(config: Mapping[str, Any], optimizer: DistributedOptimizer, workers: 
         return None
     if isinstance(peers, Meetings):
         return Peering(topology, meetings=True, seed=config["seed"])
-    return Peering(topology, lag=peers.lag, whole=peers.whole, seed=config["seed"])
+    return Peering(topology, lag=peers.lag, whole=peers.whole, seed=config["seed"], push_sum=peers.push_sum)
 
 
 def _check_ends(experiment: Experiment) -> None:

@@ -17,6 +17,7 @@ from distopt.schedules import CLOCKS, Clock, Schedule
 from distopt.tasks import Task
 from distopt.training.averaging import metrics_of
 from distopt.training.budget import UNLIMITED
+from distopt.training.cadence import Cadence
 from distopt.training.numbers import Source
 from distopt.training.scheduling import anew
 from distopt.windows import Judged, WhenFree, count, length
@@ -234,7 +235,15 @@ class Experiment(NamedTuple):
 
     @property
     def evaluate_every(self) -> int:
-        """Return the number of updates between two evaluations of the center."""
+        """Return the number of updates between two evaluations of the center, unless the time decides: `cadence`."""
         settings = self.config["evaluate"]
         updates = min(self.expected_updates or 1000, int(self.budget.sum()))  # each takes a local step or more
         return settings["every"] or max(1, updates // settings["points"])
+
+    def cadence(self) -> Cadence:
+        """Return a new record of which updates are evaluated."""
+        settings, seconds = self.config["evaluate"], self.config["stop"]["seconds"]
+        if settings["every"] or seconds is None:
+            return Cadence(self.evaluate_every)
+        counted = self.limited or self.expected_updates
+        return Cadence(self.evaluate_every if counted else None, seconds / settings["points"])

@@ -9,18 +9,14 @@ from itertools import pairwise
 from typing import Any, NamedTuple
 
 import jax
-import jax.numpy as jnp
 import numpy as np
 
+from distopt import local
 from distopt.files.untrusted import reason
-from distopt.rules import Commits, DistributedOptimizer, Params, WhenFree
+from distopt.rules import Params, WhenFree
 from distopt.training.experiment import Experiment
 from distopt.training.shapes import Shapes, shapes
-from distopt.training.trial import trial_commit
-from distopt.training.two_ways import MOST, drawn, two_ways
-from distopt.trees import repeated
-
-CLOSE = 1e-5  # relative; a norm over a part is far from that over everything
+from distopt.training.verification import refutes_elementwise
 
 
 class Part(NamedTuple):
@@ -68,7 +64,7 @@ def part_of(layout: Shapes, part: Part) -> Shapes:
 
 
 def inseparable(experiment: Experiment) -> str | None:
-    """Return why an update cannot be made part by part; None: it can, as is tried with random messages."""
+    """Return why an update cannot be made part by part; None: it can. See `ServerRule.declare`."""
     rules = experiment.optimizer
     if rules.worker.pull:
         return "its workers fetch the center before each commit, which only one server can answer"
@@ -78,50 +74,21 @@ def inseparable(experiment: Experiment) -> str | None:
         return "its workers start one after the other from the center, which only one server can give them"
     if rules.result is not None or rules.average is not None:
         return "it evaluates more than the center"
-    if experiment.config["fold"]["name"] in ("krum", "multi_krum"):
-        return "each server would choose other messages"
-    if rules.worker.sends == "gradient":  # the server runs the local method
-        for key in ("decayed", "max_norm"):
-            if experiment.config["local"].get(key) is not None:
-                return f"local.{key} needs whole arrays and their names, and servers have pieces"
     layout = shapes(experiment)
     if not all(_alike(tree, layout.params) for tree in (layout.message, layout.reply)):
         return "its messages are no such trees as the parameters, so they cannot be cut like them"
+    declared = rules.server.elementwise
+    if not declared and rules.worker.sends == "gradient" and (setting := local.coupling(experiment.config["local"])):
+        return f"{setting} needs whole arrays at the server, and each has only a shard"
     try:
-        if all(equal for _, equal in two_ways(experiment, "parts", _trial, layout.params, MOST, CLOSE)):
-            return None
-    except (TypeError, ValueError) as error:
+        if declared is False or refutes_elementwise(rules, layout.params, experiment.workers):
+            fold = experiment.config["fold"]["name"]
+            return f"its update{f' with fold={fold}' * (fold != 'mean')} needs all parameters at once, as for a norm"
+    except (TypeError, ValueError, LookupError) as error:
         return f"its update cannot be tried in parts ({reason(error)})"
-    return "its update needs all parameters at once, as for a norm"
+    return None
 
 
 def _alike(tree: Any, params: Params) -> bool:
     one, other = ([(leaf.shape, leaf.dtype) for leaf in jax.tree.leaves(each)] for each in (tree, params))
     return one == other
-
-
-def _trial(rules: DistributedOptimizer, params: Params, q: int, scale: float) -> tuple[Any, Any]:
-    """Return center and replies after two updates of q random messages: made as a whole, and in two parts."""
-
-    message = repeated(trial_commit(rules, params)[0], q)
-    messages = [drawn(jax.random.key(key), message, scale) for key in (1, 2)]
-    seen = drawn(jax.random.key(3), repeated(params, q), 1.0)  # each worker has pulled another center
-
-    def update(center: Any, told: Sequence[Any], pulled: Any) -> Any:
-        state, found = rules.server.init(center, q), []
-        for each in told:
-            commits = Commits(jnp.arange(q), jnp.arange(q), each, pulled, jnp.ones(q, jnp.int32))
-            result = rules.server.update(commits, state, center)
-            center, state = result.center, result.state
-            found.append((center, result.replies))
-        return found
-
-    one, other = [], []
-    whole = update(params, messages, seen)
-    for part in divide(params, 2):
-        cuts = jax.vmap(lambda tree, part=part: cut(tree, part))
-        made = update(cut(params, part), [cuts(message) for message in messages], cuts(seen))
-        for (center, replies), (own, told) in zip(whole, made, strict=True):
-            one.append((cut(center, part), () if replies is None else cuts(replies)))
-            other.append((own, () if told is None else told))
-    return one, other

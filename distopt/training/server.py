@@ -16,7 +16,7 @@ from distopt.training.admission import Admission, Verdict
 from distopt.training.messages import Applied, Delivery, Diverged, Dropped, Misfit, diverged
 from distopt.training.nonfinite import sift
 from distopt.training.trial import trial_commit
-from distopt.training.update import Folded, compile_fold, distance_program, idle
+from distopt.training.update import Folded, compile_fold, distance_program, finish, idle
 from distopt.trees import fetched, tree_bytes
 
 
@@ -166,18 +166,18 @@ class Server:
         if not held or self._emptied:
             return
         self._emptied = True
-        self._idle(self.optimizer.synchrony.period - held)
+        self._idle(self.optimizer.synchrony.period - held, finish)
         self.admission.version += 1
 
-    def _idle(self, updates: int) -> None:
+    def _idle(self, updates: int, make: Callable[..., tuple[Params, State]] = idle) -> None:
         """Apply updates without commits: the rule counts them, and they add nothing."""
-        self.center, self.state = self._idle_program(self.center, self.state, np.int32(updates))
+        self.center, self.state = self._idle_program(make, self.center, self.state, np.int32(updates))
 
     @cached_property
     def _idle_program(self) -> Callable[..., tuple[Params, State]]:
         message, _ = jax.eval_shape(lambda center: trial_commit(self.optimizer, center), self.center)
         quorum = self.optimizer.synchrony.quorums(len(self.pulled))[-1]
-        return jax.jit(lambda center, state, updates: idle(self.optimizer, center, state, message, updates, quorum))
+        return jax.jit(lambda make, c, state, n: make(self.optimizer, c, state, message, n, quorum), static_argnums=0)
 
     @property
     def result(self) -> Params | Evaluated:

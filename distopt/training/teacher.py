@@ -18,6 +18,7 @@ from distopt.files.npz import read_arrays
 from distopt.files.untrusted import BROKEN, reason
 from distopt.records import Kind
 from distopt.rules import Params
+from distopt.runs import trust
 from distopt.tasks import ModelState, Task
 from distopt.tasks.distillation import LESSONS
 from distopt.training import statistics
@@ -36,13 +37,14 @@ class Teacher(NamedTuple):
     arrays: Mapping[str, np.ndarray]  # by name, with a leading axis of members; of a center, one
 
 
-def bring(data: Dataset | None, folder: str, settings: Mapping[str, Any]) -> Dataset:
+def bring(data: Dataset | None, folder: str, settings: Mapping[str, Any], trusted: bool = False) -> Dataset:
     """Return data with their teacher, checked by its shapes alone; `hear` lets it speak.
 
     Args:
         data: of the student; those that have a teacher already keep it.
         folder: of a finished run.
         settings: of the data.
+        trusted: whether a foreign folder may name unpackaged code.
 
     Raises:
         ConfigError: no finished run with a model is there, or it is not one for these data.
@@ -54,6 +56,8 @@ def bring(data: Dataset | None, folder: str, settings: Mapping[str, Any]) -> Dat
         has = f"no teacher is heard on {models.WORDS[data.kind] if data else 'dataset=none'}"
         has = "a text has too many tokens to hear it on each" if data and data.kind == "tokens" else has
         raise ConfigError(f"teacher={folder}: {has}; choose data with {' or '.join(LESSONS)}, or leave teacher out")
+    if not trusted:
+        trust.require(teacher.folder, {"model": teacher.config["model"]}, "trust_code=true")
     _check_samples(teacher, info, data)
     _check_terms(teacher, info, data, settings)
     return data._replace(teacher=teacher._replace(arrays=_members(teacher, data)))

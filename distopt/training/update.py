@@ -66,6 +66,15 @@ def idle(
     return jax.lax.fori_loop(0, updates, one, (center, state))
 
 
+def finish(
+    optimizer: DistributedOptimizer, center: Params, state: State, message: Message, updates: Any, quorum: int
+) -> tuple[Params, State]:
+    """Return center and state after the `idle` updates that complete the last period of a run; pure."""
+    if flush := getattr(optimizer.server.update, "flush", None):  # see `distopt.compat.rules`
+        return flush(state, center), state
+    return idle(optimizer, center, state, message, updates, quorum)
+
+
 def distances(center: Params, pulled: Params | None, q: int) -> jax.Array:
     """Return ‖θ̃ − pulled‖₂ of q commits, shape (q,); `pulled` has a leading axis q, None means `center` itself."""
     return jnp.zeros(q) if pulled is None else norms(jax.tree.map(jnp.subtract, center, pulled))

@@ -1,7 +1,10 @@
 """What may distort the results of a run, said before it begins."""
 
 from distopt.rules import Judged, WhenFree
+from distopt.training.adding import unwrapped
 from distopt.training.experiment import Experiment
+
+LEAST_MASS = 0.05
 
 
 def warnings_of(experiment: Experiment) -> list[str]:
@@ -22,7 +25,7 @@ def warnings_of(experiment: Experiment) -> list[str]:
             f"fragments.count={fragments}: some workers have only {fewest} windows, and never exchange the rest of the "
             "model; set a shorter optimizer.window"
         )
-    words += uneven(experiment) + _apart(experiment)
+    words += uneven(experiment) + _apart(experiment) + _undeclared(experiment) + _drained(experiment)
     words += _uncovered(experiment) + _noisy(experiment) + _unforeseen(experiment)
     return words + experiment.optimizer.warnings(experiment.workers, experiment.window)
 
@@ -54,6 +57,35 @@ def _apart(experiment: Experiment) -> list[str]:
         return []
     return [
         f"regions make about {each} updates, and exchange only when training ends; set optimizer.period={each} or less"
+    ]
+
+
+def _undeclared(experiment: Experiment) -> list[str]:
+    """Return a warning for each property of the server rule that the run relies on, and that was only probed."""
+    config = experiment.config
+    needed = {
+        "mean_only": experiment.together or config["fold"]["name"] != "mean",
+        "elementwise": config["launcher"].get("servers", 1) > 1,
+    }
+    return [
+        f"optimizer={config['optimizer']['name']}: the run is correct only if its server rule is {name}, which it does "
+        f"not declare and random commits cannot prove; if it is, say so with `ServerRule.declare({name}=True)`"
+        for name in needed
+        if needed[name] and getattr(unwrapped(config).server, name) is None
+    ]
+
+
+def _drained(experiment: Experiment) -> list[str]:
+    """Return a warning if almost all push-sum mass is in flight before the first message arrives."""
+    peering, workers = experiment.peering, range(experiment.workers)
+    if not (peering and peering.push_sum and peering.lag):
+        return []
+    left = float(peering.heard(1, workers).weights[:, 0].min()) ** peering.lag
+    if left >= LEAST_MASS:
+        return []
+    return [
+        f"topology={peering.topology.name} with overlap {peering.lag}: push-sum weights fall to {left:.2g} before "
+        "a message arrives, and steps are divided by them; if it diverges, take less overlap or topology=one_peer"
     ]
 
 

@@ -19,8 +19,9 @@ from distopt.settings import problem
 from distopt.training import building, devices
 from distopt.tuning.contenders import Contender
 from distopt.tuning.goal import Goal
+from distopt.tuning.journal import journal, turn
 from distopt.tuning.settings import KEPT, REFERENCE, Settings
-from distopt.tuning.trials import AT_RANDOM, Trials, journal, turn
+from distopt.tuning.trials import AT_RANDOM, Trials
 
 Runs = tuple[Run | None, ...]  # one per seed; None: it has no folder
 

@@ -2,71 +2,22 @@
 
 import hashlib
 import json
-import time
 import warnings
-from collections.abc import Iterator
-from contextlib import contextmanager
-from pathlib import Path
 from typing import Any
 
 import optuna
 from omegaconf import OmegaConf
 from optuna.distributions import BaseDistribution, CategoricalDistribution, FloatDistribution, IntDistribution
 from optuna.samplers import BaseSampler, QMCSampler, TPESampler
-from optuna.storages import BaseStorage, JournalStorage
-from optuna.storages.journal import JournalFileBackend
+from optuna.storages import BaseStorage
 from optuna.trial import FrozenTrial, TrialState
 
 from distopt import config as configuration
 from distopt.config.spaces import Choices, Range
-from distopt.errors import ResultsError, unwritten
-from distopt.files.lock import Claim
-from distopt.files.untrusted import regular
 from distopt.settings import shown
 from distopt.tuning.contenders import Contender
 
-JOURNAL = "tuning.journal"
 AT_RANDOM = 10  # first trials of TPE, which learn from no other ones
-POLL_S = 0.05
-LONGEST = 1 << 20  # bytes of the first line
-
-
-def journal(folder: Path) -> BaseStorage:
-    """Open the journal in a folder, or begin one.
-
-    Raises:
-        ResultsError: the file is something else, or cannot be written.
-    """
-    optuna.logging.set_verbosity(optuna.logging.ERROR)
-    path = folder / JOURNAL
-    try:
-        folder.mkdir(parents=True, exist_ok=True)
-        if path.exists():
-            _check(path)
-        return JournalStorage(JournalFileBackend(str(path)))
-    except OSError as error:
-        raise ResultsError(unwritten(error)) from None
-    except (ValueError, KeyError, TypeError):
-        raise ResultsError(f"{path}: is no journal of a tuning; move it away, or choose another output") from None
-
-
-def _check(path: Path) -> None:
-    """Raise ValueError unless a file is empty or begins as a journal does; Optuna would write to any file."""
-    with regular(path).open("rb") as file:
-        line = file.readline(LONGEST)
-    if line and "op_code" not in json.loads(line):
-        raise ValueError
-
-
-@contextmanager
-def turn(folder: Path) -> Iterator[None]:
-    """Wait until no other process adds trials to the journal of a folder."""
-    while not (claim := Claim(folder / f".{JOURNAL}.claim")).taken:
-        time.sleep(POLL_S)
-    try:
-        yield
-    finally:
-        claim.release()
 
 
 class Trials:

@@ -8,20 +8,23 @@ from scripts.thesis import elastic, failures, figures, grid, methods
 from scripts.thesis.verdicts import Claim, Verdict
 from scripts.tools.runs import Runs
 
-HEAD = """# The claims of CERN-THESIS-2017-103, measured anew
+HEAD = """# The claims of CERN-THESIS-2017-103, at reduced scale
 
 J. Hermans, *On Scalable Deep Learning and Parallelizing Gradient Descent*, 2017. Written by `make thesis` from the
 runs listed in [runs.csv](runs.csv); nothing in the measurements or verdicts is typed in.
 
-Reduced setting: {dataset}, a network 784-64-64-10 (784-400-400-10 for D2 to D5, but for the long runs) instead of
+**These verdicts neither confirm nor refute the thesis.** They come from another data set, a far smaller network and a
+nearly round-robin commit order, whose staleness distribution is not that of the thesis.
+
+Reduced scale: {dataset}, a network 784-64-64-10 (784-400-400-10 for D2 to D5, but for the long runs) instead of
 784-1000-2000-1000-10, batch 32 instead of 128 and a quarter of the epochs, so that local steps, windows and commits are
 as many as in the thesis (18,750 local steps for its 40 epochs) and samples a quarter. Workers use Adam with learning
 rate 1e-3 unless said otherwise. Runs are in virtual time with the cluster model fitted to the thesis's published times,
 except where other step times are named. Accuracy and loss are always of the center, training accuracy on a fixed
 subset of the training data. `experiment=thesis/...` has the full setting.
 
-Numbers in brackets are 95 % intervals over seeds (2 to 5 per setting, 80 for D15): Student's for means, Wilson's for
-shares, bootstrap for medians, which cover 75 % with three seeds and 94 % with five. Numbers without are computed, not
+Numbers in brackets are 95 % intervals over seeds (2 to 5 per setting, 80 for D15): Student's for means, exact for
+shares and medians, of which the latter need six seeds. Numbers without are computed, not
 estimated. A part *holds* when its whole interval is on the claimed side and *does not hold* when the whole interval is
 on the other; *cannot be told*: the interval reaches over the bound, or there is none. A claim holds if all its parts
 do; it *holds partly* if some do.
@@ -54,10 +57,10 @@ def document(claims: Sequence[Claim], dataset: str, missing: Sequence[str], draw
     """Return claims.md: a table of verdicts, then a section for each claim."""
     counts = Counter(claim.verdict for claim in claims)
     summary = ", ".join(f"{verdict.value}: {counts[verdict]}" for verdict in Verdict)
-    lines = [HEAD.format(dataset=dataset), f"Of {len(claims)} claims: {summary}.", ""]
+    lines = [HEAD.format(dataset=dataset), f"Of {len(claims)} claims, at reduced scale: {summary}.", ""]
     if missing:
         lines += [f"**Incomplete: {len(missing)} planned runs are missing** ({_listed(missing)}).", ""]
-    lines += ["| claim | verdict | |", "|---|---|---|"]
+    lines += ["| claim | verdict at reduced scale | |", "|---|---|---|"]
     lines += [f"| [{c.name}](#{c.name.lower()}) | **{c.verdict.value}** | {c.statement} |" for c in claims]
     for claim in claims:
         lines += ["", *section(claim, drawn)]
@@ -68,7 +71,7 @@ def section(claim: Claim, drawn: Sequence[str]) -> list[str]:
     """Return the lines about one claim."""
     lines = [f"## {claim.name}", "", f"**Claim.** {claim.statement}", "", f"**Published.** {claim.published}", ""]
     lines += ["**Measured here.**", "", *(f"- {part.words}: *{part.verdict.value}*" for part in claim.parts), ""]
-    lines += [f"**Verdict: {claim.verdict.value}.**", "", f"**To keep in mind.** {claim.caveat}"]
+    lines += [f"**Verdict at reduced scale: {claim.verdict.value}.**", "", f"**To keep in mind.** {claim.caveat}"]
     if claim.figure in drawn:
         lines += ["", f"![{claim.figure}](figures/{claim.figure}.png)"]
     return lines

@@ -113,10 +113,10 @@ def everywhere(verdicts: Sequence[Verdict]) -> Verdict:
 
 
 def proportion(successes: int, trials: int) -> Interval:
-    """Return a share with Wilson's 95 % interval, which is not degenerate at 0 and 1; not available without trials."""
+    """Return a share with its exact (Clopper–Pearson) 95 % interval; not available without trials."""
     if not trials:
         return UNKNOWN
-    ends = binomtest(successes, trials).proportion_ci(0.95, method="wilson")
+    ends = binomtest(successes, trials).proportion_ci(0.95, method="exact")
     return Interval(successes / trials, float(ends.low), float(ends.high))
 
 
@@ -129,6 +129,8 @@ def stepped(logs: npt.NDArray[np.float64], grid: npt.NDArray[np.float64]) -> Int
     """
     half = float(np.diff(grid).mean()) / 2
     value, low, high = mean_interval(logs)
+    if len(logs) > 1 and math.isnan(low):  # ties: the grid is coarser than the variation over seeds
+        low, high = float(logs.min()), float(logs.max())
     return Interval(2**value, 2 ** (low - half), 2 ** (high + half))
 
 

@@ -31,6 +31,8 @@ from tests.adapters.documented import FRAMEWORKS
 from tests.launchers.test_replay import center
 from tests.marks import quick
 
+pytestmark = pytest.mark.thorough
+
 RNG = np.random.default_rng(0)
 X = RNG.normal(3, 2, size=(64, 6)).astype(np.float32)
 Y = (np.arange(64) % 3).astype(np.int32)

@@ -199,7 +199,7 @@ def test_the_name_is_that_of_the_file(real, tmp_path, capsys):
     path = tmp_path / "mine.yaml"
     assert call(real, "--output", path, "--format", "json") == 0
     printed = json.loads(capsys.readouterr().out)
-    assert yaml.safe_load(path.read_text()) == printed["cluster"]
+    assert yaml.safe_load(path.read_text()) == {"format": 2, **printed["cluster"]}
     assert (printed["cluster"]["name"], printed["errors"]) == ("mine", None)
 
 
@@ -254,6 +254,7 @@ def test_distances_between_distributions_and_curves():
     assert np.isnan(relative_error(0.0, 1.0))
 
 
+@pytest.mark.thorough
 def test_virtual_time_repeats_the_run(tmp_path, capsys):
     overrides = ["launcher=sim", "model=booth", "dataset=none", "stop.updates=200", "cluster=ethernet_1g"]
     made = runner.run(

@@ -47,6 +47,7 @@ def test_a_run_ends_at_the_first_of_its_limits():
     assert (nothing["time_s"], nothing["commits"], nothing["staleness_histogram"]) == (0, 0, [])
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize("optimizer", ["agn", "aeasgd"])
 def test_the_thesis_preset_predicts_the_published_times(optimizer):
     published = pd.read_csv(PUBLISHED)

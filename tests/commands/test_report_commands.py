@@ -65,7 +65,7 @@ def test_a_run_without_a_result_is_in_every_table(sweep, capsys, format, status)
 def test_compare_a_target_nobody_reaches(sweep, capsys):
     assert call(compare, sweep, "--target", "2") == 0
     printed = capsys.readouterr().out
-    assert printed.count("∞ [∞, ∞]") == 2
+    assert printed.count("∞ [–]") == 2
     assert printed.count(" 0 %") == 2
 
 
@@ -86,7 +86,7 @@ def test_compare_over_a_grid(tmp_path, capsys, table, first):
     assert lines[0].startswith(first)
     assert len(lines) == 3
     assert call(compare, tmp_path, "--table", table) == 0
-    assert "workloads" in capsys.readouterr().out or table == "sensitivity"
+    assert {"profile": "workloads", "sensitivity": "share of the grid"}[table] in capsys.readouterr().out
     call(compare, tmp_path, "--format", "json")
     assert len(json.loads(capsys.readouterr().out)[table]) == 2
 
@@ -104,6 +104,7 @@ def test_compare_as_json(sweep, capsys):
     assert low < value < high
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize(
     ("format", "infinite", "missing"),
     [("csv", ",inf,", ",,"), ("json", ': "inf"', ": null"), ("markdown", "∞", "–"), ("latex", r"$\infty$", "--")],
@@ -153,6 +154,7 @@ def test_compare_without_a_run(tmp_path, capsys, format):
         assert json.loads(printed.out)["problems"]
 
 
+@pytest.mark.thorough
 def test_plot_writes_into_the_folder_and_into_each_run(tmp_path, capsys):
     for name in ("agn", "adag"):
         folders.write(tmp_path / name, settings=folders.config(name))
@@ -163,6 +165,7 @@ def test_plot_writes_into_the_folder_and_into_each_run(tmp_path, capsys):
     assert (tmp_path / "plots" / "temporal_efficiency.png").is_file()
 
 
+@pytest.mark.thorough
 def test_plot_of_one_run_with_another_axis_into_another_folder(sweep, tmp_path):
     assert call(plot, sweep / "agn-0", "--x", "bytes", "--metric", "loss", "--output", tmp_path / "out") == 0
     names = {path.name for path in (tmp_path / "out").iterdir()}
@@ -171,6 +174,7 @@ def test_plot_of_one_run_with_another_axis_into_another_folder(sweep, tmp_path):
     assert not (sweep / "agn-0" / "plots").exists()
 
 
+@pytest.mark.thorough
 def test_plot_goes_on_without_the_run_it_cannot_read(tmp_path, capsys):
     folders.write(tmp_path / "good")
     bad = folders.write(tmp_path / "bad")
@@ -182,6 +186,7 @@ def test_plot_goes_on_without_the_run_it_cannot_read(tmp_path, capsys):
     assert str(tmp_path / "plots" / "convergence_time.png") in printed.out
 
 
+@pytest.mark.thorough
 def test_plot_says_which_runs_have_no_such_metric(tmp_path, capsys):
     folders.write(tmp_path / "digits", settings=folders.config(batch_size=64))
     folders.near_optimum(tmp_path / "function")
@@ -189,6 +194,7 @@ def test_plot_says_which_runs_have_no_such_metric(tmp_path, capsys):
     assert capsys.readouterr().err == "1 folder left out: 1 without accuracy\n"
 
 
+@pytest.mark.thorough
 def test_help_needs_no_heavy_import():
     code = "import sys, distopt.commands.compare, distopt.commands.plot\n"
     code += "print({'pandas', 'matplotlib'} & set(sys.modules))"

@@ -9,6 +9,8 @@ import pytest
 
 from scripts.tools.processes import Launched, distopt
 
+pytestmark = pytest.mark.thorough
+
 SMALL = ("launcher=sim", "model=booth", "dataset=none", "local=sgd", "local.learning_rate=0.001", "evaluate.points=2")
 SWEEP = ("run", *SMALL, "optimizer=agn,adag", "-m", "workers=4", "stop.updates=20000")
 

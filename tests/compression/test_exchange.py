@@ -63,6 +63,7 @@ def test_what_was_sent_and_what_is_left_sum_up_exactly(name: str) -> None:
     np.testing.assert_array_equal(arrived + left, sum(flat(window.end) for window in commits))
 
 
+@pytest.mark.thorough
 @pytest.mark.usefixtures("double")
 @pytest.mark.parametrize("name", METHODS)
 def test_no_method_loses_anything(name: str) -> None:
@@ -81,6 +82,7 @@ def test_without_error_feedback_a_commit_is_encoded_as_it_is() -> None:
     assert state.error == ()
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize("name", ["agn", "synchronous", "aeasgd", "easgd"])
 def test_a_method_that_leaves_nothing_out_changes_no_bit(name: str) -> None:
     settings = {"rho": 1.0, "elastic_learning_rate": 0.1} if "easgd" in name else {}
@@ -113,6 +115,7 @@ def exchange(optimizer: DistributedOptimizer, rounds: int) -> Iterator[tuple[Any
         yield center, list(workers)
 
 
+@pytest.mark.thorough
 @pytest.mark.usefixtures("double")
 @pytest.mark.parametrize("name", METHODS)
 @pytest.mark.parametrize("factory", [aeasgd, slow(easgd), slow(partial(aeasgd, atomic=False))])
@@ -207,6 +210,7 @@ def test_what_a_dropped_commit_left_out_is_sent_by_the_next_one() -> None:
     assert it.center.tolist() == [2, 1]
 
 
+@pytest.mark.thorough
 def test_error_feedback_lets_top_1_find_the_minimum() -> None:
     method = apply(agn(), {"name": "topk", "share": 1.0, "count": 1, "error_feedback": True})
     plain = experiment("agn", window=3, workers=3)

@@ -15,6 +15,8 @@ from distopt.rules import DistributedOptimizer
 from distopt.testing import check
 from tests.marks import slow
 
+pytestmark = pytest.mark.thorough
+
 #: the logistic model on the digits: 640 weights and 10 biases
 SMALL = ["model=logistic", "local=sgd", "local.learning_rate=0.3", "workers=3", "epochs=2", "evaluate.points=2"]
 QSGD = 4 * 650 // 8 + 4 * 6  # 4 bits per number, 6 buckets

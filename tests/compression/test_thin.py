@@ -54,6 +54,7 @@ def test_workers_draw_the_same_places_in_the_same_commit_and_others_in_the_next(
     assert [each.sum() for each in places] == [15] * 6
 
 
+@pytest.mark.thorough
 def test_random_places_are_unbiased_if_scaled() -> None:
     method = build({"name": "randomk", "share": 0.5, "count": None, "unbiased": True, "seed": 0})
     z = random({"w": jnp.zeros(4)})
@@ -112,6 +113,7 @@ def descend(optimizer: DistributedOptimizer, steps: int) -> np.ndarray:
     return np.max(np.abs(center - (h * b).sum(axis=0) / h.sum(axis=0)))
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize("momentum", [0.0, 0.5])
 def test_estimates_reach_the_common_minimum_where_error_feedback_stops(momentum: float) -> None:
     from distopt import local
@@ -122,6 +124,7 @@ def test_estimates_reach_the_common_minimum_where_error_feedback_stops(momentum:
         assert descend(compressed(plain, top, error_feedback=True), 3000) > 1e-3
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize(
     "wrap",
     [lambda rule: tracked(rule, NOTHING, 0.0), lambda rule: with_replies(rule, NOTHING)],
@@ -188,6 +191,7 @@ def thin(*, method: str, **settings: Any) -> DistributedOptimizer:
     return apply(agn(), {"name": method, "error_feedback": 0.9, **settings})
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize(
     "settings",
     [
@@ -204,6 +208,7 @@ def test_contract(settings: dict[str, Any]) -> None:
     check(thin, **settings)
 
 
+@pytest.mark.thorough
 def test_bytes_of_both_directions_are_those_of_the_codes(tmp_path: Path) -> None:
     overrides = ["launcher=sim", "optimizer=agn", "cluster=wan", f"output={tmp_path}", "model=logistic", "local=sgd"]
     overrides += ["workers=3", "epochs=1", "evaluate.points=1", "compression=both", "compression.commits.share=0.1"]
@@ -213,6 +218,7 @@ def test_bytes_of_both_directions_are_those_of_the_codes(tmp_path: Path) -> None
     np.testing.assert_allclose(single.commits["loss"], batched.commits["loss"], rtol=1e-3)
 
 
+@pytest.mark.thorough
 def test_sparse_loco_without_loss_is_averaging() -> None:
     plain = experiment("averaging", window=3, workers=3, local=SGD)
     rule = compressed(diloco(learning_rate=1.0, momentum=0.0), build(TOP | {"share": 1.0}), error_feedback=0.95)

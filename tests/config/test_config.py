@@ -33,6 +33,7 @@ def problems_of(*overrides: str) -> list[str]:
 
 
 @pytest.mark.parametrize(("group", "name"), CHOICES)
+@pytest.mark.thorough
 def test_every_file_in_conf_composes_and_is_explained(group: str, name: str) -> None:
     needed = ["optimizer=dpsgd"] if (group, name) in TOPOLOGIES else NEEDED.get(name, [])
     plain = validate(compose([f"{group}={name}", *needed]))

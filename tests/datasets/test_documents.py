@@ -90,6 +90,7 @@ def test_they_are_encoded_once_and_anew_when_the_file_changes(
     assert len(list(cache.iterdir())) == 2
 
 
+@pytest.mark.thorough
 def test_two_at_once_make_one_file(tmp_path: Path, cache: Path) -> None:
     file = written(tmp_path, "parquet", TEXTS * 300)
     with ThreadPoolExecutor(4) as pool:

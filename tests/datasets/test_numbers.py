@@ -55,6 +55,7 @@ def test_columns_that_are_no_numbers_to_predict(tmp_path: Path, column: list[Any
         load("csv", file=save(FRAME.assign(price=column), tmp_path / "t.csv"), label="price", kind="numbers")
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize("optimizer", ["agn", "easgd", "ensemble"])
 def test_regression_is_learnt_compared_and_repeated(tmp_path: Path, optimizer: str) -> None:
     """The prices are linear in three features but for noise of 1 % of their spread."""

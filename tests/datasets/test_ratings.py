@@ -171,6 +171,7 @@ def test_to_rank_no_column_of_ratings_is_needed(tmp_path: Path) -> None:
         load("ratings", file=file, kind="numbers")
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize(("optimizer", "l2"), [("agn", 0), slow("synchronous", 1e-4)])
 def test_errors_fall_to_the_noise(tmp_path: Path, optimizer: str, l2: float) -> None:
     """Some 280 ratings are held out, so that their root mean square is known to some four per cent."""

@@ -58,6 +58,7 @@ def test_what_was_taken_is_told(tmp_path: Path) -> None:
     assert "60 to validate on, of dataset.validation_file" in some.told[2]
 
 
+@pytest.mark.thorough
 def test_a_run_says_it_once_before_training_and_keeps_it(tmp_path: Path) -> None:
     file = save(pd.DataFrame({"a": NOISE, "label": CLASSES}), tmp_path / "t.csv")
     words = io.StringIO()

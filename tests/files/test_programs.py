@@ -10,6 +10,8 @@ import pytest
 
 from distopt.files import programs
 
+pytestmark = pytest.mark.thorough
+
 COMPILE = """
 import sys
 from distopt.files import programs

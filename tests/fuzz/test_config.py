@@ -3,6 +3,7 @@
 from pathlib import Path
 from typing import Any
 
+import pytest
 import yaml
 from hypothesis import example, given
 from hypothesis import strategies as st
@@ -29,6 +30,7 @@ WORDS = st.text(alphabet="abwk=.,[]{}()'\"\\$:@~+/|é\n 01-", max_size=20)
 FILE = yaml.safe_dump({"name": "agn", "window": 5, "more": [1, {"a": None}]}).encode()
 
 
+@pytest.mark.thorough
 @example(key="diagnostics", value=[[]])
 @given(key=st.sampled_from(KEYS), value=VALUES)
 def test_any_value_of_any_key(key: str, value: Any) -> None:
@@ -39,7 +41,7 @@ def test_any_value_of_any_key(key: str, value: Any) -> None:
         return
     valid = read_or_refuse(lambda: validate(config))
     if valid is not None:
-        assert fingerprint(valid) == fingerprint(valid)
+        assert fingerprint(valid) == fingerprint(yaml.safe_load(yaml.safe_dump(valid)))  # stored, with sorted keys
 
 
 @given(word=st.builds("{}={}".format, st.sampled_from(KEYS), WORDS) | WORDS)
@@ -48,6 +50,7 @@ def test_any_word_on_the_command_line(word: str) -> None:
     assert runs is None or len(runs) >= 1
 
 
+@pytest.mark.thorough
 @given(content=damaged(FILE) | st.binary(max_size=60))
 def test_any_file_in_a_folder_of_ones_own(tmp_path: Path, content: bytes) -> None:
     (tmp_path / "optimizer").mkdir(exist_ok=True)

@@ -12,7 +12,7 @@ from distopt.launchers.inprocess.one_by_one import Single
 from distopt.launchers.inprocess.vectorized.run import Batched
 from distopt.records import Checkpoint, Watch
 from distopt.training import building
-from tests.marks import slow
+from tests.marks import slow, thorough
 
 FAILING = ["cluster.failures.mean_time_s=0.1", "cluster.failures.downtime_s=0.05", "cluster.step.law=exponential"]
 SMALL = ["launcher=sim", "local=adam", "workers=5", "optimizer.window=3", "stop.updates=60", "evaluate.every=9"]
@@ -43,7 +43,7 @@ def train(overrides: Sequence[str], start: Checkpoint | None = None) -> Ended:
     ("engine", "overrides"),
     [
         (Single, ["optimizer=adag", *BOOTH, *FAILING]),
-        (Single, ["optimizer=gem", *BOOTH, *FAILING]),
+        thorough(Single, ["optimizer=gem", *BOOTH, *FAILING]),
         slow(Single, ["optimizer=aeasgd", "optimizer.equilibrium=relative", *BOOTH, *FAILING]),
         slow(Single, ["optimizer=fedbuff", "optimizer.buffer=3", "compression=topk", "model=logistic"]),
         slow(Single, ["optimizer=zealous", "cluster.server.seconds=0.02", *BOOTH, *FAILING]),
@@ -51,9 +51,9 @@ def train(overrides: Sequence[str], start: Checkpoint | None = None) -> Ended:
         slow(Single, ["optimizer=ssp", "optimizer.bound=0", *BOOTH, "cluster.step.law=exponential"]),
         (Batched, ["optimizer=aeasgd", *BOOTH, *FAILING]),
         slow(Batched, ["optimizer=downpour", "model=logistic", "stop.updates=null", "epochs=4"]),
-        (Single, ["optimizer=sgp", "optimizer.overlap=2", *BOOTH, *FAILING]),
+        thorough(Single, ["optimizer=sgp", "optimizer.overlap=2", *BOOTH, *FAILING]),
         slow(Single, ["optimizer=adpsgd", *BOOTH, *FAILING]),
-        (Single, ["optimizer=hierarchical", "optimizer.period=2", "cluster=wan", *BOOTH, *FAILING]),
+        thorough(Single, ["optimizer=hierarchical", "optimizer.period=2", "cluster=wan", *BOOTH, *FAILING]),
         slow(Single, ["optimizer=halos", "optimizer.period=4", "cluster=wan", *BOOTH, *FAILING]),
         slow(Batched, ["optimizer=adpsgd", *BOOTH, *FAILING]),
         slow(Batched, ["optimizer=ssp", "optimizer.bound=0", *BOOTH, *FAILING]),
@@ -87,6 +87,7 @@ def test_every_checkpoint_leads_to_the_same_end(
         assert all(end.center[name].tobytes() == array.tobytes() for name, array in outcome.center.items())
 
 
+@pytest.mark.thorough
 def test_checkpoints_change_nothing() -> None:
     for width in (1, 4):
         overrides = [*BOOTH, "optimizer=downpour", f"launcher.width={width}"]
@@ -100,7 +101,7 @@ def test_checkpoints_change_nothing() -> None:
 def test_a_checkpoint_that_becomes_due_while_news_are_written_lacks_no_row(monkeypatch: pytest.MonkeyPatch) -> None:
     """Time passes between two questions: here the answer changes with each of them."""
     asked = iter(range(10**6))
-    monkeypatch.setattr(loop.Due, "__call__", lambda self, version: next(asked) % 5 == 4)
+    monkeypatch.setattr(loop.Due, "__call__", lambda self, version, stopping: next(asked) % 5 == 4)
     overrides = ["optimizer=adag", *BOOTH, "launcher.width=1"]
     _, _, taken, _ = train(overrides)
     assert len(taken) > 5

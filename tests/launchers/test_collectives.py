@@ -20,6 +20,7 @@ def run(folder: Path, *overrides: str, launcher: str = "sim") -> Run:
     return distopt.run([f"launcher={launcher}", *SMALL, *LINKS, f"output={folder}", *overrides])
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize("width", [4, slow(1)])
 def test_a_run_takes_the_time_and_bytes_that_are_predicted(tmp_path: Path, width: int) -> None:
     chosen = "cluster.network.collective=hierarchical"
@@ -32,6 +33,7 @@ def test_a_run_takes_the_time_and_bytes_that_are_predicted(tmp_path: Path, width
     assert found["bytes_up"] == 3 * (4 * (size + -(-4 * size // 6)) + -(-4 * size // 3))
 
 
+@pytest.mark.thorough
 def test_who_adds_up_changes_time_and_bytes_and_no_parameter(tmp_path: Path) -> None:
     server, tree = (
         run(tmp_path, "launcher.width=1", f"cluster.network.collective={name}") for name in ("server", "tree")

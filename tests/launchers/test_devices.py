@@ -51,6 +51,7 @@ def close(a: Path, b: Path) -> None:
         assert np.linalg.norm(array - other[name]) <= 1e-4 * np.linalg.norm(array) + 1e-5, name
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize(
     ("model", "sharding", "optimizer"),
     [
@@ -123,6 +124,7 @@ def test_a_run_of_real_workers_over_two_devices_each_is_repeated_bit_by_bit(tmp_
     assert replayed.returncode == 0, replayed.stdout + replayed.stderr
 
 
+@pytest.mark.thorough
 def test_a_process_that_has_begun_with_fewer_devices_says_how_to_get_more(tmp_path: Path) -> None:
     code = (
         "import distopt, jax; jax.device_count(); "

@@ -35,6 +35,7 @@ def held(server: Server) -> int:
 
 
 @pytest.mark.parametrize("optimizer", ["downpour", "aeasgd", "dcasgd", "synchronous", "omnivore", "ensemble"])
+@pytest.mark.thorough
 def test_a_server_holds_what_is_predicted(optimizer: str) -> None:
     run = experiment(f"optimizer={optimizer}")
     layout, rules = shapes(run), run.optimizer
@@ -74,6 +75,7 @@ def test_a_worker_holds_its_parameters_twice_with_a_gradient_a_commit_and_its_lo
 
 
 # The compiler sums up the gradients of a synchronous worker where its commit will lie, which saves an array.
+@pytest.mark.thorough
 @pytest.mark.parametrize(("optimizer", "saved"), [("adag", 0), ("synchronous", 1)])
 def test_the_compiled_window_takes_what_is_predicted(optimizer: str, saved: int) -> None:
     wide = ["model=mlp", "model.hidden=[1024,1024]", "batch_size=1", f"optimizer={optimizer}"]

@@ -12,6 +12,8 @@ from tests.launchers.test_checkpoints import BOOTH, FAILING, train
 from tests.launchers.test_replay import REPEATED, center
 from tests.marks import slow
 
+pytestmark = pytest.mark.thorough
+
 EXACTLY = ("update", "worker", "staleness", "partner", "time_s", "steps", "sequence", "bytes_up", "bytes_down")
 
 

@@ -25,6 +25,7 @@ ONES += [f"optimizer.global_{name}=1" for name in ("learning_rate", "refresh")]
 ONES += ["optimizer.momentum=0", "optimizer.global_momentum=0"]
 
 
+@pytest.mark.thorough
 def test_one_region_is_averaging_to_the_bit() -> None:
     region = ["optimizer=hierarchical", "optimizer.regions=1", "optimizer.period=1"]
     one, plain = (train([*PLAIN, *rules]) for rules in (region, ["optimizer=averaging"]))
@@ -33,6 +34,7 @@ def test_one_region_is_averaging_to_the_bit() -> None:
         assert one[3].center[name].tobytes() == values.tobytes()
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize(
     ("rules", "plain"),
     [
@@ -58,6 +60,7 @@ def test_special_cases_are_simpler_optimizers(rules: list[str], plain: list[str]
         np.testing.assert_allclose(levels.center[name], values, rtol=1e-4, atol=1e-5)
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize("name", ["halos", slow("hierarchical")])
 def test_the_replay_of_a_run_has_the_same_bits(tmp_path: Path, name: str) -> None:
     common = [*BOOTH, "workers=5", "steps=30", "evaluate.points=2", f"optimizer={name}", "optimizer.window=3"]

@@ -15,7 +15,7 @@ from distopt.launchers.trace import Trace
 from distopt.records import Event
 from distopt.runs.results import Run
 from tests.launchers.records import assert_same
-from tests.marks import slow
+from tests.marks import slow, thorough
 
 SETTINGS = ["workers=3", "epochs=4", "evaluate.points=2"]
 FAILING = ["cluster.failures.mean_time_s=0.3", "cluster.failures.downtime_s=0.1", "workers=3", "epochs=1"]
@@ -37,7 +37,7 @@ def center(run: Run) -> dict[str, bytes]:
         return {name: model[name].tobytes() for name in model.files}
 
 
-@pytest.mark.parametrize("optimizer", ["adag", slow("aeasgd"), "easgd", slow("synchronous")])
+@pytest.mark.parametrize("optimizer", ["adag", slow("aeasgd"), thorough("easgd"), slow("synchronous")])
 def test_the_replay_of_a_run_has_the_same_bits(tmp_path: Path, optimizer: str) -> None:
     original = simulated(tmp_path, optimizer)
     again = replayed(tmp_path, original.folder, f"optimizer={optimizer}")
@@ -88,6 +88,7 @@ def test_a_trace_of_another_configuration_is_refused_with_what_differs(tmp_path:
         replayed(tmp_path, original.folder, "workers=3", "epochs=1", "optimizer.gamma=0.5")
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize("optimizer", ["adag", slow("softsync"), slow("easgd"), slow("backup")])
 def test_a_run_whose_workers_failed_is_repeated_from_its_events(tmp_path: Path, optimizer: str) -> None:
     failing = [*FAILING, f"optimizer={optimizer}"]
@@ -140,6 +141,7 @@ def test_a_relative_path_of_an_older_run_is_the_file_it_named(tmp_path: Path, mo
     assert told.startswith("dataset.file was u.csv, is ")
 
 
+@pytest.mark.thorough
 def test_a_run_on_gpus_is_the_same_within_a_tolerance(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     """Here the run was on a CPU, and its folder says otherwise."""
     folder = distopt.run(["launcher=sim", "workers=2", "steps=10", "evaluate.points=1", f"output={tmp_path}"]).folder
@@ -170,6 +172,7 @@ def test_a_run_without_commits_is_refused_with_its_status(tmp_path: Path, capsys
     assert f"{run.folder}: has no commits to repeat; the run is diverged" in capsys.readouterr().err
 
 
+@pytest.mark.thorough
 def test_windows_that_were_computed_together_and_schedules_are_repeated(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:

@@ -85,6 +85,7 @@ def test_without_commits_there_are_no_edges() -> None:
         assert found["bytes"].sum() == 0
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize("width", ["launcher.width=8", slow("launcher.width=1")])
 def test_a_run_sends_what_it_records(tmp_path: Path, width: str) -> None:
     unequal = ["workers=6", "steps=9", "optimizer.window=2"]
@@ -96,6 +97,7 @@ def test_a_run_sends_what_it_records(tmp_path: Path, width: str) -> None:
     assert table(again).equals(sent)
 
 
+@pytest.mark.thorough
 def test_meetings_of_a_run_send_what_it_records(tmp_path: Path) -> None:
     found = run(tmp_path, "optimizer=adpsgd", "topology=ring", "workers=5", "stop.updates=40")
     sent = table(found)

@@ -60,7 +60,7 @@ def test_matrix_over_seeds():
     assert np.isnan(values[2]).all()
     assert np.isnan(values[:, 2]).all()
     assert (low[0, 1], high[0, 1]) == pytest.approx(geometric_mean_interval([0.5, 2])[1:])
-    assert (low[0, 0], high[0, 0]) == (1, 1)
+    assert np.isnan([low[0, 0], high[0, 0]]).all()
     assert matrix([], []).shape == (3, 0, 0)
 
 

@@ -2,7 +2,6 @@ import numpy as np
 import pytest
 from scipy import stats
 
-from distopt.metrics import statistics
 from distopt.metrics.statistics import (
     geometric_mean_interval,
     holm,
@@ -37,9 +36,10 @@ def test_one_value_has_no_interval_and_none_has_nothing(interval):
     assert np.isnan(interval([])).all()
 
 
-def test_equal_values_have_an_interval_without_width():
-    assert mean_interval([0.5, 0.5, 0.5]) == (0.5, 0.5, 0.5)
-    assert median_interval([2.0, 2.0]) == (2, 2, 2)
+def test_mostly_equal_values_have_no_interval():
+    for values in ([0.5, 0.5, 0.5], [0.5, 0.5, 0.5, 0.5, 0.6]):
+        assert np.isnan(mean_interval(values)[1:]).all()
+    assert np.isfinite([mean_interval([0.5, 0.5, 0.6]), mean_interval([0] * 70 + [1] * 10)]).all()
 
 
 def test_a_mean_of_shares_stays_among_them():
@@ -49,20 +49,15 @@ def test_a_mean_of_shares_stays_among_them():
     assert mean_interval([0.5, 0.9, 1.0], low=0.0, high=1.0).high == 1.0
 
 
-def test_median_against_scipys_bootstrap():
+def test_median_against_scipys_exact_interval():
     times = np.random.default_rng(5).exponential(size=101)
-    value, low, high = median_interval(times)
-    reference = stats.bootstrap((times,), np.median, method="percentile", n_resamples=10_000, rng=1)
-    assert value == np.median(times)
-    scale = np.ptp(times)
-    assert low == pytest.approx(reference.confidence_interval.low, abs=0.01 * scale)
-    assert high == pytest.approx(reference.confidence_interval.high, abs=0.01 * scale)
+    assert median_interval(times) == (np.median(times), *stats.quantile_test(times).confidence_interval())
 
 
 def test_median_with_runs_that_never_arrive():
-    assert median_interval([1, 2, 3, 4, np.inf])[::2] == (3, np.inf)
-    assert median_interval([1, np.inf, np.inf])[:2] == (np.inf, 1)
-    assert median_interval([np.inf] * 3) == (np.inf, np.inf, np.inf)
+    assert median_interval([1, 2, 3, 3, 4, np.inf])[::2] == (3, np.inf)
+    assert median_interval([1, np.inf, np.inf] * 2)[:2] == (np.inf, 1)
+    assert median_interval([np.inf] * 6) == (np.inf, np.inf, np.inf)
     assert np.isnan(median_interval([1, np.nan])).all()
 
 
@@ -75,9 +70,9 @@ def test_geometric_mean_is_symmetric_in_what_is_over_what():
 
 
 def test_median_ratio_keeps_the_pairs():
-    costs = np.array([1.0, 10.0, 100.0, 1000.0, 10000.0])
+    costs = np.array([1.0, 10.0, 100.0, 1000.0, 10000.0, 100000.0])
     assert median_ratio_interval(2 * costs, costs) == pytest.approx((2, 2, 2))
-    shuffled = median_ratio_interval(2 * costs, costs[[3, 0, 4, 1, 2]])
+    shuffled = median_ratio_interval(2 * costs, costs[[3, 0, 4, 1, 2, 5]])
     assert shuffled.value == pytest.approx(2)
     assert shuffled.low < 0.1 < 10 < shuffled.high
 
@@ -88,10 +83,10 @@ def test_median_ratio_does_not_depend_on_the_order_of_pairs():
 
 
 def test_median_ratio_with_runs_that_never_arrive():
-    assert median_ratio_interval([1, 2, 3], [np.inf] * 3) == (0, 0, 0)
-    assert median_ratio_interval([np.inf] * 3, [1, 2, 3]) == (np.inf, np.inf, np.inf)
+    assert median_ratio_interval([1, 2, 3] * 2, [np.inf] * 6) == (0, 0, 0)
+    assert median_ratio_interval([np.inf] * 6, [1, 2, 3] * 2) == (np.inf, np.inf, np.inf)
     assert np.isnan(median_ratio_interval([np.inf] * 3, [np.inf] * 3).value)
-    half = median_ratio_interval([1, 2, np.inf, 2, 1], [1, np.inf, 2, 2, 1])
+    half = median_ratio_interval([1, 2, np.inf, 2, 1, 2], [1, np.inf, 2, 2, 1, 2])
     assert (half.value, half.low, half.high) == (1, 0, np.inf)  # either may have failed, or both
 
 
@@ -104,8 +99,8 @@ def test_paired_difference_against_scipy():
 
 
 def test_paired_difference_without_a_spread():
-    assert paired_difference([1, 2], [1, 2])[1] == 1
-    assert paired_difference([2, 3], [1, 2])[1] == 0
+    assert np.isnan(paired_difference([1, 2], [1, 2])[1])
+    assert np.isnan(paired_difference([2, 3], [1, 2])[1])
     assert np.isnan(paired_difference([1], [2])[1])
     assert np.isnan(paired_difference([], [])[0].value)
 
@@ -129,15 +124,6 @@ def test_holm_multiplies_the_smallest_most():
     assert holm([0.01, 0.04, np.nan, 0.03]) == pytest.approx([0.03, 0.06, np.nan, 0.06], nan_ok=True)
 
 
-def test_intervals_are_deterministic():
-    statistics._draws.cache_clear()
-    statistics._middle.cache_clear()
-    first = median_interval(SAMPLE), median_ratio_interval(SAMPLE, OTHER)
-    statistics._draws.cache_clear()
-    statistics._middle.cache_clear()
-    assert (median_interval(SAMPLE), median_ratio_interval(SAMPLE, OTHER)) == first
-
-
 @pytest.mark.parametrize(
     ("interval", "draw", "truth"),
     [
@@ -153,6 +139,7 @@ def test_intervals_cover_the_truth_as_often_as_they_say(interval, draw, truth):
     assert covered == pytest.approx(0.95, abs=0.03)
 
 
+@pytest.mark.thorough
 def test_median_ratio_covers_the_truth_of_paired_costs():
     rng = np.random.default_rng(1)
 

@@ -25,6 +25,7 @@ def build(**settings: Any) -> Task:
     return models.build(SETTINGS | settings, (8,), 50, "tokens")
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize("settings", [{}, {"tied": False}, {"layers": 7}])
 def test_the_first_loss_is_that_of_guessing(settings: dict[str, Any]) -> None:
     task = build(**settings)
@@ -33,6 +34,7 @@ def test_the_first_loss_is_that_of_guessing(settings: dict[str, Any]) -> None:
     assert float(loss) == pytest.approx(math.log(50), abs=0.15)
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize("layers", [1, 7])
 def test_no_position_sees_the_ones_after_it(layers: int) -> None:
     task = build(layers=layers)
@@ -45,6 +47,7 @@ def test_no_position_sees_the_ones_after_it(layers: int) -> None:
     assert (one[:, 5:] != other[:, 5:]).any(axis=(0, 2)).all()
 
 
+@pytest.mark.thorough
 def test_layers_that_are_scanned_drop_different_units() -> None:
     task = build(layers=7, dropout=0.5)
     params, state = task.init(jax.random.key(0))
@@ -55,6 +58,7 @@ def test_layers_that_are_scanned_drop_different_units() -> None:
     assert len({leaf.shape[0] for leaf in jax.tree.leaves(params["layers"])}) == 1
 
 
+@pytest.mark.thorough
 def test_number_of_parameters() -> None:
     task = build()
     sizes = sum(leaf.size for leaf in jax.tree.leaves(task.init(jax.random.key(0))[0]))
@@ -115,6 +119,7 @@ def text(tmp_path: Path) -> str:
     return f"dataset.file={path}"
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize("optimizer", ["adag", slow("averaging"), slow("diloco"), slow("easgd"), slow("ensemble")])
 def test_it_learns_a_text_in_both_engines_and_is_repeated(tmp_path: Path, text: str, optimizer: str) -> None:
     overrides = [*RUN, text, f"optimizer={optimizer}", f"output={tmp_path}"]
@@ -129,6 +134,7 @@ def test_it_learns_a_text_in_both_engines_and_is_repeated(tmp_path: Path, text: 
     assert center(again) == center(one)
 
 
+@pytest.mark.thorough
 def test_a_sample_of_text_is_kept_and_shown(tmp_path: Path, text: str, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("distopt.tasks.tokens.WRITTEN", 40)
     overrides = [*RUN, text, "launcher=sim", "optimizer=adag"]
@@ -145,6 +151,7 @@ def test_a_sample_of_text_is_kept_and_shown(tmp_path: Path, text: str, monkeypat
     assert not (ensemble.folder / "sample.txt").exists()
 
 
+@pytest.mark.thorough
 def test_lower_is_better_wherever_runs_are_compared(tmp_path: Path, text: str) -> None:
     overrides = [*RUN, text, f"output={tmp_path}", "launcher=sim"]
     good = distopt.run([*overrides, "optimizer=averaging"])
@@ -165,6 +172,7 @@ def test_lower_is_better_wherever_runs_are_compared(tmp_path: Path, text: str) -
     assert "stop.target=7.5 reached: validation bits_per_byte" in stopped.info["reason"]
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize(
     ("overrides", "told"),
     [
@@ -191,6 +199,7 @@ def test_real_processes_train_it_and_are_repeated(tmp_path: Path, text: str, opt
     assert center(again) == center(run)
 
 
+@pytest.mark.thorough
 def test_logits_of_tied_embeddings_share_their_gradient() -> None:
     task = build()
     params, state = task.init(jax.random.key(0))

@@ -20,6 +20,8 @@ from distopt.training.evaluation import Evaluator
 from tests.launchers.test_replay import center
 from tests.marks import slow
 
+pytestmark = pytest.mark.thorough
+
 X = np.random.default_rng(0).normal(3, 2, size=(64, 6)).astype(np.float32)
 Y = (np.arange(64) % 3).astype(np.int32)
 

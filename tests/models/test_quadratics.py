@@ -14,6 +14,8 @@ from distopt.training.optimum import Known
 from tests.marks import slow
 from tests.small import SGD, experiment
 
+pytestmark = pytest.mark.thorough
+
 H, B = np.array([1.0, 2.0, 3.0, 4.0]), np.array([0.0, 1.0, 2.0, 3.0])
 DRAWN = {"curvatures": None, "optima": None, "functions": None, "dimension": None}
 SHAPE = {"name": "quadratics", "condition": 10.0, "spread": 1.0, "rotated": False, "seed": 0, "partition": "contiguous"}

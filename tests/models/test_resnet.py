@@ -40,6 +40,7 @@ def test_images_of_any_size_have_an_output_per_class(shape: tuple[int, ...], kin
     assert jax.tree.structure(after) == jax.tree.structure(state)
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize(("features", "stride"), [(8, 1), (16, 2)])
 def test_blocks_begin_as_their_shortcuts(features: int, stride: int) -> None:
     x = jax.random.uniform(jax.random.key(0), (2, 5, 5, 8))
@@ -74,6 +75,7 @@ def test_what_makes_no_sense_is_refused(settings: dict[str, Any], told: str) -> 
 RUN = ["model=resnet", "model.width=8", "workers=3", "local.learning_rate=0.01", "evaluate.points=2"]
 
 
+@pytest.mark.thorough
 def test_it_learns_the_digits(tmp_path: Path) -> None:
     run = distopt.run([*RUN, "launcher=sim", "optimizer=averaging", "epochs=12", f"output={tmp_path}"])
     assert run.evals["accuracy"].iloc[-1] > 0.9

@@ -37,6 +37,7 @@ def optimum(x: np.ndarray, y: np.ndarray) -> tuple[float, float]:
     return found.fun - penalty, penalty
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize("optimizer", ["sequential", slow("synchronous")])
 def test_the_optimum_is_that_of_scipy(tmp_path: Path, optimizer: str) -> None:
     """With whole shards as batches the gradient is exact, so nothing but single precision is left of the distance."""

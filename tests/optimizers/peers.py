@@ -51,7 +51,7 @@ def rounds(
     """Let all workers exchange in rounds; worker k leaves after `until[k]` of them."""
     n, peers = topology.workers, optimizer.peers
     assert isinstance(peers, Rounds)
-    peering = Peering(topology, lag=peers.lag, whole=peers.whole)
+    peering = Peering(topology, lag=peers.lag, whole=peers.whole, push_sum=peers.push_sum)
     ends = sorted({number, *(until or ())})
     where, moved = [np.broadcast_to(np.asarray(start, float), (n,))[None]], []
     with jax.enable_x64(True):
@@ -88,6 +88,7 @@ def exact(peering: Peering, number: int, there: list[int]) -> tuple[np.ndarray, 
             at = np.searchsorted(there, sources[:, column])
             weights = weights.astype(np.float64)
             weights[:, column] = np.where(weights[:, column] == 0, 0, matrix[np.arange(len(there)), at])
+    np.testing.assert_allclose(weights, peering.heard(number, there).weights, rtol=1e-6)  # more digits, no other values
     return sources, weights
 
 

@@ -41,6 +41,7 @@ def test_values() -> None:
         assert averages(kind, 0.5, [1], worker=NOBODY) == [0]  # an update without commits does not count
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize("optimizer", ["adag", "synchronous"])
 def test_the_average_is_evaluated_beside_the_center_and_changes_nothing(tmp_path: Path, optimizer: str) -> None:
     overrides = [*SMALL, f"optimizer={optimizer}", "evaluate.points=2", f"output={tmp_path}"]

@@ -15,7 +15,7 @@ from distopt import config, optimizers
 from distopt.optimizers import GIVEN, LAUNCHER_SETTINGS
 from distopt.runs.results import Run
 from distopt.testing import check
-from tests.marks import quick
+from tests.marks import quick, thorough
 
 #: optimizer -> settings that suit three workers on small problems, besides those of its YAML
 TABLE: dict[str, dict[str, Any]] = {
@@ -83,14 +83,11 @@ def test_every_optimizer_has_a_row() -> None:
     assert set(TABLE) == set(config.choices("optimizer"))
 
 
-#: one optimizer for each way in which workers and server deal with each other: those that `make test` checks whole
-KINDS = (
-    *("sequential", "synchronous", "easgd", "aeasgd", "adag", "gem", "zealous", "ssp", "backup", "fedbuff"),
-    *("sandblaster", "ensemble", "scaffold", "dpsgd", "adpsgd", "sgp"),
-)
+#: whose contracts `make test` checks; CI checks all
+KINDS = ("synchronous", "aeasgd", "adag", "fedbuff", "dpsgd")
 
 
-@pytest.mark.parametrize("name", quick(TABLE, KINDS))
+@pytest.mark.parametrize("name", quick(TABLE, KINDS, others=thorough))
 def test_contract(name: str) -> None:
     check(optimizers.factory(name), **from_yaml(name) | TABLE[name])
 
@@ -131,6 +128,7 @@ def center(run: Run) -> dict[str, bytes]:
         return {key: array.tobytes() for key, array in arrays.items()}
 
 
+@pytest.mark.thorough
 def test_loss_falls_on_digits(runs: list[Run]) -> None:
     for run in runs:
         loss = run.evals.loc[run.evals["split"] == "validation", "loss"].to_numpy()
@@ -138,6 +136,7 @@ def test_loss_falls_on_digits(runs: list[Run]) -> None:
         assert loss[-1] < 0.95 * loss[0]
 
 
+@pytest.mark.thorough
 def test_the_seed_decides_every_bit(runs: list[Run]) -> None:
     first, again, other = runs
     assert center(first) == center(again)

@@ -19,6 +19,8 @@ from tests.marks import slow
 from tests.optimizers.tools import centers
 from tests.small import ADAM, BEALE, SGD, UNEVEN, blobs, experiment
 
+pytestmark = pytest.mark.thorough
+
 LOGISTIC = {"name": "logistic"}
 ROUNDS = [0, 1, 2] * 8
 ELASTIC = {"rho": 5.0, "elastic_learning_rate": 0.03}

@@ -39,6 +39,7 @@ def test_one_fragment_is_the_plain_rule() -> None:
     assert fragmented(plain, 5, **cut(1)) is plain
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize(("blend", "overlap"), [(0.0, 0), (0.5, 0), (0.0, 2), (0.5, 2)])
 def test_each_fragment_has_windows_and_an_outer_momentum_of_its_own(blend: float, overlap: int) -> None:
     """Coordinates of a quadratic do not know of each other: each is trained as if it were alone, in its own phase."""
@@ -135,6 +136,7 @@ def test_a_run_too_short_to_exchange_all_fragments_is_warned_of() -> None:
     assert warnings_of(enough) == []
 
 
+@pytest.mark.thorough
 def test_steps_hide_what_an_exchange_takes(tmp_path: Path) -> None:
     """On a slow line a window of 10 steps of 10 ms and an exchange of 60 ms take 160 ms, and 100 ms with an overlap."""
     line = ["cluster.network.up.latency_s=0.03", "cluster.network.down.latency_s=0.03", "cluster.server.seconds=0"]

@@ -24,6 +24,8 @@ from tests.marks import quick, slow
 from tests.optimizers.peers import drawn, graph, rounds, steps, still
 from tests.small import blobs, experiment
 
+pytestmark = pytest.mark.thorough
+
 ATC, CTA = dpsgd(order="atc"), dpsgd(order="cta")
 NOBODY = from_edges("nobody", 4, [], [])
 IRREGULAR = from_edges("irregular", 4, [0, 0, 0, 1, 2, 3], [1, 2, 3, 2, 3, 0], directed=True)

@@ -33,6 +33,8 @@ from tests.optimizers.quadratics import MINIMUM, TIMES, B, H, order, settle, tog
 from tests.optimizers.tools import array, centers, equal, follow, server, window
 from tests.small import experiment
 
+pytestmark = pytest.mark.thorough
+
 SGD = optax.sgd(0.02)
 CYCLE = 15  # commits in the 8 seconds of the slowest worker
 UNEQUAL = (1, 2, 4, 8)  # local steps

@@ -18,6 +18,8 @@ from tests.marks import slow
 from tests.optimizers.tools import array, centers, equal, window
 from tests.small import BEALE, SGD
 
+pytestmark = pytest.mark.thorough
+
 SMALL = ["workers=3", "epochs=2", "model=logistic", "local=sgd", "optimizer.window=4", "evaluate.points=1"]
 UNEQUAL = "cluster.stragglers.workers=[1]", "cluster.stragglers.factor=2.5"
 NOISY = ["cluster.step.law=exponential"]

@@ -77,7 +77,7 @@ def test_a_value_and_its_interval_share_a_column():
 
 @pytest.mark.parametrize("format", FORMATS)
 def test_an_empty_table_can_be_printed(format):
-    assert "configuration" in render(FRAME.head(0), format) or format == "json"
+    assert ("[]" if format == "json" else "configuration") in render(FRAME.head(0), format)
 
 
 def test_unknown_format():

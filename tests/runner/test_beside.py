@@ -17,6 +17,7 @@ from distopt.runner.finished import Past
 from tests.runner.test_sweep import SMALL, sweep
 
 
+@pytest.mark.thorough
 def test_processes_side_by_side_make_what_one_process_makes(tmp_path: Path) -> None:
     overrides = ("batch_size=1,2,3", "model.start=[1,2],[1]")
     alone, _ = sweep(tmp_path / "alone", *overrides)
@@ -31,6 +32,7 @@ def test_processes_side_by_side_make_what_one_process_makes(tmp_path: Path) -> N
     assert [end.before for end in again] == [True, False] * 3
 
 
+@pytest.mark.thorough
 def test_what_a_process_has_made_is_told_before_it_makes_the_rest(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -51,6 +53,7 @@ def once_told(jobs: Sequence[Job]) -> Made:
     return Made(["not made"] * len(jobs))
 
 
+@pytest.mark.thorough
 def test_a_process_that_is_killed_costs_its_runs_and_is_named(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("distopt.runner.beside.attempt_elsewhere", kill)
     ends, told = sweep(tmp_path, "batch_size=1,2,3", processes=2)
@@ -63,6 +66,7 @@ def kill(jobs: Any) -> None:
     os.kill(os.getpid(), signal.SIGKILL)
 
 
+@pytest.mark.thorough
 def test_what_is_under_way_when_a_process_is_killed_is_made_at_last(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -81,6 +85,7 @@ def kill_once(jobs: Sequence[Job]) -> Made:
     return Made([])
 
 
+@pytest.mark.thorough
 def test_what_a_process_had_made_before_it_was_killed_counts(tmp_path: Path) -> None:
     sweep(tmp_path, "seed=0")
     jobs = [Job.of("", run.config) for run in combine([*SMALL, f"output={tmp_path}", "seed=0,1"])]

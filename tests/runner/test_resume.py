@@ -4,7 +4,7 @@ import gc
 import json
 import os
 import signal
-from contextlib import suppress
+from contextlib import ExitStack, suppress
 from pathlib import Path
 from typing import Any
 
@@ -100,6 +100,7 @@ def test_a_damaged_checkpoint_is_told_and_the_one_before_is_used(tmp_path: Path,
     assert [path.name for path in sorted((folder / "undone").iterdir())] == ["1-commits.parquet", "1-evals.parquet"]
 
 
+@pytest.mark.thorough
 def test_without_a_checkpoint_a_run_starts_anew(tmp_path: Path, whole: Run) -> None:
     folder = cut(run(tmp_path), rows=15, keep=0)
     resumed = distopt.run([f"resume={folder}"])
@@ -133,6 +134,7 @@ def killed_at(moment: int, words: list[str], monkeypatch: pytest.MonkeyPatch) ->
     return left[0] < 0
 
 
+@pytest.mark.thorough
 @pytest.mark.filterwarnings("ignore::ResourceWarning", "ignore::pytest.PytestUnraisableExceptionWarning")
 @pytest.mark.parametrize("first", quick(MOMENTS, [6, 18]))
 def test_killed_at_any_moment_a_run_can_be_read_and_goes_on(
@@ -150,6 +152,7 @@ def test_killed_at_any_moment_a_run_can_be_read_and_goes_on(
     assert_equal(results.load(folder), whole)
 
 
+@pytest.mark.thorough
 def test_what_would_be_another_run_is_refused(tmp_path: Path) -> None:
     folder = cut(run(tmp_path))
     before = {path: path.read_bytes() for path in folder.rglob("*") if path.is_file()}
@@ -162,8 +165,8 @@ def test_what_would_be_another_run_is_refused(tmp_path: Path) -> None:
     with pytest.raises(ConfigError, match="no run there"):
         distopt.run([f"resume={tmp_path}"])
     info = json.loads((folder / "run.json").read_text())
-    others = {"code": "other", "fingerprint": "other", "contents": {"dataset.content": "other"}}
-    for (key, value), words in zip(others.items(), ("other code", "other settings", "other data"), strict=True):
+    others = {"fingerprint": "other", "contents": {"dataset.content": "other"}}
+    for (key, value), words in zip(others.items(), ("other settings", "other data"), strict=True):
         (folder / "run.json").write_text(json.dumps(info | {key: value}))
         with pytest.raises(ResultsError, match=words):
             distopt.run([f"resume={folder}"])
@@ -181,7 +184,8 @@ def test_what_happens_without_a_lost_worker_may_be_changed(tmp_path: Path) -> No
     folder = make_folder(config, info)
     changed = validate(recorded([f"resume={folder}", "launcher.on_worker_loss=replace"]))
     assert fingerprint(changed) != info["fingerprint"]
-    assert pick_up(changed).info["fingerprint"] == info["fingerprint"]
+    with ExitStack() as locks:
+        assert pick_up(changed, locks).info["fingerprint"] == info["fingerprint"]
 
 
 def test_a_run_that_has_ended_is_not_resumed(whole: Run) -> None:
@@ -189,6 +193,7 @@ def test_a_run_that_has_ended_is_not_resumed(whole: Run) -> None:
         distopt.run([f"resume={whole.folder}"])
 
 
+@pytest.mark.thorough
 def test_a_sweep_goes_on_with_what_was_cut_off(tmp_path: Path, whole: Run) -> None:
     folder = cut(run(tmp_path))
     found: list[Any] = []
@@ -200,3 +205,41 @@ def test_a_sweep_goes_on_with_what_was_cut_off(tmp_path: Path, whole: Run) -> No
     assert_equal(results.load(folder), whole)
     assert found[0].info["resumed"][0]["update"] == 40
     assert len(list(tmp_path.glob("*/run.json"))) == 2
+
+
+@pytest.mark.parametrize("name", ["name=job", "name=null"])
+def test_a_repeated_command_continues(tmp_path, whole, name):
+    folder = cut(run(tmp_path, name))
+    again = run(tmp_path, name)
+    assert (again.folder, again.info["resumed"][0]["update"]) == (folder, 40)
+    assert_equal(again, whole)
+
+
+def test_a_name_with_other_settings_is_refused_with_the_way_to_resume(tmp_path):
+    folder = cut(run(tmp_path, "name=job"))
+    with pytest.raises(ResultsError, match=f"resume={folder}"):
+        run(tmp_path, "name=job", "seed=1")
+
+
+def test_other_code_resumes_only_on_request_and_is_recorded(tmp_path, whole):
+    folder = cut(run(tmp_path))
+    (folder / "run.json").write_text(json.dumps(json.loads((folder / "run.json").read_text()) | {"code": "older"}))
+    assert run(tmp_path).folder != folder
+    resumed = distopt.run([f"resume={folder}"])
+    assert_equal(resumed, whole)
+    assert resumed.info["resumed"][0]["previous"]["code"] == "older"
+    assert any("other code" in warning for warning in resumed.info["warnings"])
+
+
+@pytest.mark.parametrize("where", ["building.build", "Display"])
+@pytest.mark.filterwarnings("ignore::ResourceWarning", "ignore::pytest.PytestUnraisableExceptionWarning")
+def test_no_failure_leaves_a_lock(tmp_path, whole, monkeypatch, where):
+    folder = cut(run(tmp_path))
+    with monkeypatch.context() as patch:
+        patch.setattr(f"distopt.runner.run.{where}", lambda *_: 1 / 0)
+        with pytest.raises(ZeroDivisionError) as caught:  # holds the frames, as a notebook does
+            distopt.run([f"resume={folder}"])
+    assert not (folder / ".lock").exists()
+    assert_equal(distopt.run([f"resume={folder}"]), whole)
+    del caught
+    gc.collect()

@@ -14,8 +14,8 @@ from distopt.errors import ConfigError, DistoptError
 from distopt.launchers import sim
 from distopt.records import Interrupted, News, Outcome, Watch
 from distopt.runner import run as runner
-from distopt.runner.run import Interrupt
 from distopt.runs import results
+from distopt.signals import STOP_SIGNALS, Interrupt
 from distopt.training.experiment import Experiment
 from scripts.tools import folders
 
@@ -55,7 +55,7 @@ def test_an_error_of_ours_leaves_a_folder_that_can_be_read(tmp_path: Path, monke
     monkeypatch.setitem(sys.modules, "distopt.launchers.sim", launcher(ZeroDivisionError("a mistake")))
     with pytest.raises(ZeroDivisionError):
         runner.run(compose(["launcher=sim", f"output={tmp_path}", "name=broken"]))
-    assert results.load(tmp_path / "broken").status in ("running", "failed")
+    assert results.load(tmp_path / "broken").status == "interrupted"  # its lock is released
 
 
 def test_a_mistake_in_the_configuration_leaves_no_folder(tmp_path: Path) -> None:
@@ -73,15 +73,21 @@ def heeded() -> Iterator[None]:
 
 
 @pytest.mark.usefixtures("heeded")
-@pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])
-def test_the_first_signal_asks_and_the_second_aborts(number: signal.Signals) -> None:
+@pytest.mark.parametrize("number", [each for each in STOP_SIGNALS if each != signal.SIGHUP])
+def test_the_first_signal_asks_and_only_a_later_ctrl_c_aborts(
+    number: signal.Signals, monkeypatch: pytest.MonkeyPatch
+) -> None:
     before = signal.getsignal(number)
+    monkeypatch.setattr("distopt.signals.ECHO_S", 1e6)
     with Interrupt(listens=True) as interrupted:
         assert not interrupted()
         signal.raise_signal(number)
         assert interrupted()
+        signal.raise_signal(number)  # as `timeout` repeats it
+        monkeypatch.setattr("distopt.signals.ECHO_S", 0)
+        signal.raise_signal(signal.SIGTERM)
         with pytest.raises(KeyboardInterrupt):
-            signal.raise_signal(number)
+            signal.raise_signal(signal.SIGINT)
     assert signal.getsignal(number) is before
 
 
@@ -102,6 +108,7 @@ def test_what_the_machine_lacks_is_a_reason_and_no_traceback(
     assert run.info["reason"].startswith(told)
 
 
+@pytest.mark.thorough
 def test_runs_that_ended_before_another_failed_are_kept(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """With room for a single run at a time the second one fails."""
     train = sim.train

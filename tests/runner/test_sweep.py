@@ -54,6 +54,7 @@ def test_finished_runs_are_kept_and_seeds_are_added(tmp_path: Path) -> None:
     assert len(list(tmp_path.glob("*/run.json"))) == 3
 
 
+@pytest.mark.thorough
 def test_seeds_of_each_configuration_are_trained_together(tmp_path: Path) -> None:
     made: list[Any] = []
     ends, told = sweep(tmp_path, "seed=0,1", "optimizer=agn,adag", ended=lambda end, run: made.append(run))
@@ -62,6 +63,7 @@ def test_seeds_of_each_configuration_are_trained_together(tmp_path: Path) -> Non
     assert "runs 3 to 4 of 4 (about " in told
 
 
+@pytest.mark.thorough
 def test_what_failed_or_was_computed_by_other_code_is_repeated(tmp_path: Path) -> None:
     first, _ = sweep(tmp_path, "seed=0,1,2,3")
     change(first[0].folder, status="failed")
@@ -76,6 +78,7 @@ def test_what_failed_or_was_computed_by_other_code_is_repeated(tmp_path: Path) -
     assert told.count("other code") == 1
 
 
+@pytest.mark.thorough
 def test_a_run_that_diverges_is_an_answer(tmp_path: Path) -> None:
     overrides = (
         "optimizer=downpour",
@@ -90,6 +93,7 @@ def test_a_run_that_diverges_is_an_answer(tmp_path: Path) -> None:
     assert all(end.before for end in again)
 
 
+@pytest.mark.thorough
 def test_a_run_diverged_if_only_its_last_update_spoiled_the_center(tmp_path: Path) -> None:
     once = ["optimizer=averaging", "workers=2", "optimizer.window=1", "steps=1"]
     ends, _ = sweep(tmp_path, "model=rosenbrock", *once, "local.learning_rate=0.001,1e12")
@@ -110,6 +114,7 @@ def test_a_run_that_fails_is_named_at_once_and_the_others_go_on(tmp_path: Path) 
     assert [end.folder is None for end in ends] == [False, True, True, True, False, True]
 
 
+@pytest.mark.thorough
 def test_few_runs_that_share_programs_train_in_equal_numbers(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     sizes = []
 
@@ -123,6 +128,7 @@ def test_few_runs_that_share_programs_train_in_equal_numbers(tmp_path: Path, mon
     assert sizes == [2, 2, 2]
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize(
     ("words", "small"), [("launcher=sim", True), ("launcher=sim model=mlp_thesis", False), ("", False)]
 )
@@ -130,12 +136,14 @@ def test_only_small_runs_in_virtual_time_leave_cores_idle(words: str, small: boo
     assert runner.is_small(compose(words)) == small
 
 
+@pytest.mark.thorough
 def test_of_runs_that_train_together_one_may_be_refused(tmp_path: Path) -> None:
     ends, _ = sweep(tmp_path, "optimizer=downpour", "local=momentum", "local.clip_norm=0.5,-0.5,1.5")
     assert [end.status for end in ends] == ["stopped", "failed", "stopped"]
     assert "local.clip_norm=-0.5 must be" in str(ends[1].reason)
 
 
+@pytest.mark.thorough
 def test_a_mistake_of_ours_costs_one_run(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
@@ -154,6 +162,7 @@ def test_a_mistake_of_ours_costs_one_run(
     assert "fails_once" in capsys.readouterr().err
 
 
+@pytest.mark.thorough
 def test_an_interruption_ends_the_sweep_and_keeps_what_is_there(tmp_path: Path) -> None:
     def interrupt(end: End, run: Any) -> None:
         if end.label == "batch_size=2":
@@ -165,6 +174,7 @@ def test_an_interruption_ends_the_sweep_and_keeps_what_is_there(tmp_path: Path) 
     assert [end.before for end in again] == [True, True, False]
 
 
+@pytest.mark.thorough
 def test_the_same_run_twice_in_a_sweep_is_made_once(tmp_path: Path) -> None:
     ends, _ = sweep(tmp_path, "seed=0,1,0")
     assert [end.before for end in ends] == [False, False, True]
@@ -172,6 +182,7 @@ def test_the_same_run_twice_in_a_sweep_is_made_once(tmp_path: Path) -> None:
     assert len(list(tmp_path.glob("*/run.json"))) == 2
 
 
+@pytest.mark.thorough
 def test_two_sweeps_at_once_make_every_run_once(tmp_path: Path) -> None:
     words = ["run", "-m", *SMALL, "batch_size=1,2,3,4", f"output={tmp_path / 'runs'}"]
     folders = [tmp_path / name for name in ("a", "b")]
@@ -185,6 +196,7 @@ def test_two_sweeps_at_once_make_every_run_once(tmp_path: Path) -> None:
     assert [path.name for path in (tmp_path / "runs").glob(".*")] == []
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize("processes", [1, 2])
 def test_what_another_process_makes_comes_last_and_is_made_if_that_one_ends_without_it(
     tmp_path: Path, processes: int
@@ -206,6 +218,7 @@ def test_what_another_process_makes_comes_last_and_is_made_if_that_one_ends_with
     assert "waiting for what another process is making: batch_size=1" in told
 
 
+@pytest.mark.thorough
 def test_a_run_that_another_process_made_under_a_name_is_not_made_again(tmp_path: Path) -> None:
     first, _ = sweep(tmp_path, "seed=5", "name=mine")
     assert first[0].folder
@@ -224,6 +237,7 @@ def test_a_run_that_another_process_made_under_a_name_is_not_made_again(tmp_path
     assert [(end.folder and end.folder.name == "mine", end.before) for end in ends] == [(True, True), (False, False)]
 
 
+@pytest.mark.thorough
 def test_a_run_with_a_name_that_was_cut_off_is_made_anew_and_the_old_one_kept(tmp_path: Path) -> None:
     ends, _ = sweep(tmp_path, "name=mine")
     change(ends[0].folder, status="interrupted")
@@ -233,6 +247,7 @@ def test_a_run_with_a_name_that_was_cut_off_is_made_anew_and_the_old_one_kept(tm
     assert (tmp_path / "mine-before" / "run.json").is_file()
 
 
+@pytest.mark.thorough
 def test_seeds_that_train_together_wait_for_the_one_that_is_made_elsewhere(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -253,6 +268,7 @@ def test_seeds_that_train_together_wait_for_the_one_that_is_made_elsewhere(
     assert told.count("waiting for what another process is making") == 1
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize("moment", ["between", "meanwhile"])
 def test_ctrl_c_ends_a_sweep_of_several_processes(tmp_path: Path, moment: str) -> None:
     def interrupt(end: End, run: Any) -> None:
@@ -269,6 +285,7 @@ def test_ctrl_c_ends_a_sweep_of_several_processes(tmp_path: Path, moment: str) -
     assert {end.status for end in again} == {"stopped"}
 
 
+@pytest.mark.thorough
 def test_a_killed_sweep_leaves_no_process_and_its_runs_go_on(tmp_path: Path) -> None:
     def told() -> list[str]:
         return [load(path.parent).status for path in tmp_path.glob("*/run.json")]
@@ -282,6 +299,7 @@ def test_a_killed_sweep_leaves_no_process_and_its_runs_go_on(tmp_path: Path) -> 
     assert told() == ["interrupted"] * 2
 
 
+@pytest.mark.thorough
 def test_damaged_folders_are_named_and_cost_nothing(tmp_path: Path) -> None:
     sweep(tmp_path, "seed=0")
     (tmp_path / "damaged").mkdir()
@@ -291,6 +309,7 @@ def test_damaged_folders_are_named_and_cost_nothing(tmp_path: Path) -> None:
     assert f"warning: {tmp_path / 'damaged' / 'run.json'}: cannot be read" in told
 
 
+@pytest.mark.thorough
 def test_times_are_told_in_two_units() -> None:
     assert [duration(seconds) for seconds in (3.4, 60, 3599.9, 3600, 8000)] == [
         *("3 s", "1 min 0 s", "60 min 0 s", "1 h 0 min", "2 h 13 min")
@@ -308,6 +327,7 @@ PARTS = [
 ]
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize("processes", [1, slow(2)])
 def test_a_student_waits_for_its_teacher_and_is_known_by_it(tmp_path: Path, processes: int) -> None:
     student, teacher = (
@@ -324,6 +344,7 @@ def test_a_student_waits_for_its_teacher_and_is_known_by_it(tmp_path: Path, proc
     assert [(end.before, end.folder) for end in again] == [(True, end.folder) for end in ends]
 
 
+@pytest.mark.thorough
 def test_a_teacher_is_made_where_its_student_looks_for_it(tmp_path: Path) -> None:
     words = [*PARTS, f"output={tmp_path}"]
     runner.run(compose([*words, "name=other"]))
@@ -332,6 +353,7 @@ def test_a_teacher_is_made_where_its_student_looks_for_it(tmp_path: Path) -> Non
     assert [(end.status, end.before) for end in ends] == [("done", False)] * 2
 
 
+@pytest.mark.thorough
 def test_students_of_a_teacher_that_fails_fail_with_a_line_and_others_go_on(tmp_path: Path) -> None:
     (tmp_path / "first").mkdir()
     student, teacher, alone = (

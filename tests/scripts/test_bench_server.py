@@ -30,6 +30,7 @@ def test_passes_are_counted_from_the_equations(optimizer: str, settings: dict[st
     assert passes(built) == pytest.approx(expected, abs=0.02)
 
 
+@pytest.mark.thorough
 def test_costs_are_measured_beside_downpour(tmp_path: Path) -> None:
     data = make_images(tmp_path / "images.npz", (2, 2), 20)
     lines = server_cost(data, ["downpour", "easgd", f"{FOLDS}krum"], model="logistic", rounds=1, repeats=1)

@@ -61,6 +61,7 @@ def test_staleness_is_geometric_with_exponential_step_times_only(brief: None) ->
     assert analytic.distance_to_geometric(exactly, 9) == pytest.approx(0, abs=1e-12)
 
 
+@pytest.mark.thorough
 def test_finished_runs_are_found_and_not_repeated(tmp_path: Path) -> None:
     gains = "cluster.step.law=deterministic", "model.curvatures=[0.05,0.3]", "model.start=[1,1]"
     studies = [

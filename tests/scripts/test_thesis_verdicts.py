@@ -71,9 +71,9 @@ def test_one_exception_refutes_all_configurations(cases: list[Verdict], expected
 
 
 def test_a_share_of_all_runs_has_an_interval_that_is_not_a_point() -> None:
-    share = proportion(5, 5)
+    share = proportion(6, 6)
     assert share.value == share.high == 1
-    assert share.low == pytest.approx(1 / (1 + 1.959964**2 / 5), rel=1e-5)  # Wilson's lower end at 1
+    assert share.low == pytest.approx(0.025 ** (1 / 6), rel=1e-5)  # the exact lower end at 1
     assert above(share, 0.5) is HOLDS
     assert above(proportion(3, 5), 0.5) is OPEN
     assert np.isnan(proportion(0, 0).value)

@@ -59,6 +59,7 @@ def test_labels_without_pairs_have_no_area() -> None:
     assert (float(none["f1"]), float(none["accuracy"])) == (0, 1)
 
 
+@pytest.mark.thorough
 def test_members_have_metrics_of_their_own_and_a_mean_probability() -> None:
     z, y = scored(2.0, 0.0)
     members = jnp.array(np.stack([z, -z]))

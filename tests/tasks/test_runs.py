@@ -13,6 +13,8 @@ from distopt.runs.results import Run
 from tests.launchers.test_replay import center
 from tests.marks import slow
 
+pytestmark = pytest.mark.thorough
+
 RNG = np.random.default_rng(0)
 N, D = 300, 40
 X = np.where(RNG.random((N, D)) < 0.15, 1 + RNG.random((N, D)), 0)

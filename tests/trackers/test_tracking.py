@@ -5,6 +5,7 @@ import sys
 import time
 from collections.abc import Mapping
 from concurrent.futures import ThreadPoolExecutor
+from importlib import import_module
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
@@ -18,6 +19,8 @@ from distopt.files.lock import Claim
 from distopt.records import News
 from distopt.runs.results import Run
 from distopt.trackers import Tracking
+
+pytestmark = pytest.mark.thorough
 
 SMALL = ["launcher=sim", "model=booth", "dataset=none", "optimizer=agn", "local=sgd", "local.learning_rate=0.01"]
 SMALL += ["workers=2", "stop.updates=8", "evaluate.points=4"]
@@ -139,7 +142,6 @@ def check_against(finished: Run, loss: list[tuple[int, float]]) -> None:
 
 
 def test_tensorboard_reads_what_the_run_recorded(tmp_path: Path) -> None:
-    pytest.importorskip("tensorboardX")
     finished = run(tmp_path / "runs", "trackers=[tensorboard]")
     (file,) = (finished.folder / "tensorboard").iterdir()
     found = scalars(file)
@@ -151,7 +153,7 @@ def test_tensorboard_reads_what_the_run_recorded(tmp_path: Path) -> None:
 
 
 def test_tensorboard_shows_no_update_that_was_undone(tmp_path: Path) -> None:
-    tensorboard = pytest.importorskip("distopt.trackers.tensorboard")
+    tensorboard = import_module("distopt.trackers.tensorboard")
     tracker = tensorboard.start({}, {}, tmp_path, tmp_path)
     for update, loss in ((1, 4.0), (2, 3.0), (3, 2.0)):
         tracker.log(update, {"loss": loss})
@@ -164,7 +166,6 @@ def test_tensorboard_shows_no_update_that_was_undone(tmp_path: Path) -> None:
 
 @pytest.mark.filterwarnings("ignore")  # its own deprecations
 def test_mlflow_reads_what_the_run_recorded(tmp_path: Path) -> None:
-    pytest.importorskip("mlflow")
     from mlflow.tracking import MlflowClient
 
     finished = run(tmp_path / "runs", "trackers=[mlflow]", f"trackers_output={tmp_path}")
@@ -180,7 +181,7 @@ def test_mlflow_reads_what_the_run_recorded(tmp_path: Path) -> None:
 
 @pytest.mark.filterwarnings("ignore")
 def test_mlflow_finds_a_resumed_run_however_its_folder_is_given(tmp_path: Path) -> None:
-    tracker = pytest.importorskip("distopt.trackers.mlflow")
+    tracker = import_module("distopt.trackers.mlflow")
     folders = {None: tmp_path / "run", "run": tmp_path / "other" / ".." / "run"}
     runs = {tracker.start({"resume": given}, {"fingerprint": "f"}, at, tmp_path)._run for given, at in folders.items()}
     assert len(runs) == 1
@@ -188,7 +189,7 @@ def test_mlflow_finds_a_resumed_run_however_its_folder_is_given(tmp_path: Path) 
 
 @pytest.mark.filterwarnings("ignore")
 def test_one_run_at_a_time_creates_the_database(tmp_path: Path) -> None:
-    mlflow = pytest.importorskip("distopt.trackers.mlflow")
+    mlflow = import_module("distopt.trackers.mlflow")
     other = Claim(tmp_path / "mlflow.lock")
     with ThreadPoolExecutor(1) as pool:
         opened = pool.submit(mlflow._open, tmp_path)
@@ -200,7 +201,7 @@ def test_one_run_at_a_time_creates_the_database(tmp_path: Path) -> None:
 
 
 def test_runs_that_train_together_are_apart_in_weights_and_biases(tmp_path: Path) -> None:
-    tracker = pytest.importorskip("distopt.trackers.wandb")
+    tracker = import_module("distopt.trackers.wandb")
     both = [tracker.start({}, {"fingerprint": "f"}, tmp_path / name, tmp_path) for name in ("one", "other")]
     for each in both:
         each.finish("done", {})
@@ -208,7 +209,6 @@ def test_runs_that_train_together_are_apart_in_weights_and_biases(tmp_path: Path
 
 
 def test_weights_and_biases_stays_offline(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    pytest.importorskip("wandb")
     monkeypatch.setenv("WANDB_API_KEY", "0123456789" * 4)
     finished = run(tmp_path / "runs", "trackers=[wandb]")
     assert not [words for words in finished.info["warnings"] if "wandb" in words]

@@ -8,9 +8,10 @@ import pytest
 
 from distopt.optimizers.averaging import averaging
 from distopt.optimizers.easgd import easgd
-from distopt.optimizers.parts import DELTA, additive, stateless
+from distopt.optimizers.parts import DELTA, additive
 from distopt.rules import BARRIER, Commits, DistributedOptimizer, Params, ServerRule, State, Update
 from distopt.training.adding import apart
+from distopt.trees import repeated
 from tests.small import experiment
 
 ADAM = {"name": "adam", "learning_rate": 0.1, "b1": 0.9, "b2": 0.99, "eps": 1e-3, "initial_accumulator_value": 1e-6}
@@ -52,7 +53,7 @@ def test_a_server_that_remembers_each_commit_cannot_be_left_out() -> None:
         del state
         return Update(jax.tree.map(lambda m: m.mean(axis=0), commits.message), commits.message)
 
-    rules = averaging()._replace(server=ServerRule(stateless, update))
+    rules = averaging()._replace(server=ServerRule(repeated, update))
     assert "not their sum" in (why(rules) or "")
 
 

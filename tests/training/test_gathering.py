@@ -81,6 +81,7 @@ def assert_equal(one: Run, other: Run) -> None:
             np.testing.assert_array_equal(a[name], b[name])
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize(
     "more",
     [
@@ -97,6 +98,7 @@ def test_streamed_and_resident_samples_give_the_same_bits(tmp_path: Path, more: 
     assert_equal(trained(tmp_path, "sim", False, *more), trained(tmp_path, "sim", True, *more))
 
 
+@pytest.mark.thorough
 @pytest.mark.ray
 def test_real_workers_stream_from_a_file(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """The replay keeps on the device what the workers fetched from the file."""

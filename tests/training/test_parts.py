@@ -34,7 +34,7 @@ def test_parts_are_of_equal_size_and_make_the_tree(count: int) -> None:
         ("adag", {"gamma": 1.0, "form": "norm"}, {}, "needs all parameters at once"),
         ("dynsgd", {"weighting": "delay_plus_one"}, {}, None),
         ("hogwild", {"torn": 0.5}, {}, "fetch the center before each commit"),
-        ("averaging", {}, {"fold": {"name": "krum", "faulty": 0}}, "each server would choose other messages"),
+        ("averaging", {}, {"fold": {"name": "krum", "faulty": 0}}, "with fold=krum needs all parameters"),
         ("averaging", {}, {"local": DECAYED}, None),
         ("synchronous", {}, {"local": DECAYED}, "local.decayed needs whole arrays"),
     ],

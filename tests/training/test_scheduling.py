@@ -23,6 +23,8 @@ from tests.launchers.records import assert_same
 from tests.marks import slow
 from tests.small import BOOTH, SGD, experiment
 
+pytestmark = pytest.mark.thorough
+
 COSINE = {"name": "cosine", "clock": None, "length": None, "warmup": 0.25, "final": 0.1}
 RATE = SGD["learning_rate"]
 REPEATED = ["worker", "staleness", "update", "steps", "loss", "commit_norm", "sequence", "clock", "rate"]

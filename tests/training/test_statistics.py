@@ -30,6 +30,8 @@ from tests.launchers.records import assert_same
 from tests.marks import slow
 from tests.runner.test_resume import assert_equal, cut
 
+pytestmark = pytest.mark.thorough
+
 NET = ["model=mlp", "model.hidden=[8]", "model.norm=batch", "local=sgd", "local.learning_rate=0.05"]
 RUN = [*NET, "launcher=sim", "launcher.width=1", "workers=3", "steps=60", "optimizer.window=2", "evaluate.points=1"]
 N, START = 3, jnp.zeros(2)

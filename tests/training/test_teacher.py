@@ -16,6 +16,8 @@ from distopt.runs.results import Run
 from distopt.training.building import build, taught
 from distopt.training.experiment import Experiment
 
+pytestmark = pytest.mark.thorough
+
 RUN = ["workers=2", "epochs=4", "evaluate.points=1", "local.learning_rate=0.01"]
 TINY = [*RUN, "launcher=sim", "model=logistic"]
 OTHER = [*RUN, "launcher=sim", "model=mlp", "model.hidden=[8]"]

@@ -5,7 +5,8 @@ from pathlib import Path
 import pytest
 
 from distopt.tuning.contenders import Contender, contenders
-from distopt.tuning.trials import Trials, journal
+from distopt.tuning.journal import journal
+from distopt.tuning.trials import Trials
 
 WORDS = ["optimizer=agn", "launcher=sim", "model=booth", "dataset=none", "local=sgd", "steps=6"]
 

@@ -25,6 +25,10 @@ class Foreseen:
                     self._steps[commit.worker].popleft()
             yield update
 
+    def peek(self) -> Update | None:
+        """Return the next update; None if there is none."""
+        return self._read[0] if self._read or self._look() else None
+
     def commits(self, updates: float) -> Iterator[Commit]:
         """Yield the commits of up to so many next updates, until workers lose windows or take over those of others."""
         for i in count():

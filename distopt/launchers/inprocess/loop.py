@@ -1,13 +1,13 @@
 """Training in this process in a given commit order and on a given clock: the loop behind `sim` and `replay`."""
 
 from collections.abc import Generator, Iterable, Mapping
-from itertools import islice
 from typing import Any, Protocol
 
 import numpy as np
 
 from distopt.cluster import Update
 from distopt.launchers.inprocess.foreseen import Foreseen
+from distopt.launchers.inprocess.remainder import remainder
 from distopt.records import Checkpoint, Event, Interrupted, News, Outcome, Training, Watch
 from distopt.rules import DistributedOptimizer, Params
 from distopt.runs.checkpoints import Due, pack
@@ -23,6 +23,7 @@ from distopt.training.worker_programs import Replica
 Rows = list[dict[str, Any]]
 Taking = Generator[News, None, Rows]
 NOTHING = News([], [])  # yielded by an engine that waits for work it shares with other runs
+SIGNALLED = "stopped by a signal"
 
 
 class Engine(Protocol):
@@ -35,8 +36,7 @@ class Engine(Protocol):
     diverged: str | None  # why training ended early
     events: list[Event]  # since the last update taken
 
-    @property
-    def steady(self) -> bool:
+    def steady(self, coming: Foreseen) -> bool:
         """Return whether a flush now would change nothing that follows."""
 
     @property
@@ -84,25 +84,28 @@ def train(
     """
     watch.enter("compile")
     judge = Judge(experiment, Evaluator(experiment, replica.model_state), watch)
-    now, taken = 0.0, 0
+    now, taken, cadence = 0.0, 0, experiment.cadence()
     if start := experiment.start:
         now, taken, judge.evaluated = start.time_s, start.numbers["taken"], start.numbers["evaluated"]
         engine.load(start.arrays, start.numbers["engine"])
+        cadence.resume(start.update, now, judge.evaluated)
+        order = remainder(order, start, experiment.optimizer.synchrony)
     else:
         yield News([], judge(engine, now))
-    due, every = Due(experiment.config["checkpoint"], engine.version), experiment.evaluate_every
+    due = Due(experiment.config["checkpoint"], engine.version)
     watch.enter("train")
-    coming = Foreseen(islice(order, taken, None), experiment.workers)
+    coming = Foreseen(order, experiment.workers)
     for update in coming:
-        if interrupted():
-            judge.reason = "stopped by a signal"
+        if interrupted() and not due(engine.version, stopping=True):  # else it trains on until it can be saved
+            judge.reason = SIGNALLED
             break
         rows = yield from engine.take(update, coming)
         now, taken = update.time_s, taken + 1
         evals: Rows = []
         events = [event.row() for event in engine.events]
-        evaluates = judge.ends(engine.version, now) or engine.version % every == 0
-        keeps = due(engine.version) and (evaluates or engine.steady)  # asked once: time passes while news are written
+        evaluates = judge.ends(engine.version, now) or cadence.due(engine.version, now)
+        # Asked once: time passes while news are written. Not after a dropped commit, whose time the cadence ignores.
+        keeps = due(engine.version, interrupted()) and (evaluates or (bool(update.commits) and engine.steady(coming)))
         if evaluates or keeps:
             rows += yield from engine.flush()
         if evaluates and not engine.diverged:
@@ -118,15 +121,16 @@ def train(
             due.taken(engine.version)
     rows = yield from engine.flush()
     yield News(rows, [])
+    if finishes and not engine.diverged:
+        engine.finish()
+    center = kept(merged(experiment.optimizer, engine.result))
+    yield News([], [], center=center)
     if not engine.diverged:
-        if finishes:
-            engine.finish()
         yield News([], judge(engine, now))
-    status = "interrupted" if interrupted() else "stopped" if judge.reason else "done"
+    status = "interrupted" if judge.reason == SIGNALLED else "stopped" if judge.reason else "done"
     phase = watch.enter("evaluate")  # others may go on training
     details = {"product_flops_per_s": product_rate(experiment.precision), **devices.told()}
     watch.enter(phase)
-    center = kept(merged(experiment.optimizer, engine.result))
     return Outcome("diverged" if engine.diverged else status, engine.diverged or judge.reason, center, details)
 
 

@@ -92,8 +92,7 @@ class Single:
         replicas = [self._replica.params if each is None else whole(each.params) for each in left]
         return jax.tree.map(lambda *leaves: jnp.stack(leaves), *replicas)
 
-    @property
-    def steady(self) -> bool:
+    def steady(self, coming: Foreseen) -> bool:
         """Return whether no commit waits for its quorum."""
         return not self._server.pending
 

@@ -19,6 +19,7 @@ from distopt.launchers.ray.link import ask
 from distopt.launchers.ray.snapshots import Snapshots
 from distopt.records import FINISHED, Checkpoint, Event, Row
 from distopt.rules import Params
+from distopt.training.cadence import Cadence
 from distopt.training.messages import Delivery
 from distopt.training.numbers import Source
 from distopt.training.regions import late
@@ -69,11 +70,11 @@ class ServerAbove:
         """Take the actors of the regions' servers."""
         self._regions = regions
 
-    def start(self, center: Params, evaluate_every: int, saved: Checkpoint | None = None) -> None:
+    def start(self, center: Params, cadence: Cadence, saved: Checkpoint | None = None) -> None:
         """Take the initial center, and start the clock."""
         assert saved is None, "refused before training"
         self._server.reset(jax.tree.map(jnp.array, center), len(self._seen))
-        self._evaluate_every, self._snapshots = evaluate_every, Snapshots()
+        self._cadence, self._snapshots = cadence, Snapshots()
         self._keep()
         self._began = time.perf_counter()
 
@@ -123,7 +124,7 @@ class ServerAbove:
         self._time = max(self._time, rows[0]["time_s"])
         self._samples += sum(row["samples"] for row in rows)
         self._rows += [row | {"update": self._version, "time_s": self._time} for row in rows]
-        if self._version % self._evaluate_every == 0:
+        if self._cadence.due(self._version, self._time):
             self._keep()
 
     async def news(self, seen: int, events: int) -> tuple[list[Row], list[Row], int, tuple[str, str | None] | None]:

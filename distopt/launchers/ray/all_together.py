@@ -157,7 +157,7 @@ class AllTogether(Exchange):
         self._center, self._state, reply, metrics = self._update(self._center, self._state, summed, who, steps)
         jax.block_until_ready(self._center)  # the exchange takes until then, as with a server
         self._made = Made(due.update, {name: float(value) for name, value in metrics.items()})
-        if self._worker == 0 and due.update and due.update % self._experiment.evaluate_every == 0:
+        if self._worker == 0 and due.evaluated:
             self._hand_in()
         return reply
 

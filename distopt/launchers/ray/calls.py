@@ -12,7 +12,7 @@ POLL_S = 0.2
 
 
 class Stopped(DistoptError):
-    """The user interrupted the run before training began."""
+    """The user interrupted the run while the driver waited for an actor."""
 
 
 class Lost(DistoptError):
@@ -61,17 +61,18 @@ class Calls:
             if waited > self._timeout:
                 raise DistoptError(f"launcher.timeout={self._timeout}: gave up waiting for {what}; see `ray status`")
 
-    def ask(self, actor: Any, method: str, *arguments: Any, patient: bool = False) -> Any:
+    def ask(self, actor: Any, method: str, *arguments: Any, until: Interrupted | None = None) -> Any:
         """Call a method that may be repeated, until its answer arrives.
 
         Args:
             actor: whose method.
             method: its name.
             arguments: of the call.
-            patient: wait longer than `launcher.timeout` as long as the actor answers pings.
+            until: wait longer than `launcher.timeout` as long as the actor answers pings, and this is false.
 
         Raises:
             Lost: the actor is gone, or silent for `launcher.timeout` seconds.
+            Stopped: `until` became true.
         """
         from ray.exceptions import ActorUnavailableError, RayError
 
@@ -79,8 +80,13 @@ class Calls:
         while True:
             try:
                 answer = actor.call.remote(method, *arguments)
-                while patient and not self._ray.wait([answer], timeout=self._timeout)[0]:
-                    self.ask(actor, "ping")
+                heard = time.monotonic()
+                while until and not self._ray.wait([answer], timeout=POLL_S)[0]:
+                    if until():
+                        raise Stopped("interrupted")
+                    if time.monotonic() - heard > self._timeout:
+                        self.ask(actor, "ping")
+                        heard = time.monotonic()
                 return self._ray.get(answer, timeout=self._timeout)
             except ActorUnavailableError as error:  # an answer got lost
                 if time.monotonic() > deadline:

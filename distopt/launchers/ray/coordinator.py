@@ -15,6 +15,7 @@ from distopt.launchers.ray.server_actor import Ack, ParameterServer
 from distopt.launchers.ray.shared_memory import Slots
 from distopt.records import Checkpoint, Row
 from distopt.rules import Evaluated, Params, ServerRule, Update
+from distopt.training.cadence import Cadence
 from distopt.training.messages import Applied, Delivery
 from distopt.training.server import Server
 from distopt.training.shapes import Shapes
@@ -27,6 +28,7 @@ class Due(NamedTuple):
     update: int
     workers: tuple[int, ...]  # whose commits it takes, ordered
     steps: tuple[int, ...]  # of their windows
+    evaluated: bool = False
 
 
 class Made(NamedTuple):
@@ -73,11 +75,11 @@ class Coordinator(ParameterServer):
     def door(self) -> None:
         """Return no address: no message comes here."""
 
-    def start(self, center: Params, evaluate_every: int, saved: Checkpoint | None = None) -> None:
+    def start(self, center: Params, cadence: Cadence, saved: Checkpoint | None = None) -> None:
         """Take the initial center, and start the clock."""
         assert saved is None, "refused before training"
         state = self._optimizer.server.init(center, self._workers)
-        super().start(self._optimizer.evaluated(center, state), evaluate_every)
+        super().start(self._optimizer.evaluated(center, state), cadence)
 
     async def exchange(self, head: Delivery, made: Any, kept: Any = None) -> Ack:
         """Take what a worker tells of its commit, wait for the others, and return the update that all now make.
@@ -126,7 +128,8 @@ class Coordinator(ParameterServer):
         self._read()
         if self._ended is None or self._ended[0] != "diverged":
             commits = applied.deliveries
-            self._due = Due(applied.version, tuple(d.worker for d in commits), tuple(d.steps for d in commits))
+            who, steps = tuple(d.worker for d in commits), tuple(d.steps for d in commits)
+            self._due = Due(applied.version, who, steps, self._cadence.due(applied.version, self._updated))
             last = {k: reached for k, reached in self._reached.items() if k == applied.version - 1}
             self._reached = {**last, applied.version: (self._updated, self._samples)}
 

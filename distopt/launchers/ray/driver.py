@@ -26,6 +26,7 @@ from distopt.windows import Planned
 
 SETTLE_S = 10.0  # after the end, for what is still under way
 REPLACEMENTS = 3  # of a worker in a row without a commit: after these, the next one would most likely die too
+SIGNALLED = "interrupted", "stopped by a signal"
 
 
 class Crew:
@@ -50,6 +51,7 @@ class Crew:
         self._evaluation: Any = None
         self.warnings: list[str] = []  # of what shows only once the actors are there
         self._rows = self._events = self._version = 0
+        self._checkpointed = 0  # snapshots before the last checkpoint
         self._replacements: dict[int, int] = {}  # of each worker since its last commit
 
     def start(self) -> None:
@@ -65,9 +67,10 @@ class Crew:
         self._watch.enter("compile")
         center = self._prepare(servers, nodes)
         self._watch.enter("train")  # the server's clock starts with this call: no commit may be later than training
-        self._wait(call_all(servers, "start", center, self._experiment.evaluate_every, self.checkpoint))
+        self._wait(call_all(servers, "start", center, self._experiment.cadence(), self.checkpoint))
         if self.checkpoint and self.checkpoint.numbers["evaluated"] == self.checkpoint.update:
-            self._evaluation.done = 1  # the server's first snapshot was evaluated before the checkpoint
+            # The server's first snapshot was evaluated before the checkpoint.
+            self._evaluation.done, self._evaluation.last = 1, self.checkpoint.update
         self._attendance = Attendance(self._ray, self._timeout)
         for worker, hosted in zip(self._workers, self.layout.hosted, strict=True):
             self._attendance.enter(Group(worker, hosted, ("train",)))
@@ -160,9 +163,9 @@ class Crew:
                 if self._experiment.together and time.monotonic() > patience:
                     self._attendance.dismiss()  # they may wait for each other: some have noticed the loss, others not
                 if self._interrupted():
-                    self._ask(self._server, "end", "interrupted", "stopped by a signal")
+                    self._ask(self._server, "end", *SIGNALLED)
                 yield self._news()
-                if self._due(self._version):
+                if self._due(self._version, stopping=self._ended == SIGNALLED):
                     yield self._take_checkpoint()
             if self._experiment.optimizer.above:  # the servers of regions exchange a little longer than workers
                 self._ask(self._server, "settle")
@@ -183,7 +186,7 @@ class Crew:
 
     def _take_checkpoint(self) -> News:
         told, checkpoint = self._ask(self._server, "checkpoint", self._rows, self._events)
-        news = self._news(told)
+        news, self._checkpointed = self._news(told), told[2]
         more = {
             "evaluated": self._evaluation.last,
             "seconds": self._watch.spent(),
@@ -202,7 +205,7 @@ class Crew:
         for row in rows:
             self._replacements.pop(row["worker"], None)
         rows, snapshots = self._servers.complete(rows, snapshots)
-        return News(rows, self._evaluation.follow(snapshots), events=events)
+        return News(rows, self._evaluation.follow(snapshots, self._interrupted), events=events)
 
     def _lose(self, group: Group, reason: str, own: bool) -> str | None:
         """Apply `launcher.on_worker_loss` to a lost group; return why the run cannot continue, or None."""
@@ -235,8 +238,12 @@ class Crew:
         Raises:
             Lost: no actor can evaluate, or the server is lost meanwhile.
         """
-        if self._server is not None:
-            yield from self._evaluation.finish(self._workers)
+        for news in self._evaluation.finish(self._workers) if self._server is not None else ():
+            yield news
+            if self.checkpoint and self._evaluation.done == self._checkpointed:
+                # It was saved ahead of these evaluations, which a resume would otherwise undo.
+                numbers = {**self.checkpoint.numbers, "evaluated": self._evaluation.last}
+                yield News([], [], checkpoint=self.checkpoint._replace(numbers=numbers))
 
     def center(self) -> dict[str, Any] | None:
         """Return the final center by name; None if it was lost with the server."""

@@ -4,9 +4,9 @@ from collections.abc import Callable, Generator, Iterator, Sequence
 from typing import Any
 
 from distopt.launchers.ray.actors import Actors
-from distopt.launchers.ray.calls import Lost
+from distopt.launchers.ray.calls import Lost, Stopped
 from distopt.launchers.ray.servers import Servers
-from distopt.records import News
+from distopt.records import Interrupted, News
 from distopt.training.evaluation import reached
 from distopt.training.experiment import Goal
 
@@ -46,16 +46,20 @@ class Evaluation:
         self._goals = goals
         self._lost, self._timeout = 0, timeout  # evaluators lost in a row
 
-    def follow(self, snapshots: int) -> list[dict[str, Any]]:
+    def follow(self, snapshots: int, interrupted: Interrupted) -> list[dict[str, Any]]:
         """Evaluate the available snapshots, if that is wanted during training; return the new rows.
+
+        Once the run is interrupted nothing is waited for: it is saved first, and `finish` evaluates the rest.
 
         Raises:
             Lost: the server is gone.
         """
         found = []
-        while self.actor is not None and self.done < snapshots:
+        while self.actor is not None and self.done < snapshots and not interrupted():
             try:
-                rows = self._next(self.actor)
+                rows = self._next(self.actor, interrupted)
+            except Stopped:
+                break
             except Lost as error:
                 self._ask(self._server, "open")  # raises Lost if the server is gone
                 self._replace(error)
@@ -83,12 +87,12 @@ class Evaluation:
                     raise Lost(f"the center cannot be evaluated: {error}") from None
                 actor = other
 
-    def _next(self, actor: Any) -> list[dict[str, Any]]:
-        """Evaluate the next snapshot on an actor."""
+    def _next(self, actor: Any, interrupted: Interrupted = lambda: False) -> list[dict[str, Any]]:
+        """Evaluate the next snapshot on an actor; raises Stopped if the run is interrupted first."""
         parts = self._servers.snapshot(self.done)
         if self._ray.wait(parts, num_returns=len(parts), timeout=self._timeout)[1]:
             raise Lost(f"the server was silent for launcher.timeout={self._timeout:g} seconds")
-        rows = self._ask(actor, "evaluate", *parts, patient=True)
+        rows = self._ask(actor, "evaluate", *parts, until=interrupted)
         self.done, self.last = self.done + 1, rows[-1]["update"]
         return rows
 

@@ -89,12 +89,14 @@ def _train(ray: Any, experiment: Experiment, watch: Watch, interrupted: Interrup
             epoch += 1
             crew = Crew(ray, experiment._replace(start=start), watch, interrupted, epoch)
         watch.enter("evaluate")
+        center = crew.center()
+        yield News([], [], center=center)
         details = crew.details()
         try:
             yield from crew.evaluate()
         except Lost as error:
             status, reason = "failed", reason if status == "failed" else str(error)
-        yield News([], [], outcome=Outcome(status, reason, crew.center(), details))
+        yield News([], [], outcome=Outcome(status, reason, center, details))
     finally:
         crew.dismiss()
 

@@ -11,6 +11,7 @@ from distopt.launchers.ray.link import ask
 from distopt.launchers.ray.server_actor import ParameterServer
 from distopt.records import Checkpoint, Event, Row
 from distopt.rules import Params, Reply
+from distopt.training.cadence import Cadence
 from distopt.training.messages import Applied, Delivery
 from distopt.training.regions import Programs, columns
 from distopt.training.shapes import Shapes
@@ -52,10 +53,10 @@ class RegionServer(ParameterServer):
         self._bytes = tree_bytes(message), tree_bytes(center)
         return path
 
-    def start(self, center: Params, evaluate_every: int, saved: Checkpoint | None = None) -> None:
+    def start(self, center: Params, cadence: Cadence, saved: Checkpoint | None = None) -> None:
         """Take the initial center, and start the clock."""
         assert saved is None, "refused before training"
-        super().start(center, evaluate_every)
+        super().start(center, cadence)
         self._opened = self._server.center  # when the server last adopted a reply
         self._state = self._rules.rules.worker.init(self._opened)
 

@@ -17,6 +17,7 @@ from distopt.launchers.ray.snapshots import Snapshots
 from distopt.records import Checkpoint
 from distopt.rules import Params
 from distopt.training.building import peered
+from distopt.training.cadence import Cadence
 from distopt.training.ledger import MeetingLedger, Turn, ledger
 from distopt.training.messages import Applied, Delivery
 from distopt.training.replicas import mean_replica
@@ -45,10 +46,10 @@ class Registry(ParameterServer):
         self._slots = Slots(self._path, *sizes)
         return self._path
 
-    def start(self, center: Params, evaluate_every: int, saved: Checkpoint | None = None) -> None:
+    def start(self, center: Params, cadence: Cadence, saved: Checkpoint | None = None) -> None:
         """Take the initial parameters, and start the clock; every actor must have opened the slots."""
         assert saved is None, "refused before training"
-        self._evaluate_every = evaluate_every
+        self._cadence = cadence
         Slots.forget(self._path)
         self._server.reset(center, self._workers)
         self._members = Members(self._server, self._budget, self._window, self._epoch, self._clock)
@@ -107,7 +108,8 @@ class Registry(ParameterServer):
         if self._meets:
             return Ack(stop=False, turn=turn)
         where = whereabouts(self._homes, worker, turn.workers, outlive=self._loss != "fail")
-        return Ack(turn.sequence >= self._ledger.ends[worker], turn=turn, where=where)
+        evaluated = self._cadence.due(turn.sequence, self._clock())
+        return Ack(turn.sequence >= self._ledger.ends[worker], turn=turn, where=where, evaluated=evaluated)
 
     def _reply(self, applied: Applied) -> None:
         """Do nothing: a turn is the reply."""
@@ -247,9 +249,9 @@ class Registry(ParameterServer):
             why = f"{which} left: without it topology={graph.name} falls apart"
             self.end("failed", f"{why}; launcher.on_worker_loss=replace keeps it whole")
 
-    def final(self) -> Params:
+    def final(self, index: int = -1) -> Params:
         """Return the mean of the last replicas."""
-        return jax.tree.map(np.asarray, mean_replica(self.snapshot(len(self._snapshots) - 1)[1]))
+        return jax.tree.map(np.asarray, mean_replica(self._snapshots.peek(index)))
 
     async def go_on(self, worker: int, sequence: int, incarnation: int, epoch: int) -> Start | None:
         """Return where a worker continues whose process was replaced; None: it stops. Asked again, the same."""

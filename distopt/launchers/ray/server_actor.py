@@ -20,6 +20,7 @@ from distopt.records import Checkpoint, Row
 from distopt.rules import Evaluated, Params
 from distopt.runs.checkpoints import pack, unpack
 from distopt.runs.provenance import peak_memory
+from distopt.training.cadence import Cadence
 from distopt.training.messages import Applied, Delivery, Diverged, Misfit
 from distopt.training.numbers import Source
 from distopt.training.server import Server
@@ -37,6 +38,7 @@ class Ack(NamedTuple):
     lies: tuple[int, int] | None = None  # the worker and sequence number whose slot has the reply; None: its own
     turn: Any = None  # without a server: whom the worker hears, a `Turn`, or which update all now make, a `Due`
     where: Mapping[int, Any] = {}  # by worker, actors that have what it cannot read in shared memory; None: this one
+    evaluated: bool = False  # in gossip: whether the worker hands in its parameters after this round
 
 
 def _own(arrays: Mapping[str, Any]) -> dict[str, Any]:
@@ -96,9 +98,9 @@ class ParameterServer:
         except OSError:
             return None
 
-    def start(self, center: Params, evaluate_every: int, saved: Checkpoint | None = None) -> None:
+    def start(self, center: Params, cadence: Cadence, saved: Checkpoint | None = None) -> None:
         """Take the initial center, or a checkpoint, and start the clock; every actor must have opened the slots."""
-        self._evaluate_every = evaluate_every
+        self._cadence = cadence
         Slots.forget(self._path)
         self._server.reset(jax.tree.map(jnp.array, center), self._workers)
         self._members = Members(self._server, self._budget, self._window, self._epoch, self._clock, self._keepsakes.get)
@@ -122,6 +124,7 @@ class ParameterServer:
         self._members.load(saved.numbers["members"])
         self._updated, self._samples = saved.time_s, saved.numbers["samples"]
         self._exchanges = saved.numbers["exchanges"]
+        self._cadence.resume(saved.update, saved.time_s, saved.update)
 
     def checkpoint(self, seen: int, events: int) -> tuple[Any, Checkpoint]:
         """Return what `news` returns, and a checkpoint of the state after it; training waits only for a copy.
@@ -300,7 +303,7 @@ class ParameterServer:
             return
         self._rows += [row | {"server_s": self._server_s} for row in rows]
         self._samples += applied.samples
-        if applied.deliveries and applied.version % self._evaluate_every == 0:
+        if applied.deliveries and self._cadence.due(applied.version, self._updated):
             self._keep(applied.version)
 
     def _keep(self, version: int) -> None:
@@ -350,9 +353,9 @@ class ParameterServer:
         """Return what `run.json` says about the server: the number of calls of `exchange`, repeated ones included."""
         return {"exchanges": self._exchanges, "server_memory_bytes": peak_memory()}
 
-    def final(self) -> Params | Evaluated:
-        """Return what is kept of the last snapshot."""
-        return self.snapshot(len(self._snapshots) - 1)[1]
+    def final(self, index: int = -1) -> Params | Evaluated:
+        """Return what is kept of a snapshot, by default the last one; earlier ones can still be evaluated."""
+        return self._snapshots.peek(index)
 
     def snapshot(self, index: int) -> tuple[dict[str, Any], Params]:
         """Return `update`, `time_s` and `samples` of a snapshot, and its center."""

@@ -132,7 +132,7 @@ class Servers:
         if not self._others:
             return self._ask(self.actors[0], "final")
         last = self.close() - 1
-        parts = [self._ask(actor, "snapshot", last)[1] for actor in self._parts]
+        parts = [self._ask(actor, "final", last) for actor in self._parts]
         return join(parts, shapes(self._experiment).params)
 
 

@@ -23,6 +23,7 @@ from distopt.launchers.ray.order import Order
 from distopt.launchers.ray.server_actor import Ack, ParameterServer
 from distopt.records import Checkpoint
 from distopt.rules import Params
+from distopt.training.cadence import Cadence
 from distopt.training.messages import Applied, Delivery
 from distopt.training.parts import cut, divide, part_of
 from distopt.training.shapes import Shapes
@@ -49,9 +50,9 @@ class Shard(ParameterServer):
         self._part = divide(layout.params, self._count)[self._index]
         return super().prepare(part_of(layout, self._part), kept)
 
-    def start(self, center: Params, evaluate_every: int, saved: Checkpoint | None = None) -> None:
+    def start(self, center: Params, cadence: Cadence, saved: Checkpoint | None = None) -> None:
         """Take this part of the initial center, and start the clock."""
-        super().start(cut(center, self._part), evaluate_every, saved)
+        super().start(cut(center, self._part), cadence, saved)
 
     def updates(self) -> list[int]:
         """Return the updates of which there are snapshots."""
@@ -82,7 +83,9 @@ class FirstShard(Shard):
 
     def _take(self, head: Delivery) -> None:
         self._taken += 1
-        self._tell("tell", self._taken, head.worker, head.sequence)
+        self._cadence.due(self._server.version + 1, self._clock())  # decided now: others may make the update first
+        evaluated = self._cadence.latest(self._workers + 1)  # calls overtake each other, by one per worker at most
+        self._tell("tell", self._taken, head.worker, head.sequence, evaluated)
 
     def _tell(self, method: str, *arguments: Any) -> None:
         """Call a method of all other servers until it has arrived; training goes on meanwhile."""
@@ -113,8 +116,13 @@ class FurtherShard(Shard):
         self._stop = ENDLESS
         self._order = Order(strict=self._config["launcher"]["consistency"] == "snapshot")
 
-    async def tell(self, number: int, worker: int, sequence: int) -> None:
-        """Note the number of a commit in the order of the first server."""
+    def start(self, center: Params, cadence: Cadence, saved: Checkpoint | None = None) -> None:
+        """Start without a cadence of its own."""
+        super().start(center, Cadence(None), saved)
+
+    async def tell(self, number: int, worker: int, sequence: int, evaluated: Sequence[int]) -> None:
+        """Note the number of a commit in the order of the first server, and which updates that one evaluates."""
+        self._cadence.mark(evaluated)
         await self._order.tell(number, worker, sequence)
 
     async def finish_after(self, last: int | None, status: str, reason: str | None) -> None:

@@ -56,10 +56,14 @@ class Snapshots:
                 self._bytes -= sum(leaf.nbytes for leaf in jax.tree.leaves(self._kept[i]))
             self._kept[i] = None
         self._first = max(self._first, index)
+        return self._heads[index], self.peek(index)
+
+    def peek(self, index: int) -> Params:
+        """Return the center of a snapshot with its arrays on the host."""
         kept = self._kept[index]
         if kept is not None and hasattr(kept, "read"):
             kept.seek(0)
             with np.load(kept, allow_pickle=False) as arrays:
                 leaves = [arrays[f"arr_{i}"] for i in range(len(arrays.files))]
-            return self._heads[index], jax.tree.unflatten(self._tree, leaves)
-        return self._heads[index], jax.tree.map(np.asarray, kept)
+            return jax.tree.unflatten(self._tree, leaves)
+        return jax.tree.map(np.asarray, kept)

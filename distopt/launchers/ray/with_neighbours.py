@@ -103,7 +103,7 @@ class WithNeighbours(Exchange):
             reply = self._hear(ack.turn, ack.where, flight)
         position = self._replica.land(reply, flight)
         jax.block_until_ready(position)  # what it was made of may then be overwritten
-        if sequence % self._experiment.evaluate_every == 0:
+        if ack.evaluated:
             self.finish(worker, sequence, position.params)
         return position, ack.stop
 

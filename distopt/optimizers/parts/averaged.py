@@ -16,7 +16,7 @@ from typing import NamedTuple
 import jax
 import jax.numpy as jnp
 
-from distopt.rules import NOBODY, Commits, DistributedOptimizer, Params, ServerRule, State, Update
+from distopt.rules import NOBODY, Commits, DistributedOptimizer, Params, State, Update
 
 KINDS = ("ema", "polyak")
 
@@ -65,4 +65,4 @@ def averaged(optimizer: DistributedOptimizer, kind: str, decay: float) -> Distri
         return inner._replace(state=Averaged(inner.state, average, updates))
 
     inside = result and result.within(lambda state: state.rule)
-    return optimizer._replace(server=ServerRule(init, update), result=inside, average=lambda state: state.average)
+    return optimizer._replace(server=server.around(init, update), result=inside, average=lambda state: state.average)

@@ -54,7 +54,7 @@ def observed(optimizer: DistributedOptimizer, names: Sequence[str] | None) -> Di
         cosine = _dot(towards, progress) / (norms(towards) * norms(progress))
         return result._replace(metrics={**result.metrics, "progress_cosine": cosine})
 
-    return optimizer._replace(server=server._replace(update=update))
+    return optimizer._replace(server=server.around(server.init, update))
 
 
 def _dot(a: Any, b: Any) -> jax.Array:

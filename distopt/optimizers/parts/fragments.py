@@ -196,7 +196,7 @@ def _receiver(server: ServerRule, cut: Callable[[Params], Cut]) -> ServerRule:
         norm = jnp.linalg.norm(sent.values.astype(jnp.float32), axis=1) if made.norm is None else made.norm
         return Update(after, state, replies, made.metrics, norm)
 
-    return ServerRule(init, update)
+    return ServerRule(init, update).declare(mean_only=server.mean_only, elementwise=False)
 
 
 def _looks_back(server: ServerRule) -> bool:

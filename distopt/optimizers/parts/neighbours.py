@@ -62,6 +62,7 @@ def in_rounds(
     whole: int | None = None,
     needs: Needs = graphs.averaging,
     decode: Callable[[Message, Params], Any] | None = None,
+    push_sum: bool = False,
     **others: Any,
 ) -> DistributedOptimizer:
     """Return the optimizer whose workers hear their neighbours in rounds.
@@ -73,6 +74,7 @@ def in_rounds(
         whole: every so many rounds everybody hears everybody; None: never.
         needs: what it lacks of a graph.
         decode: from an encoded message, and the shapes of parameters, to what its norm is taken of.
+        push_sum: messages are mass, see `Rounds`.
         others: further fields of `DistributedOptimizer`.
     """
 
@@ -95,7 +97,7 @@ def in_rounds(
         sizes = norms(jax.vmap(lambda m: decode(m, center))(own) if decode else own)
         return Update(center, state, jax.vmap(mix)(heard, links.weights), norm=sizes)
 
-    peers = Rounds(mix, lag, whole, needs, decode)
+    peers = Rounds(mix, lag, whole, needs, decode, push_sum)
     return DistributedOptimizer(worker, ServerRule(init, update), BARRIER, peers=peers, **others)
 
 

@@ -32,8 +32,15 @@ def partial(optimizer: DistributedOptimizer, workers: int, *, size: int | None, 
         return optimizer
     if size > workers:
         raise ValueError(f"size={size} must be at most workers={workers}")
-    if optimizer.synchrony != BARRIER or optimizer.peers or optimizer.worker.sends not in KINDS:
+    if optimizer.synchrony != BARRIER or optimizer.peers:
         raise ValueError("its updates do not wait for all workers; choose diloco or synchronous, for example")
+    if optimizer.worker.sends is None:
+        raise ValueError("it does not say what its workers send; its author sets `WorkerRule.sends`")
+    if optimizer.worker.sends not in KINDS:
+        raise ValueError(
+            f"size={size}: its commits hold more than updates or gradients (such as control variates or elastic "
+            "differences), for which partial participation is not implemented; set quorum.size=null, or choose diloco"
+        )
     if optimizer.worker.sends == "parameters":
         raise ValueError(
             "its workers send parameters, and what others learn while one is late would be lost; choose an optimizer "

@@ -52,4 +52,8 @@ def buffered(
         held = jnp.where(moves, 0, state.held + 1)
         return Update(center, Buffer(rest, held), metrics={"delay": delay.astype(jnp.float32)})
 
-    return DistributedOptimizer(DELTA, ServerRule(init, update), Synchrony(period=size, max_staleness=max_staleness))
+    return DistributedOptimizer(
+        DELTA,
+        ServerRule(init, update).declare(mean_only=False, elementwise=True),
+        Synchrony(period=size, max_staleness=max_staleness),
+    )

@@ -57,7 +57,7 @@ def moved(optimizer: DistributedOptimizer, schedule: Schedule, length: float, ra
         told = {**result.metrics, "clock": now, "rate": rate * f}
         return result._replace(center=scaled, state=Counted(result.state, state.total + 1), metrics=told)
 
-    return _around(optimizer, server._replace(init=init, update=update))
+    return _around(optimizer, server.around(init, update))
 
 
 def counted(optimizer: DistributedOptimizer) -> DistributedOptimizer:
@@ -106,7 +106,7 @@ def counted(optimizer: DistributedOptimizer) -> DistributedOptimizer:
 
     inside = worker.steps.within(lambda state: state.rule)
     rule = worker._replace(commit=commit, adopt=adopt, init=begin, rejoin=rejoin, steps=inside)
-    return _around(optimizer._replace(worker=rule), server._replace(init=init, update=update))
+    return _around(optimizer._replace(worker=rule), server.around(init, update))
 
 
 def _around(optimizer: DistributedOptimizer, server: Any) -> DistributedOptimizer:

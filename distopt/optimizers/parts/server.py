@@ -6,6 +6,7 @@ import jax
 import jax.numpy as jnp
 import optax
 
+from distopt.declarations import elementwise, is_elementwise
 from distopt.optimizers.parts import probes
 from distopt.optimizers.parts.worker import commit_params
 from distopt.rules import Commits, Message, Params, Reply, ServerRule, State, Update, Window, WorkerRule
@@ -43,10 +44,11 @@ def additive(
 
     Args:
         tx: the transform at the server; None adds the direction as it is.
-        fold: turns the messages of an update into one direction, `total` or `mean`.
+        fold: turns the messages of an update into one direction, `total` or `mean`; with another one the rule is
+            undeclared, see `ServerRule.declare`.
         replies: None: the center; (): nothing, for workers that pull before they commit.
     """
-    tx = tx or optax.identity()
+    tx = tx or elementwise(optax.identity())
 
     def init(center: Params, workers: int) -> State:
         del workers
@@ -56,7 +58,8 @@ def additive(
         direction, state = tx.update(fold(commits.message), state, center)
         return Update(optax.apply_updates(center, direction), state, replies)
 
-    return ServerRule(init, update)
+    rule = ServerRule(init, update)
+    return rule.declare(mean_only=True, elementwise=is_elementwise(tx)) if fold in (total, mean) else rule
 
 
 def staleness_weighted(weight: Callable[[jax.Array, jax.Array], jax.Array]) -> ServerRule:
@@ -70,7 +73,9 @@ def staleness_weighted(weight: Callable[[jax.Array, jax.Array], jax.Array]) -> S
         step = weighted_sum(weight(commits.staleness, workers), commits.message)
         return Update(jax.tree.map(jnp.add, center, step), workers)
 
-    return ServerRule(lambda center, workers: jnp.asarray(workers, jnp.int32), update)
+    return ServerRule(lambda center, workers: jnp.asarray(workers, jnp.int32), update).declare(
+        mean_only=False, elementwise=True
+    )
 
 
 def elastic(rho: float, elastic_learning_rate: float) -> tuple[WorkerRule, ServerRule]:
@@ -95,4 +100,6 @@ def elastic(rho: float, elastic_learning_rate: float) -> tuple[WorkerRule, Serve
     def adopt(reply: Reply, window: Window, state: State) -> tuple[Params, State]:
         return jax.tree.map(jnp.subtract, window.end, reply), state
 
-    return WorkerRule(commit_params, adopt, sends="elastic"), ServerRule(stateless, update)
+    return WorkerRule(commit_params, adopt, sends="elastic"), ServerRule(stateless, update).declare(
+        mean_only=False, elementwise=True
+    )

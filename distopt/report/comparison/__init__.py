@@ -1,1 +1,5 @@
 """Tables over runs: groups of equal settings, intervals over seeds, a reference."""
+
+from distopt import compat
+
+__getattr__ = compat.old_names(__name__)

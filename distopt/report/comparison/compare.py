@@ -9,6 +9,7 @@ import numpy as np
 import numpy.typing as npt
 import pandas as pd
 
+from distopt import compat
 from distopt.errors import ResultsError, listed
 from distopt.metrics import convergence, efficiency
 from distopt.records import Metric
@@ -89,7 +90,7 @@ def compare(
     `statistics.paired_difference`); `se_target`, statistical efficiency, the ratio of median updates.
     `implicit_momentum` where runs on an analytic function have it (see `metrics.momentum`). Then means over seeds of
     numbers in `summary.json`. `NAME_low` and `NAME_high` are the ends of the 95 % confidence interval of column NAME,
-    by the bootstrap for medians and by Student otherwise; NaN where not available, as for a single seed.
+    from order statistics for medians and by Student otherwise; NaN where not available, see `metrics.statistics`.
 
     Args:
         runs: loaded runs, or folders.
@@ -211,3 +212,6 @@ def _summed(configuration: Configuration) -> dict[str, float]:
 
 def _number(value: Any) -> float:
     return float("nan") if value is None else float(value)
+
+
+compat.once_a_function(__name__, "distopt.compare")

@@ -8,14 +8,14 @@ from pathlib import PurePath
 from typing import Any
 from weakref import WeakKeyDictionary
 
+from distopt.compat.settings import TOP
 from distopt.report.comparison.samples import LeftOut, count
-from distopt.runs.older import TOP
 from distopt.runs.results import Run
 
 IRRELEVANT = (
     *("seed", "seeds", "output", "name", "experiment", "evaluate", "trackers", "hydra", "diagnostics"),
     *("resume", "checkpoint", "trackers_output", "dataset.root", "dataset.download", "dataset.resident"),
-    "launcher.on_server_loss",
+    *("launcher.on_server_loss", "trust_code"),
     *("launcher.address", "launcher.log_to_driver", "launcher.object_store_bytes", "launcher.timeout"),
     *("launcher.trace", "launcher.width"),
 )

@@ -34,7 +34,8 @@ def measured(configuration: Configuration) -> ImplicitMomentum:
 
 def _complete(run: Run) -> bool:
     updates = run.columns["update"]
-    return "x0" in run.columns and len(updates) > LEAST and bool((updates == np.arange(len(updates))).all())
+    recorded = run.analytic and "x0" in run.columns
+    return recorded and len(updates) > LEAST and bool((updates == np.arange(len(updates))).all())
 
 
 def _centers(run: Run) -> Array:

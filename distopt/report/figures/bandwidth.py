@@ -51,7 +51,9 @@ def bandwidth_figure(group: Group, rows: pd.DataFrame) -> Figure | None:
     target = f"{rows['metric'].iloc[0]} {rows['target'].iloc[0]:.3g}"
     panels[0].set_ylabel(f"time to {target} (s)")
     add_legend(figure, list(legend.values()))
-    add_caption(figure, group.configurations, "bars: 95 % intervals; ×: not reached by the median run")
+    add_caption(
+        figure, group.configurations, "bars: 95 % intervals (medians: from 6 seeds); ×: not reached by the median run"
+    )
     return figure
 
 

@@ -41,7 +41,7 @@ class Scene(NamedTuple):
 
 def drawable(run: Run) -> bool:
     """Return whether a run's center is a point in the plane, as on a function of two variables."""
-    return {"x0", "x1"} <= set(run.evals) and "x2" not in run.evals and len(run.evals) > 0
+    return run.analytic and {"x0", "x1"} <= set(run.evals) and "x2" not in run.evals and len(run.evals) > 0
 
 
 def scene(settings: Mapping[str, Any]) -> Scene:

@@ -46,7 +46,9 @@ def scaling_figure(group: Group, rows: pd.DataFrame) -> Figure | None:
     right.yaxis.set_major_formatter(FuncFormatter(lambda value, _: f"{value:g}"))
     right.legend()
     add_legend(figure, left.get_legend_handles_labels()[0])
-    add_caption(figure, group.configurations, "bars: 95 % intervals; ×: not reached by the median run")
+    add_caption(
+        figure, group.configurations, "bars: 95 % intervals (medians: from 6 seeds); ×: not reached by the median run"
+    )
     return figure
 
 

@@ -6,7 +6,7 @@ from typing import Any, NamedTuple
 
 import numpy as np
 
-from distopt.metrics.statistics import CONFIDENCE
+from distopt.metrics.statistics import FEWEST
 from distopt.records import ACCURACY, Metric
 from distopt.report.comparison.grid import workload
 from distopt.report.comparison.grouping import Configuration, Group
@@ -16,7 +16,6 @@ from distopt.report.table import text, with_interval
 from distopt.runs.results import Run
 
 SHOWN = 8  # lines of evidence
-ENOUGH = 4  # seeds, with which a bootstrap interval of a median covers 88 % at most
 ALONE = "Cannot be told: no two optimizers ran on the same setting."
 
 
@@ -86,21 +85,15 @@ def _margin(found: Sequence[Heat], metric: Metric, split: str) -> tuple[str, lis
         return f"{sentence}; without repetitions over seeds nobody knows how sure that is.", _short(lines)
     where = f" in {sure} of {len(told)} settings" if len(told) > 1 else ""
     verdict = f"the interval excludes a tie{where}" if sure else "the interval does not exclude a tie"
-    if sure and pairs < ENOUGH:
+    if pairs < FEWEST:
         return f"{sentence}; {pairs} seeds are too few to exclude a tie.", _short(lines)
-    return f"{sentence}; {verdict}{_coverage(pairs)}.", _short(lines)
+    return f"{sentence}; {verdict}.", _short(lines)
 
 
 def _margin_line(heat: Heat, margin: Mapping[str, Any]) -> str:
     where = f"{heat.name}: " if heat.name else ""
     first, second = (each.optimizer for each in heat.entrants[:2])
     return f"{where}{first} is {_told('te_target', margin)} times as fast as {second}"
-
-
-def _coverage(pairs: int) -> str:
-    """Return a warning if the bootstrap of a median over this few pairs cannot cover 95 %; see `metrics.statistics`."""
-    most = 1 - 2.0 ** (1 - pairs)
-    return f" (with {pairs} seeds it covers {100 * most:.0f} % at most)" if most < CONFIDENCE else ""
 
 
 def _workers(found: Sequence[Heat]) -> tuple[str, list[str]]:

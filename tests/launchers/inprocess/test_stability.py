@@ -13,6 +13,8 @@ import pytest
 import distopt
 from tests.marks import slow
 
+pytestmark = pytest.mark.thorough
+
 DETERMINISTIC = ["cluster.step.law=deterministic"]
 GAMMA_25 = ["cluster.step.law=gamma", "cluster.step.cv=0.2"]
 EXPONENTIAL = ["cluster.step.law=exponential"]

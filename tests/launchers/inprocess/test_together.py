@@ -14,6 +14,8 @@ from distopt.runs.results import Run
 from tests.launchers.inprocess.test_vectorized import CLOSE, FAILING, HETEROGENEOUS, SAME
 from tests.marks import slow
 
+pytestmark = pytest.mark.thorough
+
 SEEDS = (3, 4, 9)
 SMALL = ["launcher=sim", "workers=6", "epochs=2", "evaluate.points=3"]
 PLAIN = ["model=logistic", "local=sgd", "local.learning_rate=0.1"]  # is compiled sooner

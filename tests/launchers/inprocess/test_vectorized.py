@@ -30,6 +30,7 @@ SAME = [
 CLOSE = ["loss", "accuracy", "commit_norm", "distance"]
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize(
     ("optimizer", "cluster"),
     [
@@ -76,6 +77,7 @@ def test_a_diverging_batch_keeps_the_last_finite_center(tmp_path: Path) -> None:
         assert np.isfinite(model["x"]).all()
 
 
+@pytest.mark.thorough
 def test_a_run_compiles_what_an_earlier_one_could_not(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     pull, errors = Programs._pull, [MemoryError()]
 

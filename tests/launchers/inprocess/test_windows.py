@@ -28,6 +28,7 @@ FAILING = [*UNEVEN, "cluster.failures.mean_time_s=0.1", "cluster.failures.downti
         slow("hierarchical", FAILING),
     ],
 )
+@pytest.mark.thorough
 def test_windows_ahead_change_no_bit(
     monkeypatch: pytest.MonkeyPatch, tmp_path: Path, optimizer: str, cluster: list[str]
 ) -> None:

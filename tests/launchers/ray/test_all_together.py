@@ -30,6 +30,7 @@ def center(run: Run) -> np.ndarray:
         return np.concatenate([arrays[name].ravel() for name in sorted(arrays.files)])
 
 
+@pytest.mark.thorough
 @pytest.mark.ray
 @pytest.mark.parametrize(
     "chosen",
@@ -71,6 +72,7 @@ def test_fragments_are_added_up_each_for_itself(tmp_path: Path) -> None:
     assert told.returncode == 0, told.stdout + told.stderr
 
 
+@pytest.mark.thorough
 @pytest.mark.ray
 def test_three_workers_with_unequal_budgets_repeat_their_bits_and_come_close_to_a_server(tmp_path: Path) -> None:
     task = ["workers=3", *TASK, "optimizer=averaging", "dataset.partition=dirichlet", "dataset.alpha=1"]
@@ -88,6 +90,7 @@ def test_three_workers_with_unequal_budgets_repeat_their_bits_and_come_close_to_
     assert "had no server to calibrate" in told.stderr
 
 
+@pytest.mark.thorough
 @pytest.mark.ray
 @pytest.mark.parametrize(
     ("workers", "which", "how", "why"),

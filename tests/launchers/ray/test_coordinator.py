@@ -13,6 +13,7 @@ from distopt.launchers.ray.coordinator import Coordinator, Due, Made
 from distopt.launchers.ray.server_actor import Ack
 from distopt.rules import Evaluated
 from distopt.training.building import build
+from distopt.training.cadence import Cadence
 from distopt.training.messages import Delivery
 from distopt.training.shapes import shapes
 from distopt.training.worker_programs import Replica
@@ -24,7 +25,7 @@ def coordinator(*words: str) -> Coordinator:
     experiment = build(validate(compose([*TASK, "optimizer=averaging", "local=sgd", "optimizer.window=1", *words])))
     made = Coordinator(experiment.source, 3, experiment.budget.tolist())
     made.prepare(shapes(experiment))
-    made.start(jax.tree.map(np.asarray, Replica(experiment).params), evaluate_every=5)
+    made.start(jax.tree.map(np.asarray, Replica(experiment).params), Cadence(5))
     return made
 
 

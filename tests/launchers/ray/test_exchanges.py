@@ -13,6 +13,7 @@ from distopt.launchers.ray import local_state
 from distopt.launchers.ray.server_actor import Ack, ParameterServer
 from distopt.launchers.ray.shared_memory import Wire
 from distopt.training.building import build
+from distopt.training.cadence import Cadence
 from distopt.training.messages import Delivery
 from distopt.training.shapes import shapes
 from distopt.training.worker_programs import Replica
@@ -27,7 +28,7 @@ class Served:
         self.experiment = build(validate(compose([*TASK, *overrides])))
         self.server = ParameterServer(self.experiment.source, 4, self.experiment.budget.tolist())
         self.server.prepare(shapes(self.experiment), local_state.layout(self.experiment))
-        self.server.start(jax.tree.map(np.asarray, Replica(self.experiment).params), evaluate_every=1000)
+        self.server.start(jax.tree.map(np.asarray, Replica(self.experiment).params), Cadence(1000))
 
     def commit(
         self, worker: int, sequence: int, *, last: bool = False, value: float = 0.001

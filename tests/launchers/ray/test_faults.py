@@ -49,6 +49,7 @@ def start(tmp_path: Path, *more: str, **environment: Any) -> Launched:
 
 
 @pytest.mark.parametrize("optimizer", ["agn", slow("easgd"), slow("halos")])
+@pytest.mark.thorough
 def test_a_killed_worker_fails_the_run_and_keeps_its_records(tmp_path: Path, optimizer: str) -> None:
     folder = tmp_path / "results" / "run"
     with start(tmp_path, f"optimizer={optimizer}") as launched:
@@ -63,6 +64,7 @@ def test_a_killed_worker_fails_the_run_and_keeps_its_records(tmp_path: Path, opt
     assert_center_evaluated(run)
 
 
+@pytest.mark.thorough
 def test_a_killed_server_fails_the_run_and_keeps_its_records(tmp_path: Path) -> None:
     folder = tmp_path / "results" / "run"
     with start(tmp_path, "optimizer=agn") as launched:
@@ -90,6 +92,7 @@ def test_a_killed_server_of_a_region_fails_the_run_and_is_named(tmp_path: Path) 
     assert len(run.commits) > 10
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize("optimizer", [slow("agn"), "easgd"])
 def test_ctrl_c_ends_the_run_with_records_evaluations_and_no_process_left(tmp_path: Path, optimizer: str) -> None:
     folder = tmp_path / "results" / "run"

@@ -12,6 +12,8 @@ from distopt.runs.results import Run
 from scripts.tools.processes import distopt as command
 from tests.marks import slow
 
+pytestmark = pytest.mark.thorough
+
 EXPLOSIVE = ["model=rosenbrock", "dataset=none", "local=momentum", "model.noise=60", "evaluate.points=2"]
 EXPLOSIVE += ["workers=4", "optimizer.window=5", "local.learning_rate=0.002", "stop.updates=60"]
 

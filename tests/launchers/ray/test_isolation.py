@@ -61,6 +61,7 @@ def test_the_recorder_sees_the_metadata_queries_of_ray(tmp_path, recorded):
     assert "metadata" in (tmp_path / "requests").read_text()
 
 
+@pytest.mark.thorough
 def test_a_local_run_sends_nothing_and_leaves_the_home_empty(tmp_path, recorded):
     with Launched(*RUN.split(), cwd=tmp_path, **recorded) as launched:
         assert launched.end() == 0, launched.output

@@ -19,7 +19,7 @@ from scripts.tools.processes import distopt as command
 from tests.launchers.records import assert_complete, assert_same
 from tests.marks import slow
 
-pytestmark = pytest.mark.ray
+pytestmark = [pytest.mark.ray, pytest.mark.thorough]
 
 TASK = ["workers=4", "epochs=4", "evaluate.points=4", "model=logistic", "optimizer.window=2"]
 PAIRS = ["launcher=ray", "launcher.workers_per_actor=2"]

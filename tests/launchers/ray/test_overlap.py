@@ -9,7 +9,7 @@ from scripts.tools.processes import distopt as command
 from tests.launchers.records import assert_complete
 from tests.marks import slow
 
-pytestmark = pytest.mark.ray
+pytestmark = [pytest.mark.ray, pytest.mark.thorough]
 
 SETTINGS = ["launcher=ray", "workers=3", "epochs=12", "evaluate.points=4", "optimizer.window=5", "model=logistic"]
 

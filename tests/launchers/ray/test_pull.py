@@ -22,6 +22,8 @@ from scripts.tools.processes import distopt as command
 from tests.launchers.records import assert_complete, assert_same
 from tests.launchers.test_replay import REPEATED, center
 
+pytestmark = pytest.mark.thorough
+
 BOOTH = ["model=booth", "dataset=none", "local=sgd", "local.learning_rate=0.005", "evaluate.every=1", "workers=4"]
 SLOW = ["cluster.network.up.latency_s=0.02", "cluster.network.down.latency_s=0.02", "cluster.step.law=exponential"]
 ELASTIC = ["optimizer=aeasgd", "optimizer.atomic=false", "optimizer.window=5"]

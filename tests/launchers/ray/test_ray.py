@@ -15,14 +15,14 @@ from distopt.runs.results import Run
 from distopt.training.building import build
 from scripts.tools.processes import distopt as command
 from tests.launchers.records import assert_complete, staleness_from_order
-from tests.marks import slow
+from tests.marks import thorough
 
 pytestmark = pytest.mark.ray
 
 SETTINGS = ["launcher=ray", "workers=4", "launcher.workers_per_actor=2", "epochs=24", "evaluate.points=4"]
 
 
-@pytest.fixture(scope="module", params=["adag", slow("easgd")])
+@pytest.fixture(scope="module", params=["adag", thorough("easgd")])
 def run(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Run:
     folder = tmp_path_factory.mktemp("ray")
     return distopt.run([*SETTINGS, f"optimizer={request.param}", f"output={folder}"])
@@ -62,9 +62,8 @@ def test_evaluations_carry_the_time_and_samples_of_their_update(run: Run) -> Non
         assert row.samples == after["samples"][: row.update].sum()
 
 
+@pytest.mark.parametrize("run", [thorough("easgd")], indirect=True)
 def test_a_barrier_needs_no_trace_to_be_repeated(run: Run, tmp_path: Path) -> None:
-    if run.optimizer != "easgd":
-        pytest.skip("the order of an asynchronous run is not known before")
     simulated = distopt.run(
         ["launcher=sim", "launcher.width=1", *SETTINGS[1:2], *SETTINGS[3:], "optimizer=easgd", f"output={tmp_path}"]
     )
@@ -104,6 +103,7 @@ def test_the_replay_of_wide_layers_is_bit_identical(tmp_path: Path) -> None:
     assert replayed.returncode == 0, replayed.stdout + replayed.stderr
 
 
+@pytest.mark.thorough
 def test_criteria_end_training_early(tmp_path: Path) -> None:
     run = distopt.run([*SETTINGS, "epochs=300", "stop.accuracy=0.6", "evaluate.every=10", f"output={tmp_path}"])
     assert run.status == "stopped"
@@ -146,7 +146,7 @@ def test_updates_are_counted_exactly(tmp_path: Path) -> None:
 def test_more_than_there_is_is_refused_before_anything_starts(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, setting: str, named: str
 ) -> None:
-    monkeypatch.setattr("distopt.launchers.ray.launch._connect", lambda experiment: pytest.fail("Ray was started"))
+    monkeypatch.setattr("distopt.launchers.ray.launch._cluster", lambda experiment: pytest.fail("Ray was started"))
     with pytest.raises(ConfigError, match=named):
         distopt.run([*SETTINGS, "launcher.address=null", "workers=500", setting, f"output={tmp_path}"])
     assert list(tmp_path.iterdir()) == []

@@ -19,6 +19,7 @@ from distopt.launchers.ray.shared_memory import Wire
 from distopt.records import Row
 from distopt.runs import results
 from distopt.training.building import build
+from distopt.training.cadence import Cadence
 from distopt.training.experiment import Experiment
 from distopt.training.messages import Delivery
 from distopt.training.regions import Regions
@@ -29,7 +30,7 @@ from scripts.chaos.node import Node
 from scripts.tools.processes import TOKEN, Cluster, Launched
 from scripts.tools.processes import distopt as command
 from tests.launchers.records import assert_complete
-from tests.marks import slow
+from tests.marks import slow, thorough
 
 TASK = ("launcher=ray", "model=booth", "dataset=none", "local=sgd", "workers=5", "steps=20", "optimizer.window=1")
 COMMITS = 20  # of each worker
@@ -66,7 +67,7 @@ async def trained(experiment: Experiment) -> tuple[list[Row], list[Row], Any]:
         each.guest.prepare(shapes(experiment))
     above.guest.meet(regions)
     for each in (above, *regions):
-        each.guest.start({"x": np.zeros(2, np.float32)}, 10)
+        each.guest.start({"x": np.zeros(2, np.float32)}, Cadence(10))
 
     wire = Wire(message(0, 1))
 
@@ -125,7 +126,7 @@ def test_a_reply_that_cannot_be_adopted_ends_the_run_that_waits_for_it(monkeypat
 
 
 @pytest.mark.ray
-@pytest.mark.parametrize("optimizer", [slow("halos"), slow("hierarchical")])
+@pytest.mark.parametrize("optimizer", [thorough("halos"), slow("hierarchical")])
 def test_a_run_on_real_processes_is_repeated_bit_by_bit(optimizer: str, tmp_path: Path) -> None:
     run = distopt.run([*RUN, f"optimizer={optimizer}", f"output={tmp_path}"])
     assert run.status == "done"
@@ -137,7 +138,7 @@ def test_a_run_on_real_processes_is_repeated_bit_by_bit(optimizer: str, tmp_path
 
 
 @pytest.mark.ray
-@pytest.mark.slow
+@pytest.mark.thorough
 def test_each_server_is_on_the_node_of_its_region(tmp_path: Path) -> None:
     with ExitStack() as stack:
         address = stack.enter_context(Cluster(tmp_path))

@@ -14,6 +14,7 @@ from distopt.launchers.ray.peers import Home, whereabouts
 from distopt.launchers.ray.registry import Registry
 from distopt.launchers.ray.server_actor import Ack
 from distopt.training.building import build
+from distopt.training.cadence import Cadence
 from distopt.training.messages import Delivery
 from distopt.training.shapes import shapes
 from distopt.training.worker_programs import Replica
@@ -28,7 +29,7 @@ class Registered:
         self.experiment = build(validate(compose([*TASK, *overrides])))
         self.registry = Registry(self.experiment.source, 4, self.experiment.budget.tolist())
         self.registry.prepare(shapes(self.experiment), local_state.layout(self.experiment))
-        self.registry.start(jax.tree.map(np.asarray, Replica(self.experiment).params), evaluate_every=5)
+        self.registry.start(jax.tree.map(np.asarray, Replica(self.experiment).params), Cadence(5))
         self.registry.enrol(range(4), None, opens=True)
 
     def commit(self, worker: int, sequence: int, incarnation: int = 0) -> Coroutine[Any, Any, Ack]:

@@ -55,6 +55,7 @@ def joins(address: str, **environment: str) -> subprocess.CompletedProcess[str]:
     )
 
 
+@pytest.mark.thorough
 def test_only_those_with_the_token_join_the_cluster_of_a_run(tmp_path: Path) -> None:
     with Launched(*BOOTH, "stop.seconds=200", cwd=tmp_path, RAY_AUTH_MODE="disabled") as launched:
         launched.wait_for((tmp_path / "results" / "run" / "commits.arrow").is_file)

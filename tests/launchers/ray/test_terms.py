@@ -17,6 +17,8 @@ from tests.launchers.records import assert_same
 from tests.launchers.test_replay import REPEATED, center
 from tests.marks import slow
 
+pytestmark = pytest.mark.thorough
+
 BOOTH = ["model=booth", "dataset=none", "local=sgd", "local.learning_rate=0.002", "workers=4", "stop.updates=60"]
 UNEVEN = ["cluster.step.law=exponential", "cluster.step.spread=0.5", "evaluate.every=20"]
 SMALL = ["model=logistic", "local=sgd", "local.learning_rate=0.1", "epochs=2", "evaluate.points=2"]

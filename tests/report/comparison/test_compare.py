@@ -110,16 +110,16 @@ def test_one_optimizer_is_compared_with_its_first_configuration(tmp_path):
 
 
 def test_intervals_over_seeds(tmp_path):
-    slopes = {"agn": [0.06, 0.07, 0.08, 0.07, 0.07], "adag": [0.05, 0.06, 0.06, 0.05, 0.04]}
+    slopes = {"agn": [0.06, 0.07, 0.08, 0.07, 0.07, 0.088], "adag": [0.05, 0.06, 0.06, 0.05, 0.04, 0.07]}
     agn = compare([make(tmp_path, slopes)], reference="adag").set_index("configuration").loc["agn"]
     finals = 10 * np.array(slopes["agn"])
-    low, high = stats.t.interval(0.95, 4, finals.mean(), stats.sem(finals))
+    low, high = stats.t.interval(0.95, 5, finals.mean(), stats.sem(finals))
     assert (agn["final_low"], agn["final_high"]) == pytest.approx((low, high))
     test = stats.ttest_rel(finals, 10 * np.array(slopes["adag"]))
     assert (agn["difference"], agn["p_value"]) == pytest.approx((0.18, test.pvalue))
     assert agn["difference_low"] == pytest.approx(test.confidence_interval().low)
     logs = np.log(np.array(slopes["agn"]) / np.array(slopes["adag"]))
-    ends = np.exp(stats.t.interval(0.95, 4, logs.mean(), stats.sem(logs)))
+    ends = np.exp(stats.t.interval(0.95, 5, logs.mean(), stats.sem(logs)))
     assert (agn["te_area_low"], agn["te_area_high"]) == pytest.approx(tuple(ends))
     assert agn["te_target_low"] < agn["te_target"] < agn["te_target_high"]
     assert agn["time_to_target_s_low"] <= agn["time_to_target_s"] <= agn["time_to_target_s_high"]
@@ -158,7 +158,7 @@ def test_a_run_that_broke_off_counts_for_the_target_but_not_for_the_final_value(
     assert agn["status"] == "diverged 1, done 2, interrupted 1"
     assert agn["final"] == pytest.approx((0.8 + 0.8 + 0.2) / 3)
     assert agn["success_rate"] == 0.5
-    assert (agn["time_to_target_s"], agn["time_to_target_s_low"]) == (np.inf, 10)
+    assert agn["time_to_target_s"] == np.inf
 
 
 def test_runs_that_broke_off_stay_but_give_no_efficiency(tmp_path):

@@ -17,6 +17,8 @@ from distopt.report.comparison.grouping import group
 from distopt.runs.results import load_all
 from scripts.tools import folders
 
+pytestmark = pytest.mark.thorough
+
 OPTIMIZERS = ("agn", "adag")
 
 

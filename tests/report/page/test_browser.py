@@ -82,6 +82,7 @@ def test_the_axis_changes_what_the_curves_are_drawn_over(page):
         assert {"time": "virtual time (s)", "epochs": "epochs"}.get(name, title) == title
 
 
+@pytest.mark.thorough
 def test_a_metric_that_vanishes_is_logarithmic_down_to_its_last_value_above_0(browser, tmp_path):
     loaded, _ = load_all([folders.near_optimum(tmp_path / "near")])
     shown, wrong = show(browser, pages.write(compare_runs(loaded), [], tmp_path / "report.html"))
@@ -101,6 +102,7 @@ def test_an_optimizer_can_be_switched_off_and_on(page):
     assert len(traces(page)) == 7
 
 
+@pytest.mark.thorough
 def test_chips_have_the_colours_of_their_curves_and_no_two_the_same(browser, tmp_path):
     """Of those in the documentation's picture, in the colour of each one's first configuration."""
     names = ("adag", "aeasgd", "agn", "downpour", "dynsgd")
@@ -130,6 +132,7 @@ def test_filters_narrow_tables_and_curves(page):
     assert traces(page) == []
 
 
+@pytest.mark.thorough
 def test_lines_over_a_setting_differ_in_colour_and_are_named_below_their_chart(browser, tmp_path):
     loaded, _ = load_all([folders.sweep(tmp_path / "runs", ["agn"], workers=(4, 16), windows=range(1, 8))])
     shown, wrong = show(browser, pages.write(compare_runs(loaded), [], tmp_path / "report.html"))
@@ -180,6 +183,7 @@ def test_details_of_a_run_link_to_its_files(page, file):
     assert dialog.is_hidden()
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize("settings", [{}, slow({"color_scheme": "dark"}), {"viewport": {"width": 390, "height": 844}}])
 def test_it_looks_like_a_chart_at_every_width(browser, file, settings):
     shown, wrong = show(browser, file, **settings)
@@ -195,6 +199,7 @@ def test_it_looks_like_a_chart_at_every_width(browser, file, settings):
     assert (np.abs(pixels - lighter).max(axis=1) < 8).sum() > 20  # the second adag lies on the first
 
 
+@pytest.mark.thorough
 def test_names_from_runs_are_text(browser, tmp_path):
     name = "<img src=x onerror=alert(1)>"
     settings = folders.config("agn", note="</script><script>alert(2)</script>") | {"optimizer": {"name": name}}

@@ -53,7 +53,7 @@ def test_the_first_by_how_much_and_how_sure(tmp_path):
 def test_few_seeds_and_one_seed_do_not_pretend(tmp_path):
     slopes = {("agn", 4): [0.08, 0.04, 0.05], ("adag", 4): [0.04, 0.05, 0.08]}
     margin = answers(make(tmp_path / "three", slopes))[1]
-    assert margin.sentence.endswith("does not exclude a tie (with 3 seeds it covers 75 % at most).")
+    assert margin.sentence.endswith("3 seeds are too few to exclude a tie.")
     margin = answers(make(tmp_path / "one", {("agn", 4): [0.08], ("adag", 4): [0.04]}))[1]
     assert "without repetitions" in margin.sentence
 
@@ -226,7 +226,7 @@ def test_options_are_those_of_compare(tmp_path):
 
 
 def test_an_interval_without_an_end_is_told_as_infinite(tmp_path):
-    for seed in range(3):
+    for seed in range(6):
         rows = folders.evals("agn", seed=seed)
         rows["accuracy"] *= 0.5 if seed == 2 else 1.0
         folders.write(tmp_path / str(seed), settings=folders.config("agn", seed=seed), eval_rows=rows)

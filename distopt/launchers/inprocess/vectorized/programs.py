@@ -17,7 +17,7 @@ from distopt.training.numbers import taken
 from distopt.training.program_cache import quick
 from distopt.training.shapes import shapes
 from distopt.training.trial import landing
-from distopt.training.update import distances, fold, idle
+from distopt.training.update import distances, finish, fold
 from distopt.training.worker import Flight, Position, Progress, Worker
 from distopt.trees import repeated
 
@@ -262,7 +262,7 @@ class Programs:
         """Apply what the rule of one run still keeps, by `updates` updates without commits."""
         state, center = jax.tree.map(lambda leaf: leaf[run], (central.state, central.center))
         message = self._layout.message
-        moved, _ = idle(self._of(numbers[run]).optimizer, center, state, message, updates, self.experiment.quorum)
+        moved, _ = finish(self._of(numbers[run]).optimizer, center, state, message, updates, self.experiment.quorum)
         return central._replace(center=jax.tree.map(lambda leaf, value: leaf.at[run].set(value), central.center, moved))
 
 

@@ -86,10 +86,19 @@ class Batched:
         """Return what is evaluated after the updates applied so far; see `Engine.result`."""
         return self._pool.result(self._run)
 
-    @property
-    def steady(self) -> bool:
-        """Return whether no turn is put off: taking one early changes which windows are computed together."""
-        return not self._turns
+    def steady(self, coming: Foreseen) -> bool:
+        """Return whether the next update ends the stretch anyway: to end it early changes what is computed together."""
+        if not self._turns or (update := coming.peek()) is None:
+            return True
+        if update.dropped:
+            return self._ends_stretch(update.dropped[:1], applied=False)
+        return bool(update.returned or (update.commits and self._ends_stretch(update.commits, applied=True)))
+
+    def _ends_stretch(self, commits: tuple[Commit, ...], *, applied: bool) -> bool:
+        """Return whether the turns put off must be taken before one with these commits."""
+        quorum = next((len(turn.commits) for turn in self._turns if turn.applied), len(commits))
+        moving = any(commit.worker in self._moving for commit in commits)
+        return (applied and len(commits) != quorum) or moving or len(self._turns) >= STRETCH
 
     def save(self) -> tuple[Any, dict[str, Any]]:
         """Return the pool, which only this run uses, and the workers' places in their budgets."""
@@ -142,8 +151,7 @@ class Batched:
         """Put a turn of the server off, with the windows of its commits computed; return rows of earlier ones."""
         rows: Rows = []
         workers = {commit.worker for commit in commits}
-        quorum = next((len(turn.commits) for turn in self._turns if turn.applied), len(commits))
-        if (applied and len(commits) != quorum) or workers & self._moving or len(self._turns) >= STRETCH:
+        if self._ends_stretch(commits, applied=applied):
             rows = self._read()  # of the previous stretch, while the device computes windows
             yield from self._apply()
         if workers & self._idle:

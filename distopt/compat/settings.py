@@ -1,6 +1,7 @@
 """Settings that runs of earlier versions lack, with the values those runs acted on."""
 
 from collections.abc import Mapping
+from copy import deepcopy
 from typing import Any
 
 TOP: dict[str, Any] = {
@@ -20,16 +21,19 @@ TOP: dict[str, Any] = {
     "quorum": {"size": None, "grace": 0.0},
     "diagnostics": None,
     "resume": None,
+    "trust_code": False,
     "checkpoint": {"every": None, "seconds": None},
     "trackers": [],
     "trackers_output": None,
 }
-TABLE = {"kind": "classes", "resident": "auto"}
+TABLE = {"kind": "classes", "resident": "auto", "key": None}
 IMAGES = {"resident": "auto", "whiten": None}
 MODEL = {"activation": "relu", "norm": "none", "dropout_input": 0.0, "statistics": "recompute"}
 SERVERS = {"servers": 1, "consistency": "snapshot", "exchange": "server", "on_server_loss": "restore"}
 OF: dict[tuple[str, str | None], dict[str, Any]] = {  # by group, and by name in it; None: any
     ("local", None): {"weight_decay": 0.0, "clip_norm": None, "max_norm": None, "decayed": None},
+    ("local", "rmsprop"): {"eps_in_sqrt": True},
+    ("optimizer", "fedopt"): {"server": {"bias_correction": "none"}},
     ("cluster", None): {
         "network": {"collective": "server", "group_size": None, "local": {"latency_s": None, "bytes_per_s": None}},
         "server": {"count": 1},
@@ -48,18 +52,23 @@ OF: dict[tuple[str, str | None], dict[str, Any]] = {  # by group, and by name in
     ("model", "mlp"): MODEL,
     **{("model", name): {"l2": 0.0, "optimum": False} for name in ("logistic", "linear")},
     ("model", "factorisation"): {"bias": True, "optimum": False},
-    ("dataset", "csv"): {**TABLE, "keep_default_na": True, "sep": ",", "decimal": "."},
-    ("dataset", "parquet"): {**TABLE, "context": 64},
+    ("dataset", "csv"): {**TABLE, "keep_default_na": True, "sep": ",", "decimal": ".", "na_values": None},
+    ("dataset", "parquet"): {**TABLE, "context": 64, "text": None, "index_col": None},
     ("dataset", "npz"): {**TABLE, "whiten": None},
     ("dataset", "digits"): {**IMAGES, "validation_fraction": 0.2},
     **{("dataset", name): IMAGES for name in ("mnist", "fashion_mnist", "cifar10")},
+}
+#: of configurations that 0.1 stored, which have no `schedule`: later releases give these keys another default
+FIRST: dict[tuple[str, str | None], dict[str, Any]] = {
+    ("dataset", "csv"): {"index_col": False},
+    ("local", "adamw"): {"weight_decay": 1e-4},
 }
 
 
 def completed(config: Mapping[str, Any]) -> dict[str, Any]:
     """Return a recorded configuration with the settings that it lacks."""
-    found = TOP | dict(config)
-    for (group, name), values in OF.items():
+    found = dict(config) | _lacking(config, TOP)
+    for (group, name), values in (*(() if "schedule" in config else FIRST.items()), *OF.items()):
         settings = config.get(group)
         if isinstance(settings, Mapping) and name in (None, settings.get("name")):
             found[group] = _filled(found[group], values)
@@ -68,8 +77,12 @@ def completed(config: Mapping[str, Any]) -> dict[str, Any]:
 
 def _filled(settings: Mapping[str, Any], values: Mapping[str, Any]) -> dict[str, Any]:
     """Return settings with the values that they lack, also in groups within."""
-    found = dict(values) | dict(settings)
+    found = dict(settings) | _lacking(settings, values)
     for key, value in values.items():
         if isinstance(value, Mapping) and isinstance(found[key], Mapping):
             found[key] = _filled(found[key], value)
     return found
+
+
+def _lacking(settings: Mapping[str, Any], values: Mapping[str, Any]) -> dict[str, Any]:
+    return {key: deepcopy(value) for key, value in values.items() if key not in settings}

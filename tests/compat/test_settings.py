@@ -8,10 +8,10 @@ import yaml
 
 import distopt
 from distopt.cli import main
+from distopt.compat.settings import completed
 from distopt.config import compose, validate
 from distopt.report.comparison.grouping import group
 from distopt.runs import results
-from distopt.runs.older import completed
 from distopt.settings import flat
 
 RECORDED = yaml.safe_load((Path(__file__).parent / "recorded" / "0.1.0.yaml").read_text())
@@ -41,6 +41,7 @@ def test_groups_within_a_group_are_filled_too() -> None:
     assert config["cluster"]["network"].keys() == {"shared", "group_size"}
 
 
+@pytest.mark.thorough
 def test_an_older_run_is_one_configuration_with_later_ones_and_replayed(tmp_path: Path) -> None:
     overrides = ["launcher=sim", "workers=2", "steps=10", "evaluate.points=1", f"output={tmp_path}"]
     old, new = (distopt.run([*overrides, f"name={name}"]) for name in ("old", "new"))

@@ -1,0 +1,44 @@
+"""Which updates are evaluated: evenly spaced over the budget of updates or of seconds, whichever runs out faster."""
+
+from collections.abc import Iterable
+from itertools import islice
+
+
+class Cadence:
+    """Marks an update for evaluation whenever max(⌊update / every⌋, ⌊time / seconds⌋) grows.
+
+    The first question about an update decides, so that processes which reach it at different times get one answer.
+
+    Args:
+        every: updates between evaluations; None: only the time counts.
+        seconds: on the run's clock between evaluations; None: only updates count.
+    """
+
+    def __init__(self, every: int | None, seconds: float | None = None) -> None:
+        self._every, self._seconds = every, seconds
+        self._decided = self._passed = 0  # the last update asked about, and the intervals up to it
+        self._marked = {0: None}  # an ordered set
+
+    def resume(self, update: int, time_s: float, evaluated: int) -> None:
+        """Continue after the update of a checkpoint; `evaluated` is the last update with an evaluation."""
+        self._decided, self._passed, self._marked = update, self._intervals(update, time_s), {evaluated: None}
+
+    def due(self, update: int, time_s: float) -> bool:
+        """Return whether an update is evaluated."""
+        if update > self._decided:
+            self._decided = update
+            if (passed := self._intervals(update, time_s)) > self._passed:
+                self._passed = passed
+                self.mark([update])
+        return update in self._marked
+
+    def mark(self, updates: Iterable[int]) -> None:
+        """Evaluate these updates, as another process has decided."""
+        self._marked |= dict.fromkeys(updates)
+
+    def latest(self, count: int) -> list[int]:
+        """Return the updates that were marked last."""
+        return list(islice(reversed(self._marked), count))
+
+    def _intervals(self, update: int, time_s: float) -> int:
+        return max(update // self._every if self._every else 0, int(time_s / self._seconds) if self._seconds else 0)

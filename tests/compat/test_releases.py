@@ -1,0 +1,148 @@
+"""Every release's API still exists, and what it stored still opens. `python -m scripts.snapshot` adds a release."""
+
+import json
+import shutil
+from pathlib import Path
+from pkgutil import resolve_name
+
+import numpy as np
+import pandas as pd
+import pytest
+
+import distopt
+from distopt.cli import main
+from distopt.compat.rules import OLD
+from distopt.config import compose, validate
+from distopt.runs import checkpoints
+from distopt.tuning.journal import JOURNAL
+from scripts import snapshot
+from tests.marks import thorough
+
+RELEASES = Path(__file__).with_name("releases")
+FIRST, SECOND = "7886642", "95efe95"
+#: old parameters of functions that `distopt.compat` translates; test_spellings.py calls them
+RENAMED = {"metric": "better", "commits": "sent"}
+
+
+@pytest.fixture(params=sorted(folder.name for folder in RELEASES.iterdir()))
+def stored(request, tmp_path, monkeypatch):
+    """A copy of a release's files as the working folder."""
+    monkeypatch.chdir(shutil.copytree(RELEASES / request.param, tmp_path / request.param))
+    return Path.cwd()
+
+
+def api(stored, part):
+    return {name: words.split() for name, words in json.loads((stored / "api.json").read_text())[part].items()}
+
+
+@pytest.mark.filterwarnings("ignore::DeprecationWarning")
+def test_every_name_takes_its_arguments(stored):
+    for name, before in api(stored, "names").items():
+        thing = resolve_name(name)
+        now = {each.strip("*="): each for each in snapshot.parameters(thing)}
+        if stored.name == FIRST and name == "distopt.results:Run":  # only `load` ever made one
+            continue
+        if stored.name == FIRST and any(thing is each for each in OLD):
+            assert {each.strip("=") for each in before} <= {*now, *OLD[thing]}, name
+            continue
+        renamed = {old: new for old, new in RENAMED.items() if hasattr(thing, "__wrapped__") and old not in now}
+        was = {renamed.get(each.strip("*="), each.strip("*=")): each for each in before}
+        positional = [[key for key, each in listed.items() if each[0] != "*"] for listed in (was, now)]
+        required = [{key for key, each in listed.items() if each[-1] != "="} for listed in (was, now)]
+        assert was.keys() <= now.keys(), name
+        assert positional[0] == positional[1][: len(positional[0])], name
+        assert required[1] <= required[0], name
+
+
+def test_every_command_takes_its_flags(stored):
+    for command, before in api(stored, "flags").items():
+        assert set(before) <= set(snapshot.flags(command)), command
+
+
+@pytest.mark.thorough
+def test_every_choice_has_its_keys(stored):
+    for choice, before in api(stored, "keys").items():
+        assert set(before) <= set(snapshot.keys(choice)), choice
+
+
+@pytest.mark.parametrize("name", snapshot.RUNS)
+def test_a_run_loads_whole_with_the_settings_of_its_time(stored, name):
+    run = distopt.load(stored / "runs" / name)
+    pd.testing.assert_frame_equal(run.commits, pd.read_parquet(run.folder / "commits.parquet"))
+    assert run.summary == json.loads((run.folder / "summary.json").read_text())
+    assert run.config == validate(compose(f"{snapshot.RUNS[name]} output=runs name={name}"))
+
+
+@pytest.mark.parametrize("name", ["single", thorough("vectorized"), thorough("ray")])
+def test_a_run_is_replayed(stored, name):
+    assert main(["replay", f"runs/{name}"]) == 0
+
+
+def resumed(folder):
+    (folder / "summary.json").unlink()
+    first = min(int(file.stem) for file in folder.glob("checkpoints/*.json"))
+    checkpoints.forget(folder, after=first)
+    run = distopt.run([f"resume={folder}", *["launcher.address=${oc.env:RAY_ADDRESS}"] * (folder.name == "ray")])
+    assert run.finished, run.info["reason"]
+    assert run.info["resumed"][0]["update"] == first
+    assert run.info["resumed"][0]["previous"]["code"] != run.info["code"]
+    return run
+
+
+@pytest.mark.parametrize("name", ["single", thorough("vectorized")])
+def test_a_checkpoint_resumes_to_the_end_that_its_release_reached(stored, name):
+    before = distopt.load(RELEASES / stored.name / "runs" / name)
+    run = resumed(stored / "runs" / name)
+    assert run.commits["worker"].tolist() == before.commits["worker"].tolist()
+    np.testing.assert_allclose(run.evals["loss"], before.evals["loss"], rtol=1e-4)
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize("name", ["port", pytest.param("ray", marks=pytest.mark.ray)])
+def test_a_checkpoint_resumes_in_another_order_without_losing_a_commit(stored, name):
+    run = resumed(stored / "runs" / name)
+    assert run.commits["time_s"].is_monotonic_increasing
+    assert main(["replay", str(run.folder)]) == 0
+
+
+def test_a_cluster_file_gets_later_settings(stored):
+    cluster = validate(compose(["cluster=measured", "cluster.server.count=2"], "conf"))["cluster"]
+    assert (cluster["network"]["collective"], cluster["server"]["count"]) == ("server", 2)
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize("stored", [SECOND], indirect=True)
+def test_a_tuning_keeps_its_trials_and_a_study_its_ranks(stored, capsys):
+    def trials():
+        return (stored / "tuning" / JOURNAL).read_text().count('"op_code":4')
+
+    assert main(snapshot.TUNE.split()) == 0
+    assert trials() == 2
+    assert main(["advise", "--study", "study", "optimizer=agn"]) == 0
+    assert "among 2 tuned optimizers" in capsys.readouterr().out
+
+
+@pytest.mark.parametrize("stored", [SECOND], indirect=True)
+@pytest.mark.parametrize(
+    ("file", "key", "command"),
+    [
+        ("runs/single/run.json", "schema", "replay runs/single"),
+        ("runs/single/run.json", "schema", "run resume=runs/single"),
+        ("runs/single/checkpoints/10.json", "format", "run resume=runs/single"),
+        ("conf/cluster/newer.yaml", "format", "run --config-dir conf cluster=newer launcher=sim"),
+        ("tuning/tuning.format.json", "format", snapshot.TUNE),
+        ("study/study.format.json", "format", "study study.yaml"),
+        ("study/study.format.json", "format", "advise --study study"),
+    ],
+)
+def test_a_newer_format_is_refused_by_name_and_left_as_it_is(stored, capsys, file, key, command):
+    def contents():
+        return {each: each.read_bytes() for each in stored.rglob("*") if each.is_file()}
+
+    path = stored / file
+    path.write_text(json.dumps((json.loads(path.read_text()) if path.exists() else {}) | {key: 99}))
+    (stored / "runs" / "single" / "summary.json").unlink()
+    before = contents()
+    assert main(command.split()) == 1
+    assert f"{key}=99 is a" in capsys.readouterr().err
+    assert contents() == before

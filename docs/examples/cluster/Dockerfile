@@ -14,7 +14,6 @@ WORKDIR /opt/distopt
 COPY pyproject.toml constraints.txt README.md LICENSE ./
 COPY conf conf
 COPY distopt distopt
-COPY results/study/full results/study/full
 ARG EXTRAS=cluster
 RUN pip install --no-cache-dir --constraint constraints.txt ".[$EXTRAS]"
 

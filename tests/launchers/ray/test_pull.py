@@ -1,5 +1,6 @@
 """Workers that pull before they commit: in virtual time, as predicted, in real processes, and repeated."""
 
+from distopt.training.cadence import Cadence
 import asyncio
 from pathlib import Path
 from typing import Any
@@ -72,7 +73,7 @@ def test_a_pull_that_is_sent_again_is_answered_with_the_same_center() -> None:
     message, center = Wire(layout.message), Wire(layout.center)
     server = ParameterServer(experiment.source, 4, experiment.budget.tolist())
     server.prepare(layout)
-    server.start({"x": np.zeros(2, np.float32)}, 1)
+    server.start({"x": np.zeros(2, np.float32)}, Cadence(1))
 
     def pulled(sequence: int) -> list[float]:
         return center.read(server.pull(0, sequence, True, 0, 0).payload)["x"].tolist()

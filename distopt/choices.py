@@ -1,6 +1,8 @@
 """The choices that configuration groups offer, with one line of explanation each; reading them imports no library."""
 
-from collections.abc import Mapping
+import difflib
+import re
+from collections.abc import Collection, Mapping
 from functools import cache
 from importlib import resources
 from typing import Any
@@ -33,3 +35,38 @@ def packaged(name: str) -> Mapping[str, Any]:
 
     loaded = yaml.safe_load(resources.files("distopt.conf").joinpath(f"{name}.yaml").read_text(encoding="utf-8"))
     return {key: value for key, value in loaded.items() if key not in ("defaults", "hydra")}
+
+
+@cache
+def aliases(group: str) -> Mapping[str, tuple[str, ...]]:
+    """Return the other names of each packaged choice, which its file lists in a line `# @alias NAME, NAME`."""
+    folder = resources.files("distopt.conf").joinpath(group)
+    texts = {name: folder.joinpath(f"{name}.yaml").read_text(encoding="utf-8") for name in descriptions(group)}
+    lines = {name: re.search(r"^# @alias (.+)$", text, re.MULTILINE) for name, text in texts.items()}
+    return {name: tuple(line[1].split(", ")) if line else () for name, line in lines.items()}
+
+
+def resolve(group: str, name: str, offered: Collection[str]) -> str:
+    """Return the offered choice that a name or alias means, whatever its letter case and punctuation; else the name."""
+    return name if name in offered else _spellings(group, offered).get(normalized(name), name)
+
+
+def suggest(group: str, name: str, offered: Collection[str]) -> str | None:
+    """Return the only choice whose description mentions an unknown name, or that with the most similar spelling."""
+    pattern = re.compile(rf"\b{r'[-_ ]?'.join(normalized(name))}\b", re.IGNORECASE)
+    mentioned = [choice for choice, words in descriptions(group).items() if pattern.search(words)]
+    if len(mentioned) == 1:
+        return mentioned[0]
+    spellings = _spellings(group, offered)
+    return next((spellings[close] for close in difflib.get_close_matches(normalized(name), spellings, n=1)), None)
+
+
+def normalized(name: str) -> str:
+    """Return the letters and digits of a name, in lower case."""
+    return "".join(filter(str.isalnum, name.casefold()))
+
+
+def _spellings(group: str, offered: Collection[str]) -> dict[str, str]:
+    """Return offered choices by normalized name; a user's own file takes precedence over an alias."""
+    others = {normalized(alias): choice for choice in offered for alias in aliases(group).get(choice, ())}
+    return others | {normalized(choice): choice for choice in offered}

@@ -8,6 +8,7 @@ import sys
 from collections.abc import Sequence
 
 from distopt import garbage, signals
+from distopt.commands import completion
 from distopt.errors import DistoptError, out_of_memory, unwritten
 
 COMMANDS = (
@@ -23,12 +24,15 @@ COMMANDS = (
     "calibrate",
     "list",
     "doctor",
+    "completion",
 )
 LONGEST, MOST_LINES = 1000, 30  # characters of a line, and lines, of an error
 
 
 def command() -> int:
     """Run the command line of this process, which ends then; return the exit code."""
+    if completion.REQUEST in os.environ:
+        completion.complete({name: importlib.import_module(f"distopt.commands.{name}") for name in COMMANDS})
     garbage.look_rarely()
     with signals.as_keyboard_interrupt():
         code = main()
@@ -74,7 +78,9 @@ def _dispatch(arguments: list[str]) -> int:
         module.add_arguments(own)
         code: int = module.main(own.parse_intermixed_args(arguments[1:]))
         return code
-    parser = argparse.ArgumentParser(prog="distopt", description="Compare distributed optimizers under one roof.")
+    parser = argparse.ArgumentParser(
+        prog="distopt", description="Compare distributed optimizers on Ray or in simulation."
+    )
     parser.add_argument("--version", action="store_true", help="print the version and exit")
     subparsers = parser.add_subparsers(metavar="COMMAND")
     for name in COMMANDS:

@@ -1,4 +1,5 @@
 # matrix factorisation of ratings, with biases of users and items
+# @alias factorization
 name: factorisation
 rank: 8  # factors of a user, and of an item
 l2: 0.0  # λ of λ/2 (‖factors‖² + ‖biases‖²), which is minimized with the loss

@@ -1,4 +1,5 @@
 # synchronous SGD with backup workers: the first n - b gradients make the update, late gradients are dropped
+# @alias backup workers
 name: backup
 window: 1  # batches averaged per update and worker, as synchronous
 backups: 1  # b; with 1, one straggler costs no time; the paper finds 4 of 100 best

@@ -1,4 +1,5 @@
 # CHOCO-SGD: averaging with neighbours by compressed differences
+# @alias CHOCO-SGD
 defaults:
   - /compression@encoder: sign  # of the differences: compression@optimizer.encoder=topk is another one, none sends all
   - override /topology@_global_.topology: ring

@@ -1,4 +1,5 @@
 # Downpour SGD: asynchronous, adds the accumulated updates
+# @alias ASGD, async, async SGD, asynchronous, asynchronous SGD, Downpour SGD
 name: downpour
 window: 5  # the default of dist-keras; only small windows, because the gain grows with the window
 server: null  # adds updates; {name: adagrad, learning_rate: 0.01, initial_accumulator_value: 0.0}: DistBelief's Adagrad

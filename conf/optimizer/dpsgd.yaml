@@ -1,4 +1,5 @@
 # D-PSGD: every worker takes its steps and averages with its neighbours only
+# @alias gossip, DSGD, decentralized SGD
 defaults:
   - override /topology@_global_.topology: ring
 name: dpsgd

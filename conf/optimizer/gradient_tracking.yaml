@@ -1,4 +1,5 @@
 # Gradient tracking: workers also average what they know of the mean update
+# @alias DSGT
 defaults:
   - override /topology@_global_.topology: ring
 name: gradient_tracking

@@ -1,4 +1,5 @@
 # averaging at two levels: often inside regions of workers, more rarely over all
+# @alias hierarchical local SGD
 name: hierarchical
 window: 10  # as averaging
 regions: 2  # of workers with neighbouring numbers, each with a server

@@ -1,4 +1,5 @@
 # post-local SGD: model averaging after every step at first, later after every window
+# @alias post-local SGD
 name: post_local
 window: 10  # as averaging
 warmup: 100  # a few epochs of the digits on 4 workers; the paper switches where it first lowers the learning rate

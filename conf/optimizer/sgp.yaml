@@ -1,4 +1,5 @@
 # Stochastic gradient push: averaging along directed edges
+# @alias push-sum, stochastic gradient push
 defaults:
   - override /topology@_global_.topology: one_peer
 name: sgp

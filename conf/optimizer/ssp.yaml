@@ -1,4 +1,5 @@
 # SSP, stale-synchronous parallel: Downpour whose fast workers wait for the slowest
+# @alias stale synchronous parallel
 name: ssp
 window: 5  # as downpour
 bound: 2  # B, windows a worker may be ahead of the slowest; 0: a barrier, null: downpour; small, to bound staleness

@@ -39,6 +39,12 @@ def add_measure(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--split", choices=("validation", "train"), help="default: validation where there is one")
 
 
+def add_labels(parser: argparse.ArgumentParser) -> None:
+    """Declare the user's own labels."""
+    about = "show an optimizer, configuration or setting as TEXT, as in --label averaging 'Local SGD'; repeatable"
+    parser.add_argument("--label", nargs=2, action="append", default=[], metavar=("NAME", "TEXT"), help=about)
+
+
 def load_sound(paths: Sequence[str], read: Callable[["Run"], object]) -> tuple[list["Run"], list[str]]:
     """Return the runs at and below `paths` of which `read` finds no table damaged, and a line for each problem."""
     from distopt.errors import ResultsError
@@ -70,4 +76,8 @@ def titled(format: str, lines: Sequence[str], table: "pd.DataFrame", headers: Ma
 
     width = shutil.get_terminal_size().columns if sys.stdout.isatty() else None
     mark = "% " if format == "latex" else ""
-    return "\n".join(mark + line for line in lines) + "\n\n" + render(table, format, headers, width)
+    return (
+        "\n".join(mark + part for line in lines for part in line.splitlines())
+        + "\n\n"
+        + render(table, format, headers, width)
+    )

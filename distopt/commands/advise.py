@@ -30,6 +30,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 def main(args: argparse.Namespace) -> int:
     """Print the advice."""
+    from distopt.config.overrides import canonical
     from distopt.errors import ConfigError
     from distopt.report.table import render
     from distopt.study import advice
@@ -38,7 +39,7 @@ def main(args: argparse.Namespace) -> int:
         raise ConfigError(f"{resumed}: advice is for runs that have not begun; give its settings instead")
     given = [word for word in args.overrides if word.startswith("optimizer=")]
     ranks = advice.read(args.study) if args.study else advice.NO_STUDY
-    optimizers = given[-1].partition("=")[2].split(",") if given else ranks.candidates
+    optimizers = canonical(given, args.config_dir)[-1].partition("=")[2].split(",") if given else ranks.candidates
     words = [word for word in args.overrides if word not in given]
     frame, unfit = advice.advise(words, optimizers, ranks, args.config_dir)
     for name, why in unfit.items():

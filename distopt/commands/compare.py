@@ -3,10 +3,11 @@
 import argparse
 from typing import TYPE_CHECKING, Any
 
-from distopt.commands import add_measure, add_runs, skipped, titled
+from distopt.commands import add_labels, add_measure, add_runs, skipped, titled
+from distopt.errors import ResultsError
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Mapping, Sequence
 
     import pandas as pd
 
@@ -89,6 +90,10 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--format", choices=("table", "csv", "markdown", "latex", "json"), default="table", help="default: table"
     )
+    parser.add_argument(
+        "--columns", metavar="A,B", help="only these, named as in --format csv, such as final,time_to_target_s"
+    )
+    add_labels(parser)
 
 
 def main(args: argparse.Namespace) -> int:
@@ -96,6 +101,8 @@ def main(args: argparse.Namespace) -> int:
     from distopt.report.comparison.compare import compare_runs
     from distopt.runs.results import load_all
 
+    if args.format in ("csv", "json") and (args.columns or args.label):
+        raise ResultsError(f"--format {args.format}: always has all columns and names; omit --columns and --label")
     runs, problems = load_all(args.paths)
     chosen = {"reference": args.reference, "target": args.target, "metric": args.metric, "split": args.split}
     if args.format == "json":
@@ -107,23 +114,58 @@ def main(args: argparse.Namespace) -> int:
 
 def _text(found: "Comparison", args: argparse.Namespace) -> str:
     from distopt.report.comparison.samples import told
+    from distopt.report.labels import own_labels
     from distopt.report.table import render
 
     rows = found.rows if args.table == "configurations" else getattr(found, args.table)
     if args.format == "csv":
         return render(rows, "csv")
+    labels = own_labels(args.label, found.groups)
     if args.table != "configurations":
         empty = [column for column in ("group", "grid") if column in rows and not any(rows[column])]
-        return titled(args.format, ABOUT[args.table], rows.drop(columns=empty), HEADERS)
+        shown = _shown(rows, "optimizer", [name for name in rows if name not in empty], args.columns, labels)
+        metrics = ", ".join(dict.fromkeys(found.rows["metric"]))
+        named = {"best": f"best\n{metrics}", "score": f"score on\n{metrics}"} if args.format == "latex" else {}
+        return titled(args.format, ABOUT[args.table], shown, HEADERS | named)
     parts = []
-    main = [column for name in MAIN for column in (name, f"{name}_low", f"{name}_high") if column in found.rows]
     for group, rows in found.parts:
-        shown = rows.drop(columns=list(HEADED)) if args.all else rows[main]
         unused = {"runs": (rows["runs"] == rows["seeds"]).all(), APART: rows[APART].isna().all()}
-        shown = shown.drop(columns=[name for name, drop in unused.items() if drop and name in shown])
+        usual = [name for name in (rows if args.all else MAIN) if name not in HEADED and not unused.get(name)]
+        shown = _shown(rows, "configuration", usual, args.columns, labels)
         lines = [*_heading(rows), *filter(None, [told(group.left_out)])]
-        parts.append(titled(args.format, lines, shown, HEADERS))
+        headers = HEADERS | _explicit(rows, labels) if args.format == "latex" else HEADERS
+        parts.append(titled(args.format, lines, shown, headers))
     return "\n".join(parts)
+
+
+def _shown(
+    rows: "pd.DataFrame", first: str, usual: "Sequence[str]", asked: str | None, labels: "Mapping[str, str]"
+) -> "pd.DataFrame":
+    """Return the columns that were asked for, or the usual ones, with their intervals and the user's labels."""
+    from distopt.report.labels import relabel
+
+    names = [first, *(name.strip() for name in asked.split(","))] if asked else usual
+    if unknown := [name for name in names if name not in rows]:
+        known = ", ".join(name for name in rows.columns if not name.endswith(("_low", "_high")))
+        raise ResultsError(f"--columns {unknown[0]}: no such column; there are {known}")
+    columns = dict.fromkeys(name + end for name in names for end in ("", "_low", "_high") if name + end in rows)
+    return rows.assign(**{first: [relabel(label, labels) for label in rows[first]]})[list(columns)]
+
+
+def _explicit(rows: "pd.DataFrame", labels: "Mapping[str, str]") -> dict[str, str]:
+    """Return headers that name metric, target and reference, as the lines above a LaTeX table are only comments."""
+    from distopt.report.labels import relabel
+
+    split, _, metric = rows["metric"].iloc[0].replace("_", " ").partition(" ")
+    headers = {name: f"{name} {split}\n{metric}" for name in ("final", "best")}
+    for target in rows["target"].dropna().iloc[:1]:
+        headers["time_to_target_s"] = f"time (s) to\n{metric} {target:.4g}"
+        headers["updates_to_target"] = f"updates to\n{metric} {target:.4g}"
+    if references := [*dict.fromkeys(rows["reference"].dropna())]:
+        against = f"vs. {relabel(references[0].split()[0] if references[1:] else references[0], labels)}"
+        names = {"te_target": "TE (target)", "te_area": "TE (area)", "se_target": "SE", "difference": f"Δ {metric}"}
+        headers |= {column: f"{name}\n{against}" for column, name in names.items()}
+    return headers
 
 
 def _heading(rows: "pd.DataFrame") -> list[str]:

@@ -29,7 +29,7 @@ def main(args: argparse.Namespace) -> int:
     """Print the choices."""
     import json
 
-    from distopt.choices import descriptions
+    from distopt.choices import aliases, descriptions
 
     found = {kind: dict(descriptions(group)) for kind, group in KINDS.items() if args.kind in (None, kind)}
     found.get("optimizers", {}).update(_third_party())
@@ -41,7 +41,8 @@ def main(args: argparse.Namespace) -> int:
             print(f"{kind} ({KINDS[kind]}=...)")
         width = max(map(len, entries), default=0)
         for name, words in entries.items():
-            print(f"  {name:<{width}}  {words}")
+            others = ", ".join(aliases(KINDS[kind]).get(name, ()))
+            print(f"  {name:<{width}}  {words}" + f" [also: {others}]" * bool(others))
     return 0
 
 

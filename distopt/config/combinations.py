@@ -10,6 +10,7 @@ from omegaconf import DictConfig, OmegaConf
 
 from distopt.config.overrides import (
     base,
+    canonical,
     check_overrides,
     check_single,
     choices,
@@ -52,7 +53,7 @@ def combine(
         ConfigError: unknown names in any combination, no run or more than `MOST_RUNS`, several of one name, or a sweep
             that Hydra would carry out.
     """
-    overrides = words(overrides)
+    overrides = canonical(words(overrides), folder)
     if (resumed := recorded(overrides)) is not None:
         if multirun:
             raise ConfigError(f"resume={resumed.resume} is one run: leave -m out; a sweep goes on if it is given again")

@@ -5,6 +5,7 @@ import difflib
 import itertools
 import os
 import pickle
+import re
 import shlex
 from collections.abc import Iterable, Iterator, Sequence
 from functools import lru_cache
@@ -15,7 +16,7 @@ from typing import TYPE_CHECKING, Any
 from omegaconf import DictConfig, OmegaConf, open_dict
 from omegaconf.errors import OmegaConfBaseException
 
-from distopt.choices import described, descriptions
+from distopt.choices import described, descriptions, resolve, suggest
 from distopt.compat.settings import completed
 from distopt.errors import ConfigError, listed
 from distopt.files import formats
@@ -45,7 +46,7 @@ def compose(overrides: Sequence[str] = (), folder: str | None = None, name: str 
     Raises:
         ConfigError: with every override that names something unknown, or with one that has several values.
     """
-    overrides = words(overrides)
+    overrides = canonical(words(overrides), folder)
     if name == "config":
         check_overrides(overrides, folder)
     check_single(overrides)
@@ -68,6 +69,20 @@ def words(overrides: Any) -> list[str]:
         if not isinstance(word, str):
             raise ConfigError(f"{word!r} is no override; give texts such as ['optimizer=agn', 'workers=8']")
     return found
+
+
+def canonical(overrides: Sequence[str], folder: str | None = None) -> list[str]:
+    """Return overrides with aliases replaced: `optimizer=FedAvg,DiLoCo` becomes `optimizer=averaging,diloco`."""
+
+    def spelled(override: str) -> str:
+        key, _, value = override.partition("=")
+        group = key.partition("@")[0]
+        if group not in GROUPS or not re.fullmatch(r"[\w/,! -]+", value):  # the rest is Hydra's grammar
+            return override
+        offered = choices(group, folder)
+        return f"{key}={','.join(dict.fromkeys(resolve(group, name, offered) for name in value.split(',')))}"
+
+    return [spelled(override) for override in overrides]
 
 
 def check_single(overrides: Sequence[str]) -> None:
@@ -217,7 +232,7 @@ def check_overrides(overrides: Sequence[str], folder: str | None = None) -> None
             there_are = {*offered[group], *(["null"] if group == "experiment" else [])}
             for each in (name for name in named if name not in there_are):
                 meant = [f"{other}={each}" for other, names in offered.items() if each in names]  # such as local=adam
-                hint_at = meant[0] if len(meant) == 1 else None
+                hint_at = meant[0] if len(meant) == 1 else suggest(group, each, offered[group])
                 problems.append(unknown(f"{key}={each}", each, offered[group], hint_at=hint_at))
             if valid := [each for each in named if each in there_are]:
                 known[key] = f"{key}={valid[0]}"

@@ -8,14 +8,13 @@ from typing import Any
 import numpy as np
 import pandas as pd
 
+from distopt.report.latex import tabular
+
 HUGE = 1e9  # from here on what is no count has an exponent, as in tables of runs that diverged
 COUNTS = ("updates", "commits", "samples", "seeds", "runs")
 SYMMETRIC = ("final", "best", "difference")
 GAP = "   "
 FORMATS = ("table", "csv", "markdown", "latex", "json")
-_LATEX = {"\\": r"\textbackslash{}", "~": r"\textasciitilde{}", "^": r"\textasciicircum{}"}
-_LATEX |= {sign: f"\\{sign}" for sign in "&%$#_{}"} | {"∞": r"$\infty$", "±": r"$\pm$", "–": "--", "·": r"$\cdot$"}
-_LATEX |= {sign: f"${sign}$" for sign in "<>"}
 
 
 def render(frame: pd.DataFrame, format: str, headers: Mapping[str, str] | None = None, width: int | None = None) -> str:
@@ -39,7 +38,7 @@ def render(frame: pd.DataFrame, format: str, headers: Mapping[str, str] | None =
     if format == "markdown":
         return _markdown(names, cells, right)
     if format == "latex":
-        return _latex(names, cells, right)
+        return tabular(names, cells, right)
     if format == "table":
         return "\n".join(_terminal(names, cells, right, width))
     raise ValueError(f"format={format}: choose from {', '.join(FORMATS)}")
@@ -159,15 +158,3 @@ def _markdown(names: list[str], cells: list[list[str]], right: list[bool]) -> st
 
     rule = "|" + "|".join("---:" if side else ":---" for side in right) + "|"
     return "\n".join([line(names), rule, *map(line, cells)]) + "\n"
-
-
-def _latex(names: list[str], cells: list[list[str]], right: list[bool]) -> str:
-    """Return a `tabular` with the rules of the package booktabs."""
-
-    def line(values: list[str]) -> str:
-        escaped = ("".join(_LATEX.get(sign, sign) for sign in value.replace("\n", " ")) for value in values)
-        return " & ".join(escaped) + r" \\"
-
-    sides = "".join("r" if side else "l" for side in right)
-    body = [rf"\begin{{tabular}}{{{sides}}}", r"\toprule", line(names), r"\midrule", *map(line, cells)]
-    return "\n".join([*body, r"\bottomrule", r"\end{tabular}"]) + "\n"

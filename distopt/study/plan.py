@@ -5,6 +5,7 @@ from pathlib import Path
 from typing import NamedTuple
 from zlib import crc32
 
+from distopt.choices import resolve
 from distopt.config.combinations import combine
 from distopt.config.overrides import chooses, compose_unchecked, exists, parse
 from distopt.config.overrides import words as split
@@ -77,6 +78,9 @@ class Study(NamedTuple):
             found = {optimizer: each for optimizer, each in found.items() if optimizer not in unfit}
             settings = settings._replace(reference=None) if settings.reference in unfit else settings
             goal = goal_of(_joined(found), settings) if found else None
+        if settings.reference:
+            labels = [each.label for each in _joined(found)]
+            settings = settings._replace(reference=resolve("optimizer", settings.reference, labels))
         if goal is None:
             raise ConfigError(f"workloads.{name}: {unfit[chosen[0]]}")
         if goal.metric.vanishes and settings.target is None:

@@ -8,6 +8,7 @@ import numpy as np
 from rich.console import Console
 
 from distopt import config as configuration
+from distopt.choices import resolve
 from distopt.config.validation import CHECKS
 from distopt.datasets.dataset import Dataset, length
 from distopt.errors import ConfigError, listed
@@ -52,7 +53,7 @@ def goal_of(contenders: Sequence[Contender], settings: Settings) -> Goal:
         DistoptError: an experiment that cannot run, no such metric, or a reference that is not tuned.
     """
     labels = [contender.label for contender in contenders]
-    if settings.reference not in (None, *labels):
+    if settings.reference and resolve("optimizer", settings.reference, labels) not in labels:
         raise ConfigError(f"reference={settings.reference}: is not tuned here; choose from {listed(labels)}")
     data: Dataset | str | None = "load"
     for contender in contenders:
@@ -89,7 +90,7 @@ class Search:
         """
         self._settings, self._console, self.goal = settings, console, goal
         labels = [contender.label for contender in contenders]
-        self._reference = labels.index(settings.reference) if settings.reference else 0
+        self._reference = labels.index(resolve("optimizer", settings.reference, labels)) if settings.reference else 0
         config = contenders[0].config()
         self._seed, self.folder = config.seed, Path(config.output)
         storage, tuned_for = journal(self.folder), f"{settings.metric} {settings.target}"

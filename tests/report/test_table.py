@@ -43,7 +43,7 @@ def test_latex_is_escaped():
     lines = render(FRAME, "latex").splitlines()
     assert lines[0] == r"\begin{tabular}{lrrrrr}"
     assert lines[4] == r"a\_b 50\% & 0.9877 & 1.500 & 1,200 & 19.2 MB & 26 \% \\"
-    assert r"c|d & -- & $\infty$" in lines[5]
+    assert r"c$|$d & -- & $\infty$" in lines[5]
 
 
 def test_latex_has_signs_of_comparison_in_formulas():

@@ -32,7 +32,7 @@ def check(experiment: Experiment) -> list[str]:
     all_together.check(experiment)
     words = devices.warnings(experiment)
     if (name := experiment.config["cluster"]["name"]) != "homogeneous":
-        words.append(f"cluster={name}: is for launcher=sim; these workers take the time that they take")
+        words.append(f"cluster={name}: is for launcher=sim; real workers ignore it, so add launcher=sim")
     if experiment.config["launcher"]["on_worker_loss"] == "continue" and not experiment.limited:
         words.append(
             "launcher.on_worker_loss=continue without a budget: nobody takes over the data of a lost worker; set "

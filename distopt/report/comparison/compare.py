@@ -127,7 +127,7 @@ def compare_runs(
     if not runs:
         raise ResultsError("no run to compare; give the folder of a run, or one with runs below it")
     groups = _measured(group(runs), metric)
-    references.check(groups, reference)
+    reference = references.resolved(groups, reference)
     chosen = [choose(each.runs, metric, split) for each in groups]
     rows = [_rows(each, reference, target, *pair) for each, pair in zip(groups, chosen, strict=True)]
     return Comparison(pd.concat(rows, ignore_index=True), groups, chosen)

@@ -3,6 +3,7 @@
 from collections.abc import Sequence
 from pathlib import Path
 
+from distopt.choices import resolve
 from distopt.errors import ResultsError, listed
 from distopt.report.comparison.grid import workload
 from distopt.report.comparison.grouping import Configuration, Group, settings
@@ -41,11 +42,14 @@ def bases(group: Group, reference: str | None) -> list[Configuration | None]:
     return [_choose([cells.get(_key(c, ignored), []) for ignored, cells in found.items()]) for c in configurations]
 
 
-def check(groups: Sequence[Group], reference: str | None) -> None:
-    """Raise ResultsError if the reference fits no configuration of any group."""
+def resolved(groups: Sequence[Group], reference: str | None) -> str | None:
+    """Return the reference, or the optimizer whose alias it is; raise ResultsError if it fits no configuration."""
     every = [c for group in groups for c in group.configurations]
-    if reference is None or any(_means(reference, c) or c.optimizer == reference for c in every):
-        return
+    if reference is None or any(_means(reference, c) for c in every):
+        return reference
+    optimizers = {c.optimizer for c in every}
+    if (optimizer := resolve("optimizer", reference, optimizers)) in optimizers:
+        return optimizer
     labels = listed(dict.fromkeys(repr(c.label) for c in every))
     raise ResultsError(f"reference={reference}: no such run or configuration; there are {labels}")
 

@@ -6,7 +6,7 @@ from matplotlib.figure import Figure
 from matplotlib.ticker import MaxNLocator
 
 from distopt.report.comparison.grouping import Group, settings
-from distopt.report.figures.style import PAGE, add_caption, add_legend, fit_values
+from distopt.report.figures.style import PAGE, add_caption, add_legend, fit_values, row_of
 
 LOOKS = {
     "mean": ("#000000", "x"),
@@ -31,8 +31,7 @@ def attackers_figure(group: Group, rows: pd.DataFrame) -> Figure | None:
     attacks = [name for name in sorted(placed["attack"].unique()) if name != "none"]
     if not attacks or placed["attackers"].nunique() < 2:
         return None
-    figure = Figure(figsize=(PAGE, 3.2), layout="constrained")
-    panels = figure.subplots(1, len(attacks), squeeze=False, sharey=True)[0]
+    figure, panels = row_of(len(attacks), PAGE, 3.2, sharey=True)
     optimizers, entries = sorted(placed["optimizer"].unique()), {}
     for axes, attack in zip(panels, attacks, strict=True):
         shown = placed[placed["attack"].isin([attack, "none"])].drop_duplicates(["optimizer", "fold", "attackers"])
@@ -49,7 +48,7 @@ def attackers_figure(group: Group, rows: pd.DataFrame) -> Figure | None:
                 capsize=2,
                 label=label,
             )
-        axes.set_xlabel("attackers")
+        axes.set_xlabel("Byzantine workers")
         axes.set_title(f"attack={attack}", loc="left")
         axes.xaxis.set_major_locator(MaxNLocator(integer=True))
     fit_values(panels[0], placed["final"], placed[["low", "high"]])

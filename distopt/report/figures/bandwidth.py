@@ -9,7 +9,7 @@ from matplotlib.figure import Figure
 
 from distopt.report.comparison.grid import fastest, located, tabulate
 from distopt.report.comparison.grouping import Group, settings
-from distopt.report.figures.style import PAGE, add_caption, add_legend, color, draw_times, marker, scale_times
+from distopt.report.figures.style import PAGE, add_caption, add_legend, color, draw_times, marker, row_of, scale_times
 
 LEAST = 3  # fewest bandwidths for a curve
 MOST = 4  # panels; of more numbers of workers the first, the last and those between them in equal steps
@@ -29,8 +29,7 @@ def bandwidth_figure(group: Group, rows: pd.DataFrame) -> Figure | None:
     counts = sorted(placed["workers"].unique())
     if len(counts) > MOST:
         counts = [counts[i] for i in np.linspace(0, len(counts) - 1, MOST).round().astype(int)]
-    figure = Figure(figsize=(PAGE, 2.9), layout="constrained")
-    panels = figure.subplots(1, len(counts), squeeze=False, sharey=True)[0]
+    figure, panels = row_of(len(counts), PAGE, 2.9, sharey=True)
     kinds = sorted(placed["collective"].unique(), key=lambda kind: (kind != "server", kind))
     lines = [(name, kind) for name in sorted(placed["optimizer"].unique()) for kind in kinds]
     legend = {}

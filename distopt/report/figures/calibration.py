@@ -16,7 +16,7 @@ from distopt.records import ACCURACY
 from distopt.report.comparison.compare import choose
 from distopt.report.comparison.grouping import caption
 from distopt.report.figures.plots import save
-from distopt.report.figures.style import PAGE, STYLE, color
+from distopt.report.figures.style import PAGE, STYLE, add_legend, color
 from distopt.runs.results import Run
 
 
@@ -102,10 +102,9 @@ def figure(real: Run, simulated: Run) -> Figure:
     left.set(xlabel="staleness (updates)", ylabel="share of commits")
     left.xaxis.set_major_locator(MaxNLocator(6, integer=True))
     left.set_axisbelow(True)
-    left.legend()
     right.set(xlabel="training time (s)", ylabel=f"{split} {metric.name}")
     right.set_xlim(left=0)
-    right.legend()
+    add_legend(drawn, right.get_legend_handles_labels()[0])
     drawn.supxlabel(f"{real.optimizer} · {caption([real])}", fontsize=7, color="0.35")
     return drawn
 

@@ -12,7 +12,7 @@ from distopt.metrics.convergence import Axis
 from distopt.records import CONSENSUS, MEAN_REPLICA, WORST_REPLICA
 from distopt.report.comparison.grouping import Configuration
 from distopt.report.figures.curves import run_curve, x_label
-from distopt.report.figures.style import COLUMN, PAGE, add_caption, add_legend, appearance, legend_height
+from distopt.report.figures.style import COLUMN, PAGE, add_caption, add_legend, appearance, legend_height, row_of, wide
 
 STEEP = 30  # above this ratio of the largest distance to the 0.1 quantile the axis is logarithmic
 
@@ -29,8 +29,7 @@ def consensus_figure(configurations: Sequence[Configuration], x: Axis = "time") 
     runs = [run for configuration in shown for run in configuration.runs]
     alone = len(runs) == 1
     width = PAGE if alone else COLUMN
-    figure = Figure(figsize=(width, 2.5 + legend_height([c.label for c in shown], width)), layout="constrained")
-    panels = figure.subplots(1, 2 if alone else 1, squeeze=False)[0]
+    figure, panels = row_of(2 if alone else 1, width, 2.5 + legend_height([c.label for c in shown], wide(width)))
     for configuration, shade, mark in appearance(shown):
         drawn = configuration.finished or configuration.runs
         curves = [run_curve(run, CONSENSUS, _split(configuration), x) for run in drawn]
@@ -49,8 +48,7 @@ def consensus_figure(configurations: Sequence[Configuration], x: Axis = "time") 
         axes.xaxis.set_major_locator(MaxNLocator(5))
         if x in ("samples", "bytes", "updates"):
             axes.xaxis.set_major_formatter(EngFormatter(unit="B" if x == "bytes" else "", sep=""))
-    if not alone:
-        add_legend(figure, panels[0].get_legend_handles_labels()[0])
+    add_legend(figure, panels[-1].get_legend_handles_labels()[0])
     add_caption(figure, shown)
     return figure
 
@@ -71,7 +69,6 @@ def _replicas(axes: Axes, configuration: Configuration, x: Axis) -> None:
         axes.plot(*curves[prefix], color=shade if not prefix else "0.3", linestyle=line, linewidth=width, label=label)
     unit = f" ({metric.unit})" if metric.unit else ""
     axes.set(ylabel=f"{split} {metric.name}{unit}")
-    axes.legend(loc="best")
 
 
 def _scale(axes: Axes) -> None:

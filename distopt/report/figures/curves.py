@@ -13,6 +13,7 @@ from distopt.metrics import convergence
 from distopt.metrics.convergence import Axis, Curve
 from distopt.records import Metric
 from distopt.report.comparison.grouping import Configuration
+from distopt.report.figures.options import current
 from distopt.report.figures.style import (
     COLUMN,
     PAGE,
@@ -21,7 +22,9 @@ from distopt.report.figures.style import (
     appearance,
     legend_height,
     log_values,
+    row_of,
     steep,
+    wide,
 )
 from distopt.runs.results import Run
 
@@ -32,6 +35,7 @@ X_LABELS: dict[Axis, str] = {
 }
 CLOCKS = {"virtual": "virtual time (s)", "wall": "wall-clock time (s)"}
 LINES = ("-", "--")
+SCORES = ("accuracy", "auc", "f1", "r2", "ndcg_at_10", "hit_at_10")  # metrics whose best value is 1
 
 
 def convergence_figure(
@@ -46,19 +50,24 @@ def convergence_figure(
     known = {metric.name: metric for run in runs for metric in run.metrics}
     shown = [metric for name, metric in known.items() if metrics is None or name in metrics]
     splits = [s for s in ("validation", "train") if any((run.evals["split"] == s).any() for run in runs)]
-    width = PAGE if len(shown) > 1 else COLUMN
-    figure = Figure(
-        figsize=(width, 2.7 + legend_height([c.label for c in configurations], width)), layout="constrained"
-    )
-    panels = figure.subplots(1, len(shown), squeeze=False)[0]
+    splits = [split for split in splits if split == current().split] or splits
+    width, legend = PAGE if len(shown) > 1 else COLUMN, _legend(configurations, splits)
+    height = 2.3 + 0.4 * current().caption + legend_height([entry.get_label() for entry in legend], wide(width))
+    figure, panels = row_of(len(shown), width, height)
     for axes, metric in zip(panels, shown, strict=True):
         for configuration, shade, mark in appearance(configurations):
             for split, line in zip(splits, LINES, strict=False):
                 look = {"color": shade, "linestyle": line, "marker": mark if line == "-" else ""}
                 _draw(axes, configuration, metric.name, split, x, look)
-        axes.set(xlabel=x_label(x, runs), ylabel=f"{metric.name} ({metric.unit})" if metric.unit else metric.name)
-        _limits(axes, runs, metric, x)
-    _legends(figure, configurations, splits)
+        name = f"{current().split} {metric.name}" if current().split in splits else metric.name
+        name = f"1 − {name}" if _as_error(metric.name) else name
+        axes.set(xlabel=x_label(x, runs), ylabel=f"{name} ({metric.unit})" if metric.unit else name)
+        _limits(axes, runs, metric, splits, x)
+    if ylim := current().ylim:
+        if ylim[0] <= 0:
+            panels[0].set_yscale("linear")
+        panels[0].set_ylim(*ylim)
+    add_legend(figure, legend)
     repeated = any(len(configuration.finished) > 1 for configuration in configurations)
     add_caption(figure, configurations, "shade: range over seeds" if repeated else "")
     return figure
@@ -81,8 +90,22 @@ def run_curve(run: Run, metric: str, split: str, x: Axis) -> Curve:
     return convergence.curve(run.columns, metric, split, x, sent=sent, train_samples=run.info.get("train_samples"))
 
 
+def is_score(metric: str) -> bool:
+    """Return whether the best value of a metric is 1."""
+    return metric.removeprefix("average_") in SCORES
+
+
+def _as_error(metric: str) -> bool:
+    return current().error and is_score(metric)
+
+
+def _plotted(run: Run, metric: str, split: str, x: Axis) -> Curve:
+    curve = run_curve(run, metric, split, x)
+    return Curve(curve.x, 1 - curve.y) if _as_error(metric) else curve
+
+
 def _draw(axes: Axes, runs: Configuration, metric: str, split: str, x: Axis, look: dict[str, Any]) -> None:
-    curves = [run_curve(run, metric, split, x) for run in runs.finished]
+    curves = [_plotted(run, metric, split, x) for run in runs.finished]
     band = convergence.aggregate(curves, [run.seed for run in runs.finished])
     width = 1.3 if look["marker"] else 0.8
     if np.isfinite(band.mean).any():  # matplotlib cannot place markers on a line without finite points
@@ -91,12 +114,12 @@ def _draw(axes: Axes, runs: Configuration, metric: str, split: str, x: Axis, loo
         axes.fill_between(band.x, band.low, band.high, color=look["color"], alpha=0.2, linewidth=0)
     for run in runs.runs:
         if not run.finished:
-            broken = run_curve(run, metric, split, x)
+            broken = _plotted(run, metric, split, x)
             axes.plot(broken.x, broken.y, linewidth=0.7, color=look["color"], linestyle=look["linestyle"])
             axes.plot(broken.x[-1:], broken.y[-1:], "X", color=look["color"], label=f"{runs.label} ({run.status})")
 
 
-def _limits(axes: Axes, runs: Sequence[Run], metric: Metric, x: Axis) -> None:
+def _limits(axes: Axes, runs: Sequence[Run], metric: Metric, splits: Sequence[str], x: Axis) -> None:
     """Set the range of y by finished runs, so that diverged runs may leave the figure; a steep fall is logarithmic.
 
     So is that of a metric whose best value is 0, where values that rounding has left at 0 or below are not drawn.
@@ -106,11 +129,12 @@ def _limits(axes: Axes, runs: Sequence[Run], metric: Metric, x: Axis) -> None:
     if x in ("samples", "bytes", "updates"):
         axes.xaxis.set_major_formatter(EngFormatter(unit="B" if x == "bytes" else "", sep=" " if x == "bytes" else ""))
     chosen = [run for run in runs if run.finished] or runs
-    values = np.concatenate([[], *(run.columns[metric.name] for run in chosen if metric.name in run.columns)])
-    values = values[np.isfinite(values) & (values > 0)] if metric.vanishes else values[np.isfinite(values)]
+    values = np.concatenate([[], *(_plotted(run, metric.name, each, "time").y for run in chosen for each in splits)])
+    error = _as_error(metric.name)
+    values = values[np.isfinite(values) & (values > 0)] if metric.vanishes or error else values[np.isfinite(values)]
     if not values.size or values.min() == values.max():
         return
-    if metric.better == "lower" and steep(values):
+    if error or (metric.better == "lower" and steep(values)):
         log_values(axes, values.max() / values.min())
         axes.set_ylim(values.min() / 1.2, values.max() * 1.2)
     else:
@@ -118,16 +142,14 @@ def _limits(axes: Axes, runs: Sequence[Run], metric: Metric, x: Axis) -> None:
         axes.set_ylim(values.min() - margin, values.max() + margin)
 
 
-def _legends(figure: Figure, configurations: Sequence[Configuration], splits: Sequence[str]) -> None:
-    """Add a legend of configurations above the panels, and a legend of lines and crosses in the first panel."""
+def _legend(configurations: Sequence[Configuration], splits: Sequence[str]) -> list[Line2D]:
+    """Return the entries of the legend: configurations, then the meaning of line styles and crosses."""
     entries = [
         Line2D([], [], color=shade, marker=mark, label=configuration.label)
         for configuration, shade, mark in appearance(configurations)
     ]
-    add_legend(figure, entries)
     styles = zip(splits, LINES, strict=False) if len(splits) > 1 else []
     keys = [Line2D([], [], color="0.3", linestyle=line, label=split) for split, line in styles]
     ends = sorted({run.status for c in configurations for run in c.runs if not run.finished})
     keys += [Line2D([], [], color="0.3", marker="X", linestyle="", label=", ".join(ends))] if ends else []
-    if keys:
-        figure.axes[0].legend(handles=keys, loc="best")
+    return entries + keys

@@ -10,7 +10,7 @@ from matplotlib.figure import Figure
 from matplotlib.ticker import NullFormatter
 
 from distopt.report.comparison.grouping import Configuration
-from distopt.report.figures.style import COLUMN, add_caption, add_legend, appearance, legend_height
+from distopt.report.figures.style import COLUMN, add_caption, add_legend, appearance, legend_height, wide
 
 POINTS = 1000  # of a curve, which may be over millions of commits
 
@@ -26,7 +26,7 @@ def distance_figure(configurations: Sequence[Configuration]) -> Figure | None:
     if not any((distances > 0).any() for distances in pooled):
         return None
     labels = [c.label + _remark(distances) for c, distances in zip(configurations, pooled, strict=True)]
-    figure = Figure(figsize=(COLUMN, 2.5 + legend_height(labels, COLUMN)), layout="constrained")
+    figure = Figure(figsize=(wide(COLUMN), 2.5 + legend_height(labels, COLUMN)), layout="constrained")
     axes = figure.subplots()
     for distances, label, (_, shade, mark) in zip(pooled, labels, appearance(configurations), strict=True):
         look: dict[str, Any] = {"color": shade, "marker": mark, "markevery": 0.15, "label": label}

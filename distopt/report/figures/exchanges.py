@@ -11,7 +11,7 @@ from matplotlib.ticker import EngFormatter, MaxNLocator
 
 from distopt.metrics.traffic import exchanges
 from distopt.report.comparison.grouping import Configuration
-from distopt.report.figures.style import PAGE, add_caption, add_legend, appearance, more_lines, wrap
+from distopt.report.figures.style import PAGE, add_caption, add_legend, appearance, more_lines, row_of, wide, wrap
 
 HIDDEN: dict[str, Any] = {"fill": False, "hatch": "//////", "linewidth": 0.8}  # bars of what workers compute
 
@@ -25,9 +25,8 @@ def exchanges_figure(configurations: Sequence[Configuration]) -> Figure | None:
     shown = [look for look in appearance(configurations) if all(len(run.commits) for run in look[0].runs)]
     if not any("hidden_s" in run.commits for configuration, *_ in shown for run in configuration.runs):
         return None
-    labels = [wrap(configuration.label) for configuration, *_ in shown]
-    figure = Figure(figsize=(PAGE, 1.3 + 0.3 * len(shown) + more_lines(labels)), layout="constrained")
-    times, rates = figure.subplots(1, 2, sharey=True)
+    labels = [wrap(configuration.label, int(6 * wide(PAGE))) for configuration, *_ in shown]
+    figure, (times, rates) = row_of(2, PAGE, 1.3 + 0.3 * len(shown) + more_lines(labels), sharey=True)
     for i, (configuration, shade, _) in enumerate(shown):
         found = [exchanges(run.commits) for run in configuration.runs]
         hidden, total = (np.mean([each[name].mean() for each in found]) for name in ("hidden_s", "seconds"))

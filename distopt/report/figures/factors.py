@@ -9,7 +9,17 @@ from matplotlib.ticker import MaxNLocator
 
 from distopt.report.comparison.grouping import Configuration
 from distopt.report.figures.curves import x_label
-from distopt.report.figures.style import COLUMN, PAGE, add_caption, add_legend, appearance, more_lines, per_row, wrap
+from distopt.report.figures.style import (
+    COLUMN,
+    PAGE,
+    add_caption,
+    add_legend,
+    appearance,
+    more_lines,
+    per_row,
+    wide,
+    wrap,
+)
 
 COLUMNS = ("scale_mean", "scale_q05", "scale_min")
 BINS = 60
@@ -27,7 +37,7 @@ def factors_figure(configurations: Sequence[Configuration]) -> Figure | None:
     columns = per_row([look[0].label for look in shown], 3)
     rows = -(-len(shown) // columns)
     titles = [wrap(look[0].label) for look in shown]
-    size = (COLUMN if columns == 1 else PAGE, 1.0 + 1.5 * rows + more_lines(titles) / columns)
+    size = (wide(COLUMN if columns == 1 else PAGE), 1.0 + 1.5 * rows + more_lines(titles) / columns)
     figure = Figure(figsize=size, layout="constrained")
     panels = figure.subplots(rows, columns, squeeze=False, sharex=True, sharey=True).ravel()
     for axes, title, (configuration, shade, _) in zip(panels, titles, shown, strict=False):

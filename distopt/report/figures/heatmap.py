@@ -11,7 +11,7 @@ from matplotlib.image import AxesImage
 
 from distopt.report.comparison.grid import Profiles, over_grid, tabulate
 from distopt.report.comparison.grouping import Configuration, Group
-from distopt.report.figures.style import COLUMN, PAGE, add_caption, steep, wrap
+from distopt.report.figures.style import COLUMN, PAGE, add_caption, steep, wide, wrap
 
 Array = npt.NDArray[np.float64]
 ROOM = 14  # rows and columns up to which values are written into a map of any size
@@ -25,12 +25,13 @@ def efficiency_figure(configurations: Sequence[Configuration], matrix: Array, me
     Colours are symmetric in log TE, so that TE and 1 / TE are equally strong; the scale spans at least 0.95 to 1.05.
     Where labels take several lines, columns have the numbers of the rows.
     """
-    down = across = [wrap(configuration.label) for configuration in configurations]
+    letters = int(6 * wide(PAGE))
+    down = across = [wrap(configuration.label, letters) for configuration in configurations]
     if long := any("\n" in label for label in down):
         across = [str(i) for i in range(1, len(down) + 1)]
-        down = [wrap(f"{i}: {c.label}") for i, c in zip(across, configurations, strict=True)]
+        down = [wrap(f"{i}: {c.label}", letters) for i, c in zip(across, configurations, strict=True)]
     m, longest = len(down), max(len(line) for label in down for line in label.splitlines())
-    side = min(PAGE, max(COLUMN, 0.45 * m + 0.06 * longest + 0.9))
+    side = wide(min(PAGE, max(COLUMN, 0.45 * m + 0.06 * longest + 0.9)))
     figure = Figure(figsize=(side, side * 0.85 + 0.3), layout="constrained")
     axes = figure.subplots()
     logs = np.log2(np.where(matrix > 0, matrix, np.nan))
@@ -60,7 +61,7 @@ def grid_figure(group: Group, rows: pd.DataFrame) -> Figure | None:
     figure, panels = _panels(len(tables), next(iter(tables.values())).shape)
     for axes, (optimizer, table) in zip(panels, tables.items(), strict=True):
         image = _draw(axes, table.to_numpy(), *_labels(table), text, limits, "YlGnBu")
-        axes.set_title(optimizer, loc="left")
+        axes.set_title(wrap(optimizer), loc="left")
     _bar(figure, image, panels, text if decades else "{:.3g}".format)
     figure.suptitle(f"final {rows['metric'].iloc[0]}, mean over runs", fontsize=9)
     add_caption(figure, group.configurations)
@@ -86,7 +87,7 @@ def difference_figure(group: Group, rows: pd.DataFrame) -> Figure | None:
     text = _text(rows, decades, "" if decades else "+")
     for axes, (optimizer, table) in zip(panels, others.items(), strict=True):
         image = _draw(axes, table.to_numpy(), *_labels(table), text, (-span, span), colors)
-        axes.set_title(f"{optimizer} {'/' if decades else '−'} {base}", loc="left")
+        axes.set_title(wrap(f"{optimizer} {'/' if decades else '−'} {base}"), loc="left")
     _bar(figure, image, panels, text if decades else "{:+.2g}".format)
     figure.suptitle(f"{'ratio' if decades else 'difference'} of final {rows['metric'].iloc[0]}", fontsize=9)
     add_caption(figure, group.configurations)
@@ -172,9 +173,9 @@ def _draw(
 
 def _panels(count: int, shape: tuple[int, int]) -> tuple[Figure, list[Axes]]:
     """Return a figure with `count` panels of shape (workers, windows), side by side, at most three in a row."""
-    columns = min(3, count)
+    columns = max(1, min(3, count, int(wide(PAGE) / 2.2)))
     rows = -(-count // columns)
-    width = COLUMN if count == 1 else PAGE
+    width = wide(COLUMN if count == 1 else PAGE)
     figure = Figure(figsize=(width, 0.8 + rows * (0.55 + 0.24 * max(4, shape[0]))), layout="constrained")
     grid = figure.subplots(rows, columns, squeeze=False, sharex=True, sharey=True)
     for axes in grid.ravel()[count:]:

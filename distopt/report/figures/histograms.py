@@ -10,7 +10,7 @@ from matplotlib.ticker import MaxNLocator
 
 from distopt.metrics import staleness
 from distopt.report.comparison.grouping import Configuration
-from distopt.report.figures.style import COLUMN, PAGE, Color, add_caption, appearance, more_lines, per_row, wrap
+from distopt.report.figures.style import COLUMN, PAGE, Color, add_caption, appearance, more_lines, per_row, wide, wrap
 
 BINS = 60
 
@@ -25,7 +25,7 @@ def staleness_figure(configurations: Sequence[Configuration]) -> Figure:
     rows = -(-len(configurations) // per_row([each.label for each in configurations], 5))
     columns = -(-len(configurations) // rows)
     height = 0.7 + 1.25 * rows + (0.6 if columns == 1 else 0.0) + more_lines(titles) / columns
-    figure = Figure(figsize=(COLUMN if columns == 1 else PAGE, height), layout="constrained")
+    figure = Figure(figsize=(wide(COLUMN if columns == 1 else PAGE), height), layout="constrained")
     panels = figure.subplots(rows, columns, squeeze=False, sharex=True).ravel()
     pooled = [pd.concat([run.commits for run in c.runs], ignore_index=True) for c in configurations]
     end = max((float(c["staleness"].quantile(0.999)) for c in pooled if len(c)), default=0.0)

@@ -10,7 +10,7 @@ from matplotlib.ticker import EngFormatter
 from distopt.metrics.traffic import sent
 from distopt.records import WIDE
 from distopt.report.comparison.grouping import Configuration
-from distopt.report.figures.style import PAGE, add_caption, add_legend, appearance, more_lines, wrap
+from distopt.report.figures.style import PAGE, add_caption, add_legend, appearance, more_lines, wide, wrap
 from distopt.report.table import text
 from distopt.runs.results import Run
 from distopt.runs.summary import twice
@@ -26,8 +26,8 @@ def links_figure(configurations: Sequence[Configuration]) -> Figure | None:
     shown = [look for look in appearance(configurations) if all(len(run.commits) for run in look[0].runs)]
     if not any(WIDE[0] in run.commits for configuration, *_ in shown for run in configuration.runs):
         return None
-    labels = [wrap(configuration.label) for configuration, *_ in shown]
-    figure = Figure(figsize=(PAGE, 1.1 + 0.36 * len(shown) + more_lines(labels)), layout="constrained")
+    labels = [wrap(configuration.label, int(6 * wide(PAGE))) for configuration, *_ in shown]
+    figure = Figure(figsize=(wide(PAGE), 1.1 + 0.36 * len(shown) + more_lines(labels)), layout="constrained")
     axes = figure.subplots()
     for i, (configuration, shade, _) in enumerate(shown):
         means = np.mean([_bytes(run) for run in configuration.runs], axis=0)

@@ -7,7 +7,7 @@ import pandas as pd
 from matplotlib.figure import Figure
 
 from distopt.report.comparison.grouping import Configuration, Group
-from distopt.report.figures.style import COLUMN, Color, add_caption, add_legend, appearance, fit_values
+from distopt.report.figures.style import COLUMN, Color, add_caption, add_legend, appearance, fit_values, wide
 
 
 def momentum_figure(group: Group, rows: pd.DataFrame) -> Figure | None:
@@ -16,7 +16,7 @@ def momentum_figure(group: Group, rows: pd.DataFrame) -> Figure | None:
     if not shown.any():
         return None
     chosen = [configuration for configuration, known in zip(group.configurations, shown, strict=True) if known]
-    figure = Figure(figsize=(COLUMN, 2.7), layout="constrained")
+    figure = Figure(figsize=(wide(COLUMN), 2.7), layout="constrained")
     axes = figure.subplots()
     counts = np.array([configuration.runs[0].config["workers"] for configuration in chosen])
     values = rows.loc[shown, ["implicit_momentum", "implicit_momentum_low", "implicit_momentum_high"]].to_numpy(float)

@@ -13,7 +13,7 @@ from matplotlib.lines import Line2D
 
 from distopt.metrics.staleness import applied
 from distopt.report.comparison.grouping import Configuration
-from distopt.report.figures.style import PAGE, Color, add_caption, appearance, more_lines, wrap
+from distopt.report.figures.style import PAGE, Color, add_caption, add_legend, appearance, more_lines, wide, wrap
 from distopt.runs.results import Run
 
 STRAGGLER, WORKER = "#CC3311", "0.45"
@@ -116,9 +116,9 @@ def paths_figure(configurations: Sequence[Configuration]) -> Figure:
 
 def panels_for(configurations: Sequence[Configuration]) -> tuple[Figure, list[Axes]]:
     """Return a figure with the contour in one panel per configuration, all with the same limits, and a legend."""
-    columns = min(COLUMNS, len(configurations))
+    columns = min(COLUMNS, len(configurations), max(1, int(wide(PAGE) / 1.7)))
     rows = -(-len(configurations) // columns)
-    size = PAGE / max(columns, 2)
+    size = wide(PAGE if columns > 1 else PAGE / 2) / columns
     titles = [wrap(each.label, int(14 * size)) for each in configurations]
     height = size * rows + 0.55 + more_lines(titles) / columns
     figure = Figure(figsize=(size * columns, height), layout="compressed")
@@ -181,9 +181,7 @@ def _legend(figure: Figure, configurations: Sequence[Configuration], straggles: 
     keys = [Line2D([], [], color=shades.pop() if len(shades) == 1 else "black", label="center")]
     keys.append(Line2D([], [], color=WORKER, linewidth=0.6, label="workers"))
     if straggles:
-        keys.append(Line2D([], [], color=STRAGGLER, label="straggler, and what it does to the center"))
+        keys.append(Line2D([], [], color=STRAGGLER, label="straggler"))
     keys.append(Line2D([], [], color="black", marker="o", markerfacecolor="white", linestyle="", label="start"))
     keys.append(Line2D([], [], color="black", marker="*", markersize=7, linestyle="", label="minimum"))
-    figure.legend(
-        handles=keys, loc="outside upper center", ncols=3 if straggles and len(configurations) == 1 else len(keys)
-    )
+    add_legend(figure, keys)

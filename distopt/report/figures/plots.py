@@ -1,4 +1,4 @@
-"""Figures over runs, written as PNG and SVG."""
+"""Figures over runs, written as PNG, SVG or PDF."""
 
 from collections.abc import Callable, Iterator, Sequence
 from functools import partial
@@ -27,6 +27,7 @@ from distopt.report.figures.heatmap import difference_figure, efficiency_figure,
 from distopt.report.figures.histograms import staleness_figure
 from distopt.report.figures.links import links_figure
 from distopt.report.figures.momenta import momentum_figure
+from distopt.report.figures.options import current
 from distopt.report.figures.paths import drawable, paths_figure
 from distopt.report.figures.profile import profile_figure, sensitivity_figure
 from distopt.report.figures.rates import rates_figure
@@ -36,6 +37,7 @@ from distopt.report.figures.timeline import timeline_figure
 from distopt.report.figures.traffic import traffic_figure
 from distopt.runs.results import Run
 
+UNDATED = {".svg": {"Date": None}, ".pdf": {"CreationDate": None}}
 MANY = 12  # configurations that one figure can show
 
 
@@ -102,7 +104,7 @@ def plot_runs(
     if x == "epochs" and not any(run.info.get("train_samples") for run in runs):
         raise ResultsError("x=epochs: no run has data to pass over; take x=samples")
     metric = metrics[0] if metrics else None
-    found = compare_runs(runs, reference=reference, target=target, metric=metric)
+    found = compare_runs(runs, reference=reference, target=target, metric=metric, split=current().split)
     written = []
     with matplotlib.rc_context(STYLE):
         for i, ((each, rows), chosen) in enumerate(zip(found.parts, found.chosen, strict=True), start=1):
@@ -153,10 +155,10 @@ def _figures(
 
 
 def save(figure: Figure, folder: Path, name: str) -> list[Path]:
-    """Write the figure as PNG and as SVG without a date, so that equal figures are equal files."""
+    """Write the figure in each format without a date, so that equal figures are equal files."""
     folder.mkdir(parents=True, exist_ok=True)
-    paths = [folder / f"{name}.png", folder / f"{name}.svg"]
-    figure.savefig(paths[0])
-    figure.set_layout_engine(None)  # the layout of the first file is kept, which halves the time
-    figure.savefig(paths[1], metadata={"Date": None})
+    paths = [folder / f"{name}.{format}" for format in current().formats]
+    for path in paths:
+        figure.savefig(path, metadata=UNDATED.get(path.suffix))
+        figure.set_layout_engine(None)  # the layout of the first file is kept, which halves the time
     return paths

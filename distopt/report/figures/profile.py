@@ -12,7 +12,18 @@ from matplotlib.ticker import FuncFormatter, NullLocator, PercentFormatter
 from distopt.metrics.profiles import MAX_RATIO, profile
 from distopt.report.comparison.grid import Profiles, grids, shortfall
 from distopt.report.comparison.grouping import Configuration, Group
-from distopt.report.figures.style import COLUMN, PAGE, add_caption, add_legend, appearance, color, fit_values, marker
+from distopt.report.figures.style import (
+    COLUMN,
+    PAGE,
+    add_caption,
+    add_legend,
+    appearance,
+    color,
+    fit_values,
+    marker,
+    row_of,
+    wide,
+)
 
 NAMES = {"learning_rate": "learning rate", "window": "window (local steps)"}
 LINES = 8
@@ -26,7 +37,7 @@ def profile_figure(found: Profiles, configurations: Sequence[Configuration]) -> 
     """
     if len(found.costs) < 2:
         return None
-    figure = Figure(figsize=(COLUMN, 2.9), layout="constrained")
+    figure = Figure(figsize=(wide(COLUMN), 2.9), layout="constrained")
     axes = figure.subplots()
     within = np.geomspace(1, MAX_RATIO, 400)
     shares = profile(found.ratios, within)
@@ -66,8 +77,7 @@ def sensitivity_figure(group: Group, rows: pd.DataFrame) -> Figure | None:
     varied = [name for name in NAMES if any(members[name].nunique() > 1 for _, _, members in found)]
     if not varied:
         return None
-    figure = Figure(figsize=(PAGE if varied[1:] else 0.72 * PAGE, 2.7), layout="constrained")
-    panels = figure.subplots(1, len(varied) + 1)
+    figure, panels = row_of(len(varied) + 1, PAGE if varied[1:] else 0.72 * PAGE, 2.7)
     looks = _looks(group, [(optimizer, grid) for optimizer, grid, _ in found])
     for (optimizer, grid, members), (shade, mark) in zip(found, looks, strict=True):
         label = f"{optimizer} {grid}".strip()

@@ -6,7 +6,7 @@ from matplotlib.figure import Figure
 
 from distopt.report.comparison.grouping import Configuration
 from distopt.report.figures.curves import x_label
-from distopt.report.figures.style import COLUMN, add_caption, add_legend, appearance, legend_height
+from distopt.report.figures.style import COLUMN, add_caption, add_legend, appearance, legend_height, wide
 
 POINTS = 2000  # of a line
 
@@ -20,7 +20,7 @@ def rates_figure(configurations: Sequence[Configuration]) -> Figure | None:
     if not shown:
         return None
     height = 2.5 + legend_height([look[0].label for look in shown], COLUMN)
-    figure = Figure(figsize=(COLUMN, height), layout="constrained")
+    figure = Figure(figsize=(wide(COLUMN), height), layout="constrained")
     axes = figure.subplots()
     for configuration, shade, _ in shown:
         run = configuration.runs[0]

@@ -10,7 +10,7 @@ from matplotlib.ticker import FixedLocator, FuncFormatter, NullLocator
 
 from distopt.report.comparison.grid import fastest, located, tabulate
 from distopt.report.comparison.grouping import Group
-from distopt.report.figures.style import PAGE, add_caption, add_legend, color, draw_times, marker, scale_times
+from distopt.report.figures.style import PAGE, add_caption, add_legend, color, draw_times, marker, row_of, scale_times
 
 LEAST = 3  # fewest numbers of workers for a curve
 
@@ -26,8 +26,7 @@ def scaling_figure(group: Group, rows: pd.DataFrame) -> Figure | None:
     curves = scaling(group, rows)
     if not curves:
         return None
-    figure = Figure(figsize=(PAGE, 2.9), layout="constrained")
-    left, right = figure.subplots(1, 2)
+    figure, (left, right) = row_of(2, PAGE, 2.9)
     counts = sorted({n for curve in curves.values() for n in curve["workers"]})
     for i, (optimizer, curve) in enumerate(curves.items()):
         shade, mark = color(optimizer), marker(optimizer)
@@ -44,8 +43,7 @@ def scaling_figure(group: Group, rows: pd.DataFrame) -> Figure | None:
     for axes in (left, right):
         _workers(axes, counts)
     right.yaxis.set_major_formatter(FuncFormatter(lambda value, _: f"{value:g}"))
-    right.legend()
-    add_legend(figure, left.get_legend_handles_labels()[0])
+    add_legend(figure, [entry for axes in (left, right) for entry in axes.get_legend_handles_labels()[0]])
     add_caption(
         figure, group.configurations, "bars: 95 % intervals (medians: from 6 seeds); ×: not reached by the median run"
     )

@@ -15,10 +15,13 @@ from matplotlib.figure import Figure
 from matplotlib.ticker import FuncFormatter, LogLocator, NullFormatter
 
 from distopt.report.comparison.grouping import Configuration, caption
+from distopt.report.figures.options import current
+from distopt.report.labels import relabel
 
 Color = tuple[float, float, float]
 
 COLUMN, PAGE = 3.4, 7.0  # widths of one and of two text columns, inches
+PANEL = 1.7  # the least width of a panel with axis labels of its own, inches
 LETTERS = 42  # of a line of a title or a tick in a figure as wide as a text column
 
 STYLE: dict[str, Any] = {
@@ -38,6 +41,7 @@ STYLE: dict[str, Any] = {
     "lines.linewidth": 1.3,
     "lines.markersize": 4,
     "savefig.dpi": 250,
+    "pdf.fonttype": 42,  # TrueType: publishers reject Type 3 fonts
     "svg.hashsalt": "distopt",  # the same figure gives the same file
 }
 
@@ -131,8 +135,21 @@ def appearance(configurations: Sequence[Configuration]) -> list[tuple[Configurat
 
 
 def wrap(label: str, letters: int = LETTERS) -> str:
-    """Break a label into lines of at most so many letters."""
-    return fill(label, letters)
+    """Return a label in the user's words, as literal text, in lines of at most so many letters."""
+    return fill(relabel(label, current().labels), letters).replace("$", r"\$")
+
+
+def wide(default: float) -> float:
+    """Return the width of a figure in inches: the user's, or the default."""
+    return current().width or default
+
+
+def row_of(count: int, width: float, height: float, sharey: bool = False) -> tuple[Figure, list[Axes]]:
+    """Return a figure with panels side by side, or stacked if the user's width is too small for that."""
+    stacked = wide(width) < width and wide(width) <= PANEL * count
+    figure = Figure(figsize=(wide(width), height + 1.8 * (count - 1) * stacked), layout="constrained")
+    shape = (count, 1) if stacked else (1, count)
+    return figure, list(figure.subplots(*shape, squeeze=False, sharey=sharey).ravel())
 
 
 def more_lines(labels: Iterable[str]) -> float:
@@ -161,8 +178,9 @@ def _arranged(labels: Sequence[str], width: float) -> tuple[list[str], int]:
 
 
 def per_row(labels: Sequence[str], most: int) -> int:
-    """Return how many panels with these titles fit side by side into a page, from 2 (with `wrap`) to `most`."""
-    return min(most, len(labels), max(2, int(PAGE / (0.3 + 0.06 * max(map(len, labels), default=1)))))
+    """Return how many panels with these titles fit side by side into a figure, at most `most`."""
+    longest = max((len(line) for label in labels for line in wrap(label).splitlines()), default=1)
+    return max(1, min(most, len(labels), int(wide(PAGE) / max(1.3, 0.3 + 0.06 * longest))))
 
 
 def draw_times(axes: Axes, rows: pd.DataFrame, over: str, place: int, label: str, **look: Any) -> Any:
@@ -190,13 +208,15 @@ def scale_times(axes: Axes, rows: pd.DataFrame) -> None:
 
 def add_caption(figure: Figure, configurations: Sequence[Configuration], note: str = "") -> None:
     """Write the common settings of all runs and a note below the figure, in small print."""
+    if not current().caption:
+        return
     words = caption([run for configuration in configurations for run in configuration.runs])
     letters = int(figure.get_figwidth() * 19)
     lines = [""]
     for part in (f"{words} · {note}" if note else words).split(" · "):
         longer = f"{lines[-1]} · {part}" if lines[-1] else part
         lines[-1:] = [longer] if len(longer) <= letters else [lines[-1], part]
-    figure.supxlabel("\n".join(lines), fontsize=7, color="0.35")
+    figure.supxlabel("\n".join(fill(line, letters) for line in lines if line), fontsize=7, color="0.35")
 
 
 def steep(values: npt.NDArray[np.float64]) -> bool:

@@ -11,7 +11,7 @@ from matplotlib.figure import Figure
 
 from distopt.report.comparison.grouping import Configuration
 from distopt.report.figures.curves import x_label
-from distopt.report.figures.style import COLUMN, Color, add_caption, add_legend, color, more_lines, wrap
+from distopt.report.figures.style import COLUMN, Color, add_caption, add_legend, color, more_lines, wide, wrap
 
 WORKERS, ROWS, WINDOWS = 16, 32, 6  # most workers per run, rows in all, and windows per worker that can be told apart
 COLUMNS = ("compute_s", "exchange_s", "server_s")
@@ -44,7 +44,7 @@ def timeline_figure(configurations: Sequence[Configuration]) -> Figure | None:
     end = float(end) or max(float(c.runs[0].commits["time_s"].max()) for c in shown)
     heights = [len(rows) for rows in found]
     titles = [wrap(c.label) for c in shown]
-    size = (COLUMN, 1.0 + 0.14 * max(4, sum(heights)) + 0.25 * len(shown) + more_lines(titles))
+    size = (wide(COLUMN), 1.0 + 0.14 * max(4, sum(heights)) + 0.25 * len(shown) + more_lines(titles))
     figure = Figure(figsize=size, layout="constrained")
     panels = figure.subplots(len(shown), 1, squeeze=False, sharex=True, height_ratios=heights).ravel()
     for axes, configuration, title, rows in zip(panels, shown, titles, found, strict=True):

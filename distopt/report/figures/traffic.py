@@ -16,7 +16,7 @@ from matplotlib.ticker import EngFormatter, MaxNLocator
 
 from distopt.report.comparison.grouping import Configuration
 from distopt.report.figures.layouts import Places, places
-from distopt.report.figures.style import COLUMN, PAGE, add_caption
+from distopt.report.figures.style import COLUMN, PAGE, add_caption, wide
 from distopt.report.table import text
 
 MOST = 64  # workers that are drawn as a graph
@@ -67,7 +67,7 @@ def traffic_figure(configuration: Configuration, edges: pd.DataFrame) -> Figure 
 
 def _matrix(sent: Bytes) -> tuple[Figure, str]:
     """Draw senders over receivers; return also how many workers share a cell, if several do."""
-    figure = Figure(figsize=(COLUMN, COLUMN), layout="constrained")
+    figure = Figure(figsize=(wide(COLUMN), wide(COLUMN)), layout="constrained")
     axes = figure.subplots()
     step = -(-len(sent) // CELLS)
     starts = np.arange(0, len(sent), step)
@@ -84,7 +84,7 @@ def _matrix(sent: Bytes) -> tuple[Figure, str]:
 def _graph(sent: Bytes, known: npt.NDArray[np.bool_], where: Places) -> tuple[Figure, str]:
     """Draw nodes and edges; return also what lines and arrows mean."""
     workers, extent = len(sent), np.ptp(where, axis=0)
-    width = COLUMN if workers <= MANY else PAGE
+    width = wide(COLUMN if workers <= MANY else PAGE)
     figure = Figure(
         figsize=(width, 1.0 + (width - 1.0) * max(0.1, min(1.0, extent[1] / extent[0]))), layout="constrained"
     )

@@ -13,6 +13,7 @@ class Column(NamedTuple):
     title: str
     note: str
     words: bool = False
+    extra: bool = False  # hidden until the reader asks for all columns
 
 
 class Cell(NamedTuple):
@@ -22,10 +23,11 @@ class Cell(NamedTuple):
     sort: str
     words: bool
     status: str
+    extra: bool
 
 
 UPDATES = "updates of the center, or rounds or meetings of workers without a server"
-CONFIGURATIONS = (
+_CONFIGURATIONS = (
     Column("seeds", "seeds", "runs that differ in nothing but the seed"),
     Column("runs", "runs", "with the repetitions of a seed on the wall clock, which count as their mean"),
     Column("status", "status", "how the runs ended", words=True),
@@ -56,6 +58,11 @@ CONFIGURATIONS = (
     Column("wide_up", "between regions, up", "bytes that the servers of regions send to the one above"),
     Column("wide_down", "between regions, down", "bytes that the servers of regions get back"),
 )
+MAIN = (
+    *("seeds", "status", "final", "time_to_target_s", "success_rate"),
+    *("reference", "te_target", "te_area", "difference", "p_value"),
+)
+CONFIGURATIONS = tuple(column._replace(extra=column.key not in MAIN) for column in _CONFIGURATIONS)
 
 RUNS = (
     Column("seed", "seed", "decides initial parameters and batches"),
@@ -79,7 +86,7 @@ def _cell(column: Column, row: Mapping[str, Any]) -> Cell:
     value = row.get(column.key)
     sort = "" if value is None or value != value else str(value) if column.words else f"{value:.9g}"
     status = "" if column.key != "status" else "mixed" if " " in str(value) else str(value)
-    return Cell(with_interval(column.key, {column.key: value} | dict(row)), sort, column.words, status)
+    return Cell(with_interval(column.key, {column.key: value} | dict(row)), sort, column.words, status, column.extra)
 
 
 def filled(columns: Sequence[Column], rows: Sequence[Mapping[str, Any]]) -> list[Column]:

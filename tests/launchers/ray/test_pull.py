@@ -1,6 +1,5 @@
 """Workers that pull before they commit: in virtual time, as predicted, in real processes, and repeated."""
 
-from distopt.training.cadence import Cadence
 import asyncio
 from pathlib import Path
 from typing import Any
@@ -17,6 +16,7 @@ from distopt.launchers.ray.server_actor import ParameterServer
 from distopt.launchers.ray.shared_memory import Wire
 from distopt.runs.results import Run
 from distopt.training.building import build
+from distopt.training.cadence import Cadence
 from distopt.training.messages import Delivery
 from distopt.training.shapes import shapes
 from scripts.tools.processes import distopt as command

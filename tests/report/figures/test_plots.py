@@ -43,9 +43,7 @@ def test_convergence_has_a_panel_per_metric_and_a_line_per_configuration_and_spl
         assert sum("diverged" in str(line.get_label()) for line in axes.lines) == 2
         assert len(axes.collections) == 2  # a band over seeds for each optimizer
     (legend,) = figure.legends
-    assert [entry.get_text() for entry in legend.get_texts()] == ["adag", "downpour"]
-    keys = [entry.get_text() for entry in figure.axes[0].get_legend().get_texts()]
-    assert keys == ["validation", "train", "diverged"]
+    assert [entry.get_text() for entry in legend.get_texts()] == ["adag", "downpour", "validation", "train", "diverged"]
     assert "digits" in figure.get_supxlabel()
 
 

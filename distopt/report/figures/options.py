@@ -1,0 +1,37 @@
+"""The user's options for figures. Like matplotlib's rcParams, they apply to all figures drawn within a context."""
+
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from contextvars import ContextVar
+from typing import NamedTuple
+
+
+class Options(NamedTuple):
+    """How figures are laid out and written; the last three are for the convergence figure."""
+
+    formats: Sequence[str] = ("png", "svg")
+    width: float | None = None  # inches; None: one or two text columns, as a figure needs
+    caption: bool = True
+    labels: Mapping[str, str] = {}  # see `report.labels`
+    split: str | None = None  # None: all
+    error: bool = False  # draw 1 − accuracy, and the like, on a logarithmic axis
+    ylim: Sequence[float] | None = None
+
+
+DEFAULTS = Options()
+_CURRENT = ContextVar("figure options", default=DEFAULTS)
+
+
+def current() -> Options:
+    """Return the options in force."""
+    return _CURRENT.get()
+
+
+@contextmanager
+def using(options: Options) -> Iterator[None]:
+    """Apply options to the figures that are drawn and saved within the context."""
+    token = _CURRENT.set(options)
+    try:
+        yield
+    finally:
+        _CURRENT.reset(token)

@@ -21,27 +21,27 @@ epochs: 40  # passes over the data set, summed over all workers; null: no limit
 steps: null  # local steps of each worker, in place of epochs
 tokens: null  # tokens of a text, of all workers together, in place of epochs
 batch_size: 32  # samples per local step
-label_smoothing: 0.0  # share of the probability that what is minimized asks for evenly of all classes or tokens
+label_smoothing: 0.0  # label smoothing of the training objective
 held_out: null  # the part of the held-out samples that evaluates: validation, to choose settings, or test, to report them; null: all
-seed: 0  # decides initial parameters, shards, batches, noise and virtual delays
-on_bad_commit: stop  # a commit that is not finite or has the wrong shape; stop: end the run; drop: leave it out, the worker goes on from the center; restart: also reset the worker's local state
+seed: 0  # decides initial parameters, shards, batches, noise and simulated delays
+on_bad_commit: stop  # a commit that is not finite or has the wrong shape; stop: end the run; drop: leave it out, the worker continues from the center; restart: also reset the worker's local state
 seeds: null  # several seeds, such as [0,1,2]: one run each, sharing compiled programs; null: only `seed`
 output: results  # the folder for run folders
 name: null  # name of the run's folder; null: from time, optimizer, model, data set, workers and seed
-resume: null  # the folder of an interrupted run to go on with, which also gives the configuration
+resume: null  # the folder of an interrupted run to resume, which also gives the configuration
 trust_code: false  # let a foreign folder given as resume or teacher run the unpackaged code (module:attribute) that it names
 trackers: []  # other tools that also record the run: tensorboard, wandb (offline), mlflow (SQLite)
 trackers_output: null  # the folder for trackers; null: the run's folder
 diagnostics: null  # [progress]: also record the direction of commits; costs the server two passes over memory each
 
-fragments:  # what workers exchange with a server at a time
+fragments:  # partial synchronization and communication overlap, as in Streaming DiLoCo
   count: 1  # parts into which the parameters are cut; each commit holds one, in turns
-  pattern: sequential  # arrays of the model in a row, or strided: dealt out to the fragments
+  pattern: sequential  # consecutive arrays, or strided: round robin
   blend: 0.0  # share of its own value that a worker keeps when it gets the center's, 0 .. 1
   overlap: 0  # local steps that a worker takes while its commit and the reply travel, less than a window
 
-quorum:  # for whom updates wait, of optimizers whose updates wait for all workers
-  size: null  # K of n workers; who comes later takes part in the next update; null: all
+quorum:  # partial participation, for optimizers with a barrier
+  size: null  # K of n workers; late ones join the next update; null: all
   grace: 0.0  # seconds on the run's clock after the K-th commit in which others may still join
 
 teacher: null  # the folder of a finished run, whose model or ensemble teaches this one

@@ -161,7 +161,7 @@ def test_the_average_of_a_schedule_free_method_is_evaluated() -> None:
 @pytest.mark.parametrize(
     ("optimizer", "changed", "word"),
     [
-        ({"name": "diloco", "learning_rate": 0.7, "momentum": 0.9}, {}, "=diloco with a schedule-free local"),
+        ({"name": "diloco", "learning_rate": 0.7, "momentum": 0.9}, {}, "=diloco with a schedule-free inner"),
         ({"name": "omnivore", "groups": 1, "momentum": 0.5}, {}, "optimizer.momentum=0"),
         ({"name": "synchronous"}, {"max_norm": 1.0}, "local.max_norm=null"),
         ({"name": "synchronous"}, {"b1": 0.0}, "b1=0"),

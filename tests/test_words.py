@@ -106,7 +106,7 @@ def test_a_target_is_a_number(capsys: pytest.CaptureFixture[str], command: str) 
     with pytest.raises(SystemExit) as ended:
         cli.main([command, "somewhere", "--target", "nan"])
     assert ended.value.code == 2
-    assert "nan is no finite number" in capsys.readouterr().err
+    assert "nan is not a finite number" in capsys.readouterr().err
 
 
 CALLER = """

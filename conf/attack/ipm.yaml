@@ -1,4 +1,4 @@
-# inner product manipulation: attackers send the opposite of the mean of the others
+# inner product manipulation: Byzantine workers send the negated honest mean
 name: ipm
 attackers: null  # how many workers, or which ones: [0,3]; must be set
 scale: 0.5  # length of what they send, in that of the mean; below 1 it hides among honest messages

@@ -1,3 +1,3 @@
-# attackers learn from wrong labels: the last class for the first, and so on
+# label flipping: Byzantine workers train on class C - 1 - y
 name: label_flip
 attackers: null  # how many workers, or which ones: [0,3]; must be set

@@ -16,11 +16,11 @@ network:  # a message takes latency_s + bytes / bytes_per_s
   up: {latency_s: 0.0, bytes_per_s: null}  # worker to server; null: no limit
   down: {latency_s: 0.0, bytes_per_s: null}  # server to worker
   shared: false  # true: messages under way share the server's port, as TCP connections do; each way by itself
-  collective: server  # who adds up the commits of a barrier: a server, or the workers among themselves by a ring,
+  collective: server  # aggregation at a barrier: server, or an all-reduce algorithm: ring,
   # doubling, halving, tree or hierarchical; their links are up and down, and server and shared have no effect
-  group_size: null  # hierarchical: workers with neighbouring numbers that are close to each other
+  group_size: null  # hierarchical: workers with consecutive ranks that are close to each other
   local: {latency_s: null, bytes_per_s: null}  # links inside a group of `hierarchical`, or inside a region with a server of
-  # its own (optimizer=hierarchical, halos), whose server up and down join with the one above; null: as up and down
+  # its own (optimizer=hierarchical, halos), whose server up and down join with the global one; null: as up and down
 server:
   seconds: 0.0  # work on one commit; commits are served in the order of their arrival
   count: 1  # servers, each with an equal part of the parameters, of every message and of the work, and with its own port

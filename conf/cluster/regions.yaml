@@ -1,4 +1,4 @@
-# regions of workers with a fast network inside and slow lines between them
+# geo-distributed regions: 10 Gbit/s inside, 100 Mbit/s between them
 defaults:
   - homogeneous
   - _self_

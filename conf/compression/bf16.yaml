@@ -1,4 +1,4 @@
-# bf16: rounded to bfloat16, half of the bytes
+# quantization to bfloat16, half of the bytes
 name: bf16
 rounding: nearest  # nearest: least error; stochastic: at random with an exact mean, with or without error feedback
 error_feedback: true  # sends later what rounding leaves out; costs a copy of the parameters per worker

@@ -1,4 +1,4 @@
-# commits and replies, each with a method of its own
+# bidirectional compression: one method for commits, one for replies
 defaults:
   - /compression@commits: topk  # compression@compression.commits=sparse_loco is another one, none leaves them as they are
   - /compression@replies: int8  # as above

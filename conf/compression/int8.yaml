@@ -1,3 +1,3 @@
-# int8: 255 levels per array, a quarter of the bytes
+# 8-bit quantization with a scale per array, a quarter of the bytes
 name: int8
 error_feedback: true  # otherwise small numbers beside a large one are rounded to 0 every time

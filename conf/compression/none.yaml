@@ -1,2 +1,2 @@
-# none: commits travel unchanged
+# no compression
 name: none

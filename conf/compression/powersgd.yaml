@@ -1,4 +1,4 @@
-# PowerSGD: every matrix as the product of two thin matrices
+# PowerSGD: a low-rank approximation of every matrix
 name: powersgd
 rank: 4  # as in the paper's language models; 2 for its image models
 error_feedback: true  # otherwise a commit of full rank loses most of its content

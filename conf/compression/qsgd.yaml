@@ -1,4 +1,4 @@
-# QSGD: magnitudes rounded at random, without bias, to levels of their bucket's norm
+# QSGD: unbiased stochastic quantization, per bucket
 name: qsgd
 levels: 7  # 4 bits per number; 1, 3, 127: 2, 3, 8 bits
 bucket: 128  # numbers that share a norm, as in GRACE; smaller buckets have smaller errors

@@ -1,4 +1,4 @@
-# random-k: k of d numbers at places that all workers draw alike, so that no places are sent
+# random-k sparsification with a shared seed, so that no indices are sent
 name: randomk
 share: 0.01  # k / d
 count: null  # k; overrides `share`

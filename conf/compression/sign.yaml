@@ -1,3 +1,3 @@
-# scaled sign: one bit per number, the mean magnitude per array
+# scaled signSGD: 1-bit quantization with the mean magnitude per array
 name: sign
 error_feedback: true  # otherwise training may not converge

@@ -1,4 +1,4 @@
-# SparseLoCo: the largest numbers of each chunk, in 2 bits; with diloco without momentum
+# SparseLoCo: chunked top-k with 2-bit quantization; for diloco without momentum
 name: sparse_loco
 chunk: 4096  # numbers that share a choice
 count: 64  # of each chunk

@@ -1,4 +1,4 @@
-# top-k: the numbers of largest magnitude with their places, k of d
+# top-k sparsification: the k entries of largest magnitude and their indices
 name: topk
 share: 0.01  # k / d; usual values are 0.001 to 0.1
 count: null  # k; overrides `share`

@@ -1,4 +1,4 @@
-# 32 x 32 x 3 colour pictures; 50,000 + 10,000 samples, 10 classes
+# 32 x 32 x 3 colour images; 50,000 + 10,000 samples, 10 classes
 name: cifar10
 root: null  # folder with the files, or with a subfolder of this name; null: $DISTOPT_DATA, the cache, the system
 download: true  # download the files into the cache if they are not found

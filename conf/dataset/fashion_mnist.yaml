@@ -1,4 +1,4 @@
-# 28 x 28 pictures of clothing; 60,000 + 10,000 samples, 10 classes
+# 28 x 28 images of clothing; 60,000 + 10,000 samples, 10 classes
 name: fashion_mnist
 root: null  # folder with the files, or with a subfolder of this name; null: $DISTOPT_DATA, the cache, the system
 download: true  # download the files into the cache if they are not found

@@ -1,4 +1,4 @@
-# the entries of a matrix with singular values of choice, as ratings; its best approximation of any rank is known
+# a synthetic rating matrix with a given spectrum, whose best low-rank approximation is known
 name: matrix
 rows: 40
 columns: 30

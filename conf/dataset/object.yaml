@@ -1,4 +1,4 @@
-# your own object with a length and samples by number, made by a function of your own
+# your own map-style data set, such as a PyTorch Dataset, from a factory function
 name: object
 factory: null  # module:factory, required; it is called in each process and returns the object
 arguments: {}  # of the factory, by name

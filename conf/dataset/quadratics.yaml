@@ -1,4 +1,4 @@
-# no samples but functions ½ (x − b)ᵀ H (x − b), one for each worker, whose common optimum is known
+# synthetic objectives ½ (x − b)ᵀ H (x − b), one per worker, with a known optimum
 # A batch repeats the function of its worker: batch_size=1 is enough.
 name: quadratics
 curvatures: [1, 2, 3, 4]  # of each function: a number > 0, or a list of one for each coordinate; null: drawn

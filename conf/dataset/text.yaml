@@ -1,4 +1,4 @@
-# any file as a text whose bytes are the tokens
+# any file, for byte-level language modelling
 name: text
 file: null  # path of the file, required
 context: 64  # tokens that a prediction may look at; a sample is a block of that many

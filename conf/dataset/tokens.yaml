@@ -1,4 +1,4 @@
-# a text that was made tokens, in a .bin file of nanoGPT or llm.c
+# a tokenized corpus in a .bin file of nanoGPT or llm.c
 name: tokens
 file: null  # path of the file, required
 validation_file: null  # tokens to validate on; null: the end of the file is held out

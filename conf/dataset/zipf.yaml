@@ -1,4 +1,4 @@
-# made-up texts as sets of words, as frequent as in real ones, with two classes: sparse features without a file
+# synthetic sparse bag-of-words features with Zipf frequencies and two classes
 name: zipf
 samples: 4000
 features: 2000  # different words

@@ -1,7 +1,7 @@
 # @package _global_
-# what does one bad worker of ten cost, and what three, with a mean at the server and with robust folds?
+# what do one or three Byzantine workers of ten cost, with the mean and with robust aggregation?
 # About 5 s per run on two cores, 21 runs per seed. The second line asks the same with attackers who hide, the others with a
-# language model and a network for images, which take minutes per run.
+# language model and a CNN, which take minutes per run.
 #   distopt run -m experiment=attackers
 #   distopt run -m experiment=attackers attack=alie
 #   distopt run -m experiment=attackers fold=mean,median model=gpt dataset=pydoc epochs=null tokens=2000000

@@ -1,5 +1,5 @@
 # @package _global_
-# how fast must the network be, with a server, with workers that add up their commits, and with neighbours?
+# how much bandwidth do a parameter server, all-reduce and gossip need?
 # About 10 s per run on two cores, 90 runs per seed. The second line adds optimizers that need a server, the third gossip.
 #   distopt run -m experiment=bandwidth seed=0,1,2
 #   distopt run -m experiment=bandwidth seed=0,1,2 optimizer=agn,adag cluster.network.collective=server

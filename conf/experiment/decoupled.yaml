@@ -1,6 +1,6 @@
 # @package _global_
 # Decoupled DiLoCo, as others describe it: what is gained by not waiting for stragglers? a language model, at equal tokens
-# About two minutes per run on two cores, 2 runs per seed. The second line is for a network for images.
+# About two minutes per run on two cores, 2 runs per seed. The second line is for a CNN.
 #   distopt run -m experiment=decoupled seed=0,1,2
 #   distopt run -m experiment=decoupled model=cnn dataset=mnist_or_fashion tokens=null epochs=2 seed=0,1,2
 defaults:

@@ -1,6 +1,6 @@
 # @package _global_
-# what do replies that arrive while workers compute cost a language model? DiLoCo on slow lines, at equal tokens
-# About two minutes per run on two cores, in virtual time.
+# what does overlapping communication with computation cost a language model? DiLoCo on a WAN, at equal tokens
+# About two minutes per run on two cores, in simulation.
 #   distopt run -m experiment=fragments seed=0,1,2
 defaults:
   - override /dataset: pydoc

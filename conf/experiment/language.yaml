@@ -1,6 +1,6 @@
 # @package _global_
 # which optimizer trains a language model best on equally many tokens? 4 workers on the texts of Python's help()
-# About two minutes per run on two cores, in virtual time.
+# About two minutes per run on two cores, in simulation.
 #   distopt run -m experiment=language seed=0,1,2
 defaults:
   - override /dataset: pydoc

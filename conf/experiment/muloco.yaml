@@ -1,6 +1,6 @@
 # @package _global_
-# does DiLoCo gain from other methods inside its windows? a language model, 4 workers, equally many tokens
-# About a minute per run on two cores, 3 runs per seed. `local=muon` is MuLoCo. The second line is for a network for images.
+# does DiLoCo gain from other inner optimizers? a language model, 4 workers, at equal tokens
+# About a minute per run on two cores, 3 runs per seed. `local=muon` is MuLoCo. The second line is for a CNN.
 #   distopt run -m experiment=muloco seed=0,1,2
 #   distopt run -m experiment=muloco model=cnn dataset=mnist_or_fashion tokens=null epochs=1 seed=0,1,2
 defaults:

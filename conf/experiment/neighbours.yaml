@@ -1,5 +1,5 @@
 # @package _global_
-# what do workers lose that only hear their neighbours, when each has other data, and on which graph?
+# how biased is decentralized training on non-IID data, by topology?
 # About 10 s per run on two cores, 12 runs per seed. The second line adds the same steps with a server.
 #   distopt run -m experiment=neighbours
 #   distopt run -m experiment=neighbours topology=none optimizer=synchronous

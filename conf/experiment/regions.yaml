@@ -1,6 +1,6 @@
 # @package _global_
-# are servers in each region worth it, where lines between regions are slow? a language model, at equal tokens
-# About two minutes per run on two cores, 4 runs per seed. The second line is for a network for images.
+# does hierarchical training pay when links between regions are slow? a language model, at equal tokens
+# About two minutes per run on two cores, 4 runs per seed. The second line is for a CNN.
 #   distopt run -m experiment=regions seed=0,1,2
 #   distopt run -m experiment=regions model=cnn dataset=mnist_or_fashion tokens=null epochs=2 seed=0,1,2
 defaults:

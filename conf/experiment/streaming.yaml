@@ -1,6 +1,6 @@
 # @package _global_
 # Streaming DiLoCo: is a fragment at a time, blended in late, as good as everything at once? at equal tokens
-# About two minutes per run on two cores, 2 runs per seed. The second line adds DiLoCo, the others are for a network for images.
+# About two minutes per run on two cores, 2 runs per seed. The second line adds DiLoCo, the others are for a CNN.
 #   distopt run -m experiment=streaming seed=0,1,2
 #   distopt run -m experiment=fragments fragments.blend=0 seed=0,1,2
 #   distopt run -m experiment=streaming model=cnn dataset=mnist_or_fashion tokens=null epochs=2 seed=0,1,2

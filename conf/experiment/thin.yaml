@@ -1,5 +1,5 @@
 # @package _global_
-# how thin may messages be? a network for images, 4 workers on a slow link, equally many samples
+# how much compression can a CNN tolerate? 4 workers on a slow link, at equal samples
 # About 20 s per run on two cores, 7 runs per seed. The second line compresses gradients, to which ef21 is made; the third
 # is for a language model, and takes minutes per run.
 #   distopt run -m experiment=thin seed=0,1,2

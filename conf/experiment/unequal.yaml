@@ -1,5 +1,5 @@
 # @package _global_
-# who learns the data of slow workers? workers of very different speeds, each with about two classes of the digits
+# how biased is asynchronous training towards fast workers? heterogeneous speeds, non-IID digits
 # About 20 s per run, 8 runs per seed.
 #   distopt run -m experiment=unequal seed=0,1,2
 defaults:

@@ -1,4 +1,4 @@
-# centered clipping: moves the last fold by the mean of clipped differences
+# centered clipping: moves the previous aggregate by the mean of clipped differences
 name: centered_clipping
 radius: null  # at which they are clipped; null: their median length
 rounds: 1  # steps per update

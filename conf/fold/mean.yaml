@@ -1,2 +1,2 @@
-# mean: of all messages; one arbitrary message moves it anywhere
+# the mean; not robust to a single Byzantine worker
 name: mean

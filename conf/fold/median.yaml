@@ -1,2 +1,2 @@
-# median of each number
+# coordinate-wise median
 name: median

@@ -1,2 +1,2 @@
-# mean length in the mean direction, as in Decoupled DiLoCo: for few workers that go different ways, not for attackers
+# mean norm in the mean direction, as in Decoupled DiLoCo; not Byzantine-robust
 name: radial_directional

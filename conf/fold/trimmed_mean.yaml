@@ -1,3 +1,3 @@
-# trimmed mean: of each number, without the f largest and f smallest
+# coordinate-wise trimmed mean, without the f largest and f smallest
 name: trimmed_mean
 faulty: null  # f, messages of an update that may be arbitrary; null: a quarter of them, at least 1

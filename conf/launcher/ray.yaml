@@ -4,10 +4,10 @@ address: ${oc.env:RAY_ADDRESS,null}  # an existing cluster (auto, or host:port);
 workers_per_actor: null  # workers hosted as threads by one actor; null: one actor per core or GPU
 gpus_per_actor: null  # GPUs of one actor, fractions allowed; null: 1 if there are GPUs, else 0
 cpus_per_actor: 1  # cores of one actor, also its number of compute threads
-devices_per_worker: 1  # over which each worker's replica lies: GPUs, or parts of the CPU; see model.sharding
-servers: 1  # parameter servers, each with a part of the parameters
+devices_per_worker: 1  # over which each worker's replica lies: GPUs, or virtual CPU devices; see model.sharding
+servers: 1  # parameter servers, each with a shard of the parameters
 consistency: snapshot  # of several servers: all parts of a reply are of the same version, or per_shard: each has its own
-exchange: server  # who adds up the commits: a server, or the workers themselves (allreduce)
+exchange: server  # server (parameter server) or allreduce
 placement: PACK  # PACK, SPREAD, STRICT_PACK or STRICT_SPREAD
 object_store_bytes: null  # shared memory of a local cluster; null: sized from the data
 log_to_driver: false  # show what actors print

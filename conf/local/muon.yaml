@@ -1,4 +1,4 @@
-# Muon: nearly orthogonal steps for matrices, AdamW for embeddings, head and vectors
+# Muon: orthogonalized momentum for matrices, AdamW for embeddings, head and vectors
 name: muon
 learning_rate: 0.02  # of matrices
 momentum: 0.95

@@ -1,4 +1,4 @@
-# language model of the GPT family, for texts
+# GPT-style transformer language model
 name: gpt
 width: 64  # of the residual stream
 layers: 2

@@ -1,4 +1,4 @@
-# logistic regression, multinomial or of several labels, a convex problem
+# multinomial or multi-label logistic regression, a convex problem
 name: logistic
 l2: 0.0  # λ of λ/2 ‖W‖², which is minimized with the loss; the intercept is free
 optimum: false  # find the optimum before training, and evaluate suboptimality and distance to it; needs l2 > 0

@@ -1,4 +1,4 @@
-# ADAG: AGN, each weight scaled by how far the center moved since the pull
+# ADAG, asynchronous distributed adaptive gradients: AGN, scaled per weight by how far the center moved
 name: adag
 window: 10  # as AGN
 gamma: 1.0e-4  # the thesis's recommendation, per weight; lower it if training is unstable

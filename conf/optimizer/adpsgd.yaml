@@ -1,4 +1,4 @@
-# AD-PSGD: a worker that finished its window averages with one random neighbour, which does not stop for it
+# AD-PSGD, asynchronous decentralized parallel SGD: pairwise averaging with a random neighbour
 defaults:
   - override /topology@_global_.topology: ring
 name: adpsgd

@@ -1,4 +1,4 @@
-# model averaging (local SGD, FedAvg): the mean of the parameters after every window
+# local SGD (FedAvg): the unweighted mean of the workers' parameters after every window
 # @alias local SGD, FedAvg, federated averaging, model averaging
 name: averaging
 window: 10  # long enough to pay for the barrier, short enough that the models are still close

@@ -1,4 +1,4 @@
-# CA2FL: the center moves by every K commits, corrected by what every worker sent last
+# CA2FL, cache-aided asynchronous federated learning: buffered updates, corrected by each worker's last one
 name: ca2fl
 window: 10  # as fedbuff
 buffer: 4  # K, as fedbuff

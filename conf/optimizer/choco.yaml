@@ -1,4 +1,4 @@
-# CHOCO-SGD: averaging with neighbours by compressed differences
+# CHOCO-SGD: gossip with compressed differences
 # @alias CHOCO-SGD
 defaults:
   - /compression@encoder: sign  # of the differences: compression@optimizer.encoder=topk is another one, none sends all

@@ -1,4 +1,4 @@
-# D²: averaging with neighbours, corrected for what unequal data do to it
+# D²: decentralized SGD with a bias correction for non-IID data
 defaults:
   - override /topology@_global_.topology: path
 name: d2

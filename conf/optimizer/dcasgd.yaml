@@ -1,4 +1,4 @@
-# DC-ASGD: asynchronous SGD with gradients corrected for how far the center moved since the pull
+# DC-ASGD: delay-compensated asynchronous SGD
 name: dcasgd
 window: 1  # batches averaged per commit and worker; 1 is the paper's method
 compensation: 0.04  # the default of MXNet; about 2 with adaptive=true

@@ -1,4 +1,4 @@
-# Downpour SGD: asynchronous, adds the accumulated updates
+# Downpour SGD: asynchronous SGD that adds each worker's accumulated updates
 # @alias ASGD, async, async SGD, asynchronous, asynchronous SGD, Downpour SGD
 name: downpour
 window: 5  # the default of dist-keras; only small windows, because the gain grows with the window

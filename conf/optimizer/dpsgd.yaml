@@ -1,4 +1,4 @@
-# D-PSGD: every worker takes its steps and averages with its neighbours only
+# D-PSGD, decentralized parallel SGD: local steps and gossip averaging with neighbours
 # @alias gossip, DSGD, decentralized SGD
 defaults:
   - override /topology@_global_.topology: ring

@@ -1,4 +1,4 @@
-# EASGD: synchronous elastic averaging
+# EASGD: synchronous elastic averaging SGD
 # @alias elastic averaging
 name: easgd
 window: 10  # as aeasgd and averaging, to compare; the thesis uses 30; longer windows wait less at barriers

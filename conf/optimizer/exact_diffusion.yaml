@@ -1,4 +1,4 @@
-# Exact diffusion: D² for every graph
+# Exact diffusion: the bias correction of D² without its eigenvalue condition
 defaults:
   - override /topology@_global_.topology: ring
 name: exact_diffusion

@@ -1,4 +1,4 @@
-# FedBuff: the center moves by the mean of every K commits, and no worker waits
+# FedBuff: buffered asynchronous aggregation of every K commits
 name: fedbuff
 window: 10  # as averaging
 buffer: 4  # K; 10 is common with many more clients

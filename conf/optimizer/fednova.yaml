@@ -1,6 +1,6 @@
-# FedNova: averaging of windows of unequal length, normalized by their length
+# FedNova: normalized averaging of different numbers of local steps
 name: fednova
 window: 10  # as averaging
-momentum: 0.0  # of the local method, with local.on_pull=reset; 0: plain SGD
+momentum: 0.0  # of the inner optimizer, with local.on_pull=reset; 0: plain SGD
 dynamic: true  # slower workers take shorter windows, so that nobody waits; false: equal windows, which is averaging
 # @tune window=tag(log,interval(2,50))

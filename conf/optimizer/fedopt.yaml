@@ -1,4 +1,4 @@
-# FedOpt: model averaging; its mean update goes through Adam, Yogi or Adagrad at the server (FedAdam, FedYogi, FedAdagrad)
+# FedOpt, adaptive federated optimization: FedAdam, FedYogi or FedAdagrad, by optimizer.server.name
 name: fedopt
 window: 10  # as averaging
 server:

@@ -1,4 +1,4 @@
-# FedProx: averaging with a proximal term that draws workers back to the center
+# FedProx: federated averaging with a proximal term against client drift
 name: fedprox
 window: 10  # as averaging
 proximal: 0.1  # strength; the paper tunes it over 0.001 to 1

@@ -1,4 +1,4 @@
-# GEM: each worker commits what is missing to the velocity of one process with momentum, and pulls before it commits
+# GEM, gradient energy matching: workers rescale their commits to match the energy of momentum SGD
 name: gem
 window: 1  # as in the paper, which tried no other
 kappa: 1.0  # the authors' default, matches momentum SGD; up to 3 is faster in the paper, 4 diverges

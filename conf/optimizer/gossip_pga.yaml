@@ -1,4 +1,4 @@
-# Gossip-PGA: D-PSGD with an exact average every H rounds
+# Gossip-PGA: D-PSGD with periodic global averaging every H rounds
 defaults:
   - override /topology@_global_.topology: ring
 name: gossip_pga

@@ -1,4 +1,4 @@
-# Gradient tracking: workers also average what they know of the mean update
+# Gradient tracking: workers gossip their parameters and an estimate of the mean update
 # @alias DSGT
 defaults:
   - override /topology@_global_.topology: ring

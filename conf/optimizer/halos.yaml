@@ -1,7 +1,7 @@
-# HALoS: asynchronous inside regions and between them, with momentum at the servers of both levels
+# HALoS, hierarchical asynchronous local SGD: momentum at regional and global servers
 name: halos
 window: 10  # as async_diloco; 8 in the authors' example
-regions: 2  # of workers with neighbouring numbers, each with a server; 4 in the authors' example
+regions: 2  # of workers with consecutive ranks, each with a server; 4 in the authors' example
 period: 32  # K, commits of workers after a merge until their region's server commits; this and the rest as in the example
 merge: 0.25  # α, the share of the global center that a region adopts
 learning_rate: 3.2  # 0.2 times refresh, as each commit is divided by it

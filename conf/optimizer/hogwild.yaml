@@ -1,4 +1,4 @@
-# Hogwild!: Downpour without locks; reads may be torn between two versions of the center
+# Hogwild!: lock-free asynchronous SGD with inconsistent reads
 name: hogwild
 window: 1  # every gradient is written at once
 torn: 0.5  # share of a read that is older than the rest; 0: whole reads, Downpour

@@ -1,4 +1,4 @@
-# NoLoCo: DiLoCo in random pairs
+# NoLoCo: DiLoCo in random pairs, without all-reduce
 defaults:
   - override /topology@_global_.topology: pairs
 name: noloco

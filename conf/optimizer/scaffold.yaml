@@ -1,4 +1,4 @@
-# SCAFFOLD: averaging with control variates against the drift of windows on different data
+# SCAFFOLD, stochastic controlled averaging: control variates against client drift on non-IID data
 name: scaffold
 window: 10  # as averaging
 learning_rate: 1.0  # of the server; 1 averages

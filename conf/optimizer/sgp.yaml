@@ -1,8 +1,8 @@
-# Stochastic gradient push: averaging along directed edges
+# SGP, stochastic gradient push: push-sum gossip on directed graphs
 # @alias push-sum, stochastic gradient push
 defaults:
   - override /topology@_global_.topology: one_peer
 name: sgp
 window: 1
-overlap: 0  # V: workers hear what was sent V rounds ago and need not wait for it; 1 is the usual value for OSGP
+overlap: 0  # V: workers receive what was sent V rounds ago and need not wait for it; 1 is the usual value for OSGP
 # @tune window=tag(log,interval(1,5))

@@ -1,3 +1,3 @@
-# the learning rate as it is
+# constant learning rate
 name: constant
 # @tune

@@ -1,4 +1,4 @@
-# a linear start, then down along half a cosine
+# linear warmup, then cosine decay
 name: cosine
 clock: null  # steps, share, samples or updates; null: steps, or updates where the server takes the steps
 length: null  # of the whole schedule, in units of the clock; null: the budget

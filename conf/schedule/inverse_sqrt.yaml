@@ -1,4 +1,4 @@
-# a linear start, then down with the square root of the clock
+# linear warmup, then inverse square root decay
 name: inverse_sqrt
 clock: null  # steps, share, samples or updates; null: steps, or updates where the server takes the steps
 length: null  # of the whole schedule, in units of the clock; null: the budget

@@ -1,4 +1,4 @@
-# a linear start if any, then a factor less at each milestone
+# optional linear warmup, then step decay at milestones
 name: step
 clock: null  # steps, share, samples or updates; null: steps, or updates where the server takes the steps
 length: null  # of the whole schedule, in units of the clock; null: the budget

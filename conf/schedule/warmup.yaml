@@ -1,4 +1,4 @@
-# a linear start, then the learning rate as it is
+# linear warmup, then constant
 name: warmup
 clock: null  # steps, share, samples or updates; null: steps, or updates where the server takes the steps
 length: null  # of the whole schedule, in units of the clock; null: the budget

@@ -1,4 +1,4 @@
-# warm-up, stable, decay: a linear start, then the learning rate as it is, at the end down along a line
+# warmup-stable-decay: linear warmup, constant, then linear decay
 name: wsd
 clock: null  # steps, share, samples or updates; null: steps, or updates where the server takes the steps
 length: null  # of the whole schedule, in units of the clock; null: the budget

@@ -1,2 +1,2 @@
-# complete: each worker with all others
+# complete graph
 name: complete

@@ -1,2 +1,2 @@
-# exponential: each worker hears from those 1, 2, 4, ... places ahead; directed
+# static exponential graph: worker k receives from k + 1, k + 2, k + 4, ...; directed
 name: exponential

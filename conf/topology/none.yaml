@@ -1,2 +1,2 @@
-# none: workers exchange with the server, not with each other
+# no graph: workers exchange with a parameter server
 name: none

@@ -1,2 +1,2 @@
-# one_peer: in each round from one worker, 1, 2, 4, ... places ahead in turn; directed
+# one-peer exponential graph: one of k + 1, k + 2, k + 4, ... per round; directed
 name: one_peer

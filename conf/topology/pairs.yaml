@@ -1,2 +1,2 @@
-# pairs: in each round in random pairs; with an odd number of workers one is alone
+# a random matching in each round
 name: pairs

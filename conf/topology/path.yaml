@@ -1,2 +1,2 @@
-# path: each worker with those beside it, on a line with two ends
+# path graph
 name: path

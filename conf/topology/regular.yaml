@@ -1,3 +1,3 @@
-# regular: a random graph, connected, in which all have as many neighbours
+# connected random regular graph
 name: regular
 degree: 3  # neighbours of each worker; `workers` times `degree` is even

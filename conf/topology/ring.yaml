@@ -1,2 +1,2 @@
-# ring: each worker with the two beside it, on a circle
+# ring: two neighbours
 name: ring

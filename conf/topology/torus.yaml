@@ -1,3 +1,3 @@
-# torus: each worker with its four neighbours on a grid that is closed on both sides
+# 2D torus: four neighbours
 name: torus
 rows: null  # of the grid, must divide `workers`; null: as square as possible

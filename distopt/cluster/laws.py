@@ -70,5 +70,5 @@ def totals(law: Law, counts: NDArray[np.int64], rng: np.random.Generator) -> NDA
         tail = 1 + sqrt(1 + law.cv**-2)
         single = (1 - 1 / tail) * (1 + rng.pareto(tail, int(counts.sum())))
     else:
-        raise ValueError(f"no draws from the law {law.law!r}")
+        raise ValueError(f"cannot sample the distribution {law.law!r}")
     return law.seconds * np.add.reduceat(single, np.cumsum(counts) - counts)

@@ -175,7 +175,7 @@ def check_settings(settings: Mapping[str, Any]) -> list[str]:
     missing = ", ".join(f"cluster.{key}" for key in RULES if key not in given)
     problems = [f"{missing} missing; see cluster=homogeneous"] if missing else []
     problems += [
-        f"cluster.{key} is no setting of a cluster; there are {', '.join(RULES)}" for key in given.keys() - RULES
+        f"cluster.{key} is not a cluster setting; there are {', '.join(RULES)}" for key in given.keys() - RULES
     ]
     problems += filter(None, (problem(f"cluster.{key}", given[key], RULES[key]) for key in given.keys() & RULES))
     for group in ("step", "server"):
@@ -183,7 +183,7 @@ def check_settings(settings: Mapping[str, Any]) -> list[str]:
         if law in ("gamma", "lognormal", "pareto") and cv == 0:
             problems.append(f"cluster.{group}.law={law} needs cluster.{group}.cv > 0; deterministic has none")
     if given.get("server.law") == "deterministic" and given.get("server.cv"):
-        problems.append("cluster.server.cv needs a law that varies; set cluster.server.law=gamma")
+        problems.append("cluster.server.cv needs a random distribution; set cluster.server.law=gamma")
     some = given.get("stragglers.chance") or given.get("stragglers.workers")
     if not problems and some and given.get("stragglers.factor") == 1:
         problems.append("cluster.stragglers.factor=1 makes nobody slower; set it above 1")

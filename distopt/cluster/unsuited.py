@@ -45,7 +45,7 @@ def check(cluster: Cluster, load: Workload) -> list[str]:
 
 def _check_regions(cluster: Cluster) -> list[str]:
     """Return why the cluster has no place for the servers of regions, if it has none."""
-    why, problems = "the optimizer has a server in each region and one above", []
+    why, problems = "the optimizer has regional servers and a global one", []
     if cluster.collective:
         key = "cluster.network.collective"
         problems.append(f"{key}={cluster.collective.pattern}: {why}; set {key}=server")
@@ -62,7 +62,7 @@ def _check_collective(cluster: Cluster, load: Workload) -> list[str]:
     if not synchrony.barrier(load.workers):
         numbers = {"quorum": min(synchrony.quorum, load.workers), "groups": synchrony.groups, "fetch": synchrony.fetch}
         told = " ".join(f"{key}={value}" for key, value in numbers.items() if value not in (None, 1) or key == "quorum")
-        why = f"it needs updates that take and answer a commit of all {load.workers} workers, not {told}"
+        why = f"all-reduce needs a barrier over all {load.workers} workers, not {told}"
         return [f"{chosen}: {why}; choose a synchronous optimizer, or cluster.network.collective=server"]
     return [f"{chosen}: {load.apart}, or cluster.network.collective=server"] if load.apart else []
 

@@ -20,7 +20,7 @@ def finite(text: str, least: float = -math.inf) -> float:
     except ValueError:
         value = math.nan
     if not math.isfinite(value) or value < least:
-        raise argparse.ArgumentTypeError(f"{text} is no finite number" + f" >= {least:g}" * (least > -math.inf))
+        raise argparse.ArgumentTypeError(f"{text} is not a finite number" + f" >= {least:g}" * (least > -math.inf))
     return value
 
 

@@ -6,7 +6,7 @@ from pathlib import Path
 
 from distopt.commands import titled
 
-HELP = "say which optimizers to try first on a model and a cluster, and why; nothing is trained"
+HELP = "predict throughput, staleness and traffic of common optimizers on a cluster, without training"
 HEADERS = {
     "update_s": "time per\nupdate (s)",
     "samples_per_s": "samples\nper s",
@@ -14,17 +14,17 @@ HEADERS = {
     "bytes_per_s": "traffic\nper s",
     "worker_wait": "workers\nwait",
     "server_busy": "server\nbusy",
-    "place": "place in\nthe study",
+    "place": "rank in\nthe study",
 }
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     """Declare the command's arguments."""
-    parser.add_argument("overrides", nargs="*", help="as of `distopt run`, such as workers=32 cluster=wan model=mlp")
+    parser.add_argument("overrides", nargs="*", help="as for `distopt run`, such as workers=32 cluster=wan model=mlp")
     parser.add_argument(
         "--study", type=Path, metavar="DIR", help="the output of `distopt study`, whose ranks are then shown"
     )
-    parser.add_argument("--config-dir", metavar="DIR", help="with configuration files of your own")
+    parser.add_argument("--config-dir", metavar="DIR", help="a folder with your own configuration files")
     parser.add_argument("--format", choices=("table", "csv", "markdown", "latex", "json"), default="table")
 
 
@@ -50,12 +50,12 @@ def main(args: argparse.Namespace) -> int:
     lines = ["throughput: predicted by the cluster model, not measured; it says nothing about convergence"]
     if args.study:
         lines += [
-            f"place: among {ranks.optimizers} tuned optimizers, in brackets those not significantly different, on:",
+            f"rank: among {ranks.optimizers} tuned optimizers, in brackets those not significantly different, on:",
             *(f"  {name}: {words}" for name, words in ranks.workloads.items()),
-            "the less your run is like them, the less the places say",
+            "ranks may not transfer to other workloads",
         ]
     else:
-        lines += ["this is no ranking by time to a target: measure that with `distopt tune`, or give --study DIR"]
+        lines += ["this is not a ranking by time to a target: measure that with `distopt tune`, or give --study DIR"]
     bounds = frame.set_index("optimizer").pop("bounds")
     frame = frame.drop(columns=["bounds"] if args.study else ["bounds", "place"])
     print(titled(args.format, lines, frame, HEADERS), end="")

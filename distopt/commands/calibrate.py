@@ -10,7 +10,7 @@ if TYPE_CHECKING:
     from distopt.cluster.calibrate import Calibration
     from distopt.runs.results import Run
 
-HELP = "estimate a cluster model from a run with launcher=ray; --simulate compares virtual time with the run"
+HELP = "estimate a cluster model from a run with launcher=ray; --simulate compares a simulation with the run"
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
@@ -19,7 +19,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--output", metavar="FILE.yaml", help="the cluster file; default: DIR/calibration/cluster/calibrated.yaml"
     )
-    parser.add_argument("--simulate", action="store_true", help="repeat the run in virtual time and print the errors")
+    parser.add_argument("--simulate", action="store_true", help="repeat the run in simulation and print the errors")
     parser.add_argument("--format", choices=("table", "json"), default="table", help="default: table")
 
 
@@ -59,14 +59,9 @@ def _check(real: "Run") -> None:
         way = "calibrate on a run of an optimizer with a single server"
         raise ResultsError(f"{real.folder}: its regions have servers of their own; {way}")
     if not real.served:
-        raise ResultsError(
-            f"{real.folder}: its workers exchanged with neighbours; calibrate on a run of an optimizer with a server"
-        )
+        raise ResultsError(f"{real.folder}: the run is decentralized; calibrate on a run of an optimizer with a server")
     if "hidden_s" in real.commits:
-        raise ResultsError(
-            f"{real.folder}: its workers computed while they exchanged, which hides how long that takes; repeat it "
-            "with fragments.overlap=0"
-        )
+        raise ResultsError(f"{real.folder}: overlap hides the communication time; repeat it with fragments.overlap=0")
     synchrony = optimizers.from_config(real.config, optax.identity()).synchrony
     if synchrony.bound is not None or synchrony.grace:
         way = "quorum.grace=0" if synchrony.grace else "an optimizer that lets nobody wait"
@@ -127,7 +122,7 @@ def _text(found: "Calibration", table: "pd.DataFrame | None", files: list[Path])
     lines = [
         f"step      {ms['step_s']}, cv {found.step.variation:.3g}, spread across workers {found.spread:.3g}",
         f"exchange  {ms['exchange_s']} with waiting, of which latency {ms['latency_s']} both ways together",
-        *([f"lines     {8e-6 * found.line.up:.4g} Mbit/s up, {8e-6 * found.line.down:.4g} down"] if found.line else []),
+        *([f"links     {8e-6 * found.line.up:.4g} Mbit/s up, {8e-6 * found.line.down:.4g} down"] if found.line else []),
         f"server    {ms['server_s']} per commit, of which it recorded {ms['server_recorded_s']}; "
         f"cv {found.server.variation:.3g}",
         f"start     {ms['start_s']} before the first local step ({found.commits:,} commits)",

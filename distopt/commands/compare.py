@@ -32,7 +32,7 @@ HEADERS = {
     "server_busy": "server\nbusy",
     "worker_wait": "workers\nwait",
     "refused_share": "refused",
-    "consensus_distance_final": "workers\napart",
+    "consensus_distance_final": "consensus\ndistance",
     "bytes_up": "sent\nup",
     "bytes_down": "sent\ndown",
     "bytes_per_s_mean": "bytes/s",
@@ -70,7 +70,7 @@ ABOUT = {
         "score: area under the profile up to 4 times the fastest; where an optimizer did not run it did not reach it",
     ],
     "sensitivity": [
-        "share of the grid of learning rates and windows with a final value within X of the optimizer's best"
+        "fraction of the grid of learning rates and windows with a final value within X of the optimizer's best"
     ],
 }
 

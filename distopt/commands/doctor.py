@@ -10,7 +10,7 @@ from distopt.errors import ConfigError
 if TYPE_CHECKING:
     from distopt.cluster.links import Link
 
-HELP = "show what this machine offers: devices, cores, Ray, shared memory, data sets found; --network measures messages"
+HELP = "show this machine's devices, cores, Ray, shared memory and data sets; --network benchmarks collectives"
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
@@ -18,7 +18,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--format", choices=["table", "json"], default="table")
     network = parser.add_argument_group("network")
     network.add_argument(
-        "--network", action="store_true", help="measure messages between processes, and write them as a cluster file"
+        "--network", action="store_true", help="measure latency and bandwidth, and write a cluster file"
     )
     network.add_argument(
         "--address", metavar="HOST:PORT", help="of a Ray cluster: one process on each node; default: this machine alone"
@@ -31,7 +31,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 def _several(text: str) -> int:
     if (value := int(text)) < 2:
-        raise argparse.ArgumentTypeError(f"{text} has nobody to speak to; give at least 2")
+        raise argparse.ArgumentTypeError(f"{text} process has no peer; give at least 2")
     return value
 
 

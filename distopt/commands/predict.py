@@ -12,10 +12,12 @@ HELP = "predict time, staleness, utilisation, traffic and memory of a run; nothi
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     """Add the arguments of `distopt predict`."""
     parser.add_argument("overrides", nargs="*", help="Hydra overrides such as workers=20 cluster=thesis")
-    parser.add_argument("--config-dir", metavar="DIR", help="with configuration files of your own")
+    parser.add_argument("--config-dir", metavar="DIR", help="a folder with your own configuration files")
     parser.add_argument("--samples", type=_count, help="size of the training set, instead of looking at the data")
     parser.add_argument("--parameters", type=_count, help="float32 parameters, instead of those of the model")
-    parser.add_argument("--nodes", type=_count, default=1, help="over which workers and servers are dealt; default: 1")
+    parser.add_argument(
+        "--nodes", type=_count, default=1, help="nodes over which workers and servers are distributed; default: 1"
+    )
     parser.add_argument("--memory", action="store_true", help="also show what takes memory on real workers and servers")
     parser.add_argument("--arrays", action="store_true", help="also show what each device of a worker holds")
     parser.add_argument("--format", choices=["table", "json"], default="table")
@@ -64,7 +66,7 @@ def main(args: argparse.Namespace) -> int:
 def _count(text: str) -> int:
     value = finite(text, least=1)
     if value % 1:
-        raise argparse.ArgumentTypeError(f"{text} is no whole number")
+        raise argparse.ArgumentTypeError(f"{text} is not a whole number")
     return int(value)
 
 

@@ -30,9 +30,9 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "--tolerance",
         metavar="T",
         type=partial(finite, least=0),
-        help="distance of the centers over their norm that counts as the same; default: 0, which means every bit, and "
+        help="relative L2 distance of the final centers to accept; default: 0, which means every bit, and "
         f"{ROUNDED} for runs of other releases or library versions, on GPUs, with launcher.exchange=allreduce, and of "
-        "small models in virtual time",
+        "small models in simulation",
     )
     parser.add_argument(
         "--trust-code", action="store_true", help="run the unpackaged code (module:attribute) that a foreign run names"

@@ -23,7 +23,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("overrides", nargs="*", help="Hydra overrides, anywhere on the line")
     parser.add_argument("-r", "--run", action="store_true", help="one run, as without it")
     parser.add_argument("-m", "--multirun", action="store_true", help="one run per combination of the values given")
-    parser.add_argument("-cd", "--config-dir", metavar="DIR", help="with configuration files of your own")
+    parser.add_argument("-cd", "--config-dir", metavar="DIR", help="a folder with your own configuration files")
     parser.add_argument("-cn", "--config-name", metavar="NAME", default="config", help="of the primary configuration")
 
 
@@ -99,7 +99,7 @@ def _run_several(runs: Sequence["Combination"], arguments: list[str], processes:
     _compare([str(end.folder) for end in carried_out if end.folder])
     print(ends.table(carried_out), end="", flush=True)
     if code == EXIT_CODES["interrupted"]:
-        print(f"interrupted; to go on: {shlex.join(['distopt', 'run', *arguments])}", file=sys.stderr)
+        print(f"interrupted; to resume: {shlex.join(['distopt', 'run', *arguments])}", file=sys.stderr)
     return code
 
 

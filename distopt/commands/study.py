@@ -3,13 +3,13 @@
 import argparse
 import sys
 
-HELP = "tune several optimizers on several workloads, and answer on one page which is the best"
+HELP = "tune and compare several optimizers on several workloads"
 ABOUT = """\
 FILE.yaml says what is compared (see `conf/study/small.yaml`):
   optimizers: [adag, diloco local=sgd]           each with settings of its own, if it has any
   workloads: {digits: dataset=digits workers=8}  by name, each with its overrides
   settings: launcher=sim epochs=4                overrides for all workloads
-  trials, seeds, final_seeds, metric, target, within, reference, sampler, pruner, processes: as of `distopt tune`
+  trials, seeds, final_seeds, metric, target, within, reference, sampler, pruner, processes: as for `distopt tune`
 
 Overrides after it take precedence: trials=4 optimizer=adag,agn target=95% output=FOLDER epochs=2
 """
@@ -21,8 +21,8 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.epilog = ABOUT
     parser.add_argument("study", metavar="FILE.yaml", help="a study, or the name of a packaged one, such as small")
     parser.add_argument("overrides", nargs="*", help="in place of what it says, such as trials=4")
-    parser.add_argument("--config-dir", metavar="DIR", help="with configuration files of your own")
-    parser.add_argument("--cost", action="store_true", help="only check it, and tell how much there is to do")
+    parser.add_argument("--config-dir", metavar="DIR", help="a folder with your own configuration files")
+    parser.add_argument("--cost", action="store_true", help="only validate the study and count its runs")
 
 
 def main(args: argparse.Namespace) -> int:
@@ -49,7 +49,7 @@ def main(args: argparse.Namespace) -> int:
             results.append(result)
             written = page.write(study, results)
     except Interrupted:
-        print("interrupted; the same command goes on", file=sys.stderr)
+        print("interrupted; repeat the command to resume", file=sys.stderr)
         return 130
     print(written)
     return int(not all(each.finished for result in results for each in result.tuned))

@@ -12,7 +12,7 @@ if TYPE_CHECKING:
     from distopt.tuning.goal import Goal
     from distopt.tuning.settings import Settings
 
-HELP = "tune several optimizers with equally many trials, and compare them at their best settings"
+HELP = "tune the hyperparameters of several optimizers with equal trial budgets, and compare them"
 ABOUT = """\
 settings of the tuning, anywhere among the overrides:
   trials=20         of every optimizer, the first with its defaults
@@ -22,16 +22,16 @@ settings of the tuning, anywhere among the overrides:
   target=0.9        tune for the time to reach it; 95% is a share of the reference's best
   within=60         count what is reached in so many seconds; reference: in the time of its runs at its best setting
   reference=adag    default: the first optimizer
-  processes=4       that train side by side, in virtual time
+  processes=4       parallel processes, in simulation
   sampler=tpe       learns from earlier trials; default: quasi_random, the same points whatever the results are
-  pruner=halving    give up two thirds of the trials after 1/9 of the budget, and again after 1/3
+  pruner=halving    prune two thirds of the trials after 1/9 of the budget, and again after 1/3
 
-`optimizer.window=5,10,20` and `'local.learning_rate=tag(log,interval(1e-4,1e-1))'` replace the space of a setting.
+`optimizer.window=5,10,20` and `'local.learning_rate=tag(log,interval(1e-4,1e-1))'` replace a search space.
 """
 HEADERS = {
     "time_to_target_s": "time to\ntarget (s)",
-    "difference": "from\nthe first",
-    "chosen_by": "when it\nwas chosen",
+    "difference": "difference\nto the best",
+    "chosen_by": "score at\nselection",
     "typical_worse_by": "median trial\nworse by",
     "failed": "trials\nfailed",
     "samples": "samples\nin trials",
@@ -45,8 +45,8 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     """Declare the command's arguments."""
     parser.formatter_class = argparse.RawDescriptionHelpFormatter
     parser.epilog = ABOUT
-    parser.add_argument("overrides", nargs="*", help="as of `distopt run`, such as optimizer=adag,diloco workers=16")
-    parser.add_argument("--config-dir", metavar="DIR", help="with configuration files of your own")
+    parser.add_argument("overrides", nargs="*", help="as for `distopt run`, such as optimizer=adag,diloco workers=16")
+    parser.add_argument("--config-dir", metavar="DIR", help="a folder with your own configuration files")
     parser.add_argument(
         "--format", choices=("table", "csv", "markdown", "latex", "json"), default="table", help="default: table"
     )
@@ -67,7 +67,7 @@ def main(args: argparse.Namespace) -> int:
     try:
         found = search.run()
     except Interrupted:
-        print("interrupted; the same command goes on", file=sys.stderr)
+        print("interrupted; repeat the command to resume", file=sys.stderr)
         return 130
     print(_text(outcome.table(found, search.goal), search.goal, own, args.format), end="")
     return int(not all(each.finished for each in found))
@@ -86,7 +86,7 @@ def _text(frame: "pd.DataFrame", goal: "Goal", settings: "Settings", format: str
         return render(frame, format)
     held_out = goal.split == "validation"
     chosen, reported = (
-        ("one half of the held-out samples", "the other half") if held_out else ("what is minimized",) * 2
+        ("one half of the held-out samples", "the other half") if held_out else ("the training objective",) * 2
     )
     lines = [
         f"chosen by {goal.words} on {chosen}: the best of {settings.trials} trials with {settings.seeds} seeds each",

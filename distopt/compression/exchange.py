@@ -50,10 +50,10 @@ REFUSED = {
     "compression=none, or `WorkerRule.sends` in an optimizer of your own",
     "encoded": "its commits are compressed already",
     "encoded elastic": "its exchanges are compressed already",
-    "several": "its workers send several things that belong together, as with fragments, and none may be left out; set "
+    "several": "its workers send multi-part messages, as with fragments, and none may be left out; set "
     "compression=none, or fragments.count=1 and fragments.blend=0",
     "sums": "its line search needs exact sums of gradients and losses",
-    "parameters": "its workers send parameters, and of those nothing may be left out; choose an optimizer that sends "
+    "parameters": "its workers send parameters, which lossy compression would corrupt; choose an optimizer that sends "
     "updates (diloco with learning_rate=1 and momentum=0 is model averaging by updates)",
 }
 UNDONE = (
@@ -87,9 +87,7 @@ def compressed(optimizer: DistributedOptimizer, method: Compressor, error_feedba
     if isinstance(worker.steps.until, Judged):
         raise ValueError("its workers judge by exact replies when to exchange; set optimizer.equilibrium=none")
     if optimizer.peers and worker.sends != "encoded":
-        raise ValueError(
-            "its workers exchange with each other; set compression=none, or optimizer=choco, which has its own encoder"
-        )
+        raise ValueError("it is decentralized; set compression=none, or optimizer=choco, which has its own encoder")
     if reason := REFUSED.get(worker.sends):
         raise ValueError(reason)
     if worker.sends == "elastic":

@@ -66,7 +66,7 @@ def qsgd(*, levels: int, bucket: int) -> Compressor:
             return []
         return [
             f"compression.levels={levels} with buckets of {bucket} may err by {variance:.3g} times the square of what "
-            "is sent (Alistarh et al. 2017, lemma 3.1): errors that come back are safe only below 1; raise the levels"
+            "is sent (Alistarh et al. 2017, lemma 3.1): error feedback is stable only below 1; raise the levels"
         ]
 
     return Compressor(encode, decode, random=True, warnings=warnings)

@@ -68,7 +68,7 @@ def randomk(*, share: float, count: int | None, unbiased: bool, seed: int) -> Co
         if not error_feedback:
             return []
         return [
-            "compression.unbiased=true with error feedback: what is left out grows from commit to commit; set "
+            "compression.unbiased=true with error feedback: the residual grows from commit to commit; set "
             "compression.unbiased=false"
         ]
 

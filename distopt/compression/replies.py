@@ -56,9 +56,9 @@ def with_replies(optimizer: DistributedOptimizer, method: Compressor) -> Distrib
     """
     worker, server = optimizer.worker, optimizer.server
     if optimizer.peers:
-        raise ValueError("its workers exchange with each other, and no server replies; set compression=none")
+        raise ValueError("it is decentralized, and no server replies; set compression=none")
     if optimizer.above:
-        raise ValueError("servers of regions also reply after an exchange with the one above; compress commits alone")
+        raise ValueError("regional servers also reply after a global exchange; compress commits alone")
     if optimizer.result and optimizer.result.members:
         raise ValueError("its workers get no replies; set compression=none")
     if worker.sends in ("elastic", "difference", "encoded elastic"):

@@ -56,7 +56,9 @@ def combine(
     overrides = canonical(words(overrides), folder)
     if (resumed := recorded(overrides)) is not None:
         if multirun:
-            raise ConfigError(f"resume={resumed.resume} is one run: leave -m out; a sweep goes on if it is given again")
+            raise ConfigError(
+                f"resume={resumed.resume} is one run: leave -m out; to resume a sweep, repeat its command"
+            )
         return [Combination(tuple(overrides), resumed)]
     if name == "config":
         check_overrides(overrides, folder)
@@ -67,9 +69,7 @@ def combine(
         return _named(_per_seed(Combination(tuple(overrides), compose_unchecked(overrides, folder, name))))
     for plugin, only in PLUGINS.items():
         if not str(hydra[plugin].get("_target_", only)).endswith(only):
-            raise ConfigError(
-                f"hydra/{plugin}: distopt carries sweeps out itself, one run after the other; leave it out"
-            )
+            raise ConfigError(f"hydra/{plugin}: distopt runs sweeps itself; leave it out")
     params = parse([f"{key}={value}" for key, value in (hydra.sweeper.get("params") or {}).items()])
     values = {override.get_key_element(): _values(override) for override in [*params, *parsed]}
     if empty := [key for key, each in values.items() if not each]:

@@ -346,5 +346,5 @@ def _own(folder: Path) -> dict[str, str]:
             if regular(path).stat().st_size:
                 read_mapping(path)
         except BROKEN as error:
-            raise ConfigError(f"{path}: cannot be read ({reason(error)}); mend or remove it") from None
+            raise ConfigError(f"{path}: cannot be read ({reason(error)}); fix or remove it") from None
     return described(folder)

@@ -35,7 +35,7 @@ def load(settings: Mapping[str, Any]) -> Dataset:
     try:
         content = np.frombuffer(b"\n".join(line for novel in _novels(path) for line in novel), np.uint8)
     except BROKEN as error:
-        raise DataError(f"{path}: cannot be read ({reason(error)}); install the package anew") from error
+        raise DataError(f"{path}: cannot be read ({reason(error)}); reinstall the package") from error
     return cut(settings, text(content, "austen"))._replace(content=digest.of_arrays([content]))
 
 

@@ -53,7 +53,7 @@ def _read_files(folder: Path) -> dict[str, bytes]:
             with path.open("rb") as file:
                 contents[str(path)] = file.read(RECORDS * RECORD_BYTES + 1)
         except OSError as error:
-            raise DataError(f"{path}: cannot be read ({reason(error)}); fetch it anew") from error
+            raise DataError(f"{path}: cannot be read ({reason(error)}); download it again") from error
     return contents
 
 
@@ -69,7 +69,7 @@ def _read_archive(path: Path) -> dict[str, bytes]:
                     contents[name] = file.read(RECORDS * RECORD_BYTES + 1)
     except BROKEN as error:
         raise DataError(
-            f"{path}: cannot be read ({reason(error)}); the file is damaged or incomplete, fetch it anew"
+            f"{path}: cannot be read ({reason(error)}); the file is damaged or incomplete, download it again"
         ) from error
     if missing := set(FILES) - set(contents):
         raise DataError(f"{path}: lacks {', '.join(sorted(missing))}")
@@ -79,7 +79,7 @@ def _read_archive(path: Path) -> dict[str, bytes]:
 def _parse(file: str, raw: bytes) -> tuple[np.ndarray, np.ndarray]:
     """Parse records of one label byte and 3 x 1024 bytes: red, green and blue plane, each row by row."""
     if len(raw) != RECORDS * RECORD_BYTES:
-        raise DataError(f"{file}: has not the {RECORDS * RECORD_BYTES} bytes of {RECORDS} pictures; fetch it anew")
+        raise DataError(f"{file}: has not the {RECORDS * RECORD_BYTES} bytes of {RECORDS} pictures; download it again")
     records = np.frombuffer(raw, dtype=np.uint8).reshape(RECORDS, RECORD_BYTES)
     labels = records[:, 0].astype(np.int32)
     if labels.max() >= CLASSES:

@@ -67,7 +67,7 @@ def check(piece: Frame, row: int, head: Frame, names: Sequence[str], settings: M
         if not bad.any() and _kind(column) != expected:
             bad = _others(column, expected)
             what = f"has {str(column.iloc[int(bad.argmax())])[:40]!r}, after {expected} in the first rows,"
-            way = "mend it"
+            way = "fix it"
         if bad.any():
             raise DataError(
                 f"{settings[key]}: column {name} {what} in sample {row + int(bad.argmax())} (counted from 0); {way}"
@@ -137,7 +137,7 @@ def convert(
 
 def _check_same(settings: Mapping[str, Any], key: str, content: str) -> None:
     if digest.of_file(settings[key]) != content:
-        raise DataError(f"dataset.{key}={settings[key]}: has changed while it was read; start the run anew")
+        raise DataError(f"dataset.{key}={settings[key]}: has changed while it was read; restart the run")
 
 
 def _write(parts: Iterator[Columns], target: Path, check: Callable[[], None]) -> None:

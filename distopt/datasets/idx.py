@@ -84,7 +84,7 @@ def read(path: Path, dimensions: int) -> np.ndarray:
             return _parse(file, path, dimensions)
     except BROKEN as error:
         raise DataError(
-            f"{path}: cannot be read ({reason(error)}); the file is damaged or incomplete, fetch it anew"
+            f"{path}: cannot be read ({reason(error)}); the file is damaged or incomplete, download it again"
         ) from error
 
 

@@ -82,7 +82,7 @@ class Mapped(Lazy):
         except OSError as error:
             raise DataError(f"{self.path}: cannot be read here ({error.strerror}); every machine needs it") from error
         if not same:
-            raise DataError(f"{self.path}: has changed since the run began; start the run anew")
+            raise DataError(f"{self.path}: has changed since the run began; restart the run")
         return np.array(self._map[rows])
 
     def __getstate__(self) -> dict[str, Any]:

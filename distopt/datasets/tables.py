@@ -114,7 +114,7 @@ def _check_text(column: "pd.Series", settings: Mapping[str, Any]) -> None:
         raise DataError(f"{where} has numbers that are huge or kept as text; convert it or set dataset.features")
     if share > 0.5:
         but = repr(slip) if slip else "missing values"
-        raise DataError(f"{where} is all numbers but for {but}; mend it or set dataset.features")
+        raise DataError(f"{where} is all numbers but for {but}; fix it or set dataset.features")
     _check_decimal(column, settings, where, slip)
 
 
@@ -126,7 +126,7 @@ def _check_decimal(column: "pd.Series", settings: Mapping[str, Any], where: str,
         way = ", or set 'dataset.decimal=\",\"' if that is its decimal sign" if comma else ""
         raise DataError(f"{where} has numbers such as {slip!r}: write them without separators of thousands{way}")
     if comma:
-        raise DataError(f"{where} has numbers such as {slip!r}: set 'dataset.decimal=\",\"', or mend it")
+        raise DataError(f"{where} has numbers such as {slip!r}: set 'dataset.decimal=\",\"', or fix it")
 
 
 def _check_columns(frame: Frame, columns: list[str], settings: Mapping[str, Any], key: str) -> None:

@@ -51,7 +51,7 @@ class Lock:
         deadline = time.monotonic() + PATIENCE_S
         while _locked(folder) or not (claim := Claim(folder / LOCK)).taken:
             if time.monotonic() > deadline:
-                raise ResultsError(f"{folder}: its run is still going on; wait for its end, or stop it")
+                raise ResultsError(f"{folder}: its run is still in progress; wait for its end, or stop it")
             time.sleep(POLL_S)
         self.release = claim.release
 

@@ -60,7 +60,7 @@ def check(experiment: Experiment) -> list[str]:
     if staleness.contradictions(recorded.commits, recorded.events, pulls=pulls, fetch=fetch):
         raise ResultsError(
             f"launcher.trace={path}: its workers pulled the center without a commit, and no events say when; run it "
-            "once more instead: virtual time gives the same run for the same seed"
+            "once more instead: simulation gives the same run for the same seed"
         )
     actors = run.info.get("actors") or []
     if actors:  # the same bits need the same threads; JAX reads this when it first computes

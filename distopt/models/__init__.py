@@ -19,9 +19,9 @@ from distopt.records import ANALYTIC, Kind
 from distopt.tasks import Task, labels, precision, tokens
 
 WORDS: dict[Kind, str] = {
-    "classes": "samples with a class",
-    "numbers": "samples with a number to predict",
-    "labels": "samples with labels of 0 and 1",
+    "classes": "classification samples",
+    "numbers": "regression samples",
+    "labels": "multi-label samples",
     "tokens": "a text",
     "ratings": "ratings of items by users",
     "ranking": "items of users to rank",

@@ -97,8 +97,8 @@ def from_config(config: Mapping[str, Any], local: optax.GradientTransformation) 
             optimizer = fragmented(optimizer, config["optimizer"]["window"], **config["fragments"])
     if _remembers(optimizer.local) and (config.get("local") or {}).get("on_pull") == "reset":
         raise ConfigError(
-            f"local.on_pull=reset optimizer={config['optimizer']['name']}: the state of its local method is part of "
-            "where a worker is, which would jump; set local.on_pull=keep"
+            f"local.on_pull=reset optimizer={config['optimizer']['name']}: the state of its inner optimizer is part "
+            "of a worker's position; set local.on_pull=keep"
         )
     with _named(f"compression={config['compression']['name']}", config, " "):
         return compression.apply(optimizer, config["compression"])
@@ -124,10 +124,10 @@ def _at_average(optimizer: DistributedOptimizer, settings: Mapping[str, Any]) ->
     Raises:
         ConfigError: it moves parameters that the method does not know of.
     """
-    chosen = f"optimizer={settings['name']} with a schedule-free local method"
+    chosen = f"optimizer={settings['name']} with a schedule-free inner optimizer"
     if optimizer.worker.steps.takes != "gradients" or optimizer.result is not None:
         raise ConfigError(
-            f"{chosen}: its workers adopt what others have made, which tears their parameters from their average; set "
+            f"{chosen}: its workers adopt the center, which decouples their iterate from its average; set "
             "optimizer=synchronous, or another one whose server takes the steps"
         )
     if settings["name"] == "omnivore" and settings["momentum"]:
@@ -148,7 +148,7 @@ def _around(config: Mapping[str, Any], group: str, optimizer: DistributedOptimiz
     with _named(f"{group}={settings.get('name')}", config, " "):
         changed = AROUND[group](optimizer, config.get(group), _total(config, optimizer))
         if changed is not optimizer and compression.encodes(config["compression"]):
-            raise ValueError("compressed messages cannot be compared number by number; set compression=none")
+            raise ValueError("robust aggregation needs uncompressed messages; set compression=none")
     return changed
 
 
@@ -169,15 +169,15 @@ def topology_of(config: Mapping[str, Any], optimizer: DistributedOptimizer) -> T
     if peers is None:
         if topology is None:
             return None
-        raise ConfigError(f"{chosen}: its workers exchange with a server, not with each other; leave topology out")
+        raise ConfigError(f"{chosen}: it uses a parameter server and is not decentralized; leave topology out")
     if topology is None:
-        raise ConfigError(f"{chosen}: its workers exchange with each other; set topology=ring or another one")
+        raise ConfigError(f"{chosen}: it is decentralized; set topology=ring or another one")
     if words := peers.needs(topology, range(topology.workers)):
         raise ConfigError(f"{chosen}: {words}")
     if config["on_bad_commit"] != "stop":
         raise ConfigError(
-            f"on_bad_commit={config['on_bad_commit']} optimizer={name}: its workers exchange with each other, and "
-            "nobody can refuse a commit for all; set on_bad_commit=stop"
+            f"on_bad_commit={config['on_bad_commit']} optimizer={name}: it is decentralized, so no server can "
+            "refuse a commit; set on_bad_commit=stop"
         )
     return topology
 

@@ -16,7 +16,7 @@ from distopt.runs.results import Run
 if TYPE_CHECKING:
     from distopt.runner.sweep import End
 
-HEADERS = {"time_s": "time (s)", "staleness_mean": "staleness", "folder": "folder, or why there is none"}
+HEADERS = {"time_s": "time (s)", "staleness_mean": "staleness", "folder": "folder or error"}
 COLUMNS = ("time_s", "staleness_mean")
 FINAL = re.compile(r"validation_(.+)_final")
 

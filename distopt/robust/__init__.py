@@ -121,7 +121,7 @@ def _check(optimizer: DistributedOptimizer, workers: int, alone: bool = False) -
     """Raise ValueError unless messages can be compared, in one update with others if not `alone`."""
     kind, synchrony = optimizer.worker.sends, optimizer.synchrony
     if optimizer.peers:
-        raise ValueError("its workers exchange with each other, and there is no server; choose one with a barrier")
+        raise ValueError("it is decentralized, and there is no server; choose one with a barrier")
     if optimizer.worker.conserves:
         raise ValueError("an elastic server answers each worker by itself and takes no mean; set optimizer=averaging")
     if kind not in MOVES:
@@ -132,7 +132,7 @@ def _check(optimizer: DistributedOptimizer, workers: int, alone: bool = False) -
         raise ValueError("its updates are of one group of workers each; set optimizer=synchronous")
     if synchrony.quorums(workers)[-1] == 1:
         raise ValueError(
-            "each update is of one message, with nothing to compare it to; choose an optimizer with a barrier, such as "
+            "it needs several commits per update; choose an optimizer with a barrier, such as "
             "synchronous, averaging or diloco, and workers > 1"
         )
 

@@ -124,7 +124,9 @@ def attackers(settings: Mapping[str, Any] | None, workers: int) -> tuple[int, ..
     given = settings.get("attackers")
     require("attack.attackers", given, LIST)
     if given is None:
-        raise ValueError("nobody attacks yet; set attack.attackers to their number, or to a list of workers")
+        raise ValueError(
+            "there are no Byzantine workers; set attack.attackers to their number, or to a list of workers"
+        )
     who: Sequence[int] = range(given) if isinstance(given, int) else sorted(given)
     if who and max(who) >= workers:
         last = f"the last one is {workers - 1}" if isinstance(given, list) else f"there are {workers}"

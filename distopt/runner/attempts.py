@@ -141,7 +141,7 @@ def _make_way(job: Job, history: History, console: Console) -> None:
     kept = next(name for name in names if not name.exists())
     with suppress(OSError):  # then the run cannot be made, and says why
         job.folder.rename(kept)
-        told = f"{job.label}: {job.folder.name} is made anew; what was there is kept as {kept.name}"
+        told = f"{job.label}: {job.folder.name} is repeated; what was there is kept as {kept.name}"
         console.print(told, markup=False, soft_wrap=True, highlight=False)
 
 

@@ -61,7 +61,7 @@ class Records:
     def _undo(self, reason: str | None, **notes: Any) -> None:
         lost = self._recorder.undo(reason, **notes)
         self._tracking.undo(lost["update"])
-        words = "goes on after update {update}; {lost_updates} later updates ({lost_commits} commits) are undone"
+        words = "resumes after update {update}; {lost_updates} later updates ({lost_commits} commits) are undone"
         told = f"{f'{reason}: ' if reason else ''}{words.format(**lost)}"
         self._console.print(told, soft_wrap=True, markup=False, highlight=False)
 

@@ -133,7 +133,7 @@ class Sweep:
         """Wait until some of the runs that other processes are making can be had; return what there is then."""
         labels = ", ".join(job.label for job in pending.values())
         if labels not in self._said:
-            self._say(f"waiting for what another process is making: {labels}")
+            self._say(f"waiting for runs of another process: {labels}")
             self._said.add(labels)
         groups = together(pending)
         while not any(all(pending[i].free for i in group) for group in groups):
@@ -146,7 +146,7 @@ class Sweep:
             if not job.folder and (other := history.unfinished(job.fingerprint, None)):
                 self._say(f"{job.label}: {by_other_code(other)}")
             return job
-        self._say(f"{job.label}: goes on in {folder.name}, where it was cut off")
+        self._say(f"{job.label}: resumes in {folder.name}, where it was interrupted")
         return job._replace(config=configuration.continuing(job.config, folder))
 
     def _make(self, pending: Mapping[int, Job], history: History, elsewhere: list[int]) -> Iterator[tuple[int, End]]:

@@ -122,7 +122,7 @@ class Run:
         """What an update was, in words: where workers exchange with neighbours a round or a meeting."""
         if self.served:
             return "updates of the center"
-        return "rounds of exchanges" if self.in_rounds else "meetings of two workers"
+        return "gossip rounds" if self.in_rounds else "pairwise exchanges"
 
     @property
     def served(self) -> bool:

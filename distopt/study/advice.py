@@ -93,7 +93,7 @@ def advise(
         row["place"] = str(place or "–")
         last = place.place if place else np.inf
         row["order"] = (bool(row["bounds"]), row["samples_per_s"] < SLOW * quickest, last, -row["samples_per_s"])
-        row["why"] = "; ".join(_reasons(row, quickest)) or "nothing speaks against it"
+        row["why"] = "; ".join(_reasons(row, quickest)) or "no bottleneck predicted"
         row["bounds"] = "; ".join(row["bounds"])
     rows.sort(key=lambda row: row["order"])
     frame = pd.DataFrame(rows)[COLUMNS]
@@ -122,15 +122,15 @@ def _row(name: str, words: Sequence[str], folder: str | None) -> dict[str, Any]:
 
 def _reasons(row: dict[str, Any], quickest: float) -> list[str]:
     """Return what speaks for an optimizer, and against it."""
-    found = ["exceeds a bound of stability"] if row["bounds"] else []
+    found = ["exceeds a stability bound"] if row["bounds"] else []
     if row["samples_per_s"] == quickest > 0:
-        found.append("takes the most samples per second")
+        found.append("highest throughput")
     if row["worker_wait"] > WAITING:
         found.append("workers wait most of the time")
     if (row["server_busy"] or 0) > BUSY:
-        found.append("the server can do no more")
+        found.append("the server is saturated")
     if (row["port_busy"] or 0) > BUSY:
-        found.append("the server's network is full")
+        found.append("the server's link is saturated")
     return found
 
 

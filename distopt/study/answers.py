@@ -19,7 +19,7 @@ NAMED = 5  # optimizers that a sentence names
 def answers(found: Outcome) -> list[str]:
     """Return the sentences: who is never far behind, who is first, and who is surely faster than the reference."""
     if not len(found.profiles.costs):
-        return ["Who is faster cannot be told: no two optimizers ran on the same workload."]
+        return ["Undetermined: no two optimizers ran on the same workload."]
     return [_steadiest(found.profiles), _first(found.profiles), *_against(found)]
 
 
@@ -68,13 +68,13 @@ def _against(found: Outcome) -> Iterator[str]:
     faster = rows["speed_ratio"] > 1
     sure = (rows["p_holm"] < SURE) & (rows["speed_ratio"] != 1)  # 1: most pairs are equal, whoever wins the others
     quick, slow, open_ = (rows[which].to_dict("records") for which in (sure & faster, sure & ~faster, ~sure))
-    yield f"Surely faster than {found.reference}: {_ratios(quick) if quick else 'nobody'}."
+    yield f"Significantly faster than {found.reference}: {_ratios(quick) if quick else 'none'}."
     if slow:
-        yield f"Surely slower: {_ratios(slow[::-1])}."
+        yield f"Significantly slower: {_ratios(slow[::-1])}."
     if open_:
         names = [row["optimizer"] for row in open_]
         several = f"{len(names)} other{'s' * (len(names) > 1)}" if len(names) > NAMED else _listed(names)
-        yield f"For {several} these runs cannot tell."
+        yield f"For {several} the difference is not significant."
 
 
 def _ratios(rows: Sequence[Mapping[Any, Any]]) -> str:

@@ -45,9 +45,9 @@ RANKING = (
     "A *score* of 1 is always the fastest; 0 is never within four times the time of the fastest. Where an optimizer "
     "cannot run, it counts as never at the target. *Times as fast as {reference}* is the median over pairs of runs "
     "with equal workload and seed, where both ran, with its exact 95 % interval. *p* is of the sign test, corrected by "
-    "Holm's method for all rows. *Surely* means p < 0.05. An interval is for its row alone, and may exclude 1 where p "
-    "is larger. Tests and intervals compare the chosen settings, not the optimizers: they leave out the variance of "
-    "the search, and another search may rank differently."
+    "Holm's method for all rows. *Significantly* means p < 0.05. An interval is for its row alone, and may exclude 1 "
+    "where p is larger. Tests and intervals compare the chosen settings, not the optimizers: they leave out the "
+    "variance of the search, and another search may rank differently."
 )
 ENDS = (
     "Times are medians over seeds, final values means; ± and [ ] are 95 % intervals. *More than {reference}* is the "
@@ -137,8 +137,8 @@ def _how(optimizers: int, workloads: Sequence[Workload]) -> str:
         f"{_count(optimizers, 'optimizer')} took part. On every workload each had {tuned}. Where the metric is of "
         "held-out samples, one half of them chose the settings, and the other half reports them. A target is reached "
         "at the first evaluation that is as good, if at least half of the later ones are so too. A run that never "
-        "reaches it counts with an infinite time, and so do all of an optimizer of which no trial did. What is sure is "
-        "so of the chosen settings; another search may find others."
+        "reaches it counts with an infinite time, and so do all of an optimizer of which no trial did. Significance "
+        "refers to the chosen hyperparameters; another search may find others."
     )
 
 

@@ -39,7 +39,7 @@ def peered(optimizer: DistributedOptimizer, workers: int, seed: int = 0) -> Peer
         return None
     graphs = [topologies.build({"name": name}, workers, seed) for name in ("ring", "complete")]
     suits = [graph for graph in graphs if graph and not peers.needs(graph, range(workers))]
-    assert suits, "needs: neither a ring nor a graph in which everybody hears everybody suits the optimizer"
+    assert suits, "needs: neither a ring nor a complete graph suits the optimizer"
     if isinstance(peers, Meetings):
         return Peering(suits[0], meetings=True, seed=seed)
     return Peering(suits[0], lag=peers.lag, whole=peers.whole, seed=seed, push_sum=peers.push_sum)

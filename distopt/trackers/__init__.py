@@ -85,7 +85,9 @@ class Tracking:
         try:
             self._trackers[name] = importlib.import_module(f"{__name__}.{name}").start(*arguments)
         except ModuleNotFoundError as error:
-            self._warn(f"trackers={name} needs {error.name}: pip install 'distopt[{name}]'; the run goes on without it")
+            self._warn(
+                f"trackers={name} needs {error.name}: pip install 'distopt[{name}]'; the run continues without it"
+            )
         except Exception as error:  # third-party code may raise anything, and must not end the run
             self._warn(_dropped(name, error))
 
@@ -113,7 +115,7 @@ class Tracking:
 
 def _dropped(name: str, error: Exception) -> str:
     reason = (str(error).strip() or "no reason given").splitlines()[0]
-    return f"trackers={name} is dropped, the run goes on: {type(error).__name__}: {reason}"
+    return f"trackers={name} is dropped, the run continues: {type(error).__name__}: {reason}"
 
 
 def _mean(values: Sequence[float]) -> float:

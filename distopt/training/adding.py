@@ -26,11 +26,11 @@ def apart(experiment: Experiment) -> str | None:
     if q == 1:
         return None
     if experiment.config["attack"]["name"] != "none":
-        return "what attackers send is made at the server, of single commits; choose attack=none"
+        return "attacks are applied to single commits at the server; choose attack=none"
     if rules.carried:
-        return "statistics of the model travel with commits, and are not added up; set model.statistics=recompute"
+        return "statistics of the model travel with commits, and are not all-reduced; set model.statistics=recompute"
     if (rules.worker.sends or "").startswith("encoded"):
-        return "compressed commits cannot be added up on their way; choose compression=none"
+        return "compressed commits cannot be all-reduced; choose compression=none"
     declared = rules.server.mean_only
     try:
         if declared is False or refutes_mean_only(rules, experiment.model.initial[0], q):

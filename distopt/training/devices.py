@@ -118,7 +118,7 @@ def claim(experiment: Experiment) -> None:
         return
     platform = jax.default_backend()
     way = f"start Python with JAX_NUM_CPU_DEVICES={wanted}" if platform == "cpu" else "set JAX_PLATFORMS=cpu"
-    told = f"JAX has {have} here ({platform}); set {have}, or {way} for as many parts of the CPU"
+    told = f"JAX has {have} here ({platform}); set {have}, or {way} for as many virtual CPU devices"
     raise ConfigError(f"launcher.devices_per_worker={wanted}: {told}")
 
 

@@ -76,7 +76,7 @@ def inseparable(experiment: Experiment) -> str | None:
         return "it evaluates more than the center"
     layout = shapes(experiment)
     if not all(_alike(tree, layout.params) for tree in (layout.message, layout.reply)):
-        return "its messages are no such trees as the parameters, so they cannot be cut like them"
+        return "its messages lack the structure of the parameters, so they cannot be sharded"
     declared = rules.server.elementwise
     if not declared and rules.worker.sends == "gradient" and (setting := local.coupling(experiment.config["local"])):
         return f"{setting} needs whole arrays at the server, and each has only a shard"

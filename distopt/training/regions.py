@@ -140,7 +140,7 @@ class Regions:
         """
         region = self._region[delivery.worker]
         if region in self._held:
-            early = f"worker {delivery.worker} commits while the server of its region waits for the one above"
+            early = f"worker {delivery.worker} commits while the server of its region waits for the global one"
             raise ResultsError(f"launcher.trace: {early}; take the order of a run")
         server = self._regions[region]
         applied = server.deliver(delivery)

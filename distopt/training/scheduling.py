@@ -80,12 +80,12 @@ def follow(
         raise ConfigError(f"schedule.clock={clock}: {named} takes its steps at the server; set schedule.clock=updates")
     if optimizer.peers and clock in ("updates", "samples"):
         raise ConfigError(
-            f"schedule.clock={clock}: {named} lets workers exchange with each other, and nobody counts for all; set "
+            f"schedule.clock={clock}: {named} is decentralized and has no global step count; set "
             "schedule.clock=steps or share"
         )
     if optimizer.above and clock in ("updates", "samples"):
         raise ConfigError(
-            f"schedule.clock={clock}: {named} has a server in each region, and none counts for all; set "
+            f"schedule.clock={clock}: {named} has regional servers and no global step count; set "
             "schedule.clock=steps or share"
         )
     if clock == "updates" and not schedule.length and reach["steps"] < math.inf and _by_speed(config, optimizer):

@@ -53,8 +53,8 @@ def bring(data: Dataset | None, folder: str, settings: Mapping[str, Any], truste
         return data
     teacher, info = _read(Path(folder))
     if data is None or data.kind not in LESSONS:
-        has = f"no teacher is heard on {models.WORDS[data.kind] if data else 'dataset=none'}"
-        has = "a text has too many tokens to hear it on each" if data and data.kind == "tokens" else has
+        has = f"distillation does not support {models.WORDS[data.kind] if data else 'dataset=none'}"
+        has = "distillation does not support text" if data and data.kind == "tokens" else has
         raise ConfigError(f"teacher={folder}: {has}; choose data with {' or '.join(LESSONS)}, or leave teacher out")
     if not trusted:
         trust.require(teacher.folder, {"model": teacher.config["model"]}, "trust_code=true")
@@ -134,8 +134,8 @@ def _check_samples(teacher: Teacher, info: Mapping[str, Any], data: Dataset) -> 
     if its != mine:
         learnt = f"dataset={teacher.config['dataset']['name']} with {_words(*its)}"
         raise ConfigError(
-            f"teacher={teacher.folder}: learnt from {learnt}; dataset={data.name} has {_words(*mine)}, and a teacher "
-            "must know the like"
+            f"teacher={teacher.folder}: learnt from {learnt}; dataset={data.name} has {_words(*mine)}, and they must "
+            "match"
         )
 
 

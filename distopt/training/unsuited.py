@@ -33,7 +33,7 @@ def unsuited(config: Mapping[str, Any], data: Dataset | None, task: Task, optimi
     if optimizer.worker.steps.passes:
         without = {"clip_norm": "null", "max_norm": "null", "weight_decay": "0"}
         problems += [
-            f"local.{key}={value}: optimizer={config['optimizer']['name']} takes no steps of a local method; set "
+            f"local.{key}={value}: optimizer={config['optimizer']['name']} takes no steps of an inner optimizer; set "
             f"local.{key}={none}"
             for key, none in without.items()
             if (value := config["local"].get(key))
@@ -43,7 +43,7 @@ def unsuited(config: Mapping[str, Any], data: Dataset | None, task: Task, optimi
     if config["label_smoothing"] and (data is None or data.kind not in ("classes", "tokens")):
         problems.append(f"label_smoothing={config['label_smoothing']}: the data have no classes; set it to 0")
     if config["attack"]["name"] == "label_flip" and (data is None or data.kind != "classes"):
-        problems.append("attack=label_flip: the data have no classes to mistake; set attack=sign_flip or another one")
+        problems.append("attack=label_flip: the data have no labels to flip; set attack=sign_flip or another one")
     return problems
 
 
@@ -64,7 +64,7 @@ def _unserved(config: Mapping[str, Any], optimizer: DistributedOptimizer) -> lis
 def _unsettled(config: Mapping[str, Any], synchrony: Synchrony) -> list[str]:
     """Return a problem for each setting that needs workers between two exchanges, if fragments keep some in one."""
     if synchrony.overlap:
-        given, why = f"fragments.overlap={synchrony.overlap}", "replies may still be on their way"
+        given, why = f"fragments.overlap={synchrony.overlap}", "replies may be in flight"
     elif synchrony.rejoins:
         given, why = f"fragments.count={config['fragments']['count']}", "late workers wait for the next fragment"
     else:
@@ -94,7 +94,7 @@ def _afresh(config: Mapping[str, Any], synchrony: Synchrony) -> list[str]:
         "on_bad_commit": (config["on_bad_commit"], ("stop", "drop")),
     }
     return [
-        f"fragments.count={count} {key}={value}: who starts afresh does not know which fragment the others are at; set "
+        f"fragments.count={count} {key}={value}: a restarted worker does not know which fragment is due; set "
         f"fragments.count=1, or leave {key} out"
         for key, (value, fine) in settings.items()
         if value not in fine
@@ -150,7 +150,7 @@ def _odd_norms(config: Mapping[str, Any], task: Task) -> list[str]:
     """Return a problem for each norm that the batches or the model do not suit."""
     problems, settings = [], config["model"]
     if (norm := settings.get("norm")) in BATCHED and config["batch_size"] == 1:
-        told = "a batch of one sample has no spread; take batch_size > 1 or model.norm=group"
+        told = "a batch of one sample has no variance; take batch_size > 1 or model.norm=group"
         problems.append(f"model.norm={norm}: {told}")
     if (radius := config["local"].get("max_norm")) is not None:
         params, _ = task.initial

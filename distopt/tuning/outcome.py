@@ -54,5 +54,5 @@ def _row(tuned: Tuned, goal: Goal, name: str) -> dict[str, Any]:
         "failed": sum(not np.isfinite([goal.value(run) for run in runs]).all() for runs in tuned.trials.values()),
         "samples": sum(run.summary["samples"] for run in runs),
         "time_s": float(np.mean(times)) if times else float("nan"),
-        "setting": " ".join(tuned.chosen or ()) if tuned.chosen is not None else "no trial is worth anything",
+        "setting": " ".join(tuned.chosen or ()) if tuned.chosen is not None else "no successful trial",
     }

@@ -226,7 +226,7 @@ def test_runs_whose_exchanges_cannot_be_measured_are_refused(tmp_path):
         with pytest.raises(ResultsError, match=f"let workers wait.*repeat it with {way}"):
             call(folders.write(tmp_path / way, settings=settings | change))
     told = folders.info(peering={"meetings": False, "lag": 0, "whole": None})
-    with pytest.raises(ResultsError, match="exchanged with neighbours"):
+    with pytest.raises(ResultsError, match="is decentralized"):
         call(folders.write(tmp_path / "neighbours", settings=settings, facts=told))
 
 

@@ -123,7 +123,7 @@ def test_sizes_may_be_written_as_powers_of_ten(capsys):
 def test_what_is_no_size_is_told_in_plain_words(capsys, size):
     with pytest.raises(SystemExit):
         main(["predict", "--samples", size])
-    assert f"--samples: {size} is no " in capsys.readouterr().err
+    assert f"--samples: {size} is not a " in capsys.readouterr().err
 
 
 def test_what_a_prediction_leaves_out_is_told(capsys):

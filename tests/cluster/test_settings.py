@@ -150,5 +150,5 @@ def test_a_trace_needs_a_file(settings):
         Cluster.from_settings(change(change(settings, "step.law", "trace"), "step.trace", "nowhere.csv"))
     assert "needs cluster.step.trace" in check_settings(change(settings, "step.law", "trace"))[0]
     assert "makes nobody slower" in check_settings(change(settings, "stragglers.chance", 0.5))[0]
-    assert "needs a law that varies" in check_settings(change(settings, "server.cv", 0.5))[0]
+    assert "needs a random distribution" in check_settings(change(settings, "server.cv", 0.5))[0]
     assert "needs cluster.step.law=trace" in check_settings(change(settings, "step.trace", "times.csv"))[0]

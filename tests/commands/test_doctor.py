@@ -35,7 +35,7 @@ def test_every_pattern_is_measured_and_the_file_is_a_cluster(tmp_path: Path) -> 
 @pytest.mark.parametrize(
     ("arguments", "code", "said"),
     [
-        (["--network", "--processes", "1"], 2, "1 has nobody to speak to"),
+        (["--network", "--processes", "1"], 2, "1 process has no peer"),
         (["--network", "--address", "127.0.0.1:1"], 1, "127.0.0.1:1: nobody answers there"),
         (["--processes", "3"], 1, "--processes: only with --network"),
     ],

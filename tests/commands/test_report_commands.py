@@ -86,7 +86,7 @@ def test_compare_over_a_grid(tmp_path, capsys, table, first):
     assert lines[0].startswith(first)
     assert len(lines) == 3
     assert call(compare, tmp_path, "--table", table) == 0
-    assert {"profile": "workloads", "sensitivity": "share of the grid"}[table] in capsys.readouterr().out
+    assert {"profile": "workloads", "sensitivity": "fraction of the grid"}[table] in capsys.readouterr().out
     call(compare, tmp_path, "--format", "json")
     assert len(json.loads(capsys.readouterr().out)[table]) == 2
 

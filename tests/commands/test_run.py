@@ -50,7 +50,7 @@ def test_an_interrupted_sweep_says_how_to_go_on(tmp_path: Path) -> None:
         assert command.end() == 130
         lines = command.output.splitlines()
     words = " ".join([*SWEEP[:-1], "stop.updates=10,100000000,20", "'output=my results'"])
-    assert f"interrupted; to go on: distopt {words}" in lines
+    assert f"interrupted; to resume: distopt {words}" in lines
     assert "6 runs: 1 stopped, 1 interrupted, 4 not started" in lines
     assert "Traceback" not in "".join(lines)
 
@@ -66,7 +66,7 @@ def test_options_stand_where_they_like_and_failures_decide_the_exit_code(tmp_pat
     assert len(results(ended.stdout)) == 2
     assert "failed: model.start=[1]: " in ended.stderr
     assert ended.stdout.splitlines()[-1] == "3 runs: 2 stopped, 1 failed"
-    table = ended.stdout[ended.stdout.index("why there is none") :]
+    table = ended.stdout[ended.stdout.index("folder or error") :]
     assert [words in table for words in ("model.start=[1,2]", "model.start=[1] ", "model.start=[2,1]")] == [True] * 3
 
 

@@ -105,7 +105,7 @@ def test_damaged_images(tmp_path: Path, damage: Callable[[bytes], bytes], told: 
 def test_damaged_compression(tmp_path: Path, damage: Callable[[bytes], bytes]) -> None:
     file = write(tmp_path, contents()) / "t10k-images-idx3-ubyte.gz"
     file.write_bytes(damage(file.read_bytes()))
-    with pytest.raises(DataError, match=r"t10k-images-idx3-ubyte\.gz: cannot be read.*fetch it anew"):
+    with pytest.raises(DataError, match=r"t10k-images-idx3-ubyte\.gz: cannot be read.*download it again"):
         datasets.load({"name": "mnist", "root": str(tmp_path)})
 
 

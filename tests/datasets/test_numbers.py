@@ -79,9 +79,7 @@ def test_regression_is_learnt_compared_and_repeated(tmp_path: Path, optimizer: s
 def test_models_and_shards_that_need_classes_are_refused(tmp_path: Path) -> None:
     file = save(FRAME, tmp_path / "t.csv")
     data = ["launcher=sim", "dataset=csv", f"dataset.file={file}", "dataset.label=price", "dataset.kind=numbers"]
-    told = (
-        r"model=logistic takes samples with a class \(.*; the data set has samples with a number.*, for model=mlp, cnn"
-    )
+    told = r"model=logistic takes classification samples \(.*; the data set has regression.*, for model=mlp, cnn"
     with pytest.raises(ConfigError, match=told):
         distopt.run([*data, "model=logistic"])
     with pytest.raises(ConfigError, match=r"dataset.partition=label: the data have no labels"):

@@ -131,5 +131,5 @@ def test_a_process_that_has_begun_with_fewer_devices_says_how_to_get_more(tmp_pa
         "distopt.run(['launcher=sim', 'launcher.devices_per_worker=3', 'steps=1', 'epochs=null'])"
     )
     ended = subprocess.run([sys.executable, "-c", code], cwd=tmp_path, capture_output=True, text=True, timeout=LIMIT_S)
-    assert "set 1, or start Python with JAX_NUM_CPU_DEVICES=3 for as many parts of the CPU" in ended.stderr
+    assert "set 1, or start Python with JAX_NUM_CPU_DEVICES=3 for as many virtual CPU devices" in ended.stderr
     assert not list(tmp_path.iterdir())

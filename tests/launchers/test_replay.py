@@ -162,7 +162,7 @@ def test_a_run_on_gpus_is_the_same_within_a_tolerance(tmp_path: Path, capsys: py
 def test_a_tolerance_is_a_finite_number_from_0_on(capsys: pytest.CaptureFixture[str], tolerance: str) -> None:
     with pytest.raises(SystemExit):
         main(["replay", "run", "--tolerance", tolerance])
-    assert f"{tolerance} is no finite number >= 0" in capsys.readouterr().err
+    assert f"{tolerance} is not a finite number >= 0" in capsys.readouterr().err
 
 
 def test_a_run_without_commits_is_refused_with_its_status(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:

@@ -86,12 +86,12 @@ def test_settings_that_make_no_sense(settings: dict[str, Any], told: str) -> Non
         (
             "cnn",
             "pydoc",
-            r"model=cnn takes samples with a class \(dataset=digits\) or .*; the data set has a text, for model=gpt",
+            r"model=cnn takes classification samples \(dataset=digits\) or .*; the data set has a text, for model=gpt",
         ),
         (
             "gpt",
             "digits",
-            r"model=gpt takes a text \(dataset=pydoc\); the data set has samples with a class, for model=mlp",
+            r"model=gpt takes a text \(dataset=pydoc\); the data set has classification samples, for model=mlp",
         ),
     ],
 )

@@ -205,7 +205,7 @@ def test_both_engines_and_a_replay_agree(tmp_path: Path, optimizer: str, norm: s
         (["model.activation=[relu]"], r"model.activation=\['relu'\] must be one of relu"),
         (["model.activation=swish"], "model.activation=swish must be one of relu, tanh, gelu, maxout"),
         (["model.dropout_input=1"], r"model.dropout_input=1 must be a number >= 0 and < 1"),
-        (["model.norm=batch", "batch_size=1"], "model.norm=batch: a batch of one sample has no spread"),
+        (["model.norm=batch", "batch_size=1"], "model.norm=batch: a batch of one sample has no variance"),
         (["model.norm=whitening", "batch_size=1"], "model.norm=whitening: a batch of one .* or model.norm=group"),
     ],
 )

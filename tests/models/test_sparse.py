@@ -92,5 +92,5 @@ def test_dropped_inputs_are_features_that_are_there() -> None:
 def test_models_that_take_no_sparse_features_name_those_that_do() -> None:
     with pytest.raises(ConfigError, match=r"model=mlp_thesis takes no sparse features; .*, for model=mlp, logistic"):
         models.build({"name": "mlp_thesis"}, (784,), 10, sparse=True)
-    with pytest.raises(ConfigError, match=r"takes samples with a number .*; the data set has samples with a class"):
+    with pytest.raises(ConfigError, match=r"takes regression samples .*; the data set has classification samples"):
         models.build({"name": "linear"}, (784,), 10, sparse=True)

@@ -68,7 +68,7 @@ def test_the_average_is_evaluated_beside_the_center_and_changes_nothing(tmp_path
     ("optimizer", "top", "word"),
     [
         ("ensemble", {}, "evaluate.average=ema optimizer=ensemble: it evaluates an ensemble"),
-        ("dpsgd", {"topology": {"name": "ring"}, "workers": 3}, "nobody has a center"),
+        ("dpsgd", {"topology": {"name": "ring"}, "workers": 3}, "has no center"),
     ],
 )
 def test_without_a_center_there_is_no_average(optimizer: str, top: dict[str, Any], word: str) -> None:

@@ -95,7 +95,7 @@ def test_commits_that_join_an_update_are_of_one_fragment() -> None:
 @pytest.mark.parametrize("optimizer", ["aeasgd", "dpsgd", "synchronous"])
 def test_rules_that_do_not_send_updates_alone_are_refused(optimizer: str) -> None:
     settings = {"aeasgd": {"rho": 1.0, "elastic_learning_rate": 0.1}, "dpsgd": {"order": "atc"}}.get(optimizer)
-    with pytest.raises(ConfigError, match=f"fragments of optimizer={optimizer}: its workers"):
+    with pytest.raises(ConfigError, match=f"fragments of optimizer={optimizer}: (its workers|it is decentralized)"):
         experiment(optimizer, settings=settings, fragments=cut(2), workers=4)
 
 
@@ -165,10 +165,10 @@ def test_steps_hide_what_an_exchange_takes(tmp_path: Path) -> None:
     [
         (["fragments.overlap=10"], "a window has 10 steps"),
         (["fragments.overlap=2", "checkpoint.every=5"], "leave checkpoint.every out"),
-        (["fragments.count=2", "compression=int8"], "several things that belong together"),
+        (["fragments.count=2", "compression=int8"], "multi-part messages"),
         (["fragments.count=2", "attack=noise", "attack.attackers=1"], "leave attack=noise out$"),
         (["fragments.count=2", "cluster.failures.mean_time_s=1"], "leave cluster.failures.mean_time_s out"),
-        (["fragments.count=2", "on_bad_commit=restart"], "which fragment the others are at"),
+        (["fragments.count=2", "on_bad_commit=restart"], "which fragment is due"),
         (["fragments.blend=0.5", "optimizer=ensemble"], "something else than the center"),
     ],
 )

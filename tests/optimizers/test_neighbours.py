@@ -313,13 +313,13 @@ def met(order: str, share: float, **values: float) -> tuple[float, float]:
 @pytest.mark.parametrize(
     ("name", "topology", "workers", "told"),
     [
-        ("d2", {"name": "ring"}, 4, "the smallest eigenvalue of the weights is -0.333 and must be above -1/3"),
-        ("d2", {"name": "hypercube"}, 8, "eigenvalue of the weights is -0.500 .*optimizer=exact_diffusion"),
+        ("d2", {"name": "ring"}, 4, "the smallest eigenvalue of the mixing matrix is -0.333 and must be above -1/3"),
+        ("d2", {"name": "hypercube"}, 8, "eigenvalue of the mixing matrix is -0.500 .*optimizer=exact_diffusion"),
         ("d2", {"name": "one_peer"}, 8, "the same graph in each round"),
-        ("d2", {"name": "exponential"}, 8, "edges have a direction"),
+        ("d2", {"name": "exponential"}, 8, "an undirected graph"),
         ("choco", {"name": "pairs"}, 8, "the same graph in each round; set topology=ring"),
-        ("choco", {"name": "exponential"}, 8, "edges have a direction; set topology=ring"),
-        ("adpsgd", {"name": "exponential"}, 8, "edges have a direction; set topology=ring"),
+        ("choco", {"name": "exponential"}, 8, "an undirected graph; set topology=ring"),
+        ("adpsgd", {"name": "exponential"}, 8, "an undirected graph; set topology=ring"),
     ],
 )
 def test_a_graph_that_does_not_suit_the_method_is_refused(
@@ -368,7 +368,7 @@ def test_without_a_server_nobody_refuses_commits() -> None:
     ("others", "told"),
     [
         ({"compression": {"name": "sign", "error_feedback": True}}, "set compression=none, or optimizer=choco"),
-        ({"diagnostics": ["progress"]}, "no center goes anywhere; set diagnostics=null"),
+        ({"diagnostics": ["progress"]}, "has no center; set diagnostics=null"),
     ],
 )
 def test_what_needs_a_server_is_refused(others: dict[str, Any], told: str) -> None:

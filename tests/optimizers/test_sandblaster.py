@@ -158,7 +158,7 @@ def test_portions_that_miss_samples_and_workers_without_a_portion_are_told() -> 
 
 @pytest.mark.parametrize("key", ["clip_norm", "max_norm", "weight_decay"])
 def test_settings_of_a_local_method_that_would_have_no_effect_are_refused(key: str) -> None:
-    with pytest.raises(ConfigError, match=rf"local\.{key}=0\.5: .* takes no steps of a local method"):
+    with pytest.raises(ConfigError, match=rf"local\.{key}=0\.5: .* takes no steps of an inner optimizer"):
         experiment("sandblaster", settings=SETTINGS, local=SGD | {key: 0.5})
 
 

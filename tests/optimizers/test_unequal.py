@@ -276,5 +276,5 @@ def test_a_correction_finds_the_state_of_its_rule_below_what_wraps_it(wrap: Any)
 def test_several_things_in_a_message_are_not_compressed() -> None:
     compression = {"name": "int8", "error_feedback": True}
     config = {"optimizer": {"name": "scaffold", "window": 1, "learning_rate": 1.0}, "compression": compression}
-    with pytest.raises(ConfigError, match="several things that belong together"):
+    with pytest.raises(ConfigError, match="multi-part messages"):
         optimizers.from_config(config, optax.sgd(0.1))

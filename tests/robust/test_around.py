@@ -117,10 +117,10 @@ def test_who_learns_from_wrong_labels_learns_the_opposite() -> None:
 
 
 REFUSED = [
-    ("fold=median optimizer=adag", "each update is of one message"),
-    ("fold=median optimizer=synchronous workers=1", "each update is of one message"),
+    ("fold=median optimizer=adag", "needs several commits"),
+    ("fold=median optimizer=synchronous workers=1", "needs several commits"),
     ("fold=krum optimizer=easgd", "an elastic server answers each worker by itself"),
-    ("fold=median optimizer=dpsgd topology=ring", "its workers exchange with each other"),
+    ("fold=median optimizer=dpsgd topology=ring", "it is decentralized"),
     ("fold=median optimizer=omnivore", "of one group of workers each"),
     ("fold=krum optimizer=averaging", "4 messages make an update, and it needs 5"),
     ("fold=trimmed_mean fold.faulty=2 optimizer=averaging", "it needs 5 to leave a majority"),
@@ -130,7 +130,7 @@ REFUSED = [
     ("attack=sign_flip optimizer=averaging attack.attackers=[1,4]", "no such workers, the last one is 3"),
     ("attack=sign_flip optimizer=averaging attack.attackers=[1,1]", "must be a number of workers, or a list"),
     ("attack=alie optimizer=averaging attack.attackers=3", "are a majority, which need not hide"),
-    ("attack=ipm optimizer=adag attack.attackers=1", "each update is of one message"),
+    ("attack=ipm optimizer=adag attack.attackers=1", "needs several commits"),
 ]
 
 
@@ -146,7 +146,7 @@ def test_what_does_not_fit_is_refused_in_a_line(overrides: str, said: str) -> No
 def test_compressed_replies_leave_messages_as_they_are() -> None:
     chosen = "optimizer=diloco fold=median attack=sign_flip attack.attackers=1 compression=both"
     validate(compose(f"{chosen} compression@compression.commits=none"))
-    with pytest.raises(ConfigError, match="compressed messages cannot be compared"):
+    with pytest.raises(ConfigError, match="needs uncompressed messages"):
         validate(compose(chosen))
 
 

@@ -172,7 +172,7 @@ def test_what_would_be_another_run_is_refused(tmp_path: Path) -> None:
             distopt.run([f"resume={folder}"])
     (folder / "run.json").write_text(json.dumps(info))
     lock = Lock(folder)
-    with pytest.raises(ResultsError, match="still going on"):
+    with pytest.raises(ResultsError, match="still in progress"):
         distopt.run([f"resume={folder}"])
     lock.release()
     assert before.keys() == {path for path in folder.rglob("*") if path.is_file()}

@@ -215,7 +215,7 @@ def test_what_another_process_makes_comes_last_and_is_made_if_that_one_ends_with
     ends, told = sweep(tmp_path, "batch_size=1,2,3", ended=note, processes=processes)
     assert [(end.status, end.before) for end in ends] == [("stopped", False)] * 3
     assert order[-1] == "batch_size=1"
-    assert "waiting for what another process is making: batch_size=1" in told
+    assert "waiting for runs of another process: batch_size=1" in told
 
 
 @pytest.mark.thorough
@@ -243,7 +243,7 @@ def test_a_run_with_a_name_that_was_cut_off_is_made_anew_and_the_old_one_kept(tm
     change(ends[0].folder, status="interrupted")
     ends, told = sweep(tmp_path, "name=mine")
     assert (ends[0].status, ends[0].folder) == ("stopped", tmp_path / "mine")
-    assert "mine is made anew; what was there is kept as mine-before" in told
+    assert "mine is repeated; what was there is kept as mine-before" in told
     assert (tmp_path / "mine-before" / "run.json").is_file()
 
 
@@ -265,7 +265,7 @@ def test_seeds_that_train_together_wait_for_the_one_that_is_made_elsewhere(
     ends, told = sweep(tmp_path, "seed=6,7,8")
     assert [end.status for end in ends] == ["stopped"] * 3
     assert len(slept) == 3
-    assert told.count("waiting for what another process is making") == 1
+    assert told.count("waiting for runs of another process") == 1
 
 
 @pytest.mark.thorough

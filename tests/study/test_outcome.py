@@ -83,9 +83,9 @@ def test_the_answers_say_how_sure_they_are(found: Outcome, results: list[Result]
     assert answers(found) == [
         "**adag needs at most 1.11 times as long as the fastest on every workload**; next: agn (2 times).",
         "First at the target, of 3 workloads: adag on 2; agn on 1.",
-        "Surely faster than agn: nobody.",
-        "Surely slower: easgd (misses the target in most runs).",
-        "For adag these runs cannot tell.",
+        "Significantly faster than agn: none.",
+        "Significantly slower: easgd (misses the target in most runs).",
+        "For adag the difference is not significant.",
     ]
     assert failures(results) == ["easgd cannot run on c: optimizer=easgd: cannot."]
 
@@ -113,7 +113,7 @@ def test_each_workload_has_its_winners(found: Outcome) -> None:
 
 def test_a_single_optimizer_is_compared_with_nobody() -> None:
     found = judge([result("a", {"agn": 1.0})])
-    assert answers(found) == ["Who is faster cannot be told: no two optimizers ran on the same workload."]
+    assert answers(found) == ["Undetermined: no two optimizers ran on the same workload."]
     assert winners(found)["first"].tolist() == ["agn"]
     assert not len(found.races)
     assert "p_holm" in found.races

@@ -68,7 +68,7 @@ def test_there_is_no_advice_for_a_run_to_resume(capsys: pytest.CaptureFixture[st
 def test_without_data_nobody_takes_the_most_samples(capsys: pytest.CaptureFixture[str]) -> None:
     words = ["workers=2", "optimizer=downpour,synchronous", "launcher=sim", "dataset=none", "model=booth"]
     assert main(["advise", *words, "stop.updates=6", "--format", "json"]) == 0
-    assert "samples per second" not in capsys.readouterr().out
+    assert "highest throughput" not in capsys.readouterr().out
 
 
 def test_the_reference_of_a_study_need_not_be_its_first_optimizer(

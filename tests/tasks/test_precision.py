@@ -83,7 +83,7 @@ def test_a_run_learns_as_in_float32_and_its_replay_has_the_same_bits(tmp_path: P
         (["model=logistic", "model.l2=0.1", "model.optimum=true"], "model.optimum=true measures how far away the opti"),
         (
             ["+dataset.kind=numbers"],
-            "samples with a number to predict need more than 8 significant bits; set model.pre",
+            "regression samples need more than 8 significant bits; set model.pre",
         ),
         (["model=booth", "dataset=none", "steps=1"], "model.precision: no such key"),
     ],

@@ -67,7 +67,7 @@ def test_an_optimizer_with_a_server_has_no_topology() -> None:
     with pytest.raises(ConfigError) as caught:
         validate(compose(["optimizer=adag", "topology=torus"]))
     assert caught.value.problems == [
-        "topology=torus optimizer=adag: its workers exchange with a server, not with each other; leave topology out"
+        "topology=torus optimizer=adag: it uses a parameter server and is not decentralized; leave topology out"
     ]
 
 
@@ -84,7 +84,7 @@ def test_an_optimizer_without_a_server_has_one() -> None:
     with pytest.raises(ConfigError) as caught:
         validate(compose(["optimizer=dpsgd", "topology=none"]))
     assert caught.value.problems == [
-        "topology=none optimizer=dpsgd: its workers exchange with each other; set topology=ring or another one"
+        "topology=none optimizer=dpsgd: it is decentralized; set topology=ring or another one"
     ]
 
 

@@ -97,7 +97,7 @@ def test_a_tracker_that_fails_is_closed_and_dropped_and_the_others_go_on(
     assert len(sound.rows) > 8
     assert broken.ends == (["interrupted"] if call == "log" else [])
     if call != "finish":  # which comes after run.json is written
-        assert "trackers=wandb is dropped, the run goes on: OSError: no room left" in finished.info["warnings"]
+        assert "trackers=wandb is dropped, the run continues: OSError: no room left" in finished.info["warnings"]
         assert broken.rows == []
 
 

@@ -111,7 +111,7 @@ def test_an_actor_hosts_one_worker_and_has_its_devices() -> None:
 @pytest.mark.parametrize(
     ("settings", "cpus", "words"),
     [
-        ({"workers_per_actor": 2}, 8, "launcher.workers_per_actor=2: workers that share devices would wait"),
+        ({"workers_per_actor": 2}, 8, "launcher.workers_per_actor=2: workers that share devices could deadlock"),
         ({"gpus_per_actor": 0.5}, 8, "launcher.gpus_per_actor=0.5: an actor needs a GPU for each device"),
         ({}, 2, "3 workers in 3 actors need 3 CPU, there are 2 CPU: lower workers, launcher.cpus_per_actor or"),
     ],

@@ -201,9 +201,9 @@ def test_numbers_of_another_scale_have_another_teacher(tmp_path: Path) -> None:
 
 
 def test_functions_and_texts_have_no_teachers(copy: Path, tmp_path: Path) -> None:
-    with pytest.raises(ConfigError, match="no teacher is heard on dataset=none"):
+    with pytest.raises(ConfigError, match="distillation does not support dataset=none"):
         student(copy, "model=beale", "dataset=none", "stop.updates=3")
-    with pytest.raises(ConfigError, match="a text has too many tokens to hear it on each"):
+    with pytest.raises(ConfigError, match="distillation does not support text"):
         student(copy, "model=gpt", "dataset=pydoc")
     function = [*TINY, "model=beale", "dataset=none", "stop.updates=3", "optimizer=adag"]
     with pytest.raises(ConfigError, match="model=beale learnt from no data"):

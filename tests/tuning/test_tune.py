@@ -49,7 +49,7 @@ def test_halving_gives_two_thirds_of_the_trials_up_twice(capsys: pytest.CaptureF
 def test_an_optimizer_that_always_diverges_is_told(capsys: pytest.CaptureFixture[str], tmp_path: Path) -> None:
     code, told = tune(capsys, tmp_path, "optimizer=agn", "local.learning_rate=1e9", "trials=1")
     assert code == 1
-    assert (told["rows"][0]["setting"], told["rows"][0]["failed"]) == ("no trial is worth anything", 1)
+    assert (told["rows"][0]["setting"], told["rows"][0]["failed"]) == ("no successful trial", 1)
 
 
 def test_the_next_one_takes_the_place_of_a_reference_that_always_diverges(
@@ -59,7 +59,7 @@ def test_the_next_one_takes_the_place_of_a_reference_that_always_diverges(
     assert main(["tune", *SMALL, f"output={tmp_path}", *words]) == 1
     told = capsys.readouterr()
     assert "within=reference: no trial of diloco has finished; agn takes its place" in told.err
-    assert "no trial is worth anything" in told.out
+    assert "no successful trial" in told.out
 
 
 @pytest.mark.parametrize(
@@ -74,7 +74,7 @@ def test_the_next_one_takes_the_place_of_a_reference_that_always_diverges(
             ["dataset=digits", "model=logistic", "target=95"],
             "metric=accuracy target=95 must be a number > 0 and <= 1",
         ),
-        (["cluster.network.collective=ring"], "cluster.network.collective=ring: it needs updates that take and answer"),
+        (["cluster.network.collective=ring"], "cluster.network.collective=ring: all-reduce needs a barrier"),
         (
             ["fold=median", "optimizer=fednova", "workers=3"],
             "fold=median optimizer=fednova: its update needs each commit by itself",

@@ -1,5 +1,5 @@
 # @package _global_
-# a perceptron on handwritten digits of which each worker has few classes
+# an MLP on non-IID digits: each worker has few classes
 defaults:
   - override /dataset: digits
   - override /model: mlp

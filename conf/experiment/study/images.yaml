@@ -1,5 +1,5 @@
 # @package _global_
-# a residual network with batch normalisation on small images
+# a ResNet with batch normalisation on small images
 defaults:
   - override /dataset: digits
   - override /model: resnet

@@ -1,5 +1,5 @@
 # @package _global_
-# a convex problem with a known optimum: logistic regression on texts as sets of words, which are sparse features
+# a convex problem with a known optimum: logistic regression on sparse bag-of-words features
 defaults:
   - override /dataset: zipf
   - override /model: logistic

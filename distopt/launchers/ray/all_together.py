@@ -44,7 +44,7 @@ def check(experiment: Experiment) -> None:
     problems = []
     several = rules.peers or rules.above or not synchrony.barrier(experiment.workers)
     if several or synchrony.period > 1 or synchrony.start_after:
-        told = "not every update takes and answers a commit of every worker; choose a synchronous optimizer"
+        told = "all-reduce needs a barrier over all workers; choose a synchronous optimizer"
         problems.append(f"optimizer={name}: {told}")
     elif why := apart(experiment) or apart(experiment._replace(optimizer=_whole(experiment))):
         problems.append(f"optimizer={name}: {why}")
@@ -53,7 +53,7 @@ def check(experiment: Experiment) -> None:
     if (what := config["on_bad_commit"]) != "stop":
         problems.append(f"on_bad_commit={what}: a sum cannot leave a commit out; set on_bad_commit=stop")
     if (what := config["launcher"]["on_worker_loss"]) != "fail":
-        told = "workers cannot add up commits without a lost one; set launcher.on_worker_loss=fail"
+        told = "all-reduce cannot continue without a lost worker; set launcher.on_worker_loss=fail"
         problems.append(f"launcher.on_worker_loss={what}: {told}")
     if (servers := config["launcher"]["servers"]) != 1:
         problems.append(f"launcher.servers={servers}: there is none; set launcher.servers=1")

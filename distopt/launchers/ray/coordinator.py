@@ -154,7 +154,7 @@ class Coordinator(ParameterServer):
     def break_off(self, update: int, reason: str) -> None:
         """End training because a worker could not make an update with the others."""
         self._end("failed", None)
-        self._ended = "failed", f"update {update}: workers lost each other while they added up their commits: {reason}"
+        self._ended = "failed", f"update {update}: all-reduce failed: {reason}"
 
     def lose(self, workers: list[int], incarnation: int, reason: str) -> bool:
         """Give up lost workers; return whether the others needed them."""

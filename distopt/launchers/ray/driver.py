@@ -83,7 +83,7 @@ class Crew:
         strategy = experiment.config["launcher"]["placement"]
         require_room(strategy, self.layout, self._ray.nodes())
         self._actors = Actors(self._ray, experiment, self.layout)
-        self._wait(self._actors.reserved(), "free places on the cluster")
+        self._wait(self._actors.reserved(), "free resources on the cluster")
         here, nodes = self._ray.get_runtime_context().get_node_id(), self._actors.nodes()
         homes = server_nodes(experiment, self.layout, nodes, here, self._ray.nodes())
         self._compare({*nodes, *homes} - {here})

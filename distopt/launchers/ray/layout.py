@@ -106,13 +106,13 @@ def _check_devices(settings: Mapping[str, Any], devices: int) -> None:
     given = f"launcher.devices_per_worker={devices}"
     if settings["workers_per_actor"] not in (None, 1):
         raise ConfigError(
-            f"{given} launcher.workers_per_actor={settings['workers_per_actor']}: workers that share devices would "
-            "wait for each other in the middle of their exchanges; set launcher.workers_per_actor=null"
+            f"{given} launcher.workers_per_actor={settings['workers_per_actor']}: workers that share devices could "
+            "deadlock in collectives; set launcher.workers_per_actor=null"
         )
     if settings["gpus_per_actor"] not in (None, 0, devices):
         raise ConfigError(
             f"{given} launcher.gpus_per_actor={settings['gpus_per_actor']}: an actor needs a GPU for each device; "
-            "set launcher.gpus_per_actor=null, or 0 for parts of the CPU"
+            "set launcher.gpus_per_actor=null, or 0 for virtual CPU devices"
         )
 
 
@@ -121,8 +121,8 @@ def _check_together(settings: Mapping[str, Any]) -> None:
     given = "launcher.exchange=allreduce"
     if settings["workers_per_actor"] not in (None, 1):
         raise ConfigError(
-            f"{given} launcher.workers_per_actor={settings['workers_per_actor']}: processes add up one commit each; "
-            "set launcher.workers_per_actor=null"
+            f"{given} launcher.workers_per_actor={settings['workers_per_actor']}: all-reduce needs a process per "
+            "worker; set launcher.workers_per_actor=null"
         )
     if 0 < (settings["gpus_per_actor"] or 0) < 1:
         raise ConfigError(

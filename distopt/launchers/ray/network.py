@@ -158,6 +158,6 @@ def _answers(ray: Any, refs: list[Any]) -> list[Any]:
     try:
         return ray.get(refs, timeout=ANSWER_S)
     except GetTimeoutError:
-        raise DistoptError(f"processes did not hear each other for {ANSWER_S} seconds; is a line down?") from None
+        raise DistoptError(f"processes could not reach each other for {ANSWER_S} seconds; is a link down?") from None
     except RayError as error:
         raise DistoptError(f"a process failed: {cause(error)}") from None

@@ -39,7 +39,7 @@ def reach(nodes: Sequence[Mapping[str, Any]]) -> None:
         answers = list(pool.map(_silent, *zip(*places, strict=True)))
     if silent := [f"node {host} ({why})" for (host, _), why in zip(places, answers, strict=True) if why]:
         raise DistoptError(
-            f"launcher.address: no answer from the cluster's {', '.join(silent)}; mend the line, or end the node"
+            f"launcher.address: no answer from the cluster's {', '.join(silent)}; fix the network, or stop the node"
         )
 
 

@@ -246,8 +246,8 @@ class Registry(ParameterServer):
         left, graph = sorted(self._server.active), self._ledger.peering.topology
         if self._loss == "continue" and left and not graph.connected(left):
             which = f"worker {gone[0]}" if len(gone) == 1 else f"workers {', '.join(map(str, gone))}"
-            why = f"{which} left: without it topology={graph.name} falls apart"
-            self.end("failed", f"{why}; launcher.on_worker_loss=replace keeps it whole")
+            why = f"{which} left: without it topology={graph.name} is disconnected"
+            self.end("failed", f"{why}; launcher.on_worker_loss=replace keeps it connected")
 
     def final(self, index: int = -1) -> Params:
         """Return the mean of the last replicas."""

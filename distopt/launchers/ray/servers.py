@@ -25,7 +25,7 @@ def check(experiment: Experiment) -> None:
     if above and count > 1:
         raise ConfigError(f"launcher.servers={count} {given}: each region has one server; set launcher.servers=1")
     if experiment.peering:
-        raise ConfigError(f"{given}: workers that exchange with neighbours have no server; set launcher.servers=1")
+        raise ConfigError(f"{given}: decentralized training has no server; set launcher.servers=1")
     if count > experiment.parameters:
         raise ConfigError(f"{given}: the model has {experiment.parameters:,} parameters, and each needs one of its own")
     only = (

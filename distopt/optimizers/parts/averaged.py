@@ -42,9 +42,9 @@ def averaged(optimizer: DistributedOptimizer, kind: str, decay: float) -> Distri
     """
     server, result = optimizer.server, optimizer.result
     if optimizer.peers:
-        raise ValueError("its workers exchange with each other, and nobody has a center at every update")
+        raise ValueError("it is decentralized and has no center to average")
     if optimizer.above:
-        raise ValueError("its regions have centers of their own, and the one above them moves with few updates")
+        raise ValueError("its regions have centers of their own, and the global one moves with few updates")
     if result and result.members:
         raise ValueError("it evaluates an ensemble, and no center")
 

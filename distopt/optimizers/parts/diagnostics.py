@@ -39,7 +39,7 @@ def observed(optimizer: DistributedOptimizer, names: Sequence[str] | None) -> Di
     if not isinstance(names, list) or not all(name in NAMES for name in names):
         raise ValueError(f"{names} must be a list of some of {', '.join(NAMES)}, or null")
     if optimizer.peers:
-        raise ValueError("its workers exchange with each other, and no center goes anywhere; set diagnostics=null")
+        raise ValueError("it is decentralized and has no center; set diagnostics=null")
     kind, server = optimizer.worker.sends, optimizer.server
     if kind is None:
         raise ValueError("it does not say what its workers send; its author sets `WorkerRule.sends`")

@@ -215,11 +215,11 @@ def _unfit(optimizer: DistributedOptimizer) -> str | None:
     """Return why the workers of an optimizer cannot exchange fragments; None: they can."""
     worker, synchrony = optimizer.worker, optimizer.synchrony
     if optimizer.peers:
-        return "its workers exchange with each other; choose an optimizer with a server"
+        return "it is decentralized; choose an optimizer with a server"
     if optimizer.result:
         return "it evaluates something else than the center; choose diloco or averaging, for example"
     if worker.sends == "several" and worker.steps.takes == "local":
-        return "its workers send several things that belong together; leave attack=noise out"
+        return "its workers send multi-part messages; leave attack=noise out"
     if worker.sends not in ("delta", "parameters"):
         return "its workers send no updates or parameters that can be cut; choose diloco or averaging, for example"
     if worker.pull or worker.steps.takes != "local" or worker.steps.passes:

@@ -16,7 +16,7 @@ def averaging(topology: Topology, present: Sequence[int]) -> str | None:
     rows = [topology.weights(round, present).sum(axis=1) for round in range(topology.period or 1)]
     if np.allclose(rows, 1.0):
         return None
-    found = "in this directed graph the weights of what a worker hears do not sum to 1"
+    found = "in this directed graph the rows of the mixing matrix do not sum to 1"
     if len(present) == topology.workers:
         return f"{found}; set topology=ring, or optimizer=sgp"
     return (
@@ -28,9 +28,7 @@ def averaging(topology: Topology, present: Sequence[int]) -> str | None:
 def undirected(topology: Topology, present: Sequence[int]) -> str | None:
     """Need that two workers hear each other."""
     del present
-    return (
-        "its workers must hear each other, and edges have a direction; set topology=ring" if topology.directed else None
-    )
+    return "it needs an undirected graph; set topology=ring" if topology.directed else None
 
 
 def constant(topology: Topology, present: Sequence[int]) -> str | None:
@@ -47,6 +45,6 @@ def above_a_third(topology: Topology, present: Sequence[int]) -> str | None:
     if (least := topology.least_eigenvalue(0, present)) > BOUND + 1e-9:
         return None
     return (
-        f"the smallest eigenvalue of the weights is {least:.3f} and must be above -1/3, or the correction grows; set "
-        "optimizer=exact_diffusion, or topology=path"
+        f"the smallest eigenvalue of the mixing matrix is {least:.3f} and must be above -1/3, or the correction "
+        "grows; set optimizer=exact_diffusion, or topology=path"
     )

@@ -132,7 +132,7 @@ def caption(runs: Sequence[Run]) -> str:
     named = {"workers": "workers", "optimizer.window": "window", "batch_size": "batch size", "local.name": "local"}
     parts += [f"{word} {common[key]}" for key, word in named.items() if key in common]
     if common.get("clock") == "virtual":
-        parts.append(" ".join(["virtual time", *_law(common)]))
+        parts.append(" ".join(["simulated time", *_law(common)]))
     elif common.get("clock") == "wall":
         parts.append("wall clock")
     seeds = sorted({run.seed for run in runs})

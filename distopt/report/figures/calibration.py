@@ -99,7 +99,7 @@ def figure(real: Run, simulated: Run) -> Figure:
         _stairs(left, run.commits, name, look["color"], filled=name == "real")
         curve = convergence.curve(run.columns, metric.name, split)
         right.plot(curve.x, curve.y, label=name, linestyle="-" if name == "real" else "--", **look)
-    left.set(xlabel="staleness (updates)", ylabel="share of commits")
+    left.set(xlabel="staleness (updates)", ylabel="fraction of commits")
     left.xaxis.set_major_locator(MaxNLocator(6, integer=True))
     left.set_axisbelow(True)
     right.set(xlabel="training time (s)", ylabel=f"{split} {metric.name}")

@@ -29,11 +29,11 @@ from distopt.report.figures.style import (
 from distopt.runs.results import Run
 
 X_LABELS: dict[Axis, str] = {
-    "samples": "samples drawn by all workers",
+    "samples": "samples processed by all workers",
     "bytes": "data sent, up and down",
     "epochs": "epochs",
 }
-CLOCKS = {"virtual": "virtual time (s)", "wall": "wall-clock time (s)"}
+CLOCKS = {"virtual": "simulated time (s)", "wall": "wall-clock time (s)"}
 LINES = ("-", "--")
 SCORES = ("accuracy", "auc", "f1", "r2", "ndcg_at_10", "hit_at_10")  # metrics whose best value is 1
 

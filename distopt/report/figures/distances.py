@@ -39,7 +39,7 @@ def distance_figure(configurations: Sequence[Configuration]) -> Figure | None:
             axes.plot([], [], **look)
     finished = [own for own, c in zip(pooled, configurations, strict=True) if c.finished and (own > 0).any()]
     _scale(axes, finished or pooled)  # a run that diverged may leave the figure
-    axes.set(xlabel="distance ‖now − pulled‖₂", ylabel="share of commits", ylim=(0, 1.03))
+    axes.set(xlabel="distance ‖now − pulled‖₂", ylabel="fraction of commits", ylim=(0, 1.03))
     add_legend(figure, axes.get_legend_handles_labels()[0])
     add_caption(figure, configurations)
     return figure

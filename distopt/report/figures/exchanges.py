@@ -41,11 +41,11 @@ def exchanges_figure(configurations: Sequence[Configuration]) -> Figure | None:
         rates.plot(ends[1], i, ">", color=shade)
     times.set_yticks(range(len(shown)), labels)
     times.invert_yaxis()
-    times.set_xlabel("an exchange takes")
+    times.set_xlabel("time per exchange")
     times.xaxis.set_major_formatter(EngFormatter(unit="s", sep=" "))
     rates.margins(x=0.1)
     rates.set_xlim(left=0)
-    rates.set_xlabel("on all lines together")
+    rates.set_xlabel("total bandwidth")
     rates.xaxis.set_major_formatter(EngFormatter(unit="B/s", sep=" "))
     for axes in (times, rates):
         axes.xaxis.set_major_locator(MaxNLocator(3))

@@ -131,7 +131,7 @@ def times_figure(found: Profiles, names: Sequence[str]) -> Figure | None:
     axes.xaxis.tick_top()
     axes.set_xticklabels(names, rotation=40, ha="left", rotation_mode="anchor")
     _bar(figure, image, [axes], lambda value: f"{2**value:.2g}")
-    told = "time to the target over the fastest one's; –: mostly never there, or did not run"
+    told = "time to target relative to the fastest; –: not reached, or not run"
     if len(order) > BEST:
         told += f"\nthe {BEST} best of {len(order)} optimizers"
     figure.supxlabel(told, fontsize=7, color="0.35")

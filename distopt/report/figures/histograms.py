@@ -49,7 +49,7 @@ def staleness_figure(configurations: Sequence[Configuration]) -> Figure:
         axes.xaxis.set_tick_params(labelbottom=True)
     for axes in panels[columns * (rows - 1) : len(configurations)]:
         axes.set_xlabel("staleness (updates)", fontsize=7)
-    figure.supylabel("share of commits", fontsize=8)
+    figure.supylabel("fraction of commits", fontsize=8)
     add_caption(figure, configurations, note)
     return figure
 

@@ -60,7 +60,7 @@ def profile_figure(found: Profiles, configurations: Sequence[Configuration]) -> 
     axes.set_xticks([1, 1.5, 2, 3, 4])
     axes.xaxis.set_major_formatter(FuncFormatter(lambda value, _: f"{value:g}"))
     axes.xaxis.set_minor_locator(NullLocator())
-    axes.set(xlabel="time to target over the fastest one's", ylabel="share of workloads", ylim=(-0.03, 1.03))
+    axes.set(xlabel="time to target relative to the fastest", ylabel="fraction of workloads", ylim=(-0.03, 1.03))
     add_legend(figure, axes.get_legend_handles_labels()[0])
     add_caption(figure, configurations, f"{len(found.costs)} workloads; in brackets: score")
     return figure
@@ -92,7 +92,7 @@ def sensitivity_figure(group: Group, rows: pd.DataFrame) -> Figure | None:
             axes.set_xticks(sorted({x for _, _, members in found for x in members[name].dropna()}))
             axes.xaxis.set_major_formatter(FuncFormatter(lambda value, _: f"{value:g}"))
             axes.xaxis.set_minor_locator(NullLocator())
-    panels[-1].set(xlabel="at most this far from the best", ylabel="share of the grid", ylim=(-0.03, 1.03))
+    panels[-1].set(xlabel="relative distance from the best", ylabel="fraction of the grid", ylim=(-0.03, 1.03))
     panels[-1].xaxis.set_major_formatter(PercentFormatter(1, decimals=0))
     add_legend(figure, panels[-1].get_legend_handles_labels()[0])
     add_caption(figure, group.configurations, "bars: 95 % intervals")

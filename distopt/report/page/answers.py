@@ -16,7 +16,7 @@ from distopt.report.table import text, with_interval
 from distopt.runs.results import Run
 
 SHOWN = 8  # lines of evidence
-ALONE = "Cannot be told: no two optimizers ran on the same setting."
+ALONE = "Undetermined: no two optimizers ran on the same setting."
 
 
 class Answer(NamedTuple):
@@ -36,7 +36,7 @@ def answers(group: Group, rows: Sequence[Mapping[str, Any]], metric: Metric, spl
     target = float(rows[0]["target"])
     return [
         Answer("Which optimizer reaches the target first?", *_first(found, f"{split} {metric.name}", target)),
-        Answer("By how much, and how sure is that?", *_margin(found, metric, split)),
+        Answer("By how much, and is it significant?", *_margin(found, metric, split)),
         Answer("Does it hold at other worker counts?", *_workers(found)),
         Answer(last, *_final(group, rows, metric, split)),
         Answer("What failed?", *failures(group.runs)),
@@ -45,7 +45,7 @@ def answers(group: Group, rows: Sequence[Mapping[str, Any]], metric: Metric, spl
 
 def _first(found: Sequence[Heat], metric: str, target: float) -> tuple[str, list[str]]:
     if np.isnan(target):
-        return "Cannot be told: no finished run has a value of this metric.", []
+        return "Undetermined: no finished run has a value of this metric.", []
     goal = f"{metric} of {target:.4g}"
     wins = Counter(name for heat in found for name in heat.winners).most_common()
     if not wins:
@@ -73,7 +73,7 @@ def _margin(found: Sequence[Heat], metric: Metric, split: str) -> tuple[str, lis
     raced = [(heat, heat.margin(metric, split)) for heat in found if heat.decided and heat.contested]
     told = [(heat, margin) for heat, margin in raced if not np.isnan(margin["te_target"])]
     if not told:
-        return ALONE if not found[0].contested else "Cannot be told: there are no times to compare.", []
+        return ALONE if not found[0].contested else "Undetermined: there are no times to compare.", []
     margins = [margin for _, margin in told]
     lines = [_margin_line(heat, margin) for heat, margin in told]
     ratios = [margin["te_target"] for margin in margins]
@@ -82,7 +82,7 @@ def _margin(found: Sequence[Heat], metric: Metric, split: str) -> tuple[str, lis
     sure = sum(margin["te_target_low"] > 1 for margin in margins)
     pairs = max(margin["seeds"] for margin in margins)
     if pairs < 2:
-        return f"{sentence}; without repetitions over seeds nobody knows how sure that is.", _short(lines)
+        return f"{sentence}; testing significance needs several seeds.", _short(lines)
     where = f" in {sure} of {len(told)} settings" if len(told) > 1 else ""
     verdict = f"the interval excludes a tie{where}" if sure else "the interval does not exclude a tie"
     if pairs < FEWEST:
@@ -101,11 +101,11 @@ def _workers(found: Sequence[Heat]) -> tuple[str, list[str]]:
         return ALONE, []
     first = first_by_workers(found)
     if len(first) == 1:
-        return f"Cannot be told: there are only runs with workers={next(iter(first))}.", []
+        return f"Undetermined: there are only runs with workers={next(iter(first))}.", []
     counts = _list([str(workers) for workers in first])
     winners = {tuple(names) for names in first.values()}
     if winners == {()}:
-        return f"Cannot be told: none reaches the target with {counts} workers.", []
+        return f"Undetermined: none reaches the target with {counts} workers.", []
     if len(winners) == 1:
         (names,) = winners
         return f"Yes: {_list(names)} {'is' if len(names) == 1 else 'are'} first with {counts} workers.", []
@@ -120,7 +120,7 @@ def _final(group: Group, rows: Sequence[Mapping[str, Any]], metric: Metric, spli
         [(c, row) for c, row in pairs if np.isfinite(row["final"])], key=lambda pair: sign * pair[1]["final"]
     )
     if not ranked:
-        return "Cannot be told: no run was evaluated to its end.", []
+        return "Undetermined: no run was evaluated to its end.", []
     ranked = [pair for pair in ranked if pair[0].finished] or ranked
     raced = [pair for pair in ranked if any(_rivals(pair[0], c) for c, _ in ranked)]
     best, row = (raced or ranked)[0]

@@ -26,7 +26,7 @@ class Cell(NamedTuple):
     extra: bool
 
 
-UPDATES = "updates of the center, or rounds or meetings of workers without a server"
+UPDATES = "updates of the center, or gossip rounds or pairwise exchanges"
 _CONFIGURATIONS = (
     Column("seeds", "seeds", "runs that differ in nothing but the seed"),
     Column("runs", "runs", "with the repetitions of a seed on the wall clock, which count as their mean"),
@@ -43,20 +43,22 @@ _CONFIGURATIONS = (
     Column("p_value", "p", "p-value of the paired t-test of that difference, not corrected for many comparisons"),
     Column("updates_to_target", "updates to target", f"{UPDATES}, median over seeds"),
     Column("se_target", "SE", "statistical efficiency over the reference: ratio of the updates to target"),
-    Column("samples_per_s", "samples/s", "samples drawn by all workers per second of training"),
+    Column("samples_per_s", "samples/s", "samples processed by all workers per second of training"),
     Column("staleness_mean", "staleness", "updates between a worker's pull and its commit, mean"),
     Column("server_busy", "server busy", "share of the time in which the server worked on commits"),
     Column("worker_wait", "workers wait", "share of the workers' time between two windows"),
     Column(
-        "consensus_distance_final", "workers apart", "distance of workers without a server from their mean, at the end"
+        "consensus_distance_final",
+        "consensus distance",
+        "RMS distance of decentralized workers from their mean, at the end",
     ),
     Column("bytes_up", "sent up", "bytes that workers send"),
     Column("bytes_down", "sent down", "bytes that workers receive"),
-    Column("bytes_per_s_mean", "bytes/s", "on all lines together, both ways, mean over the run"),
+    Column("bytes_per_s_mean", "bytes/s", "total bandwidth, both directions, mean over the run"),
     Column("bytes_per_s_peak", "bytes/s, peak", "the most within the time of a local step"),
     Column("hidden_share", "exchange hidden", "share of the exchanges' seconds in which their workers computed"),
-    Column("wide_up", "between regions, up", "bytes that the servers of regions send to the one above"),
-    Column("wide_down", "between regions, down", "bytes that the servers of regions get back"),
+    Column("wide_up", "between regions, up", "bytes that regional servers send to the global one"),
+    Column("wide_down", "between regions, down", "bytes that regional servers receive"),
 )
 MAIN = (
     *("seeds", "status", "final", "time_to_target_s", "success_rate"),

@@ -78,8 +78,8 @@ def test_those_who_no_longer_reach_each_other_end_the_run(topology: str, lost: l
         assert run.registry.lose(lost, 0, "gone")
         await asyncio.wait_for(waiting, 60)
         assert all([(await run.commit(worker, 3)).stop for worker in left])
-        told = f"worker {lost[0]} left: without it topology={topology} falls apart"
-        assert run.ended == ("failed", f"{told}; launcher.on_worker_loss=replace keeps it whole")
+        told = f"worker {lost[0]} left: without it topology={topology} is disconnected"
+        assert run.ended == ("failed", f"{told}; launcher.on_worker_loss=replace keeps it connected")
         assert run.registry._server.version == 2
         for worker in left:
             run.hand_in(worker, 2)

@@ -55,7 +55,7 @@ def test_each_server_may_have_an_order_of_its_own_which_is_recorded_and_repeated
             ["optimizer=adag", "optimizer.form=norm"],
             "all parameters at once, as for a norm; set launcher.servers=1",
         ),
-        (["optimizer=dpsgd"], "workers that exchange with neighbours have no server"),
+        (["optimizer=dpsgd"], "decentralized training has no server"),
         (["launcher.on_worker_loss=replace"], "set launcher.on_worker_loss=fail"),
         (["checkpoint.every=10"], "only a single server keeps checkpoints"),
         (["model=logistic", "launcher.servers=1000"], "the model has 650 parameters"),

@@ -137,7 +137,7 @@ def test_profile_and_sensitivity(found):
     assert axes.lines[0].get_label().startswith("adag (1.00)")
     windows, share = sensitivity_figure(*found.parts[0]).axes
     assert windows.get_xlabel() == "window (local steps)"
-    assert (windows.get_ylabel(), share.get_ylabel()) == ("final validation accuracy", "share of the grid")
+    assert (windows.get_ylabel(), share.get_ylabel()) == ("final validation accuracy", "fraction of the grid")
     assert len(share.lines) == 6  # two optimizers, three numbers of workers
 
 
@@ -256,7 +256,7 @@ def test_factors_over_time(tmp_path):
     figure = factors_figure(configurations(tmp_path / "some", commit_rows=scaled))
     assert len(figure.axes) == 2
     assert [line.get_label() for line in figure.axes[0].lines] == ["mean", "5 % quantile", "minimum"]
-    assert figure.axes[0].get_xlabel() == "virtual time (s)"
+    assert figure.axes[0].get_xlabel() == "simulated time (s)"
     binned = quantiles(scaled, bins=4)
     assert binned["scale_min"].tolist() == [0.1] * 4
     assert binned["scale_q05"].is_monotonic_increasing
@@ -295,7 +295,7 @@ def test_timeline_has_a_panel_per_configuration_and_a_row_per_worker(tmp_path):
 def test_the_time_axis_says_whose_clock_it_is(tmp_path):
     virtual = load(folders.write(tmp_path / "v"))
     wall = load(folders.write(tmp_path / "w", facts=folders.info(clock="wall")))
-    assert x_label("time", [virtual]) == "virtual time (s)"
+    assert x_label("time", [virtual]) == "simulated time (s)"
     assert x_label("time", [wall]) == "wall-clock time (s)"
     assert x_label("time", [virtual, wall]) == "time (s)"
     assert x_label("epochs", [wall]) == "epochs"
@@ -371,4 +371,4 @@ def test_exchanges_have_bars_of_what_is_hidden_and_of_what_is_not(tmp_path):
     figure = exchanges_figure(configurations(tmp_path / "overlap", commit_rows=rows.assign(hidden_s=0.3)))
     times, rates = figure.axes
     assert [bar.get_width() for bar in times.patches] == pytest.approx([0.3, 0.1] * 2)
-    assert (times.get_xlabel(), rates.get_xlabel()) == ("an exchange takes", "on all lines together")
+    assert (times.get_xlabel(), rates.get_xlabel()) == ("time per exchange", "total bandwidth")

@@ -37,7 +37,7 @@ def test_convergence_has_a_panel_per_metric_and_a_line_per_configuration_and_spl
     figure = convergence_figure(configurations)
     assert [axes.get_ylabel() for axes in figure.axes] == ["accuracy", "loss"]
     for axes in figure.axes:
-        assert axes.get_xlabel() == "virtual time (s)"
+        assert axes.get_xlabel() == "simulated time (s)"
         means = [line for line in axes.lines if str(line.get_label()).endswith(("(validation)", "(train)"))]
         assert sorted(line.get_linestyle() for line in means) == ["-", "-", "--", "--"]
         assert sum("diverged" in str(line.get_label()) for line in axes.lines) == 2

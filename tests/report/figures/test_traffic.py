@@ -132,7 +132,7 @@ def test_a_run_alone_shows_its_workers_around_their_mean_and_a_comparison_only_h
     assert apart.lines[0].get_ydata()[-1] == pytest.approx(0.1 + 20)
     assert [line.get_label() for line in quality.lines] == ["workers' mean", "single workers, mean", "worst worker"]
     assert (np.diff([line.get_ydata() for line in quality.lines], axis=0) < 0).all()
-    assert quality.get_xlabel() == "rounds of exchanges"
+    assert quality.get_xlabel() == "gossip rounds"
     both = consensus_figure([one for each in group(runs) for one in each.configurations])
     assert both is not None
     assert len(both.axes) == 1
@@ -144,8 +144,8 @@ def test_updates_are_what_a_run_counts(tmp_path: Path) -> None:
     rounds = written(tmp_path / "rounds", {"name": "ring"}, 4)
     meetings = written(tmp_path / "meetings", {"name": "ring"}, 4, ROUNDS | {"meetings": True})
     served = load(folders.write(tmp_path / "served"))
-    assert x_label("updates", [rounds]) == "rounds of exchanges"
-    assert x_label("updates", [meetings]) == "meetings of two workers"
+    assert x_label("updates", [rounds]) == "gossip rounds"
+    assert x_label("updates", [meetings]) == "pairwise exchanges"
     assert x_label("updates", [served]) == "updates of the center"
     assert x_label("updates", [served, rounds]) == "updates"
 

@@ -79,7 +79,7 @@ def test_the_axis_changes_what_the_curves_are_drawn_over(page):
         line = page.evaluate("document.querySelector('#chart').data.find((each) => each.name === 'agn workers=4')")
         assert line["x"][-1] == end
         title = page.locator("#chart .xtitle").text_content()
-        assert {"time": "virtual time (s)", "epochs": "epochs"}.get(name, title) == title
+        assert {"time": "simulated time (s)", "epochs": "epochs"}.get(name, title) == title
 
 
 @pytest.mark.thorough

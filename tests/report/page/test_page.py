@@ -44,7 +44,7 @@ def test_the_first_by_how_much_and_how_sure(tmp_path):
     assert first.sentence == "agn reaches a validation accuracy of 0.4 first."
     assert first.evidence == ["agn after 5.00 [5.00, 5.00] s, median of 6 seeds"]
     assert margin.sentence == "The first is 2 times as fast as the next; the interval excludes a tie."
-    assert workers.sentence == "Cannot be told: there are only runs with workers=4."
+    assert workers.sentence == "Undetermined: there are only runs with workers=4."
     assert final.sentence == "agn ends at a validation accuracy of 0.8000."
     assert final.evidence[1].startswith("the best of the other optimizers, adag: 0.")
     assert failed.sentence == "Nothing: all 12 runs finished."
@@ -55,7 +55,7 @@ def test_few_seeds_and_one_seed_do_not_pretend(tmp_path):
     margin = answers(make(tmp_path / "three", slopes))[1]
     assert margin.sentence.endswith("3 seeds are too few to exclude a tie.")
     margin = answers(make(tmp_path / "one", {("agn", 4): [0.08], ("adag", 4): [0.04]}))[1]
-    assert "without repetitions" in margin.sentence
+    assert "needs several seeds" in margin.sentence
 
 
 def test_whether_it_holds_at_other_worker_counts(tmp_path):
@@ -80,7 +80,7 @@ def test_a_window_that_only_some_ran_is_theirs(tmp_path):
 
 def test_settings_that_one_optimizer_ran_alone_do_not_count(tmp_path):
     make(tmp_path, {("agn", 4): [0.08], ("agn", 16): [0.04]})
-    alone = "Cannot be told: no two optimizers ran on the same setting."
+    alone = "Undetermined: no two optimizers ran on the same setting."
     assert [each.sentence for each in answers(tmp_path)[:3]] == [alone] * 3
     make(tmp_path, {("adag", 4): [0.04]})
     assert answers(tmp_path)[0].sentence == "agn reaches a validation accuracy of 0.4 first."
@@ -93,8 +93,8 @@ def test_nobody_arrives_and_somebody_fails(tmp_path):
     folders.write(tmp_path / "more", settings=folders.config("adag", workers=16), eval_rows=straight(0.01))
     first, margin, workers, _, failed = answers(tmp_path, target=0.99)
     assert first.sentence == "None: no optimizer reaches a validation accuracy of 0.99 in more than half of its runs."
-    assert "Cannot be told" in margin.sentence
-    assert workers.sentence == "Cannot be told: none reaches the target with 4 and 16 workers."
+    assert "Undetermined" in margin.sentence
+    assert workers.sentence == "Undetermined: none reaches the target with 4 and 16 workers."
     assert failed == ("What failed?", "1 of 4 runs did not finish.", ["lost: failed, worker 1 was lost"])
 
 
@@ -118,7 +118,7 @@ def test_repetitions_are_no_seeds(tmp_path):
 def test_no_run_has_finished(tmp_path):
     none = straight(0.1).head(0)
     folders.write(tmp_path / "a", facts=folders.info("failed"), eval_rows=none, commit_rows=folders.commits(updates=0))
-    assert [each.sentence.split(":")[0] for each in answers(tmp_path)][:4] == ["Cannot be told"] * 4
+    assert [each.sentence.split(":")[0] for each in answers(tmp_path)][:4] == ["Undetermined"] * 4
     assert call(report, tmp_path, "--output", tmp_path / "page.html") == 0
 
 

@@ -171,7 +171,7 @@ def info(folder: Path, **changed: Any) -> None:
 def test_who_cannot_teach_is_refused_in_a_line(copy: Path, damage: Any, words: str) -> None:
     damage(copy)
     with pytest.raises(ConfigError, match=f"^teacher=.*{words}") as caught:
-        student(copy)
+        student(copy, "trust_code=true")
     assert len(caught.value.problems) == 1
     assert "\n" not in str(caught.value)
 

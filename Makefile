@@ -37,7 +37,7 @@ test-lowest: $(READY)  ## the quick and tracker tests with every dependency at i
 fuzz: $(READY)  ## damaged files and strange settings, as many as there are in half an hour
 	DISTOPT_FUZZ=many $(BIN)/python -m pytest tests/fuzz
 
-chaos: $(READY)  ## every optimizer trains while its processes are killed and its messages lost; goes on where it stopped
+chaos: $(READY)  ## every optimizer trains while its processes are killed and its messages lost; resumable
 	$(BIN)/python -m scripts.chaos --page
 
 plots: $(READY)  ## redraw the figures of the runs under results/
@@ -51,16 +51,17 @@ lint: $(READY)  ## style, types, what may import what, and the image
 	$(BIN)/hadolint docs/examples/cluster/Dockerfile
 
 docs: $(READY)  ## the documentation, into site/
-	$(BIN)/python -m sphinx -W -q docs site
-	@echo site/index.html
+	$(BIN)/python -m scripts.references
+	$(BIN)/python -m sphinx -W -q -c docs . site
+	@echo site/docs/index.html
 
 bench: $(READY)  ## speed and memory, as a table and JSON, in some hours
 	$(BIN)/python -m scripts.bench --json results/performance/measured.json
 
-thesis: $(READY)  ## the claims of the thesis, at reduced scale, within an hour on two cores; goes on where it stopped
+thesis: $(READY)  ## the claims of the thesis, at reduced scale, within an hour on two cores; resumable
 	$(BIN)/python -m scripts.thesis
 
-study: $(READY)  ## 48 optimizers tuned and compared on five workloads, in an hour or two on two cores; goes on where it stopped
+study: $(READY)  ## 48 optimizers tuned and compared on five workloads, in an hour or two on two cores; resumable
 	$(BIN)/distopt study full processes=2 || [ $$? = 1 ]  # 1: an optimizer has no setting that works, which the page says
 
 clean:

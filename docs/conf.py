@@ -1,51 +1,31 @@
-"""Sphinx: the pages in this folder, and one that is made from the optimizers' docstrings and settings."""
+"""Sphinx settings. The source folder is the repository, so relative links work as they do on a git host."""
 
-import ast
 import re
-from pathlib import Path
 
-import yaml
-
-ROOT = Path(__file__).resolve().parent.parent
+from sphinx.application import Sphinx
 
 project = "distopt"
 extensions = ["myst_parser"]
 myst_enable_extensions = ["dollarmath"]
 myst_heading_anchors = 3
+highlight_language = "text"
 html_theme = "furo"
 html_title = "distopt"
-exclude_patterns = ["_build", "examples"]
+root_doc = "docs/index"
+include_patterns = ["docs/*.md", "docs/reference/*.md", "CHANGELOG.md", "CONTRIBUTING.md"]
+include_patterns += ["results/faults.md", "results/performance/table.md", "results/thesis/claims.md"]
+exclude_patterns = [".*", "build", "site", "study", "tuning"]
 
 
-def _blocks(docstring: str) -> str:
-    """Return a docstring as Markdown: what is indented in it is an equation and set as it is."""
-    pieces = []
-    for block in re.split(r"\n\s*\n", docstring):
-        indented = all(line.startswith("    ") for line in block.splitlines())
-        pieces.append(f"```text\n{block}\n```" if indented else block.replace("*", r"\*"))
-    return "\n\n".join(pieces)
+def _navigation(app: Sphinx, name: str, source: list[str]) -> None:
+    """Make the sidebar from the links of the index, so that the pages need no Sphinx directives."""
+    if name == root_doc:
+        pages = "\n".join(re.findall(r"\]\((\S+)\.md\)", source[0]))
+        source[0] += f"\n```{{toctree}}\n:hidden:\n{pages}\n```\n"
+    elif name.startswith("results/"):
+        source[0] = f"---\norphan: true\n---\n{source[0]}"
 
 
-def _optimizer(path: Path) -> str:
-    """Return the section of one optimizer: its module's docstring, and its settings with their reasons."""
-    text = path.read_text(encoding="utf-8")
-    name = yaml.safe_load(text)["name"]
-    module = ast.parse((ROOT / "distopt" / "optimizers" / f"{name}.py").read_text(encoding="utf-8"))
-    docstring = ast.get_docstring(module) or ""
-    return f"## {path.stem}\n\n{_blocks(docstring)}\n\nSettings (`optimizer.*`):\n\n```yaml\n{text.strip()}\n```\n"
-
-
-def _write_optimizers() -> None:
-    head = (
-        "# Optimizers\n\nEquations, sources and differences from other implementations, one section per value of "
-        "`optimizer=`. θᵏ are the parameters of worker k, θ̃ is the center, λ the window, τ staleness, η the local "
-        "learning rate, n the number of workers. Signs are those of descent: the server adds what is committed.\n\n"
-    )
-    sections = [_optimizer(path) for path in sorted((ROOT / "conf" / "optimizer").glob("*.yaml"))]
-    page = head + "\n".join(sections)
-    target = ROOT / "docs" / "optimizers.md"
-    if not target.exists() or target.read_text(encoding="utf-8") != page:
-        target.write_text(page, encoding="utf-8")
-
-
-_write_optimizers()
+def setup(app: Sphinx) -> None:
+    """Register the hook."""
+    app.connect("source-read", _navigation)

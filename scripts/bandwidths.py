@@ -4,7 +4,7 @@
 
 Four hosts on this machine, network namespaces with lines of the rates below, train the same model with three workers.
 It needs root on Linux, and two cores that nothing else uses. Runs that FOLDER has are not repeated; it is
-results/bandwidths by default. The table goes to docs/calibrate.md.
+results/bandwidths by default. The table goes to docs/simulation.md.
 """
 
 import argparse
@@ -27,7 +27,7 @@ from distopt.runs.results import Run
 from scripts.tools.network import Network
 from scripts.tools.processes import EXECUTABLE, Launched
 
-PAGE = Path(__file__).parents[1] / "docs" / "calibrate.md"
+PAGE = Path(__file__).parents[1] / "docs" / "simulation.md"
 BEGIN, END = "<!-- bandwidths -->\n", "<!-- end -->"
 MEASURED, OTHERS = 1000, (500, 200)  # Mbit/s: of the run that is calibrated on, and of those that are predicted
 SETUP = ["workers=3", "model.hidden=[1000,2000,1000]", "optimizer.window=1", "batch_size=16", "epochs=null", "steps=30"]
@@ -119,7 +119,7 @@ def _distopt(*arguments: str | Path) -> None:
 
 def table(folder: Path) -> str:
     """Return what was measured and predicted at each bandwidth."""
-    lines = ["| line | | time per update | mean staleness | time to the target |", "|---|---|---|---|---|"]
+    lines = ["| link | | time per update | mean staleness | time to the target |", "|---|---|---|---|---|"]
     for rate in (MEASURED, *OTHERS):
         real = measured([results.load(folder / f"real-{rate}-{i}") for i in range(TIMES)])
         found = predicted(results.load(folder / f"predicted-{rate}"))

@@ -16,7 +16,7 @@ RULES = tomllib.loads((ROOT / "pyproject.toml").read_text(encoding="utf-8"))["to
 
 
 def test_the_floors_of_the_page_are_those_that_are_checked() -> None:
-    table = PAGE.partition("## The folders")[2].partition("## The trip")[0]
+    table = PAGE.partition("## Layers")[2].partition("## The path")[0]
     told = [re.findall(r"`(\w+)`", row.split("|")[1]) for row in table.splitlines() if row.startswith("| `")]
     (layers,) = [contract["layers"] for contract in RULES if contract["type"] == "layers"]
     assert [sorted(floor) for floor in told] == [sorted(layer.split(" | ")) for layer in layers]
@@ -31,7 +31,7 @@ def test_what_the_page_points_to_exists(path: str) -> None:
 
 
 def test_the_functions_that_the_page_names_are_there() -> None:
-    trip = PAGE.partition("## The trip")[2].partition("## The loops")[0]
+    trip = PAGE.partition("## The path")[2].partition("## Simulation")[0]
     for path, words in re.findall(r"`(distopt/[\w/]+\.py)`,((?: `[\w.]+`(?:,| and)?)+)", trip):
         source = (ROOT / path).read_text(encoding="utf-8")
         for name in re.findall(r"`([\w.]+)`", words):

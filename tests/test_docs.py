@@ -1,5 +1,7 @@
-"""The documentation builds without a warning, and what it says to type and links to exists."""
+"""The manual builds and is fresh, its links resolve, and its commands work."""
 
+import argparse
+import importlib
 import re
 import shlex
 import subprocess
@@ -8,57 +10,136 @@ from pathlib import Path
 
 import pytest
 
-from distopt.cli import COMMANDS, main
+from distopt.choices import descriptions
+from distopt.cli import main
+from distopt.config import combine, compose, validate
+from distopt.errors import ConfigError
+from distopt.launchers.ray import all_together, servers
+from distopt.training.building import build
+from distopt.tuning import settings
+from distopt.tuning.contenders import contenders
+from scripts import references
 from tests.marks import slow
 
 ROOT = Path(__file__).parent.parent
-README = ROOT / "README.md"
-PAGES = [README, *sorted((ROOT / "docs").glob("*.md"))]
-GENERATED = ROOT / "docs" / "optimizers.md"  # made by docs/conf.py
+DOCS = ROOT / "docs"
+MANUAL = [ROOT / "README.md", *sorted(DOCS.glob("*.md"))]
+PAGES = [*MANUAL, *sorted(DOCS.glob("reference/*.md")), ROOT / "CHANGELOG.md", ROOT / "CONTRIBUTING.md"]
+BLOCK = re.compile(r"^```\w*\n(.*?)^```", re.MULTILINE | re.DOTALL)
 
 
-def test_the_pages_build_without_a_warning(tmp_path: Path) -> None:
+def read(page):
+    return page.read_text(encoding="utf-8")
+
+
+def commands(page):
+    """Return the arguments of each `distopt` command in the code blocks of a page."""
+    text = "".join(BLOCK.findall(read(page))).replace("\\\n", " ")
+    lines = re.findall(r"(?:^| )distopt (?!import)([^|\n]+)", text, re.MULTILINE)
+    return [shlex.split(line, comments=True) for line in lines]
+
+
+def test_the_references_are_fresh():
+    stale = [path.name for path, text in references.pages().items() if read(path) != text]
+    assert not stale, "run `python -m scripts.references`"
+
+
+@pytest.mark.thorough
+def test_the_site_builds_without_a_warning_and_links_every_page(tmp_path):
     built = subprocess.run(
-        [sys.executable, "-m", "sphinx", "-W", "-q", "-d", str(tmp_path / "trees"), str(ROOT / "docs"), str(tmp_path)],
-        capture_output=True,
-        text=True,
+        [sys.executable, "-m", "sphinx", "-W", "-q", "-c", DOCS, ROOT, tmp_path], capture_output=True, text=True
     )
     assert built.returncode == 0, built.stderr
-    optimizers = (tmp_path / "optimizers.html").read_text(encoding="utf-8")
-    for path in (ROOT / "conf" / "optimizer").glob("*.yaml"):
-        assert f'id="{path.stem.replace("_", "-")}"' in optimizers, f"{path.stem} has no section"
+    sidebar = read(tmp_path / "docs" / "security.html")
+    assert [page.stem for page in PAGES[1:] if f'{page.stem}.html"' not in sidebar] == ["security"]
 
 
 @pytest.mark.parametrize("page", PAGES, ids=lambda page: page.name)
-def test_commands_in_the_pages_exist(page: Path) -> None:
-    for block in re.findall(r"^```\w*\n(.*?)^```", page.read_text(encoding="utf-8"), flags=re.MULTILINE | re.DOTALL):
-        for command in re.findall(r"^ *distopt (\w+)", block, flags=re.MULTILINE):
-            assert command in COMMANDS, f"{page.name}: distopt {command}"
+def test_pages_work_on_a_git_host(page):
+    assert not re.search(r"^```\{|^\(\S+\)=$", read(page), re.MULTILINE), "a Sphinx directive"
+    for link in re.findall(r"\]\((?!http)([^)\s]+)\)", re.sub(r"`[^`]*`", "", BLOCK.sub("", read(page)))):
+        name, _, anchor = link.partition("#")
+        target = page.parent / name if name else page
+        assert target.exists(), link
+        if anchor:
+            headings = re.findall(r"^#+ (.*)", BLOCK.sub("", read(target)), re.MULTILINE)
+            assert anchor in [re.sub(r"[^\w -]", "", each).lower().replace(" ", "-") for each in headings], link
 
 
-PREDICTIONS = re.findall(
-    r"^```\n(distopt predict.*?)\n\n(.*?)\n```",
-    (ROOT / "docs" / "scale.md").read_text(encoding="utf-8"),
-    flags=re.MULTILINE | re.DOTALL,
-)
+def test_the_guide_names_every_optimizer():
+    assert [name for name in descriptions("optimizer") if f"`{name}`" not in read(DOCS / "choosing.md")] == []
 
 
-@pytest.mark.parametrize(
-    ("command", "shown"), [each if "server.count=100 " in each[0] else slow(*each) for each in PREDICTIONS]
-)
-def test_predictions_are_what_the_command_prints(capsys: pytest.CaptureFixture[str], command: str, shown: str) -> None:
+@pytest.fixture
+def own(tmp_path):
+    """A `--config-dir` with the files that the manual has its reader write or generate."""
+    files = dict(re.findall(r"^# myconf/(\S+)\n(.*?)^```", read(DOCS / "extending.md"), re.MULTILINE | re.DOTALL))
+    files |= {f"cluster/{name}.yaml": "defaults: [homogeneous]" for name in ("calibrated", "network")}
+    for name, text in files.items():
+        (tmp_path / name).parent.mkdir(exist_ok=True)
+        (tmp_path / name).write_text(text)
+    return str(tmp_path)
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize("page", [page for page in MANUAL if commands(page)], ids=lambda page: page.name)
+def test_commands_parse_and_compose(page, own):
+    for name, *words in commands(page):
+        parser = argparse.ArgumentParser(allow_abbrev=False)
+        importlib.import_module(f"distopt.commands.{name}").add_arguments(parser)
+        args = parser.parse_intermixed_args(words[: words.index(">")] if ">" in words else words)
+        if name == "tune":
+            assert contenders(settings.read(args.overrides)[1])
+        elif name in ("run", "predict", "advise"):
+            overrides = [word for word in args.overrides if not word.startswith("resume=")]
+            runs = combine(overrides, args.config_dir and own, multirun=name == "advise" or "-m" in words)
+            assert runs
+            for run in runs if not args.config_dir else ():  # the reader's modules do not exist
+                validate(run.config)
+
+
+@pytest.mark.thorough
+def test_the_quickstart_ends_with_a_figure_and_a_table(tmp_path, monkeypatch, capsys):
+    monkeypatch.chdir(tmp_path)
+    for words in commands(DOCS / "quickstart.md"):
+        redirected = ">" in words
+        assert main(words[:-2] if redirected else words) == 0, words
+        printed = capsys.readouterr().out
+        if redirected:
+            Path(words[-1]).write_text(printed, encoding="utf-8")
+    assert Path("paper/convergence_time.pdf").read_bytes().startswith(b"%PDF")
+    rows = re.findall(r"^(.+?) & 0\.\d+ \$\\pm", read(Path("paper/table.tex")), re.MULTILINE)
+    assert rows == ["ADAG", "Local SGD", "DiLoCo"]
+
+
+MODES = ("diloco", "diloco launcher.servers=2", "diloco launcher.exchange=allreduce", "halos", "dpsgd")
+
+
+@pytest.mark.thorough
+def test_the_support_table_says_what_is_refused():
+    def supported(overrides):
+        try:
+            experiment = build(validate(compose(overrides)))
+            servers.check(experiment)
+            all_together.check(experiment)
+        except ConfigError:
+            return "no"
+        return "yes"
+
+    told = dict(re.findall(r"^\| `(.+)` \| (yes .*) \|$", read(DOCS / "commands.md"), re.MULTILINE))
+    assert told
+    assert told == {row: " | ".join(supported(f"optimizer={mode} {row}") for mode in MODES) for row in told}
+
+
+PREDICTIONS = [block.split("\n\n") for block in BLOCK.findall(read(DOCS / "simulation.md")) if "\n\n" in block]
+
+
+@pytest.mark.parametrize(("command", "shown"), [slow(*PREDICTIONS[0]), *PREDICTIONS[1:]])
+def test_predictions_are_what_the_command_prints(capsys, command, shown):
     assert main(shlex.split(command.replace("\\\n", " "))[1:]) == 0
     printed = capsys.readouterr().out.splitlines()
     assert [line for line in shown.splitlines() if line not in printed] == []
 
 
-@pytest.mark.parametrize("page", PAGES, ids=lambda page: page.name)
-def test_relative_links_lead_to_files(page: Path) -> None:
-    text = re.sub(r"^ *```.*?^ *```", "", page.read_text(encoding="utf-8"), flags=re.MULTILINE | re.DOTALL)
-    links = re.findall(r"\]\(([^)\s]+)\)", re.sub(r"`[^`]*`", "", text))
-    files = {page.parent / link.split("#")[0] for link in links if not link.startswith(("http", "#"))}
-    assert sorted(str(file) for file in files if file != GENERATED and not file.exists()) == []
-
-
-def test_the_readme_is_short() -> None:
-    assert len(README.read_text(encoding="utf-8").splitlines()) <= 150
+def test_the_readme_is_short():
+    assert len(read(ROOT / "README.md").split()) <= 900

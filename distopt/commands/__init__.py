@@ -75,9 +75,9 @@ def titled(format: str, lines: Sequence[str], table: "pd.DataFrame", headers: Ma
     from distopt.report.table import render
 
     width = shutil.get_terminal_size().columns if sys.stdout.isatty() else None
-    mark = "% " if format == "latex" else ""
+    mark, gap = ("% ", "\n") if format == "latex" else ("", "\n\n")
     return (
         "\n".join(mark + part for line in lines for part in line.splitlines())
-        + "\n\n"
+        + gap
         + render(table, format, headers, width)
     )

@@ -1,6 +1,6 @@
 """How much memory a run on real workers needs, from shapes alone: nothing is allocated, and nothing is computed.
 
-`docs/scale.md` explains the parts.
+`docs/simulation.md` explains the parts.
 """
 
 from math import ceil

@@ -104,7 +104,7 @@ def build(
             raise
         raise ConfigError(f"model.name={name}: it fails with {type(error).__name__}: {reason(error)}") from error
     if not isinstance(task, Task):
-        told = "make one with `distopt.adapters.linen.linen_task`, or as `docs/own.md` says for other frameworks"
+        told = "make one with `distopt.adapters.linen.linen_task`, or see `docs/extending.md` for other frameworks"
         raise ConfigError(f"model={name}: the factory returns {type(task)}, no Task; {told}")
     if task.measure is labels.measure and classes:
         task = task._replace(arrays=labels.arrays(classes))

@@ -1,4 +1,4 @@
-"""Draws the table and the figure of docs/performance.md from what the benchmarks have measured.
+"""Draws the table and the figure in results/performance from what the benchmarks have measured.
 
 python -m scripts.bench --json results/performance/measured.json
 python -m scripts.bench.publish
@@ -17,7 +17,7 @@ from matplotlib.ticker import FuncFormatter
 from distopt.report.figures.style import PAGE, STYLE
 
 FOLDER = Path(__file__).parents[2] / "results" / "performance"
-APART = {"server"}  # the page has a table of its own for it
+APART = {"server"}  # printed only: it has a line per optimizer
 MET, MISSED = "#0072B2", "#D55E00"
 ROW = 0.17  # inches
 MOST = 100  # times better than a goal that are drawn

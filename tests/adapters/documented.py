@@ -8,7 +8,7 @@ import distopt
 from distopt.config import compose
 from distopt.runs.results import Run
 
-PAGE = Path(__file__).parents[2] / "docs" / "own.md"
+PAGE = Path(__file__).parents[2] / "docs" / "extending.md"
 WRITTEN = r"^```python\n# (own_\w+)\.py\n(.*?)^```"
 FRAMEWORKS = ("own_linen", "own_nnx", "own_equinox", "own_plain")
 

@@ -212,3 +212,13 @@ def test_names_from_runs_are_text(browser, tmp_path):
     assert shown.evaluate("document.querySelector('#chart').data.length") == 2
     shown.close()
     assert wrong == []
+
+
+def test_the_main_table_fits_the_window_until_all_columns_are_asked_for(page):
+    table = page.locator("#configurations .scroll:visible")
+    costs = table.locator("th", has_text="samples/s")
+    assert table.evaluate("(each) => each.scrollWidth <= each.clientWidth")
+    assert not costs.is_visible()
+    page.locator("#extra").check()
+    assert costs.is_visible()
+    page.locator("#extra").uncheck()

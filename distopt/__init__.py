@@ -49,7 +49,7 @@ def load(folder: str | Path) -> Run:
 
 def compare(runs: Run | str | Path | Iterable[Run | str | Path], **options: Any) -> pd.DataFrame:
     """Compare runs, or the runs below folders; see `distopt.report.comparison.compare.compare`."""
-    from distopt.report.comparison import compare as comparison
+    from distopt.report.comparison.compare import compare as compared
 
     several = isinstance(runs, Iterable) and not isinstance(runs, str | bytes)
-    return comparison.compare(list(runs) if several else [runs], **options)  # type: ignore[arg-type, list-item]
+    return compared(list(runs) if several else [runs], **options)  # type: ignore[arg-type, list-item]

@@ -8,8 +8,8 @@ import functools
 import sys
 import warnings
 from collections.abc import Callable
+from importlib import import_module
 from pkgutil import resolve_name
-from types import ModuleType
 from typing import Any, TypeVar
 
 T = TypeVar("T", bound=Callable[..., Any])
@@ -43,15 +43,17 @@ RETIRED = {
     "distopt.report.comparison.efficiency_matrix": ("functions", "Comparison.efficiency"),
     "distopt.results.find": ("functions", "distopt.runs.results.load_all"),
 }
+_REGISTRIES: dict[str, dict[Any, Any]] = {}  # warnings already shown, by calling module
 
 
 def deprecated(old: str, new: str) -> None:
     """Warn of an old spelling at the first caller outside this package."""
-    frame, level = sys._getframe(), 1
-    while frame.f_back and str(frame.f_globals.get("__name__")).startswith((__name__, "importlib")):
-        level += not frame.f_code.co_filename.startswith("<frozen importlib")  # `warn` skips these itself
+    frame = sys._getframe()
+    while (module := str(frame.f_globals.get("__name__"))).startswith((__name__, "importlib")) and frame.f_back:
         frame = frame.f_back
-    warnings.warn(f"{old} is deprecated; use {new}", DeprecationWarning, stacklevel=level)
+    # `warn` would add its registry to the caller's globals, which breaks a program that iterates over them.
+    place = frame.f_code.co_filename, frame.f_lineno, module, _REGISTRIES.setdefault(module, {})
+    warnings.warn_explicit(f"{old} is deprecated; use {new}", DeprecationWarning, *place)
 
 
 def old_names(module: str) -> Callable[[str], Any]:
@@ -106,12 +108,12 @@ def old_fields(cls: T) -> T:
     return cls
 
 
-def once_a_function(module: str, instead: str) -> None:
-    """Make a module callable that has taken the place of a function, which it now holds under the same name."""
+def function_and_module(module: str) -> Any:
+    """Return the function that has the name of its module, with the module's public names as attributes.
 
-    class Function(ModuleType):
-        def __call__(self, *given: Any, **named: Any) -> Any:
-            deprecated(f"calling {module}", instead)
-            return getattr(self, module.rpartition(".")[2])(*given, **named)
-
-    sys.modules[module].__class__ = Function
+    One release had the function under that name in the parent package, and the next one the module.
+    """
+    names = {name: value for name, value in vars(import_module(module)).items() if not name.startswith("_")}
+    function = names[module.rpartition(".")[2]]
+    vars(function).update(names)
+    return function

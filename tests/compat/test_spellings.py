@@ -133,8 +133,17 @@ def test_readers_and_helpers():
     (folder,) = results.find([RELEASES / FIRST / "runs" / "vectorized"])
     run = results.load(folder)
     assert compare([run]).equals(distopt.compare(run))
+    assert compare.compare_runs([run]).rows.equals(compare.compare([run]))
     assert efficiency_matrix([Configuration("a", (run,))], "loss", "train").loc["a", "a"] == 1
     assert convergence.curve(run.evals, x="bytes", commits=run.commits).x[-1] == run.sent[-1] > 0
     assert staleness.by_worker(run.commits)["commits"].sum() == len(run.commits)
     assert (efficiency.pairs([0, 1, 1], [1, 2, 1]), success_rate([1, np.inf])) == ([(1, 0), (2, 2)], 0.5)
     assert [each.seed for each in config.expand(compose(["seeds=[3,4]"]))] == [3, 4]
+
+
+def test_a_warning_points_at_the_caller_and_leaves_its_globals_alone():
+    names = {"__name__": "mine", "__builtins__": __builtins__}
+    with pytest.warns(DeprecationWarning, match="distopt.runs.results.load") as caught:
+        exec(compile("\nfrom distopt.results import load", "mine.py", "exec"), names)
+    assert (caught[0].filename, caught[0].lineno) == ("mine.py", 2)
+    assert names.keys() == {"__name__", "__builtins__", "load"}

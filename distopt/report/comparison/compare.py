@@ -9,7 +9,6 @@ import numpy as np
 import numpy.typing as npt
 import pandas as pd
 
-from distopt import compat
 from distopt.errors import ResultsError, listed
 from distopt.metrics import convergence, efficiency
 from distopt.records import Metric
@@ -212,6 +211,3 @@ def _summed(configuration: Configuration) -> dict[str, float]:
 
 def _number(value: Any) -> float:
     return float("nan") if value is None else float(value)
-
-
-compat.once_a_function(__name__, "distopt.compare")

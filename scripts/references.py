@@ -103,9 +103,9 @@ def _settings(name: str) -> Iterator[str]:
         yield "Search space: " + ", ".join(f"`{space}`" for space in spaces)
 
 
-def _rows(mapping: yaml.MappingNode, text: str, prefix: str = "") -> Iterator[str]:
+def _rows(mapping: yaml.Node | None, text: str, prefix: str = "") -> Iterator[str]:
     """Yield a row per key, with the comment that ends its line and the indented comment lines after it."""
-    for key, value in mapping.value:
+    for key, value in mapping.value if mapping else ():
         name = prefix + key.value
         if name in ("defaults", "format") or (name == "name" and value.value != "null"):
             continue

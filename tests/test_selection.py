@@ -11,7 +11,7 @@ QUICK = {
     "vectorized": "test_every_checkpoint_leads_to_the_same_end[Batched-overrides7]",
     "replay": "test_the_replay_of_a_run_has_the_same_bits[adag]",
     "browser": "test_everything_is_shown_at_first",
-    "docs": "test_the_pages_build_without_a_warning",
+    "docs": "test_the_references_are_fresh",
     "wheel": "test_every_module_and_every_configuration_is_in_the_wheel",
 }
 ON_RAY = {

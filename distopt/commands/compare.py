@@ -123,14 +123,15 @@ def _text(found: "Comparison", args: argparse.Namespace) -> str:
     labels = own_labels(args.label, found.groups)
     if args.table != "configurations":
         empty = [column for column in ("group", "grid") if column in rows and not any(rows[column])]
-        shown = _shown(rows, "optimizer", [name for name in rows if name not in empty], args.columns, labels)
+        shown = _shown(rows, "optimizer", [name for name in rows.columns if name not in empty], args.columns, labels)
         metrics = ", ".join(dict.fromkeys(found.rows["metric"]))
         named = {"best": f"best\n{metrics}", "score": f"score on\n{metrics}"} if args.format == "latex" else {}
         return titled(args.format, ABOUT[args.table], shown, HEADERS | named)
     parts = []
     for group, rows in found.parts:
         unused = {"runs": (rows["runs"] == rows["seeds"]).all(), APART: rows[APART].isna().all()}
-        usual = [name for name in (rows if args.all else MAIN) if name not in HEADED and not unused.get(name)]
+        names = list(rows.columns) if args.all else MAIN
+        usual = [name for name in names if name not in HEADED and not unused.get(name)]
         shown = _shown(rows, "configuration", usual, args.columns, labels)
         lines = [*_heading(rows), *filter(None, [told(group.left_out)])]
         headers = HEADERS | _explicit(rows, labels) if args.format == "latex" else HEADERS

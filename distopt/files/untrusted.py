@@ -125,8 +125,9 @@ def csv_names(name: Path, sep: str = ",") -> list[str]:
     if packed := [suffix for suffix in path.suffixes if suffix.lower() in _PACKED]:
         raise ValueError(f"{packed[0]} is not unpacked, only .gz, .bz2 and .xz of a single table; unpack it")
     with unpacked(path, CSV_ROOM) as file:
+        first = file.peek().partition(b"\n")[0]  # pandas before 3.1 cuts a name at its first zero byte
         names = pd.read_csv(file, header=None, nrows=1, dtype=str, sep=sep, skipinitialspace=True).iloc[0].dropna()
-    if names.str.contains("\0").any():
+    if b"\0" in first:
         raise ValueError("it is no text")
     if names.duplicated().any():  # pandas would rename the second one
         raise ValueError(f"the first line names {names[names.duplicated()].iloc[0]!r} twice")

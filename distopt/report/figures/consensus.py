@@ -1,6 +1,7 @@
 """The consensus figure: how far workers without a server are apart, and what that costs their single models."""
 
 from collections.abc import Sequence
+from typing import Any
 
 import numpy as np
 from matplotlib.axes import Axes
@@ -35,7 +36,7 @@ def consensus_figure(configurations: Sequence[Configuration], x: Axis = "time") 
         curves = [run_curve(run, CONSENSUS, _split(configuration), x) for run in drawn]
         band = convergence.aggregate(curves, [run.seed for run in drawn])
         if np.isfinite(band.mean).any():
-            look = {"color": shade, "marker": mark, "markevery": 0.15}
+            look: dict[str, Any] = {"color": shade, "marker": mark, "markevery": 0.15}
             panels[0].plot(band.x, band.mean, label=configuration.label, **look)
             panels[0].fill_between(band.x, band.low, band.high, color=shade, alpha=0.2, linewidth=0)
     _scale(panels[0])

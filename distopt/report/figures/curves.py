@@ -52,7 +52,7 @@ def convergence_figure(
     splits = [s for s in ("validation", "train") if any((run.evals["split"] == s).any() for run in runs)]
     splits = [split for split in splits if split == current().split] or splits
     width, legend = PAGE if len(shown) > 1 else COLUMN, _legend(configurations, splits)
-    height = 2.3 + 0.4 * current().caption + legend_height([entry.get_label() for entry in legend], wide(width))
+    height = 2.3 + 0.4 * current().caption + legend_height([str(entry.get_label()) for entry in legend], wide(width))
     figure, panels = row_of(len(shown), width, height)
     for axes, metric in zip(panels, shown, strict=True):
         for configuration, shade, mark in appearance(configurations):

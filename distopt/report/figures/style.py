@@ -8,7 +8,6 @@ from zlib import crc32
 import numpy as np
 import numpy.typing as npt
 import pandas as pd
-from matplotlib.artist import Artist
 from matplotlib.axes import Axes
 from matplotlib.colors import to_rgb
 from matplotlib.figure import Figure
@@ -157,7 +156,7 @@ def more_lines(labels: Iterable[str]) -> float:
     return 0.13 * sum(label.count("\n") for label in labels)
 
 
-def add_legend(figure: Figure, entries: Sequence[Artist]) -> None:
+def add_legend(figure: Figure, entries: Sequence[Any]) -> None:
     """Add a legend above all panels, with as many columns as fit; entries without a label are left out."""
     named = [entry for entry in entries if not str(entry.get_label()).startswith("_")]
     labels, columns = _arranged([str(entry.get_label()) for entry in named], figure.get_figwidth())

@@ -39,9 +39,11 @@ def replayed(run: Run, folder: Path) -> Run:
     assert told.returncode == 0, told.stdout + told.stderr
     trace = {"name": "replay", "trace": str(run.folder.resolve())}
     free = {"launcher": trace, "stop": dict.fromkeys(run.config["stop"]), "output": str(folder / "again"), "name": None}
-    every = run.config["evaluate"] | {"every": build(run.config).evaluate_every}
+    timed = run.config["stop"]["seconds"] is not None  # the wall clock chose the updates to evaluate
+    every = run.config["evaluate"] | {"every": 1 if timed else build(run.config).evaluate_every}
     again = distopt.run({**run.config, **free, "evaluate": every})
-    assert_same(again.evals, run.evals, ["update", "samples", "split", "loss", "accuracy", "consensus_distance"])
+    evals = again.evals[again.evals["update"].isin(run.evals["update"])] if timed else again.evals
+    assert_same(evals, run.evals, ["update", "samples", "split", "loss", "accuracy", "consensus_distance"])
     assert_same(again.commits, run.commits, ["worker", "loss", "sequence", "bytes_up", "bytes_down"])
     if len(run.events):
         once_more = command("replay", str(again.folder), cwd=folder)

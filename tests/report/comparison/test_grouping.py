@@ -91,7 +91,7 @@ def test_caption_tells_what_is_common_and_the_law_of_the_virtual_clock(tmp_path)
     cluster = {"name": "slow", "step": {"law": "gamma", "cv": 0.2}}
     settings = [folders.config(name, workers=9, cluster=cluster) for name in ("agn", "adag")]
     text = caption(runs(tmp_path, *settings))
-    for word in ("digits", "mlp", "workers 9", "window 10", "virtual", "slow", "gamma", "cv 0.2", "seed 0"):
+    for word in ("digits", "mlp", "workers 9", "window 10", "simulated", "slow", "gamma", "cv 0.2", "seed 0"):
         assert word in text
     assert "agn" not in text
 

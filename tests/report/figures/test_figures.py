@@ -61,7 +61,7 @@ def test_scaling_has_a_curve_per_optimizer_and_the_line_of_linear_speed_up(found
     assert [line.get_label() for line in right.lines][-1] == "linear"
     assert right.lines[0].get_xdata().tolist() == [2, 4, 8]
     np.testing.assert_allclose(right.lines[0].get_ydata(), [1, 2, 4])
-    assert [text.get_text() for text in figure.legends[0].get_texts()] == ["adag", "agn"]
+    assert [text.get_text() for text in figure.legends[0].get_texts()] == ["adag", "agn", "linear"]
 
 
 def test_a_baseline_with_one_number_of_workers_is_no_part_of_the_scaling(found, tmp_path):

@@ -92,6 +92,6 @@ def test_without_runs_nothing_that_needs_them_is_decided(tmp_path: Path, brief: 
     assert {claim.verdict for name, claim in claims.items() if name not in analytical} == {Verdict.OPEN}
     text = report.document(list(claims.values()), "no data", ["grid, seed 0"], ["staleness"])
     assert "1 planned runs are missing" in text
-    assert text.count("**Verdict:") == len(claims)
+    assert text.count("**Verdict at reduced scale:") == len(claims)
     assert "figures/staleness.png" in text
     assert "figures/efficiency.png" not in text

@@ -11,7 +11,7 @@ from matplotlib.image import AxesImage
 
 from distopt.report.comparison.grid import Profiles, over_grid, tabulate
 from distopt.report.comparison.grouping import Configuration, Group
-from distopt.report.figures.style import COLUMN, PAGE, add_caption, steep, wide, wrap
+from distopt.report.figures.style import COLUMN, PAGE, add_caption, more_lines, steep, wide, wrap
 
 Array = npt.NDArray[np.float64]
 ROOM = 14  # rows and columns up to which values are written into a map of any size
@@ -32,11 +32,13 @@ def efficiency_figure(configurations: Sequence[Configuration], matrix: Array, me
         down = [wrap(f"{i}: {c.label}", letters) for i, c in zip(across, configurations, strict=True)]
     m, longest = len(down), max(len(line) for label in down for line in label.splitlines())
     side = wide(min(PAGE, max(COLUMN, 0.45 * m + 0.06 * longest + 0.9)))
-    figure = Figure(figsize=(side, side * 0.85 + 0.3), layout="constrained")
+    height = max(side * 0.85 + 0.3, 1.0 + 0.14 * m + more_lines(down))
+    numbered = side - 0.06 * longest - 0.9 >= 0.24 * m  # else only the colours fit into the cells
+    figure = Figure(figsize=(side, height), layout="constrained")
     axes = figure.subplots()
     logs = np.log2(np.where(matrix > 0, matrix, np.nan))
     span = _span(logs, at_least=float(np.log2(1.05)))
-    image = _draw(axes, logs, across, down, lambda value: f"{2**value:.2f}", (-span, span))
+    image = _draw(axes, logs, across, down, lambda value: f"{2**value:.2f}" * numbered, (-span, span))
     if not long:
         axes.set_xticklabels(across, rotation=45, ha="right", rotation_mode="anchor")
     axes.set(ylabel="efficiency of", xlabel="over")

@@ -12,7 +12,7 @@ from typing import Any
 import pytest
 from xdist.scheduler import LoadGroupScheduling
 
-from scripts.tools.processes import JOINED, TOKEN, Cluster
+from scripts.tools.processes import ACCESS, JOINED, Cluster
 
 # Many tests compile the same small programs, some of them in processes of their own: keep them for the session.
 SHARED = "DISTOPT_TESTS"
@@ -61,7 +61,10 @@ def pytest_runtest_setup(item: pytest.Item) -> None:
 @cache
 def _cluster() -> dict[str, str]:
     """Start the cluster; return the variables with which a run joins it."""
-    return {"RAY_ADDRESS": _running.enter_context(Cluster(Path(os.environ[SHARED]))), **TOKEN}
+    from ray._private import ray_constants
+
+    ray_constants.ENABLE_RAY_CLUSTER = False  # as `ACCESS` says; Ray reads that variable only when it is imported
+    return {"RAY_ADDRESS": _running.enter_context(Cluster(Path(os.environ[SHARED]))), **ACCESS}
 
 
 def pytest_sessionfinish() -> None:

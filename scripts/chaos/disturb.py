@@ -11,7 +11,7 @@ import psutil
 import pyarrow as pa
 
 from scripts.chaos.node import Node
-from scripts.tools.processes import TOKEN, Launched
+from scripts.tools.processes import ACCESS, Launched
 
 STOP_S = (0.2, 1.0)  # shortest and longest stop of a process
 CALLS = 0.02  # probability of each kind of fault of a call
@@ -60,7 +60,7 @@ def disturbed(
     run = folder / "results" / NAME
     rng = random.Random(seed)
     done = []
-    with Launched(*command, cwd=folder, **(TOKEN if node else {})) as launched:
+    with Launched(*command, cwd=folder, **(ACCESS if node else {})) as launched:
         for fault in faults:
             while launched.process.poll() is None and recorded(run) < fault.after * commits:
                 launched.processes()

@@ -11,6 +11,14 @@ import psutil
 from scripts.tools.processes import kill, node_environment
 
 LIMIT_S = 240
+#: `ray`, which takes a loopback-only node for one on Windows or macOS and would not let it join
+RAY = """
+from types import SimpleNamespace
+from ray.scripts import scripts
+
+scripts.ray_constants = SimpleNamespace(**vars(scripts.ray_constants) | {"ENABLE_RAY_CLUSTER": True})
+scripts.main()
+"""
 
 
 class Node:
@@ -20,7 +28,7 @@ class Node:
         self._log = folder / "node.txt"
         options = f"--address={address} --block --num-cpus=1 --disable-usage-stats --object-store-memory=100000000"
         with self._log.open("w") as file:
-            command = [str(Path(sys.executable).with_name("ray")), "start", *options.split()]
+            command = [sys.executable, "-c", RAY, "start", *options.split()]
             environment = os.environ | node_environment(folder)
             self._process = subprocess.Popen(command, stdout=file, stderr=subprocess.STDOUT, env=environment)
 

@@ -16,7 +16,7 @@ from pathlib import Path
 
 import psutil
 
-from scripts.tools.processes import node_environment
+from scripts.tools.processes import ALL_INTERFACES, node_environment
 
 SWITCH = str(Path(__file__).with_name("switch.py"))
 RAY = str(Path(sys.executable).with_name("ray"))
@@ -54,7 +54,7 @@ class Network:
         self._folder = Path(tempfile.mkdtemp(prefix="dt", dir="/tmp"))  # a short name: Ray's sockets lie below it
         self._names = {host: f"{self._folder.name}-{host}" for host in range(1, len(cores) + 1)}
         self._start = [f"delay {delay}", *(f"rate {self.ip(host)} {rate}" for host in self._names)]
-        self.environment = QUIET | environment | node_environment(self._folder)
+        self.environment = QUIET | environment | node_environment(self._folder) | {ALL_INTERFACES: "1"}
 
     @property
     def address(self) -> str:

@@ -16,12 +16,14 @@ import psutil
 
 EXECUTABLE = str(Path(sys.executable).with_name("distopt"))
 LIMIT_S = 240  # so that no command of a test hangs
-TOKEN = {"RAY_AUTH_MODE": "token", "RAY_AUTH_TOKEN": secrets.token_hex(32)}  # of the clusters that this process starts
-JOINED = {"RAY_ADDRESS", *TOKEN}  # variables with which a command joins a cluster instead of starting its own
+ALL_INTERFACES = "RAY_ENABLE_WINDOWS_OR_OSX_CLUSTER"  # 0: nodes and drivers use loopback alone, also on Linux
+#: of the clusters that this process starts
+ACCESS = {"RAY_AUTH_MODE": "token", "RAY_AUTH_TOKEN": secrets.token_hex(32), ALL_INTERFACES: "0"}
+JOINED = {"RAY_ADDRESS", *ACCESS}  # variables with which a command joins a cluster instead of starting its own
 
 
 def node_environment(folder: Path) -> dict[str, str]:
-    """Return the variables for `ray start`: the token, and a home below a folder.
+    """Return the variables for `ray start`: the token, loopback, and a home below a folder.
 
     A head node queries cloud metadata services unless its home has a cluster configuration, and it reports that usage
     statistics are off unless it has no URL to report to.
@@ -29,7 +31,7 @@ def node_environment(folder: Path) -> dict[str, str]:
     home = folder / "ray-home"
     home.mkdir(exist_ok=True)
     (home / "ray_bootstrap_config.yaml").write_text("{}\n")
-    return {**TOKEN, "HOME": str(home), "RAY_USAGE_STATS_ENABLED": "0", "RAY_USAGE_STATS_REPORT_URL": ""}
+    return {**ACCESS, "HOME": str(home), "RAY_USAGE_STATS_ENABLED": "0", "RAY_USAGE_STATS_REPORT_URL": ""}
 
 
 def distopt(*arguments: str, cwd: Path) -> subprocess.CompletedProcess[str]:

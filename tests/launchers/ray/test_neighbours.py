@@ -14,7 +14,7 @@ from distopt.runs.results import Run
 from distopt.training.building import build
 from scripts.chaos.disturb import recorded
 from scripts.chaos.node import Node
-from scripts.tools.processes import TOKEN, Cluster, Launched
+from scripts.tools.processes import ACCESS, Cluster, Launched
 from scripts.tools.processes import distopt as command
 from tests.launchers.records import assert_complete, assert_same
 from tests.marks import slow
@@ -261,7 +261,7 @@ def test_messages_reach_other_nodes(tmp_path: Path, optimizer: str, loss: str) -
         stack.enter_context(Node(tmp_path, address))
         joined = [f"launcher.address={address}", "launcher.placement=SPREAD", f"launcher.on_worker_loss={loss}"]
         settings = ["launcher=ray", "launcher.workers_per_actor=2", *TASK, "name=run", optimizer, *joined]
-        launched = stack.enter_context(Launched("run", *settings, cwd=tmp_path, **TOKEN))
+        launched = stack.enter_context(Launched("run", *settings, cwd=tmp_path, **ACCESS))
         assert launched.end() == 0, launched.output
     run = results.load(tmp_path / "results" / "run")
     assert sorted(actor["shared_memory"] for actor in run.info["actors"]) == [False, True]

@@ -27,7 +27,7 @@ from distopt.training.shapes import shapes
 from distopt.training.trips import Trip
 from distopt.training.update import compile_fold
 from scripts.chaos.node import Node
-from scripts.tools.processes import TOKEN, Cluster, Launched
+from scripts.tools.processes import ACCESS, Cluster, Launched
 from scripts.tools.processes import distopt as command
 from tests.launchers.records import assert_complete
 from tests.marks import slow, thorough
@@ -145,7 +145,7 @@ def test_each_server_is_on_the_node_of_its_region(tmp_path: Path) -> None:
         stack.enter_context(Node(tmp_path, address))
         joined = [f"launcher.address={address}", "launcher.placement=STRICT_SPREAD", "launcher.workers_per_actor=2"]
         settings = [*RUN, "optimizer=halos", *joined, "name=run"]
-        launched = stack.enter_context(Launched("run", *settings, cwd=tmp_path, **TOKEN))
+        launched = stack.enter_context(Launched("run", *settings, cwd=tmp_path, **ACCESS))
         assert launched.end() == 0, launched.output
     run = results.load(tmp_path / "results" / "run")
     assert run.info["placement"]["shards"] == run.info["placement"]["workers"]

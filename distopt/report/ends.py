@@ -10,6 +10,7 @@ import pandas as pd
 
 from distopt.errors import listed
 from distopt.records import SHOWN, Metric
+from distopt.report.order import round_robin
 from distopt.report.table import render
 from distopt.runs.results import Run
 
@@ -33,6 +34,7 @@ def summary(run: Run, *, figures: bool = True) -> str:
         "time": f"{numbers['time_s']:.2f} s {info['clock']} (start-up {info['startup_s']:.1f} s, compilation "
         f"{info['compile_s']:.1f} s, evaluation {info['evaluate_s']:.1f} s of the wall clock apart)",
         "staleness": f"mean {_number(numbers['staleness_mean'])}, max {_number(numbers['staleness_max'])}",
+        "order": round_robin(run),
         "lost": _lost(run),
         "shares": f"{_server(run)}workers waiting {_percent(numbers['worker_wait'])}",
     }

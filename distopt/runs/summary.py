@@ -6,7 +6,7 @@ from typing import Any
 
 import pandas as pd
 
-from distopt.metrics import convergence, diagnostics, efficiency, staleness, traffic
+from distopt.metrics import convergence, diagnostics, efficiency, order, staleness, traffic
 from distopt.records import ACCURACY, CONSENSUS, LOSS, WIDE, Metric
 from distopt.settings import flat
 
@@ -45,7 +45,8 @@ def summarize(
     `gap_relative_mean`, `dropped_share`, `duplicated_share`, and where they are recorded `progress_cosine_mean`,
     `equilibrium_median`, `equilibrium_share`, `conserved_drift_max`: see `metrics.diagnostics`. `SPLIT_METRIC_final`
     and `_best` for each split and metric evaluated. `consensus_distance_final` of workers without a server. `wide_up`,
-    `wide_down`: bytes between the servers of regions and the one above, where there are any.
+    `wide_down`: bytes between the servers of regions and the one above, where there are any. `order_cv`: see
+    `metrics.order.variation`.
     """
     time_s, train_samples = _train_time(commits, evals), info.get("train_samples")
     samples = int(commits["samples"].sum())
@@ -78,6 +79,7 @@ def summarize(
     for column, names in (("staleness", ("mean", "std", "q95", "max")), ("distance", ("mean", "q95", "max"))):
         numbers = staleness.describe(applied[column])
         values |= {f"{column}_{name}": numbers[name] for name in names}
+    values["order_cv"] = order.variation(commits)
     values |= diagnostics.describe(commits, evals, info.get("parameters"))
     for split in sorted(evals["split"].unique()):
         for metric in metrics(info):

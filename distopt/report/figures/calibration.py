@@ -24,8 +24,8 @@ def errors(real: Run, simulated: Run) -> pd.DataFrame:
     """Return one row per quantity: `quantity`, `real`, `simulated`, `error_percent`.
 
     For numbers the error is 100 (simulated - real) / real: training time (of the last update, from the start of the
-    clock), updates, mean seconds of a local step and between two windows of a worker, mean and standard deviation of
-    the staleness, the center's metric at the end. The staleness distributions differ by their total variation distance
+    clock), updates, mean seconds of a local step and between two windows of a worker, mean, standard deviation and two
+    quantiles of the staleness, the center's final metric. Staleness distributions differ by their total variation
     Σ_τ |p_τ - q_τ| / 2, and the center's curves by the largest and by the mean absolute difference up to the end of the
     shorter one, as a share of 1 for accuracy and of the real curve's range for loss; these rows have NaN as `real` and
     `simulated`. Undefined errors are NaN.
@@ -115,7 +115,8 @@ def _stairs(axes: Axes, commits: pd.DataFrame, name: str, shade: Any, *, filled:
 
 
 def _numbers(run: Run) -> dict[str, float]:
-    commits, numbers = run.commits, staleness.describe(staleness.accepted(run.commits)["staleness"])
+    commits, ages = run.commits, staleness.accepted(run.commits)["staleness"]
+    numbers = staleness.describe(ages)
     return {
         "training time (s)": float(commits["time_s"].iloc[-1]),
         "updates": float(commits["update"].iloc[-1]),
@@ -123,4 +124,5 @@ def _numbers(run: Run) -> dict[str, float]:
         "exchange with waiting (s)": float(commits.loc[commits["worker"].duplicated(), "exchange_s"].mean()),
         "staleness mean": numbers["mean"],
         "staleness std": numbers["std"],
+        **{f"staleness, {level} % quantile": float(ages.quantile(level / 100)) for level in (5, 95)},
     }

@@ -58,7 +58,7 @@ docs: $(READY)  ## the documentation, into site/
 bench: $(READY)  ## speed and memory, as a table and JSON, in some hours
 	$(BIN)/python -m scripts.bench --json results/performance/measured.json
 
-thesis: $(READY)  ## the claims of the thesis, at reduced scale, within an hour on two cores; resumable
+thesis: $(READY)  ## the thesis at full size: makes the runs that results/thesis lacks (all: 6 hours on two cores); resumable
 	$(BIN)/python -m scripts.thesis
 
 study: $(READY)  ## 48 optimizers tuned and compared on five workloads, in an hour or two on two cores; resumable

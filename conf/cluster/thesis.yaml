@@ -1,13 +1,19 @@
-# the cluster of Hermans (2017), fitted to the 98 published training times of CERN-THESIS-2017-103, chapter 3
-# A closed queue: n workers compute or wait for one server. AGN and AEASGD share its values; median relative errors
-# 3.3 % and 2.8 %. Model and batches are those of the thesis: 784-1000-2000-1000-10, 128 samples.
+# the cluster of Hermans (2017), fitted to its 98 published training times and its staleness histogram
+# n workers compute or queue at one server. Model and batches are the thesis's: 784-1000-2000-1000-10, 128 samples.
+# `python -m scripts.thesis.fit` finds these values; no accuracy enters the fit.
 defaults:
   - homogeneous
   - _self_
 name: thesis
-start_s: 35.0  # Spark's start and the first pulls, which the published times contain
+start_s: 18.7  # Spark's start and the first pulls, which the published times contain
 step:
-  seconds: 0.40  # one step on one core; fitted by the times for long windows
-  cv: 0.1  # for quiet dedicated cores; the times do not depend on it
+  seconds: 0.362  # one step on one core
+  cv: 1.27  # steps are drawn independently, so a window of 15 varies by a third
+  spread: 0.0812
+stragglers:  # for the rare staleness above 60
+  chance: 0.00149
+  factor: 4.0  # not fitted
 server:
-  seconds: 0.39  # one commit in a server of Python threads, with transfer; fitted by the times for short windows
+  seconds: 0.385  # one commit in a server of Python threads, with transfer
+  law: gamma
+  cv: 1.08

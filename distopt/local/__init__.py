@@ -9,6 +9,7 @@ import optax
 
 from distopt.declarations import elementwise
 from distopt.errors import ConfigError
+from distopt.local.keras_adam import keras_adam
 from distopt.local.muon import muon, orthogonalised
 from distopt.local.names import mask
 from distopt.local.schedule_free import averages, paired, schedule_free_adamw, schedule_free_sgd
@@ -22,6 +23,7 @@ MAKERS: dict[str, Callable[..., optax.GradientTransformation]] = {
     "momentum": optax.sgd,
     "nesterov": lambda **settings: optax.sgd(nesterov=True, **settings),
     "adam": optax.adam,
+    "keras_adam": keras_adam,
     "adamw": optax.adamw,
     "adagrad": optax.adagrad,
     "rmsprop": optax.rmsprop,

@@ -39,6 +39,7 @@ EXAMPLES: dict[Kind, str] = {
 TRAINABLE: dict[str, tuple[Kind, ...]] = {
     "mlp": ("classes", "numbers", "labels"),
     "mlp_thesis": ("classes",),
+    "mlp_keras": ("classes",),
     "cnn": ("classes", "numbers", "labels"),
     "resnet": ("classes", "numbers", "labels"),
     "logistic": ("classes", "labels"),

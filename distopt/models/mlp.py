@@ -43,6 +43,7 @@ class MLP(nn.Module):
     dropout_input: float = 0.0
     activation: str = "relu"
     norm: str = "none"
+    kernel_init: Callable[..., jax.Array] = nn.linear.default_kernel_init
 
     @nn.compact
     def __call__(self, x: Any, train: Mode) -> jax.Array:
@@ -52,12 +53,12 @@ class MLP(nn.Module):
         if self.dropout_input:
             x = each(nn.Dropout(self.dropout_input, deterministic=not drops), x)
         for size in self.hidden:
-            x = Dense(size * (2 if self.activation == "maxout" else 1))(x)
+            x = Dense(size * (2 if self.activation == "maxout" else 1), kernel_init=self.kernel_init)(x)
             x = norm(self.norm, x, train)
             x = ACTIVATIONS[self.activation](x)
             if self.dropout:
                 x = nn.Dropout(self.dropout, deterministic=not drops)(x)
-        return Dense(self.classes)(x)
+        return Dense(self.classes, kernel_init=self.kernel_init)(x)
 
 
 def mlp(

@@ -1,7 +1,7 @@
 """The thesis's perceptron 784-1000-2000-1000-10 with ReLU: 4,798,010 parameters.
 
-Source: J. Hermans 2017, chapter 3. Initial values are Flax's defaults (LeCun normal weights, zero biases); Keras's are
-Glorot uniform.
+Source: J. Hermans 2017, chapter 3. Initial values are Flax's defaults (LeCun normal weights, zero biases); `mlp_keras`
+has those of the published runs.
 """
 
 import math

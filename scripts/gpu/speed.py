@@ -3,16 +3,16 @@
 import math
 import time
 from collections.abc import Iterator, Sequence
+from itertools import product
 from pathlib import Path
 from typing import Any
 
 import distopt
+from distopt.records import ANSWERED
 from scripts.bench.tools import LIMITED, Line, plain_loop, run
 from scripts.gpu.bits import replayed
 from scripts.gpu.limits import copies
 from scripts.gpu.sizes import Sizes
-from scripts.thesis.studies import Study
-from scripts.tools.runs import carry_out, plan
 
 GRID, EPOCHS = 98, 40  # cells of the thesis's grid, and passes over the data in each
 GRID_S = 60  # after which no further cell is begun
@@ -60,11 +60,12 @@ def virtual(sizes: Sizes, folder: Path) -> Iterator[Line]:
 def grid(sizes: Sizes, folder: Path) -> Iterator[Line]:
     """Estimate the minutes of the thesis's grid of 98 runs from some of its cells, of which a part is trained."""
     source = ("dataset=npz", f"dataset.file={sizes.data(folder)}", f"epochs={EPOCHS * sizes.share}")
-    study = Study("grid", "grid", 1, 0, sizes.cells, (*source, *sizes.grid))
     output, began = folder / "grid", time.monotonic()
-    for cell in plan([study], output):
-        if failures := carry_out([cell], cores=1):
-            raise SystemExit(failures[0])
+    for values in product(*sizes.cells.values()):
+        cell = map("{}={}".format, sizes.cells, values)
+        made = distopt.run(["experiment=thesis/grid", *source, *sizes.grid, *cell, f"output={output}"])
+        if made.status not in ANSWERED:
+            raise SystemExit(f"{made.folder.name}: {made.status} ({made.info['reason']})")
         if time.monotonic() - began > GRID_S:
             break
     told = [distopt.load(each).info for each in sorted(output.iterdir()) if (each / "run.json").is_file()]

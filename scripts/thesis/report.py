@@ -1,83 +1,98 @@
-"""Writing of claims.md, the tables and the figures."""
+"""claims.md: the text of `page.md.j2`, filled in from the summaries."""
 
+import re
 from collections import Counter
-from collections.abc import Sequence
 from pathlib import Path
+from typing import Any
 
-from scripts.thesis import elastic, failures, figures, grid, methods
+import jinja2
+import numpy as np
+import pandas as pd
+
+from scripts.thesis import claims_short, claims_table, claims_toy, figures, fit, published, table
+from scripts.thesis.store import Store
+from scripts.thesis.studies import NOISE, ONSET
 from scripts.thesis.verdicts import Claim, Verdict
-from scripts.tools.runs import Runs
 
-HEAD = """# The claims of CERN-THESIS-2017-103, at reduced scale
-
-J. Hermans, *On Scalable Deep Learning and Parallelizing Gradient Descent*, 2017. Written by `make thesis` from the
-runs listed in [runs.csv](runs.csv); nothing in the measurements or verdicts is typed in.
-
-**These verdicts neither confirm nor refute the thesis.** They come from another data set, a far smaller network and a
-nearly round-robin commit order, whose staleness distribution is not that of the thesis.
-
-Reduced scale: {dataset}, a network 784-64-64-10 (784-400-400-10 for D2 to D5, but for the long runs) instead of
-784-1000-2000-1000-10, batch 32 instead of 128 and a quarter of the epochs, so that local steps, windows and commits are
-as many as in the thesis (18,750 local steps for its 40 epochs) and samples a quarter. Workers use Adam with learning
-rate 1e-3 unless said otherwise. Runs are in virtual time with the cluster model fitted to the thesis's published times,
-except where other step times are named. Accuracy and loss are always of the center, training accuracy on a fixed
-subset of the training data. `experiment=thesis/...` has the full setting.
-
-Numbers in brackets are 95 % intervals over seeds (2 to 5 per setting, 80 for D15): Student's for means, exact for
-shares and medians, of which the latter need six seeds. Numbers without are computed, not
-estimated. A part *holds* when its whole interval is on the claimed side and *does not hold* when the whole interval is
-on the other; *cannot be told*: the interval reaches over the bound, or there is none. A claim holds if all its parts
-do; it *holds partly* if some do.
-"""
-
-
-def judge(runs: Runs) -> list[Claim]:
-    """Return all claims in the order of their numbers."""
-    claims = [claim for module in (failures, methods, grid, elastic) for claim in module.judge(runs)]
-    return sorted(claims, key=lambda claim: (claim.name[0], int(claim.name[1:])))
+UNTESTED = (
+    Claim(
+        "D6",
+        "Near their best settings, AGN is more accurate than AEASGD and DynSGD",
+        "Figure 3.5, 20 workers: 98.49, 98.36 and 97.57 % with windows 15, 30 and 10.",
+        note="These three runs are not in the plan. The cell (20, 20) is the nearest.",
+    ),
+    Claim(
+        "D11",
+        "The best window is about (workers + layers) / 2",
+        "Figure 3.10.",
+        note="Three windows a factor of 2 apart cannot locate an optimum.",
+    ),
+    Claim(
+        "D12",
+        "Twice the workers take half the time, up to 30 workers",
+        "Figure 3.11.",
+        note="The simulated cluster is fitted to these very times, so it is no evidence for them.",
+    ),
+    Claim(
+        "D18",
+        "ADAG's scale factors start low and rise to 1",
+        "Figures 4.3 and 4.5: 20 workers, window 15, three values of γ.",
+        note="These three runs are not in the plan; `experiment=thesis/adag` makes them.",
+    ),
+)
 
 
-def write(runs: Runs, folder: Path) -> list[Claim]:
-    """Write claims.md, runs.csv, claims.csv and the figures to a folder, and return the claims."""
-    import pandas as pd
+def judge(store: Store, cells: pd.DataFrame) -> list[Claim]:
+    """Return all claims in the order of their names."""
+    claims = [*claims_table.judge(cells), *claims_short.judge(store), *claims_toy.judge(store), *UNTESTED]
+    return sorted(claims, key=lambda claim: re.sub(r"\d+", lambda number: number[0].zfill(2), claim.name))
 
-    folder.mkdir(parents=True, exist_ok=True)
-    claims, table = judge(runs), runs.table()
-    table.to_csv(folder / "runs.csv", index=False, float_format="%.6g")
-    rows = [(claim.name, claim.verdict.value, claim.statement) for claim in claims]
-    pd.DataFrame(rows, columns=["claim", "verdict", "statement"]).to_csv(folder / "claims.csv", index=False)
-    drawn = figures.draw(runs, folder / "figures")
-    datasets = " and ".join(runs.datasets) or "no data"
-    text = document(claims, datasets, [f"{run.study}, seed {run.config['seed']}" for run in runs.missing], drawn)
-    (folder / "claims.md").write_text(text, encoding="utf-8")
+
+def write(store: Store, folder: Path) -> list[Claim]:
+    """Write claims.md and its figures to a folder, and return the claims."""
+    cells = table.cells(store)
+    claims = judge(store, cells)
+    figures.draw(store, cells, folder / "figures")
+    (folder / "claims.md").write_text(page(store, cells, claims), encoding="utf-8")
     return claims
 
 
-def document(claims: Sequence[Claim], dataset: str, missing: Sequence[str], drawn: Sequence[str]) -> str:
-    """Return claims.md: a table of verdicts, then a section for each claim."""
-    counts = Counter(claim.verdict for claim in claims)
-    summary = ", ".join(f"{verdict.value}: {counts[verdict]}" for verdict in Verdict)
-    lines = [HEAD.format(dataset=dataset), f"Of {len(claims)} claims, at reduced scale: {summary}.", ""]
-    if missing:
-        lines += [f"**Incomplete: {len(missing)} planned runs are missing** ({_listed(missing)}).", ""]
-    lines += ["| claim | verdict at reduced scale | |", "|---|---|---|"]
-    lines += [f"| [{c.name}](#{c.name.lower()}) | **{c.verdict.value}** | {c.statement} |" for c in claims]
-    for claim in claims:
-        lines += ["", *section(claim, drawn)]
-    return "\n".join(lines) + "\n"
+def page(store: Store, cells: pd.DataFrame, claims: list[Claim]) -> str:
+    """Return the text of claims.md."""
+    environment = jinja2.Environment(undefined=jinja2.StrictUndefined, trim_blocks=True, keep_trailing_newline=True)
+    environment.filters |= {"pct": lambda share: _number(share, 2, 100), "num": _number}
+    model, counts = fit.cluster(), Counter(claim.verdict for claim in claims)
+    distances = table.distances(cells).abs()
+    return environment.from_string((Path(__file__).parent / "page.md.j2").read_text(encoding="utf-8")).render(
+        store=store,
+        claims=claims,
+        counts={verdict.value: counts[verdict] for verdict in Verdict},
+        missing=Counter(run.study for run in store.missing),
+        cells=cells.reset_index().to_dict("records"),
+        distances=distances,
+        noise=_noise(store),
+        cell=NOISE,
+        onset=ONSET,
+        theirs=published.cells().loc[NOISE],
+        time_error=fit.times(model).relative_error.abs().median(),
+        staleness=fit.describe(fit.histogram(model)),
+        published=published,
+        hours=sum(run["wall_s"] for run in store.made) / 3600,
+    )
 
 
-def section(claim: Claim, drawn: Sequence[str]) -> list[str]:
-    """Return the lines about one claim."""
-    lines = [f"## {claim.name}", "", f"**Claim.** {claim.statement}", "", f"**Published.** {claim.published}", ""]
-    lines += ["**Measured here.**", "", *(f"- {part.words}: *{part.verdict.value}*" for part in claim.parts), ""]
-    lines += [f"**Verdict at reduced scale: {claim.verdict.value}.**", "", f"**To keep in mind.** {claim.caveat}"]
-    if claim.figure in drawn:
-        lines += ["", f"![{claim.figure}](figures/{claim.figure}.png)"]
-    return lines
+def _noise(store: Store) -> list[dict[str, Any]]:
+    """Return one row for each seed that has both runs of the repeated cell."""
+    workers, window = NOISE
+    runs = [run for study in ("table", "noise") for run in store.pick(study, workers=workers, window=window)]
+    rows = []
+    for seed in sorted({run["seed"] for run in runs}):
+        pair = {run["optimizer"]: run for run in runs if run["seed"] == seed}
+        if len(pair) == 2:
+            both = [table.efficiency(pair["agn"], pair["aeasgd"], curve) for curve in ("workers_curve", "train_curve")]
+            rows.append({"seed": seed, **pair, "e_workers": both[0], "e_center": both[1]})
+    return rows
 
 
-def _listed(names: Sequence[str]) -> str:
-    several = Counter(names)
-    shown = list(several)[:8]
-    return "; ".join(shown) + ("; …" if len(several) > len(shown) else "")
+def _number(value: float | None, digits: int = 0, scale: float = 1.0) -> str:
+    return "–" if value is None or np.isnan(value) else f"{scale * value:.{digits}f}"

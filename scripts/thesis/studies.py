@@ -1,137 +1,140 @@
-"""The studies with their expected cost, each a reduced `experiment=thesis/...`.
+"""The runs behind the verdicts, each an `experiment=thesis/...` at the size that the thesis ran."""
 
-The network is 784-64-64-10 (784-400-400-10 where stability is judged, D2 to D5) instead of 784-1000-2000-1000-10,
-batches have 32 samples instead of 128, and epochs are a quarter of the thesis's. So local steps, windows and commits
-are as many as in the thesis (18,750 steps for its 40 epochs), and samples a quarter.
-"""
-
-from collections.abc import Mapping, Sequence
-from math import prod
+from collections.abc import Mapping
+from itertools import product
 from typing import NamedTuple
 
-SMALL = ("model=mlp", "model.hidden=[64,64]", "batch_size=32", "evaluate.samples=1000", "evaluate.points=20")
-WIDE = (*SMALL, "model.hidden=[400,400]")  # for D2 to D5: a network's tolerance of staleness depends on its width
-LONG, SHORT = ("epochs=10",), ("epochs=1.25",)  # as many local steps as 40 and 5 epochs of the thesis
-EXPONENTIAL = ("cluster=homogeneous", "cluster.step.law=exponential")
+#: seconds of one core for a local step of the thesis's network, and for a commit of it
+STEP_S, COMMIT_S = 0.065, 0.06
+STEPS_PER_EPOCH = 60_000 / 128
+MNIST = ("dataset=mnist", "evaluate.samples=5000")
+LONG, SHORT = (*MNIST, "evaluate.points=24"), (*MNIST, "epochs=5", "evaluate.points=8")
+AEASGD = ("optimizer=aeasgd", "optimizer.atomic=false")
+WORKERS, WINDOWS = (10, 20, 40), (10, 20, 40)
+NOISE = (20, 20)  # the cell that has three seeds
+WORST = ((40, 10), (40, 40), (20, 40))  # the cells with the lowest published validation accuracy of AGN
+SPIKE = (10, 15, 20)  # the windows with which the thesis's script ran ADAG on 30 workers
 
-
-class Study(NamedTuple):
-    """Runs of one experiment: every combination of `axes`, with seeds 0 to `seeds` - 1."""
-
-    name: str
-    experiment: str  # conf/experiment/thesis/EXPERIMENT.yaml
-    seeds: int
-    seconds: float  # expected for one run on one core, with its share of compilation
-    axes: Mapping[str, tuple[object, ...]] = {}
-    overrides: tuple[str, ...] = ()
-
-    @property
-    def sweep(self) -> list[str]:
-        """Return the overrides that give all runs of the study, as for `distopt run -m`."""
-        swept = [f"{key}={','.join(map(str, values))}" for key, values in self.axes.items()]
-        seeds = ",".join(map(str, range(self.seeds)))
-        only = "hydra.sweeper.params=null"  # without the experiment's own sweep
-        return [f"experiment=thesis/{self.experiment}", only, *self.overrides, *swept, f"seed={seeds}"]
-
-    @property
-    def runs(self) -> int:
-        """Return the number of runs."""
-        return self.seeds * prod(map(len, self.axes.values()))
-
-    @property
-    def core_seconds(self) -> float:
-        """Return the expected seconds of the whole study on one core."""
-        return self.seconds * self.runs
-
-
-def _critical(law: str, workers: int, gain: float) -> Study:
-    """Return a study on a quadratic whose curvatures are gains within 30 % of an expected critical gain."""
-    gains = [round(gain * (0.7 + 0.02 * i), 6) for i in range(31)]
-    cluster = ("cluster.step.law=gamma", "cluster.step.cv=0.2") if law == "gamma" else (f"cluster.step.law={law}",)
-    shape = (f"model.curvatures={gains}", f"model.start={[1] * len(gains)}".replace(" ", ""))
-    budget = (f"workers={workers}", f"stop.updates={120 * workers}")
-    return Study(f"stability {law} {workers}", "stability", 3, 4, {}, (*cluster, *shape, *budget))
-
-
-#: (law, workers) -> critical gain of Downpour with window 1 on a quadratic; gamma has cv 0.2
-CRITICAL = {
-    ("deterministic", 10): 0.1652,
-    ("deterministic", 20): 0.0805,
-    ("deterministic", 40): 0.0398,
-    ("gamma", 10): 0.177,
-    ("gamma", 20): 0.086,
-    ("gamma", 40): 0.042,
-    ("exponential", 10): 0.60,
-    ("exponential", 20): 0.40,
-    ("exponential", 40): 0.29,
+#: what the screening changes, one at a time, in the setting of the thesis
+VARIANTS = {
+    "as run": (),
+    "disjoint shards": ("dataset.partition=iid",),
+    "LeCun initialization": ("model.init=lecun",),
+    "no clipping": ("model.clip=null",),
+    "optax's Adam": ("local=adam",),
+    "atomic exchange": ("optimizer.atomic=true",),
+    "α = 0.5": ("optimizer.elastic_learning_rate=0.1",),
+    "α = 0.5, disjoint shards": ("optimizer.elastic_learning_rate=0.1", "dataset.partition=iid"),
 }
-RATES = (0.005, 0.01, 0.02, 0.04, 0.08, 0.16, 0.32)
+#: the same for the first updates of Downpour
+ONSET = {
+    "as run": (),
+    "no clipping": ("model.clip=null",),
+    "irregular order": ("cluster.server.seconds=0.001",),
+    "one worker makes 20 updates first": ("optimizer.warm_start=20",),
+}
 
-STUDIES = (
-    Study("baseline", "setup", 5, 14, {}, (*WIDE, *SHORT, "optimizer=sequential")),
-    Study("downpour", "downpour", 5, 20, {"workers": (10, 20, 40)}, (*WIDE, *SHORT)),
-    Study("downpour windows", "downpour", 5, 18, {"optimizer.window": (5, 10, 20)}, (*WIDE, *SHORT)),
-    Study("downpour exponential", "downpour", 5, 20, {"workers": (10, 20)}, (*WIDE, *SHORT, *EXPONENTIAL)),
-    Study("dynsgd", "dynsgd", 5, 18, {"optimizer.window": (1, 3, 10, 30)}, (*WIDE, *SHORT)),
-    Study("dynsgd long", "dynsgd", 3, 14, {"optimizer.window": (10,)}, (*SMALL, *LONG)),
-    Study("elastic", "elastic", 5, 6, {"optimizer.window": (1, 15, 30)}, (*SMALL, *SHORT, "evaluate.samples=20000")),
-    Study("adag", "adag", 3, 12, {"optimizer.gamma": ("1e-3", "1e-4", "1e-5")}, (*SMALL, *LONG)),
-    Study(
-        "spike",
-        "spike",
-        5,
-        8,
-        {"optimizer": ("agn", "adag"), "optimizer.window": (10, 15)},
-        (*SMALL, "epochs=2.5", "evaluate.points=100"),
-    ),
-    Study(
-        "grid",
-        "grid",
-        3,
-        12,
-        {
-            "optimizer": ("agn", "aeasgd", "adag"),
-            "workers": (10, 20, 30, 40),
-            "optimizer.window": (10, 15, 20, 30, 40),
-        },
-        (*SMALL, *LONG),
-    ),
-    Study(
-        "learning rate",
-        "learning_rate",
-        2,
-        4,
-        {
-            "workers": (10, 40),
-            "cluster.step.law": ("gamma", "exponential"),
-            "local.learning_rate": RATES,
-        },
-        (*SMALL, "evaluate.points=5", "epochs=0.625"),
-    ),
-    *(_critical(law, workers, gain) for (law, workers), gain in CRITICAL.items()),
-    Study("equilibrium", "equilibrium", 5, 12),
-    Study(
-        "early",
-        "equilibrium",
-        3,
-        17,
-        {"optimizer.window": (10, 50), "optimizer.equilibrium": ("none", "thesis")},
-        ("stop.updates=null", "stop.seconds=400", "evaluate.every=50"),  # 40,000 local steps
-    ),
-    Study("exchange", "exchange", 80, 1, {"optimizer.elastic_learning_rate": (0.01, 0.2)}),
-    Study(
+
+class Planned(NamedTuple):
+    """One run: its study, the labels by which claims pick it, and its expected seconds on one core."""
+
+    study: str
+    labels: Mapping[str, object]
+    overrides: tuple[str, ...]
+    seconds: float
+
+    def __str__(self) -> str:
+        return f"{self.study}: {', '.join(f'{key} {value}' for key, value in self.labels.items())}"
+
+
+def _network(
+    study: str, experiment: str, cell: tuple[str, int, int], seed: int, settings: tuple[str, ...], steps: float
+) -> Planned:
+    """Return a run of the thesis's network with so many local steps in all."""
+    optimizer, workers, window = cell
+    rule = AEASGD if optimizer == "aeasgd" else (f"optimizer={optimizer}",)
+    chosen = (*rule, f"workers={workers}", f"optimizer.window={window}", f"seed={seed}")
+    labels = {"optimizer": optimizer, "workers": workers, "window": window, "seed": seed}
+    seconds = steps * (STEP_S + COMMIT_S / window)
+    return Planned(study, labels, (f"experiment=thesis/{experiment}", *chosen, *settings), seconds)
+
+
+def _long(study: str, optimizer: str, workers: int, window: int, seed: int = 0) -> Planned:
+    return _network(study, "grid", (optimizer, workers, window), seed, LONG, 40 * STEPS_PER_EPOCH)
+
+
+def _short(study: str, experiment: str, optimizer: str, workers: int, window: int, seed: int = 0) -> Planned:
+    return _network(study, experiment, (optimizer, workers, window), seed, SHORT, 5 * STEPS_PER_EPOCH)
+
+
+def _spike(optimizer: str, window: int, seed: int) -> Planned:
+    """Return the first 400 updates of a run of 40 epochs; the published peak is near update 200."""
+    settings = (*MNIST, "epochs=40", "stop.updates=400", "evaluate.points=8")
+    return _network("spike", "spike", (optimizer, 30, window), seed, settings, 400 * window)
+
+
+def _onset(workers: int, seed: int) -> Planned:
+    settings = (*MNIST, "epochs=5", "stop.updates=250", "evaluate.points=1")
+    return _network("onset", "downpour", ("downpour", workers, 1), seed, settings, 250)
+
+
+def _variant(run: Planned, name: str) -> Planned:
+    changes = (VARIANTS | ONSET)[name]
+    keys = {override.partition("=")[0] for override in changes}
+    kept = [override for override in run.overrides if override.partition("=")[0] not in keys]
+    return run._replace(labels={**run.labels, "variant": name}, overrides=(*kept, *changes))
+
+
+def _narrow(seed: int) -> Planned:
+    """Return AEASGD for all 40 epochs on a network of a twenty-fourth of the parameters."""
+    run = _long("screening", "aeasgd", *NOISE, seed)
+    return run._replace(overrides=(*run.overrides, "model.hidden=[200,200]", "evaluate.every=1000"), seconds=55)
+
+
+def _toy(study: str, experiment: str, seconds: float, axes: Mapping[str, tuple], *settings: str) -> list[Planned]:
+    """Return every combination of `axes` on an analytic function; labels are the last part of each key."""
+    return [
+        Planned(
+            study,
+            {key.rpartition(".")[2]: value for key, value in zip(axes, values, strict=True)},
+            (f"experiment=thesis/{experiment}", *settings, *map("{}={}".format, axes, values)),
+            seconds,
+        )
+        for values in product(*axes.values())
+    ]
+
+
+#: the cheapest studies first
+PLAN = (
+    *_toy(
         "direction",
         "direction",
         1,
-        2,
-        {"model": ("booth", "beale"), "optimizer.window": (1, 10, 100, 1000, 10000)},
-        ("local.learning_rate=0.001",),
+        {"model": ("booth",), "optimizer.window": (1, 10, 100, 1000, 10000), "seed": (0,)},
+        "local.learning_rate=0.001",
     ),
+    *_toy(
+        "exchange",
+        "exchange",
+        4,
+        {"optimizer.elastic_learning_rate": (0.01, 0.2), "optimizer.atomic": (False, True), "seed": tuple(range(10))},
+    ),
+    *(_variant(_narrow(0), name) for name in VARIANTS),
+    *(_variant(_short("elastic", "elastic", "aeasgd", 20, 15), name) for name in ("as run", "α = 0.5")),
+    _variant(_short("elastic", "elastic", "aeasgd", 20, 30), "as run"),
+    *(_short("downpour", "downpour", "downpour", workers, 1, seed) for workers in (10, 20) for seed in range(3)),
+    *(
+        _variant(_onset(n, seed), name)
+        for name in ONSET
+        for n in (10, 20)
+        for seed in range(3 if name == "as run" else 1)
+    ),
+    _short("dynsgd", "dynsgd", "dynsgd", 20, 1),
+    *(_short("windows", "downpour", "downpour", 10, window) for window in (5, 10, 20)),
+    _short("windows", "dynsgd", "dynsgd", 20, 10),
+    *(_spike(optimizer, window, 0) for window in SPIKE for optimizer in ("agn", "adag")),
+    *(_long("table", optimizer, *cell) for cell in product(WORKERS, WINDOWS) for optimizer in ("agn", "aeasgd")),
+    _variant(_long("ablation", "aeasgd", *NOISE), "disjoint shards"),
+    *(_long("adag", "adag", *cell) for cell in WORST),
+    *(_long("noise", optimizer, *NOISE, seed) for seed in (1, 2) for optimizer in ("agn", "aeasgd")),
 )
-
-
-def budget(studies: Sequence[Study], cores: int) -> str:
-    """Return a table of the expected cost of the studies."""
-    rows = [f"{study.name:<22}{study.runs:>5} runs{study.core_seconds:>8.0f} s" for study in studies]
-    total = sum(study.core_seconds for study in studies)
-    return "\n".join([*rows, f"{total:.0f} s of computing, about {total / cores / 60:.0f} min on {cores} cores"])

@@ -1,8 +1,6 @@
 import json
-from pathlib import Path
 
 import numpy as np
-import pandas as pd
 import pytest
 from omegaconf import OmegaConf
 
@@ -13,8 +11,6 @@ from distopt.config import compose, validate
 from distopt.launchers.workload import workload_from_config
 from distopt.rules import BARRIER, Synchrony
 from distopt.training.building import build
-
-PUBLISHED = Path(__file__).parents[2] / "results" / "thesis" / "published" / "agn_vs_aeasgd.csv"
 
 
 def command(capsys, *arguments):
@@ -45,20 +41,6 @@ def test_a_run_ends_at_the_first_of_its_limits():
     assert predict(Cluster(Law(1.0)), load, updates=7, seconds=1)["updates"] == 1
     nothing = predict(Cluster(Law(1.0)), load._replace(steps=np.zeros(2, np.int64)))
     assert (nothing["time_s"], nothing["commits"], nothing["staleness_histogram"]) == (0, 0, [])
-
-
-@pytest.mark.thorough
-@pytest.mark.parametrize("optimizer", ["agn", "aeasgd"])
-def test_the_thesis_preset_predicts_the_published_times(optimizer):
-    published = pd.read_csv(PUBLISHED)
-    cluster = Cluster.from_settings(compose(["cluster=thesis"]).cluster)
-    errors = []
-    for cell in published.to_dict("records"):
-        steps = np.full(cell["workers"], -(-18_750 // cell["workers"]))
-        found = predict(cluster, Workload(cell["workers"], cell["window"], steps))
-        errors.append(abs(found["time_s"] / cell[f"{optimizer}_time_s"] - 1))
-    assert len(errors) == 49
-    assert np.median(errors) <= 0.05
 
 
 def test_the_command_writes_json(capsys):

@@ -1,97 +1,116 @@
-"""The reproduction of the thesis: its budget, its calculations, and that it goes on where it stopped."""
+"""The reproduction of the thesis: its cluster, its summaries, its verdicts, and that it resumes."""
 
+import json
 from pathlib import Path
 
 import numpy as np
+import pandas as pd
 import pytest
 
-from distopt.config import combine, validate
-from scripts.thesis import analytic, methods, report
-from scripts.thesis.failures import critical_gain
-from scripts.thesis.studies import STUDIES, Study
-from scripts.thesis.verdicts import Verdict, texts
-from scripts.tools.runs import Runs, answers, carry_out, plan
-from tests.marks import quick
+from scripts.thesis import analytic, claims_short, claims_table, fit, published, table
+from scripts.thesis.__main__ import carry_out, cost
+from scripts.thesis.store import Store
+from scripts.thesis.studies import PLAN, Planned
+from scripts.thesis.summaries import workers_accuracy
+from scripts.thesis.verdicts import Check, Claim, Verdict
 
-
-@pytest.fixture
-def brief(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Shorten what is computed without runs."""
-    for name, value in (("BEALE_STEPS", 200), ("BEALE_RUNS", 4), ("ROUNDS", 20)):
-        monkeypatch.setattr(analytic, name, value)
-    for function in (analytic.staleness, analytic.averaged_beale):
-        function.cache_clear()
-
-
-def test_the_studies_fit_into_an_hour_on_two_cores_with_room_to_spare() -> None:
-    assert sum(study.core_seconds for study in STUDIES) < 0.75 * 2 * 3600
-    assert len({study.name for study in STUDIES}) == len(STUDIES)
-
-
-@pytest.mark.parametrize(
-    "study", quick([study for study in STUDIES if "stability" not in study.name], STUDIES[:2]), ids=lambda s: s.name
-)
-def test_a_study_is_composed_as_planned(study: Study) -> None:
-    swept = combine(study.sweep)
-    assert len(swept) == study.runs
-    only = validate(swept[-1].config)
-    assert only["launcher"]["name"] == "sim"
-    steps = (only["epochs"] or 0) * 60_000 / 32
-    assert only["dataset"]["name"] == "none" or steps in {1171.875, 2343.75, 4687.5, 18750}
-
-
-@pytest.mark.parametrize(("sharing", "stable"), [(1, True), (2, False), (40, False)])
-def test_an_elastic_exchange_of_full_strength_is_stable_only_if_it_is_atomic(sharing: int, stable: bool) -> None:
-    assert (analytic.exchange_radius(40, sharing, alpha=1.0, gain=0.1) < 1) is stable
-
-
-@pytest.mark.parametrize("workers", [4, 10])
-def test_a_shared_exchange_of_all_workers_is_synchronous_easgd(workers: int) -> None:
-    """Its bound α ≤ (4 − 2a) / (2(n + 1) − na), a the gain, belongs to gradients taken before the exchange."""
-    bound = 2 / (workers + 1)
-    assert analytic.exchange_radius(workers, workers, 0.95 * bound, 1e-6) <= 1 + 1e-9
-    assert analytic.exchange_radius(workers, workers, 1.05 * bound, 1e-6) > 1
-
-
-def test_staleness_is_geometric_with_exponential_step_times_only(brief: None) -> None:
-    shares = {law: analytic.staleness(10, law, 0) for law in ("deterministic", "exponential")}
-    assert analytic.distance_to_geometric(shares["exponential"], 9) < 0.15
-    assert analytic.distance_to_geometric(shares["deterministic"], 9) > 0.4
-    exactly = 0.1 * 0.9 ** np.arange(300)
-    assert analytic.distance_to_geometric(exactly, 9) == pytest.approx(0, abs=1e-12)
+RESULTS = Path(__file__).parents[2] / "results" / "thesis"
+REPRODUCED, NOT_REPRODUCED, NOT_TESTED = Verdict
 
 
 @pytest.mark.thorough
-def test_finished_runs_are_found_and_not_repeated(tmp_path: Path) -> None:
-    gains = "cluster.step.law=deterministic", "model.curvatures=[0.05,0.3]", "model.start=[1,1]"
-    studies = [
-        Study("direction", "direction", 1, 1, {"optimizer.window": (1, 100)}),
-        Study(
-            "gain", "stability", 1, 1, {}, ("workers=10", "stop.updates=400", "cluster.step.law=deterministic", *gains)
-        ),
-    ]
-    groups = plan(studies, tmp_path)
-    assert carry_out(groups, cores=1) == []
-    folders = answers(groups, tmp_path)
-    assert carry_out(groups, cores=1) == []
-    assert answers(groups, tmp_path) == folders
-    assert len(list(tmp_path.glob("*/run.json"))) == 3
-    runs = Runs(groups, tmp_path)
-    assert not runs.missing
-    short, long = (methods.aim(run)[1] for run in runs.pick("direction"))
-    assert long < short
-    assert critical_gain(runs.pick("gain")[0]) == 0.05
-    assert len(runs.table()) == 3
+def test_the_cluster_has_the_published_times_and_staleness():
+    cluster = fit.cluster()
+    errors = fit.times(cluster).relative_error
+    assert len(errors) == 98
+    assert errors.abs().median() <= 0.05
+    staleness = fit.describe(fit.histogram(cluster))
+    assert staleness.quantiles == pytest.approx(published.QUANTILES, abs=2.5)
+    assert staleness.mode_share == pytest.approx(published.MODE_SHARE, abs=0.03)
+    assert staleness.largest > 60
 
 
-@pytest.mark.slow
-def test_without_runs_nothing_that_needs_them_is_decided(tmp_path: Path, brief: None) -> None:
-    claims = {claim.name: claim for claim in report.judge(Runs([], tmp_path))}
-    assert list(claims) == sorted(texts(), key=lambda name: (name[0], int(name[1:])))
-    analytical = {"D1", "D12", "D15", "D17"}  # have parts that are computed
-    assert {claim.verdict for name, claim in claims.items() if name not in analytical} == {Verdict.OPEN}
-    text = report.document(list(claims.values()), "no data", ["grid, seed 0"], ["staleness"])
-    assert "1 planned runs are missing" in text
-    assert text.count("**Verdict at reduced scale:") == len(claims)
-    assert "figures/staleness.png" in text
-    assert "figures/efficiency.png" not in text
+@pytest.mark.thorough
+def test_the_page_follows_from_the_committed_summaries():
+    store = Store(PLAN, RESULTS / "runs")
+    lines = sum(len(path.read_text(encoding="utf-8").splitlines()) for path in (RESULTS / "runs").iterdir())
+    assert len(store.made) == lines, "a summary's configuration has changed"
+    claims = [*claims_table.judge(table.cells(store)), *claims_short.judge(store)]
+    rows = [f"| {claim.statement} | {claim.verdict.value} |" for claim in claims]
+    page = (RESULTS / "claims.md").read_text(encoding="utf-8")
+    assert [row for row in rows if row not in page] == [], "run `python -m scripts.thesis --only`"
+    assert f"The {lines} runs" in page
+
+
+@pytest.mark.thorough
+def test_runs_with_a_summary_are_not_repeated_without_their_folders(tmp_path):
+    plan = [run for run in PLAN if run.study == "direction"][:2]
+    assert carry_out(plan[:1], Store(plan, tmp_path / "kept"), tmp_path / "first", 1) == []
+    store = Store(plan, tmp_path / "kept")
+    assert store.missing == plan[1:]
+    assert store.complete("direction") == []
+    assert "1 runs to make" in cost(store.missing, 1)
+    assert carry_out(store.missing, store, tmp_path / "second", 1) == []
+    assert len(list((tmp_path / "second").glob("*/run.json"))) == 1
+    one, ten = Store(plan, tmp_path / "kept").complete("direction")
+    assert one["length"] == pytest.approx(0.001 * np.hypot(124, 128), rel=1e-4)  # Booth's gradient at (−5, −5)
+    assert ten["length"] < one["length"]
+    changed = [run._replace(overrides=(*run.overrides, "workers=2")) for run in plan]
+    assert Store(changed, tmp_path / "kept").missing == changed
+
+
+def test_the_workers_curve_averages_steps_over_five_seconds():
+    """One worker: steps of a second at accuracy 0.2 until second 4, a wait of 3, and steps at 0.8 from 8 to 11."""
+    commits = pd.DataFrame({"worker": 0, "steps": 4, "compute_s": 4.0, "exchange_s": [0, 3.0], "accuracy": [0.2, 0.8]})
+    assert workers_accuracy(commits) == pytest.approx([0.2, 0.2, 0.2, 0.5, *[0.8] * 7])
+
+
+@pytest.mark.parametrize(
+    ("met", "verdict"),
+    [
+        ([True, True], REPRODUCED),
+        ([True, False], NOT_REPRODUCED),
+        ([None, False], NOT_REPRODUCED),
+        ([True, None], NOT_TESTED),
+        ([], NOT_TESTED),
+    ],
+)
+def test_no_claim_holds_partly(met, verdict):
+    assert Claim("D", "", "", [Check("", "", each) for each in met]).verdict is verdict
+
+
+def test_the_published_table_gets_the_verdicts_that_its_numbers_imply(tmp_path):
+    cells = table.cells(Store([], tmp_path))
+    assert {claim.verdict for claim in claims_table.judge(cells)} == {NOT_TESTED}
+    for name in ("agn", "aeasgd"):
+        cells[f"{name}_validation"] = cells[f"published_{name}_val_acc"]
+        cells[f"{name}_workers_train"] = cells[f"published_{name}_train_acc"]
+    cells["e_workers"] = cells["published_e"]
+    assert table.distances(cells).tolist() == [0] * 18
+    found = {claim.name: claim.verdict for claim in claims_table.judge(cells)}
+    assert {name for name in found if found[name] is REPRODUCED} == {"D7", "D8b", "D10", "D13"}
+    assert {name for name in found if found[name] is NOT_REPRODUCED} == {"A1", "D8", "D9", "D14"}
+
+
+def test_a_claim_about_a_remedy_needs_the_failure(tmp_path):
+    """Downpour trains with 20 workers, and AGN's loss has no peak."""
+    plan = [run for run in PLAN if run.study in ("downpour", "dynsgd", "spike")]
+    store = Store(plan, tmp_path)
+    for run in plan:
+        store.add(run, {"validation": 0.98, "early_loss": [2.0, 1.0, 0.5]})
+    found = {claim.name: claim.verdict for claim in claims_short.judge(store)}
+    assert [found[name] for name in ("D2", "D4", "D19", "D3")] == [*[NOT_REPRODUCED] * 3, NOT_TESTED]
+    assert json.loads((tmp_path / "dynsgd.jsonl").read_text())["workers"] == 20
+
+
+def test_every_aeasgd_run_of_the_network_pulls_before_it_commits():
+    def others(run: Planned) -> bool:
+        return run.labels.get("optimizer") != "aeasgd" or run.labels.get("variant") == "atomic exchange"
+
+    assert all(others(run) or "optimizer.atomic=false" in run.overrides for run in PLAN)
+    assert len({str(run) for run in PLAN}) == len(PLAN)
+
+
+def test_the_distance_to_a_geometric_distribution():
+    assert analytic.distance_to_geometric(0.1 * 0.9 ** np.arange(300), 9) == pytest.approx(0, abs=1e-12)
+    assert analytic.distance_to_geometric(np.eye(10)[9], 9) == pytest.approx(1 - 0.9**9)

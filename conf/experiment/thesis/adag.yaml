@@ -1,6 +1,6 @@
 # @package _global_
 # figures 4.3 and 4.5 (D18): how strongly does ADAG scale for each gamma, and how does this change accuracy?
-# About 5 minutes per run on two cores, 3 runs per seed.
+# About 10 minutes per run on two cores, 3 runs per seed.
 #   distopt run -m experiment=thesis/adag seed=0,1,2
 defaults:
   - thesis/setup

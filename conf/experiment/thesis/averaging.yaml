@@ -15,7 +15,7 @@ optimizer:
 local:
   learning_rate: 1.0e-4
 model:
-  noise: 10.0
+  noise: 3.162  # a variance of 10
 stop:
   updates: 1000
 hydra:

@@ -1,6 +1,6 @@
 # @package _global_
 # figures 2.13 and 3.2 (D2, D3): does Downpour train with 10 workers and fail with 20, or with a longer window?
-# About 1 minute per run on two cores, 8 runs per seed.
+# About 2 minutes per run on two cores, 8 runs per seed.
 #   distopt run -m experiment=thesis/downpour seed=0,1,2,3,4
 defaults:
   - thesis/setup

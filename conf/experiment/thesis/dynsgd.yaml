@@ -1,6 +1,6 @@
 # @package _global_
 # figures 2.14, 2.15, 3.5 and 3.6 (D4, D5): does DynSGD train with 20 workers, and what do longer windows change?
-# About 5 minutes per run on two cores, 4 runs per seed.
+# About 12 minutes per run on two cores, 4 runs per seed.
 #   distopt run -m experiment=thesis/dynsgd seed=0,1,2
 defaults:
   - thesis/setup

@@ -1,11 +1,11 @@
 # @package _global_
 # section 2.3.3 (D15): does AEASGD diverge with a window of 1, as in the thesis's simulation with alpha = 1 and 40 workers?
-# A few seconds per run. The exchange here is atomic.
+# A few seconds per run. As there, pull and commit are two messages; optimizer.atomic=true is the control.
 #   distopt run -m experiment=thesis/exchange seed=0,1,2,3,4
 defaults:
   - override /optimizer: aeasgd
   - override /local: sgd
-  - override /model: beale
+  - override /model: booth
   - override /dataset: none
   - override /launcher: sim
   - override /cluster: homogeneous
@@ -14,10 +14,15 @@ optimizer:
   window: 1
   rho: 5.0
   elastic_learning_rate: 0.2
+  atomic: false
 local:
   learning_rate: 1.0e-4
 model:
-  noise: 10.0
+  start: [90.0, 90.0]
+cluster:
+  network:  # a message takes as long as a step, so that exchanges overlap
+    up: {latency_s: 0.01}
+    down: {latency_s: 0.01}
 stop:
   updates: 8000
 evaluate:

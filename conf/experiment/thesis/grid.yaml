@@ -1,7 +1,8 @@
 # @package _global_
 # tables 3.1, 3.2, figures 3.5, 3.7, 3.10 to 3.13 (D6 to D13): when is AGN ahead of AEASGD, over workers × window?
-# About 5 minutes per run on two cores, 147 runs per seed; with a smaller network see setup.
-#   distopt run -m experiment=thesis/grid seed=0,1,2 model=mlp 'model.hidden=[200,200]'
+# About 10 minutes per run on two cores, 147 runs per seed. The thesis's AEASGD needs optimizer.atomic=false.
+#   distopt run -m experiment=thesis/grid optimizer=agn,adag 'model.hidden=[200,200]'
+#   distopt run -m experiment=thesis/grid optimizer=aeasgd optimizer.atomic=false 'model.hidden=[200,200]'
 defaults:
   - thesis/setup
   - override /optimizer: agn

@@ -1,6 +1,6 @@
 # @package _global_
-# X1: up to which learning rates does Downpour with SGD workers train, by number of workers and step times?
-# About 1 minute per run on two cores, 24 runs per seed.
+# up to which learning rates does Downpour with SGD workers train, by number of workers and step times?
+# About 2 minutes per run on two cores, 24 runs per seed.
 #   distopt run -m experiment=thesis/learning_rate seed=0,1,2
 defaults:
   - thesis/setup

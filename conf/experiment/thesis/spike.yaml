@@ -1,6 +1,6 @@
 # @package _global_
 # figure 4.4 (D19): does ADAG remove the early peak in the loss of AGN with 30 workers?
-# About 2 minutes per run on two cores, 4 runs per seed.
+# About 4 minutes per run on two cores, 4 runs per seed.
 #   distopt run -m experiment=thesis/spike seed=0,1,2,3,4
 defaults:
   - thesis/setup

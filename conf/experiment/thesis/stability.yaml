@@ -1,5 +1,5 @@
 # @package _global_
-# X1: above which gain does Downpour diverge on a quadratic? every coordinate is a separate system
+# above which gain does Downpour diverge on a quadratic? every coordinate is a separate system
 # A second per run, 3 runs per seed. Critical gain of 20 workers with step times that do not vary: 2 sin(π / 78) = 0.0805.
 #   distopt run -m experiment=thesis/stability seed=0,1,2
 defaults:

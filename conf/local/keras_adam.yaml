@@ -1,0 +1,12 @@
+# Adam as in Keras, where eps is added before the bias correction
+name: keras_adam
+learning_rate: 1.0e-3  # the default of the paper and of Keras, used throughout the thesis
+b1: 0.9
+b2: 0.999
+eps: 1.0e-8
+on_pull: keep  # state of the optimizer after a pull: keep (as dist-keras does) or reset
+clip_norm: null  # a gradient with a larger norm is scaled down to this one; null: none is
+max_norm: null  # after a step, a unit whose incoming weights have a larger norm gets this one; null: none does
+weight_decay: 0.0  # decoupled: a step also takes this times the learning rate off every parameter
+decayed: null  # patterns of the names of parameters that decay, such as ['*/kernel']; null: all
+# @tune learning_rate=tag(log,interval(0.0001,0.01))

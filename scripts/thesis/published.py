@@ -1,0 +1,29 @@
+"""The thesis's numbers."""
+
+from functools import cache
+from pathlib import Path
+
+import pandas as pd
+
+TABLE = Path(__file__).parents[2] / "results" / "thesis" / "published" / "agn_vs_aeasgd.csv"
+
+#: staleness with 20 workers and window 15, read by eye from figure 4.2
+STALENESS_CELL = (20, 15)
+LEVELS = (0.05, 0.25, 0.75, 0.95)
+QUANTILES = (7, 17, 22, 29)
+MODE_SHARE = 0.11
+
+
+@cache
+def cells() -> pd.DataFrame:
+    """Return tables 3.1 and 3.2, indexed by workers and window."""
+    return pd.read_csv(TABLE).set_index(["workers", "window"])
+
+
+def runs() -> pd.DataFrame:
+    """Return one row per run of these tables: optimizer, workers, window, time_s, train_acc, val_acc."""
+    parts = {
+        name: cells().filter(regex=f"^{name}_").rename(columns=lambda column: column.partition("_")[2])
+        for name in ("agn", "aeasgd")
+    }
+    return pd.concat(parts, names=["optimizer"]).reset_index()

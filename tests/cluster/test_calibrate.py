@@ -232,7 +232,7 @@ def test_runs_whose_exchanges_cannot_be_measured_are_refused(tmp_path):
 
 def test_a_run_has_no_error_against_itself(real):
     run = load(real)
-    assert errors(run, run)["error_percent"].tolist() == pytest.approx([0.0] * 10)
+    assert errors(run, run)["error_percent"].tolist() == pytest.approx([0.0] * 12)
 
 
 def test_errors_are_what_differs(real, tmp_path):

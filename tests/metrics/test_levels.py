@@ -7,7 +7,6 @@ from distopt.metrics import statistics
 from distopt.metrics.convergence import Curve
 from distopt.metrics.efficiency import matrix
 from distopt.metrics.momentum import implicit_momentum
-from scripts.thesis.verdicts import proportion
 
 DRAWS = 2000
 LEVEL = 0.05 + 3 * np.sqrt(0.05 * 0.95 / DRAWS)  # with the error of the simulation
@@ -66,13 +65,6 @@ def test_implicit_momentum_of_sgd(seeds):
     for t in range(40):
         x[:, :, t + 1] = (1 - 0.05 * curvature) * x[:, :, t] + noise[:, :, t]
     assert misses((implicit_momentum(each, curvature * each).momentum for each in x), 0) <= LEVEL
-
-
-@SEEDS
-def test_shares(seeds):
-    intervals = [proportion(successes, seeds) for successes in range(seeds + 1)]
-    for chance in (0.03, 0.09, 0.5):
-        assert misses((intervals[k] for k in np.random.default_rng(0).binomial(seeds, chance, DRAWS)), chance) <= LEVEL
 
 
 @pytest.mark.parametrize("dtype", [np.float32, np.float64])

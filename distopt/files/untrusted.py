@@ -192,7 +192,9 @@ def _parse_yaml(text: str) -> Any:
     start, *sections = re.split(r"^(?=\w)", text, flags=re.MULTILINE)
     if not start and "&" not in text and all(len(section) <= REMEMBERED for section in sections):
         try:
-            return {key: _copied(value) for section in sections for key, value in _section(section).items()}
+            pairs = [(key, _copied(value)) for section in sections for key, value in _section(section).items()]
+            if len(found := dict(pairs)) == len(pairs):  # else the whole text says which key is repeated
+                return found
         except (yaml.YAMLError, AttributeError):  # a key goes on in the next section, or this is no settings
             pass
     return _parse_whole(text)
@@ -216,7 +218,19 @@ def _parse_whole(text: str) -> Any:
         depth += isinstance(event, yaml.CollectionStartEvent) - isinstance(event, yaml.CollectionEndEvent)
         if depth > DEEPEST:
             raise RecursionError
-    return yaml.load(text, Loader=_YAML)
+    return yaml.load(text, Loader=_Distinct)
+
+
+class _Distinct(_YAML):  # type: ignore[misc, valid-type]
+    """A loader that refuses a repeated key, whose first value PyYAML would drop."""
+
+    def construct_mapping(self, node: yaml.MappingNode, deep: bool = False) -> Any:
+        seen = set()
+        for key in (key.value for key, _ in node.value if isinstance(key, yaml.ScalarNode)):
+            if key in seen:
+                raise ValueError(f"it has the key {key[:60]} twice; rename or remove one")
+            seen.add(key)
+        return super().construct_mapping(node, deep)
 
 
 def _follow(content: Any) -> None:

@@ -49,7 +49,7 @@ def test_yaml_that_would_do_harm(tmp_path: Path, text: str, told: str) -> None:
 @pytest.mark.parametrize(
     "text",
     [
-        "a: 1\nb:\n  c: [1, 2]\nd:\n- x\n- y: 2\na: 3\n",
+        "a: 1\nb:\n  c: [1, 2]\nd:\n- x\n- y: 2\ne: 3\n",
         "a: 'one\n  b: two\n\n  three'\nb: |\n  c: 1\n\n  d\nc: >-\n  e\n",
         'a: "one\nb: two"\nc: 3\n',
         "# first\na: 1 # second\n# third\nb: 2\n",

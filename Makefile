@@ -15,8 +15,8 @@ $(READY): pyproject.toml constraints.txt
 	$(BIN)/python -m pip install --quiet --constraint constraints.txt --editable '.[dev]'
 	touch $(READY)
 
-run: $(READY)  ## the main job: ADAG on the digits with 4 workers on real processes
-	$(BIN)/distopt run workers=4
+run: $(READY)  ## the main job: ADAG on the digits with 4 workers on real processes, at a tuned learning rate
+	$(BIN)/distopt run workers=4 local.learning_rate=0.02
 
 test: $(READY)  ## the quick tests: every launcher, real Ray, a browser
 	$(BIN)/python -m pytest -n 2 --dist loadgroup -m "not slow and not thorough"
@@ -61,8 +61,11 @@ bench: $(READY)  ## speed and memory, as a table and JSON, in some hours
 thesis: $(READY)  ## the thesis at full size: makes the runs that results/thesis lacks (all: 6 hours on two cores); resumable
 	$(BIN)/python -m scripts.thesis
 
-study: $(READY)  ## 48 optimizers tuned and compared on five workloads, in an hour or two on two cores; resumable
-	$(BIN)/distopt study full processes=2 || [ $$? = 1 ]  # 1: an optimizer has no setting that works, which the page says
+# Exit code 1 of a study: an optimizer has no setting that works, which its page says.
+study: $(READY)  ## 13 optimizers tuned on 12 workloads, and the others screened: about 12 hours on two cores; resumable
+	for name in full screening; do \
+	  $(BIN)/distopt study $$name processes=2 output=results/study/$$name --any-code || [ $$? = 1 ] || exit; \
+	done
 
 clean:
 	rm -rf $(VENV) build dist *.egg-info

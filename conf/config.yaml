@@ -53,6 +53,8 @@ distillation:  # how much is learnt from a teacher
 evaluate:
   points: 40  # evaluations of the center, spread evenly over the expected updates, or over stop.seconds
   every: null  # updates between evaluations; set it to override `points`
+  start: null  # seconds on the run's clock of the first evaluation, from which they are spaced geometrically; overrides `points`
+  growth: 1.07  # with `start`: the ratio of the times of consecutive evaluations
   samples: 10000  # size of the fixed training subset that is evaluated
   average: null  # also evaluate an average of the center over its updates: ema, a moving one, or polyak, the mean of all
   decay: 0.999  # of ema, per local step
@@ -64,6 +66,8 @@ stop:  # the first criterion that is met ends the run, or epochs; null: not used
   loss: null  # of the center on the validation data (for analytic models: the function's value)
   metric: null  # any other metric of the task, with its target
   target: null  # value of that metric to reach
+  hold: null  # a target reached at time t ends the run only if it holds until hold * t; null: at once
+  deadline: null  # seconds after which an evaluation that misses the target ends the run
 
 checkpoint:  # at the first of these; null: not used. With either, a stop signal also takes one, and the same command resumes
   every: null  # updates between checkpoints

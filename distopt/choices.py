@@ -34,7 +34,7 @@ def packaged(name: str) -> Mapping[str, Any]:
     import yaml
 
     loaded = yaml.safe_load(resources.files("distopt.conf").joinpath(f"{name}.yaml").read_text(encoding="utf-8"))
-    return {key: value for key, value in loaded.items() if key not in ("defaults", "hydra")}
+    return {key: value for key, value in loaded.items() if key not in ("defaults", "hydra", "tune")}
 
 
 @cache

@@ -20,6 +20,11 @@ def whole(least: int = 0, most: int = MOST) -> Check:
     return Check(f"a whole number >= {least}", lambda v: type(v) is int and least <= v <= most)
 
 
+def count(least: int, most: int) -> Check:
+    """Ask for a whole number up to a limit that the message states."""
+    return Check(f"a whole number >= {least} and <= {most:,}", whole(least, most).accepts)
+
+
 def number(least: float = -math.inf, most: float = math.inf, *, above: bool = False, below: bool = False) -> Check:
     """Ask for a finite number ≥ `least` (> with `above`) and ≤ `most` (< with `below`)."""
     words = "a number" + (f" {'>' if above else '>='} {least:g}" if least > -math.inf else "")
@@ -116,6 +121,17 @@ def flat(plain: Mapping[str, Any], prefix: str = "") -> dict[str, Any]:
     for key, value in plain.items():
         found |= flat(value, f"{prefix}{key}.") if isinstance(value, Mapping) else {f"{prefix}{key}": value}
     return found
+
+
+TUNED = ("optimizer", "local", "schedule")
+"""The groups whose files declare search spaces, under the key `tune`."""
+
+
+def without_tune(config: Mapping[str, Any]) -> dict[str, Any]:
+    """Return a configuration without its search spaces, which an application's own Hydra leaves in."""
+    groups = {name: config[name] for name in TUNED if isinstance(config.get(name), Mapping)}
+    spaced = {name: group for name, group in groups.items() if isinstance(group.get("tune"), Mapping)}
+    return {**config, **{name: {k: v for k, v in group.items() if k != "tune"} for name, group in spaced.items()}}
 
 
 ARGUMENTS = ("local", "optimizer", "schedule", "compression", "fold", "attack", "fragments")

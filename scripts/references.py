@@ -14,6 +14,7 @@ import yaml
 
 from distopt.choices import aliases, descriptions
 from distopt.config.overrides import GROUPS
+from distopt.settings import flat
 
 ROOT = Path(__file__).parents[1]
 FOLDER = ROOT / "docs" / "reference"
@@ -99,15 +100,20 @@ def _settings(name: str) -> Iterator[str]:
         yield "Defaults from: " + ", ".join(f"`{word.removeprefix('override /').replace(': ', '=')}`" for word in words)
     if rows := list(_rows(yaml.compose(text), text)):
         yield "\n".join(["| key | default | notes |", "|---|---|---|", *rows])
-    if spaces := re.findall(r"^# @tune (.+)", text, re.MULTILINE):
-        yield "Search space: " + ", ".join(f"`{space}`" for space in spaces)
+    tune = yaml.safe_load(text).get("tune") or {}
+    includes, inner = tune.pop("includes", {}), tune.pop("local", None)
+    if spaces := [f"`{key}={value}`" for key, value in flat(tune).items() if key != "min_rounds"]:
+        yield f"Search space: {', '.join(spaces)}{f'; also with `local={inner}`' if inner else ''}"
+    for other, how in includes.items():
+        own, when = (how, "") if isinstance(how, str) else (how["set"], f", if that has `{how['when']}`")
+        yield f"With `{own}` it is `{other}`{when}."
 
 
 def _rows(mapping: yaml.Node | None, text: str, prefix: str = "") -> Iterator[str]:
     """Yield a row per key, with the comment that ends its line and the indented comment lines after it."""
     for key, value in mapping.value if mapping else ():
         name = prefix + key.value
-        if name in ("defaults", "format") or (name == "name" and value.value != "null"):
+        if name in ("defaults", "format", "tune") or (name == "name" and value.value != "null"):
             continue
         nested = isinstance(value, yaml.MappingNode) and not value.flow_style
         comment = re.match(r":?(\n? +#.*)*", text[(key if nested else value).end_mark.index :])

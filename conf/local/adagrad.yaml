@@ -8,4 +8,5 @@ clip_norm: null  # a gradient with a larger norm is scaled down to this one; nul
 max_norm: null  # after a step, a unit whose incoming weights have a larger norm gets this one; null: none does
 weight_decay: 0.0  # decoupled: a step also takes this times the learning rate off every parameter
 decayed: null  # patterns of the names of parameters that decay, such as ['*/kernel']; null: all
-# @tune learning_rate=tag(log,interval(0.005,0.5))
+tune:
+  learning_rate: tag(log,interval(0.005,0.5))

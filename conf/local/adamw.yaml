@@ -9,4 +9,5 @@ on_pull: keep  # state of the optimizer after a pull: keep or reset
 clip_norm: null  # a gradient with a larger norm is scaled down to this one; null: none is
 max_norm: null  # after a step, a unit whose incoming weights have a larger norm gets this one; null: none does
 decayed: null  # patterns of the names of parameters that decay, such as ['*/kernel']; null: all
-# @tune learning_rate=tag(log,interval(0.0001,0.01))
+tune:
+  learning_rate: tag(log,interval(0.0001,0.01))

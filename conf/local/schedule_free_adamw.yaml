@@ -10,4 +10,5 @@ on_pull: keep  # the state goes with the parameters, and is never reset
 clip_norm: null  # a gradient with a larger norm is scaled down to this one; null: none is
 max_norm: null  # must stay null: what moves the parameters alone would tear them from their average
 decayed: null  # patterns of the names of parameters that decay, such as ['*/kernel']; null: all
-# @tune learning_rate=tag(log,interval(0.00025,0.025))
+tune:
+  learning_rate: tag(log,interval(0.00025,0.025))

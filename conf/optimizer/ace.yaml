@@ -3,5 +3,10 @@ name: ace
 window: 5  # as downpour
 learning_rate: 1.0  # of the server; 1 moves as far as downpour
 forget_after: null  # updates without a commit after which a worker's update counts no more (ACED); null: never
-# @tune window=tag(log,interval(1,25))
-# @tune learning_rate=tag(log,interval(0.1,1))
+tune:
+  window: tag(log,interval(1,25))
+  learning_rate: tag(log,interval(0.1,1))
+  includes:
+    iag:
+      set: optimizer.window=1 optimizer.learning_rate=1
+      when: optimizer.window=1 local=sgd

@@ -4,4 +4,6 @@ defaults:
 name: adpsgd
 window: 1
 order: code  # `code` averages after the steps, `paper` before them
-# @tune window=tag(log,interval(1,5))
+tune:
+  window: tag(log,interval(1,5))
+  local: sgd

@@ -6,6 +6,10 @@ momentum: 0.9  # the paper's and DiLoCo's
 period: null  # N; null: the number of workers, so that it averages over as many commits as the barrier of DiLoCo
 spread: 0.0  # the paper's default: the whole step of the momentum at every N-th commit
 dynamic: false  # as the other optimizers, to compare; true: slower workers take shorter windows
-# @tune window=tag(log,interval(2,50))
-# @tune learning_rate=tag(log,interval(0.05,1))
-# @tune momentum=interval(0,0.95)
+tune:
+  window: tag(log,interval(1,50))
+  learning_rate: tag(log,interval(0.05,1))
+  momentum: interval(0,0.95)
+  min_rounds: 30
+  includes:
+    downpour: optimizer.period=1 optimizer.momentum=0 optimizer.learning_rate=1

@@ -3,5 +3,7 @@ name: ca2fl
 window: 10  # as fedbuff
 buffer: 4  # K, as fedbuff
 learning_rate: 1.0  # of the server; 1 adds the corrected mean unchanged
-# @tune window=tag(log,interval(2,50))
-# @tune buffer=tag(log,interval(1,16))
+tune:
+  window: tag(log,interval(1,50))
+  buffer: tag(log,interval(1,16))
+  local: sgd

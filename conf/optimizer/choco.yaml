@@ -7,5 +7,6 @@ name: choco
 window: 1
 gamma: 0.4  # step towards the neighbours; the less the encoder keeps, the smaller: 0.9 in the authors' code, 0.4 for sign
 order: paper  # `paper` averages after the exchange, `code` before it
-# @tune window=tag(log,interval(1,5))
-# @tune gamma=tag(log,interval(0.05,1))
+tune:
+  window: tag(log,interval(1,5))
+  gamma: tag(log,interval(0.05,1))

@@ -3,6 +3,10 @@ name: diloco
 window: 20  # the paper uses 500 in very long runs; 20 leaves several rounds in a short run
 learning_rate: 0.7  # the paper's outer learning rate
 momentum: 0.9  # the paper's outer momentum
-# @tune window=tag(log,interval(4,100))
-# @tune learning_rate=tag(log,interval(0.1,1))
-# @tune momentum=interval(0,0.95)
+tune:
+  window: tag(log,interval(1,100))
+  learning_rate: tag(log,interval(0.1,1))
+  momentum: interval(0,0.95)
+  min_rounds: 30
+  includes:
+    averaging: optimizer.learning_rate=1 optimizer.momentum=0

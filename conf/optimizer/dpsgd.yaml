@@ -5,4 +5,8 @@ defaults:
 name: dpsgd
 window: 1
 order: atc  # `atc` averages after the steps, `cta` before them
-# @tune window=tag(log,interval(1,5))
+tune:
+  window: tag(log,interval(1,5))
+  local: sgd
+  includes:
+    averaging: topology=complete

@@ -6,5 +6,7 @@ rho: 5.0  # the thesis's elasticity
 elastic_learning_rate: 0.01  # alpha = 0.05, as in the thesis's grid; stable up to n = 38 workers
 equilibrium: none  # thesis: ends a window after one step where gradients are below 1; relative: scale-free
 tolerance: 0.1  # of the relative test, because forces seldom balance exactly
-# @tune window=tag(log,interval(2,50))
-# @tune elastic_learning_rate=tag(log,interval(0.001,0.1))
+tune:
+  window: tag(log,interval(1,50))
+  elastic_learning_rate: tag(log,interval(0.001,0.1))
+  local: sgd

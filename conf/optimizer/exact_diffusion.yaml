@@ -3,4 +3,5 @@ defaults:
   - override /topology@_global_.topology: ring
 name: exact_diffusion
 window: 1
-# @tune window=tag(log,interval(1,5))
+tune:
+  window: tag(log,interval(1,5))

@@ -6,5 +6,7 @@ weighting: polynomial  # constant, polynomial or hinge
 exponent: 0.5  # usual for polynomial; 10 for hinge
 hinge: 4  # usual; staleness up to which hinge keeps the full weight
 proximal: 0.0  # strength of the pull back to the start of the window; 0: none, as most implementations
-# @tune window=tag(log,interval(2,50))
-# @tune mixing=interval(0.1,1)
+tune:
+  window: tag(log,interval(1,50))
+  mixing: interval(0.1,1)
+  local: sgd

@@ -4,5 +4,11 @@ window: 10  # as averaging
 buffer: 4  # K; 10 is common with many more clients
 learning_rate: 1.0  # of the server; 1 adds the mean unchanged
 exponent: 0.5  # weight 1/sqrt(1 + delay), the usual choice
-# @tune window=tag(log,interval(2,50))
-# @tune buffer=tag(log,interval(1,16))
+tune:
+  window: tag(log,interval(1,50))
+  buffer: tag(log,interval(1,16))
+  learning_rate: tag(log,interval(0.1,4))
+  local: sgd
+  min_rounds: 20
+  includes:
+    downpour: optimizer.buffer=1 optimizer.exponent=0 optimizer.learning_rate=1

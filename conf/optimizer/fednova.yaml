@@ -3,4 +3,8 @@ name: fednova
 window: 10  # as averaging
 momentum: 0.0  # of the inner optimizer, with local.on_pull=reset; 0: plain SGD
 dynamic: true  # slower workers take shorter windows, so that nobody waits; false: equal windows, which is averaging
-# @tune window=tag(log,interval(2,50))
+tune:
+  window: tag(log,interval(1,50))
+  local: sgd
+  includes:
+    averaging: optimizer.dynamic=false

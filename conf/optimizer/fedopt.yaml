@@ -9,5 +9,12 @@ server:
   eps: 1.0e-3  # adaptivity: the size of a weight's movement below which it is no longer scaled up
   initial_accumulator_value: 1.0e-6  # eps squared, so that first steps are no larger than later steps; Flower has 0
   bias_correction: none  # of adam: none, as in the paper; adam, as in Adam; flower, as in Flower's FedAdam
-# @tune window=tag(log,interval(2,50))
-# @tune server.learning_rate=tag(log,interval(0.001,0.1))
+tune:
+  window: tag(log,interval(1,50))
+  server:
+    learning_rate: tag(log,interval(0.001,0.1))
+    b1: interval(0,0.95)
+  local: sgd
+  min_rounds: 30
+  includes:
+    averaging: optimizer.server.b1=0 optimizer.server.eps=1e8 optimizer.server.learning_rate=1e8

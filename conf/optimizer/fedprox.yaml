@@ -2,5 +2,9 @@
 name: fedprox
 window: 10  # as averaging
 proximal: 0.1  # strength; the paper tunes it over 0.001 to 1
-# @tune window=tag(log,interval(2,50))
-# @tune proximal=tag(log,interval(0.001,1))
+tune:
+  window: tag(log,interval(1,50))
+  proximal: tag(log,interval(0.001,1))
+  local: sgd
+  includes:
+    averaging: optimizer.proximal=0

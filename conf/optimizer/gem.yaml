@@ -6,6 +6,8 @@ momentum: 0.9  # the authors' default
 eps: 1.0e-12  # the authors' code
 most: 5.0  # the authors' code clamps to [0, 5] for numerical stability; null: no clamp, as printed in the paper
 ahead: true  # as in the authors' code; false: gradients at the pulled center, as printed in the paper
-# @tune window=tag(log,interval(1,5))
-# @tune kappa=interval(0.5,3)
-# @tune momentum=interval(0.5,0.99)
+tune:
+  window: tag(log,interval(1,5))
+  kappa: interval(0.5,3)
+  momentum: interval(0,0.99)
+  min_rounds: 30

@@ -4,5 +4,9 @@ defaults:
 name: gossip_pga
 window: 1
 period: 6  # H; null: never
-# @tune window=tag(log,interval(1,5))
-# @tune period=tag(log,interval(2,30))
+tune:
+  window: tag(log,interval(1,5))
+  period: tag(log,interval(2,30))
+  local: sgd
+  includes:
+    averaging: optimizer.period=1

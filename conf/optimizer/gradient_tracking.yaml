@@ -4,4 +4,5 @@ defaults:
   - override /topology@_global_.topology: ring
 name: gradient_tracking
 window: 1
-# @tune window=tag(log,interval(1,5))
+tune:
+  window: tag(log,interval(1,5))

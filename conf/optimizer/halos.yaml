@@ -10,7 +10,11 @@ refresh: 16  # N, commits that refresh a region's momentum
 global_learning_rate: 0.3  # 0.15 times global_refresh
 global_momentum: 0.5
 global_refresh: 2
-# @tune window=tag(log,interval(2,50))
-# @tune period=tag(log,interval(4,128))
-# @tune merge=interval(0.05,1)
-# @tune learning_rate=tag(log,interval(0.6,16))
+tune:
+  window: tag(log,interval(1,50))
+  period: tag(log,interval(4,128))
+  merge: interval(0.05,1)
+  learning_rate: tag(log,interval(0.6,16))
+  min_rounds: 100
+  includes:
+    downpour: optimizer.regions=1 optimizer.period=1 optimizer.merge=1 optimizer.learning_rate=1 optimizer.momentum=0 optimizer.refresh=1 optimizer.global_learning_rate=1 optimizer.global_momentum=0 optimizer.global_refresh=1

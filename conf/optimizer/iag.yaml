@@ -2,4 +2,5 @@
 name: iag
 window: 1  # as synchronous
 forget_after: null  # updates without a commit after which a worker's gradient counts no more; null: never
-# @tune window=tag(log,interval(1,5))
+tune:
+  window: tag(log,interval(1,5))

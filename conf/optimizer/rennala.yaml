@@ -2,4 +2,5 @@
 name: rennala
 window: 5  # as downpour; the paper uses 1
 batch: null  # S; null: the number of workers, with which even equally fast workers lose almost half of their windows
-# @tune window=tag(log,interval(1,25))
+tune:
+  window: tag(log,interval(1,25))

@@ -2,4 +2,5 @@
 name: rescaled
 window: 5  # as downpour
 limit: 10  # largest weight, reached where a worker commits ten times less often than the mean one; null: none
-# @tune window=tag(log,interval(1,25))
+tune:
+  window: tag(log,interval(1,25))

@@ -2,4 +2,5 @@
 name: ringleader
 window: 1  # as synchronous and the paper
 forget_after: null  # updates without a commit after which a worker is not waited for; null: never
-# @tune window=tag(log,interval(1,5))
+tune:
+  window: tag(log,interval(1,5))

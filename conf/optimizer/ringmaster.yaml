@@ -2,4 +2,7 @@
 name: ringmaster
 window: 5  # as downpour; the paper uses 1
 threshold: null  # R; null: the number of workers; drops nothing in round robin, a quarter with exponential step times
-# @tune window=tag(log,interval(1,25))
+tune:
+  window: tag(log,interval(1,25))
+  includes:
+    downpour: optimizer.threshold=1000000

@@ -6,4 +6,5 @@ memory: 10  # pairs of steps and gradient differences; the usual value
 sufficient_decrease: 1.0e-4  # the usual constants of the Wolfe conditions for quasi-Newton directions
 curvature: 0.9
 trials: 20  # most steps of a line search, each a pass over the data; more than two or three are rare
-# @tune memory=tag(log,interval(3,30))
+tune:
+  memory: tag(log,interval(3,30))

@@ -2,5 +2,7 @@
 name: scaffold
 window: 10  # as averaging
 learning_rate: 1.0  # of the server; 1 averages
-# @tune window=tag(log,interval(2,50))
-# @tune learning_rate=tag(log,interval(0.1,1))
+tune:
+  window: tag(log,interval(1,50))
+  learning_rate: tag(log,interval(0.1,1))
+  local: sgd

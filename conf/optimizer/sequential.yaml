@@ -1,4 +1,4 @@
 # sequential SGD on one worker: the baseline
 name: sequential
 window: 10  # how often the center is updated; with local.on_pull=keep the parameters at a step do not depend on it
-# @tune
+tune: {}

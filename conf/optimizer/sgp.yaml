@@ -5,4 +5,6 @@ defaults:
 name: sgp
 window: 1
 overlap: 0  # V: workers receive what was sent V rounds ago and need not wait for it; 1 is the usual value for OSGP
-# @tune window=tag(log,interval(1,5))
+tune:
+  window: tag(log,interval(1,5))
+  local: sgd

@@ -2,5 +2,6 @@
 name: softsync
 window: 5  # as downpour; the paper uses 1
 splitting: 2  # s: moves of the center per n commits, about the mean delay; 1 is the most stable, n applies each commit
-# @tune window=tag(log,interval(1,25))
-# @tune splitting=tag(log,interval(1,4))
+tune:
+  window: tag(log,interval(1,25))
+  splitting: tag(log,interval(1,4))

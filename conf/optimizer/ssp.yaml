@@ -3,5 +3,8 @@
 name: ssp
 window: 5  # as downpour
 bound: 2  # B, windows a worker may be ahead of the slowest; 0: a barrier, null: downpour; small, to bound staleness
-# @tune window=tag(log,interval(1,25))
-# @tune bound=interval(0,8)
+tune:
+  window: tag(log,interval(1,25))
+  bound: interval(0,8)
+  includes:
+    downpour: optimizer.bound=null

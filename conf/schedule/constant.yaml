@@ -1,3 +1,3 @@
 # constant learning rate
 name: constant
-# @tune
+tune: {}

@@ -4,4 +4,5 @@ clock: null  # steps, share, samples or updates; null: steps, or updates where t
 length: null  # of the whole schedule, in units of the clock; null: the budget
 warmup: 0.05  # in units of the clock from 1 on, below 1 a share of the length
 final: 0.1  # share of the learning rate at the end
-# @tune warmup=interval(0,0.2)
+tune:
+  warmup: interval(0,0.2)

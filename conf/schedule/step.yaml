@@ -5,4 +5,5 @@ length: null  # of the whole schedule, in units of the clock; null: the budget
 warmup: 0.0  # in units of the clock from 1 on, below 1 a share of the length
 milestones: [0.5, 0.75]  # each in units of the clock from 1 on, below 1 a share of the length
 factor: 0.1  # at each milestone
-# @tune factor=tag(log,interval(0.01,0.5))
+tune:
+  factor: tag(log,interval(0.01,0.5))

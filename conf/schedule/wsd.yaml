@@ -5,5 +5,6 @@ length: null  # of the whole schedule, in units of the clock; null: the budget
 warmup: 0.05  # in units of the clock from 1 on, below 1 a share of the length
 decay: 0.2  # the same, before the end
 final: 0.0  # share of the learning rate at the end
-# @tune warmup=interval(0,0.2)
-# @tune decay=interval(0.1,0.5)
+tune:
+  warmup: interval(0,0.2)
+  decay: interval(0.1,0.5)

@@ -1,18 +1,24 @@
-# which of all optimizers is the fastest, on problems of five kinds and clusters of four?
-optimizers: [ace, adag, adpsgd, aeasgd, agn, async_diloco, averaging, backup, ca2fl, choco, d2, dana, dcasgd,
-  delay_adaptive, diloco, downpour, dpsgd, dynsgd, eamsgd, easgd, exact_diffusion, fedasync, fedbuff, fednova, fedopt,
-  fedprox, gap_aware, gem, gossip_pga, gradient_tracking, halos, hierarchical, hogwild, iag, noloco, omnivore,
-  post_local, rennala, rescaled, ringleader, ringmaster, scaffold, sgp, slowmo, softsync, ssp,
-  synchronous, zealous]
-trials: 10  # of every optimizer on every workload
-seeds: 1  # of every trial
+# which optimizer is the fastest as communication gets dearer and workers less equal?
+optimizers: [synchronous, averaging, diloco, fedopt, scaffold, downpour, agn, adag, dynsgd, dcasgd, aeasgd, fedbuff, sgp]
+trials: 30  # of every search
+seeds: 2  # of every trial
 final_seeds: 5  # other ones, with which the best setting is reported
+searches: 3
 reference: synchronous
-target: 95%  # of what it reaches with its best setting, where a workload has no target of its own
-settings: launcher=sim 'local.learning_rate=tag(log,interval(0.0003,0.1))'
+# A step takes 10 ms, so the fast network's budgets are 500, 1,000 and 2,000 steps per worker; the other clusters get
+# more time for as many. Synchronous SGD reaches the MNIST and text targets within about half of the budget. A bigram
+# model has 3.23 bits per byte.
+settings: launcher=sim workers=8 epochs=null steps=null tokens=null
 workloads:
-  words_equal_8: experiment=study/words cluster=homogeneous workers=8 epochs=5 evaluate.points=30 metric=suboptimality target=0.02
-  functions_unequal_32: experiment=study/functions cluster=heterogeneous workers=32 steps=60 evaluate.points=30 'local.learning_rate=tag(log,interval(0.001,0.3))' metric=suboptimality target=0.02
-  classes_stragglers_32: experiment=study/classes cluster=stragglers workers=32
-  text_slow_network_8: experiment=study/text cluster=wan workers=8
-  images_unequal_8: experiment=study/images cluster=heterogeneous workers=8
+  words_fast: experiment=study/words cluster=ethernet_10g stop.seconds=5 metric=suboptimality target=0.02
+  words_stragglers: experiment=study/words cluster=stragglers stop.seconds=10 metric=suboptimality target=0.02
+  words_wan: experiment=study/words cluster=wan stop.seconds=10 metric=suboptimality target=0.02
+  words_fast_32: experiment=study/words cluster=ethernet_10g workers=32 stop.seconds=5 metric=suboptimality target=0.02
+  words_stragglers_32: experiment=study/words cluster=stragglers workers=32 stop.seconds=10 metric=suboptimality target=0.02
+  words_wan_32: experiment=study/words cluster=wan workers=32 stop.seconds=10 metric=suboptimality target=0.02
+  mnist_fast: experiment=study/mnist cluster=ethernet_10g stop.seconds=10 target=0.93
+  mnist_stragglers: experiment=study/mnist cluster=stragglers stop.seconds=20 target=0.93
+  mnist_wan: experiment=study/mnist cluster=wan stop.seconds=20 target=0.93
+  text_fast: experiment=study/text cluster=ethernet_10g stop.seconds=20 target=2.95 seeds=1
+  text_stragglers: experiment=study/text cluster=stragglers stop.seconds=40 target=2.95 seeds=1
+  text_wan: experiment=study/text cluster=wan stop.seconds=40 target=2.95 seeds=1

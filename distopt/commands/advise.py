@@ -15,6 +15,7 @@ HEADERS = {
     "worker_wait": "workers\nwait",
     "server_busy": "server\nbusy",
     "place": "rank in\nthe study",
+    "slowdown": "time over\nthe best's",
 }
 
 
@@ -22,7 +23,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     """Declare the command's arguments."""
     parser.add_argument("overrides", nargs="*", help="as for `distopt run`, such as workers=32 cluster=wan model=mlp")
     parser.add_argument(
-        "--study", type=Path, metavar="DIR", help="the output of `distopt study`, whose ranks are then shown"
+        "--study", type=Path, metavar="DIR", help="the output of `distopt study`, to answer from its nearest workload"
     )
     parser.add_argument("--config-dir", metavar="DIR", help="a folder with your own configuration files")
     parser.add_argument("--format", choices=("table", "csv", "markdown", "latex", "json"), default="table")
@@ -39,16 +40,26 @@ def main(args: argparse.Namespace) -> int:
         raise ConfigError(f"{resumed}: advice is for runs that have not begun; give its settings instead")
     given = [word for word in args.overrides if word.startswith("optimizer=")]
     ranks = advice.read(args.study) if args.study else advice.NO_STUDY
-    optimizers = canonical(given, args.config_dir)[-1].partition("=")[2].split(",") if given else ranks.candidates
     words = [word for word in args.overrides if word not in given]
+    near = advice.nearest(words, ranks, args.config_dir)
+    optimizers = [*dict.fromkeys([*(near.rows.index[: advice.BEST] if near else ()), *ranks.candidates])]
+    if given:
+        optimizers = canonical(given, args.config_dir)[-1].partition("=")[2].split(",")
     frame, unfit = advice.advise(words, optimizers, ranks, args.config_dir)
+    frame = advice.measured(frame, near) if near else frame
     for name, why in unfit.items():
         print(f"left out: {name}: {why}", file=sys.stderr)
     if args.format in ("csv", "json"):
         print(render(frame, args.format), end="")
         return 0
-    lines = ["throughput: predicted by the cluster model, not measured; it says nothing about convergence"]
-    if args.study:
+    lines = ["throughput: predicted by the cluster model for default settings; it says nothing about convergence"]
+    if near:
+        factors = ", ".join(f"{name} {factor:.2g}" for name, factor in near.factors.items())
+        lines += [
+            f"time and settings: measured on the study's nearest workload, {near.name}: {ranks.workloads[near.name]}",
+            f"extrapolation: your conditions over its own are {factors}; the settings suit its model and data",
+        ]
+    elif args.study:
         lines += [
             f"rank: among {ranks.optimizers} tuned optimizers, in brackets those not significantly different, on:",
             *(f"  {name}: {words}" for name, words in ranks.workloads.items()),
@@ -57,7 +68,7 @@ def main(args: argparse.Namespace) -> int:
     else:
         lines += ["this is not a ranking by time to a target: measure that with `distopt tune`, or give --study DIR"]
     bounds = frame.set_index("optimizer").pop("bounds")
-    frame = frame.drop(columns=["bounds"] if args.study else ["bounds", "place"])
+    frame = frame.drop(columns=["bounds"] if args.study and not near else ["bounds", "place"])
     print(titled(args.format, lines, frame, HEADERS), end="")
     for optimizer, bound in bounds[bounds != ""].items():
         print(f"\n{optimizer}: {bound}")

@@ -114,6 +114,7 @@ def main(args: argparse.Namespace) -> int:
 
 def _text(found: "Comparison", args: argparse.Namespace) -> str:
     from distopt.report.comparison.samples import told
+    from distopt.report.comparison.untuned import untuned
     from distopt.report.labels import own_labels
     from distopt.report.table import render
 
@@ -133,7 +134,7 @@ def _text(found: "Comparison", args: argparse.Namespace) -> str:
         names = list(rows.columns) if args.all else MAIN
         usual = [name for name in names if name not in HEADED and not unused.get(name)]
         shown = _shown(rows, "configuration", usual, args.columns, labels)
-        lines = [*_heading(rows), *filter(None, [told(group.left_out)])]
+        lines = [*_heading(rows), *filter(None, [told(group.left_out), untuned(group)])]
         headers = HEADERS | _explicit(rows, labels) if args.format == "latex" else HEADERS
         parts.append(titled(args.format, lines, shown, headers))
     return "\n".join(parts)

@@ -9,7 +9,7 @@ FILE.yaml says what is compared (see `conf/study/small.yaml`):
   optimizers: [adag, diloco local=sgd]           each with settings of its own, if it has any
   workloads: {digits: dataset=digits workers=8}  by name, each with its overrides
   settings: launcher=sim epochs=4                overrides for all workloads
-  trials, seeds, final_seeds, metric, target, within, reference, sampler, pruner, processes: as for `distopt tune`
+  trials, seeds, final_seeds, searches, metric, target, within, reference, sampler, ...: as for `distopt tune`
 
 Overrides after it take precedence: trials=4 optimizer=adag,agn target=95% output=FOLDER epochs=2
 """
@@ -23,6 +23,9 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("overrides", nargs="*", help="in place of what it says, such as trials=4")
     parser.add_argument("--config-dir", metavar="DIR", help="a folder with your own configuration files")
     parser.add_argument("--cost", action="store_true", help="only validate the study and count its runs")
+    parser.add_argument(
+        "--any-code", action="store_true", help="keep workloads that another version of distopt finished"
+    )
 
 
 def main(args: argparse.Namespace) -> int:
@@ -45,11 +48,12 @@ def main(args: argparse.Namespace) -> int:
         return 0
     results = []
     try:
-        for result in carry_out(study, Terminal()):
+        for result in carry_out(study, Terminal(), any_code=args.any_code):
             results.append(result)
             written = page.write(study, results)
     except Interrupted:
         print("interrupted; repeat the command to resume", file=sys.stderr)
         return 130
+    print(*page.summary(results), sep="\n", file=sys.stderr)
     print(written)
     return int(not all(each.finished for result in results for each in result.tuned))

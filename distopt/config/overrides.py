@@ -21,7 +21,7 @@ from distopt.compat.settings import completed
 from distopt.errors import ConfigError, listed
 from distopt.files import formats
 from distopt.files.untrusted import BROKEN, read_mapping, reason, regular
-from distopt.settings import flat, shown
+from distopt.settings import TUNED, flat, shown
 
 if TYPE_CHECKING:
     from hydra.core.override_parser.types import Override
@@ -124,7 +124,8 @@ def compose_unchecked(overrides: Sequence[str], folder: str | None = None, name:
 def base(chosen: Sequence[str], folder: str | None = None, name: str = "config") -> tuple[DictConfig, DictConfig]:
     """Compose the files that overrides choose; return Hydra's own settings and all others, not to be changed.
 
-    The packaged files do not change, so equal choices are composed once.
+    The groups' search spaces are among the former, under `tune`. The packaged files do not change, so equal
+    choices are composed once.
     """
     return _load(tuple(chosen), folder, name) if folder else _packaged(tuple(chosen), name)
 
@@ -152,6 +153,8 @@ def _load(chosen: tuple[str, ...], folder: str | None, name: str) -> tuple[DictC
     finally:
         GlobalHydra.instance().hydra = callers
     hydra = copy.deepcopy(composed).hydra  # which may refer to the others
+    with open_dict(hydra):
+        hydra.tune = {group: _taken(composed.get(group)) for group in TUNED}
     with open_dict(composed):
         del composed["hydra"]
         if isinstance(cluster := composed.get("cluster"), DictConfig):
@@ -162,6 +165,14 @@ def _load(chosen: tuple[str, ...], folder: str | None, name: str) -> tuple[DictC
     if composed.get("experiment"):  # else its settings would be without effect
         raise ConfigError("experiment: the first line of its file must be `# @package _global_`")
     return hydra, composed
+
+
+def _taken(group: Any) -> Any:
+    """Remove the search space from a group's settings, of which it is none, and return it."""
+    if not isinstance(group, DictConfig) or not isinstance(group.get("tune"), DictConfig):
+        return None
+    with open_dict(group):
+        return OmegaConf.to_container(group.pop("tune"))
 
 
 def chooses(override: "Override") -> bool:

@@ -1,27 +1,25 @@
 """Search spaces: where `distopt tune` looks for the best value of a setting.
 
 A space is written as in a sweep: `KEY=5,10,20` for some values, `KEY=interval(0.1,1)` for a range, and
-`KEY=tag(log,interval(1e-4,1e-1))` for one that is searched by its logarithm. Files of optimizers, local methods and
-schedules declare theirs in lines `# @tune KEY=SPACE`, with the key as in the file; `# @tune` alone says that there is
-nothing to tune. They are comments, so that the configuration of runs does not have them.
+`KEY=tag(log,interval(1e-4,1e-1))` for one that is searched by its logarithm. Files of optimizers, inner optimizers and
+schedules declare theirs under the key `tune`, which Hydra inherits and the configuration of a run does not have.
+Comments `# @tune KEY=SPACE` in a file replace the spaces that it inherits.
 """
 
 import re
 from collections.abc import Mapping, Sequence
-from importlib import resources
 from pathlib import Path
-from typing import TYPE_CHECKING, NamedTuple
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from omegaconf import DictConfig, OmegaConf
 
-from distopt.config.overrides import base, chooses, parse
+from distopt.config.overrides import base, chooses, exists, parse, words
 from distopt.errors import ConfigError
+from distopt.settings import TUNED, WORD, flat, or_null, problem, shown, whole
 
 if TYPE_CHECKING:
     from hydra.core.override_parser.types import Override
 
-TUNED = ("optimizer", "local", "schedule")
-"""The groups whose files declare spaces."""
 _DECLARED = re.compile(r"^# @tune\b *(.*)$", re.MULTILINE)
 
 
@@ -38,12 +36,18 @@ class Range(NamedTuple):
         """The values at which a space is tried out."""
         return self.word(self.low), self.word(self.high)
 
+    @property
+    def width(self) -> float:
+        """The distance between the ends."""
+        return self.high - self.low
+
     def word(self, value: float) -> str:
         """Return a value as an override has it, a fraction with three digits, or more in a narrow range."""
         if self.whole:
             return str(int(value))
-        words, near = (f"{value:.{digits}g}" for digits in range(3, 18)), (self.high - self.low) / 100
-        return next(w for w in words if self.low <= float(w) <= self.high and abs(float(w) - value) <= near)
+        texts, inside = (f"{value:.{digits}g}" for digits in range(3, 18)), self.low <= value <= self.high
+        near = max(self.width, abs(value) * (not inside)) / 100
+        return next(w for w in texts if (self.low <= float(w) <= self.high) == inside and abs(float(w) - value) <= near)
 
 
 class Choices(NamedTuple):
@@ -56,20 +60,79 @@ class Choices(NamedTuple):
         """The values at which a space is tried out."""
         return self.values
 
+    def as_range(self) -> Range | None:
+        """Return the range from the smallest value to the largest; None unless all are numbers."""
+        try:
+            numbers = [float(value) for value in self.values]
+        except ValueError:
+            return None
+        return Range(min(numbers), max(numbers), min(numbers) > 0, all(value.isdigit() for value in self.values))
+
 
 Space = Mapping[str, Range | Choices]  # by the key of the setting
 
 
-def declared(chosen: Sequence[str], folder: str | None = None) -> dict[str, str]:
-    """Return the declared spaces of the files that overrides choose, as overrides by the key of the setting."""
+class Inclusion(NamedTuple):
+    """A special case: with the overrides `set` a method is the `other` one, if that has the overrides `when`."""
+
+    other: str
+    set: tuple[str, ...]
+    when: tuple[str, ...] = ()
+
+
+class Declared(NamedTuple):
+    """What the chosen files say under `tune`."""
+
+    spaces: dict[str, str]  # as overrides, by the key of the setting
+    local: str | None = None  # the inner optimizer of the method's paper, which is searched besides the configured one
+    min_rounds: int = 10  # commits of each worker that the method needs to show its effect
+    includes: tuple[Inclusion, ...] = ()
+
+
+def declared(chosen: Sequence[str], folder: str | None = None) -> Declared:
+    """Return what the files that overrides choose declare.
+
+    Raises:
+        ConfigError: a declaration of the wrong form.
+    """
     hydra, _ = base(chosen, folder)
-    found: dict[str, str] = {}
+    given: Any = OmegaConf.to_container(hydra.tune)
+    own = {group: dict(given[group] or {}) for group in TUNED}
+    more = {key: value for key in Declared._fields[1:] if (value := own["optimizer"].pop(key, None)) is not None}
+    checks = {"local": or_null(WORD._replace(words="the name of an inner optimizer")), "min_rounds": whole(1)}
+    if problems := [told for key in checks.keys() & more if (told := problem(f"tune.{key}", more[key], checks[key]))]:
+        raise ConfigError(problems)
+    spaces: dict[str, str] = {}
     for group in TUNED:
-        name = f"{hydra.runtime.choices[group]}.yaml"
-        packaged = resources.files("distopt.conf").joinpath(group).joinpath(name)
-        text = (packaged if packaged.is_file() or not folder else Path(folder) / group / name).read_text("utf-8")
-        found |= {f"{group}.{line.partition('=')[0]}": f"{group}.{line}" for line in lines(text) or ()}
-    return found
+        found = _commented(group, hydra.runtime.choices[group], folder)
+        if found is None:
+            found = [f"{key}={_sweep(value)}" for key, value in flat(own[group]).items() if value not in (None, {})]
+        spaces |= {f"{group}.{line.partition('=')[0]}": f"{group}.{line}" for line in found}
+    return Declared(spaces, **more | {"includes": _inclusions(more.get("includes", {}))})
+
+
+def _commented(group: str, name: str, folder: str | None) -> list[str] | None:
+    """Return the spaces in the comments of a file."""
+    path = Path(folder or "") / group / f"{name}.yaml"
+    return lines(path.read_text("utf-8")) if folder and path.is_file() else None
+
+
+def _sweep(value: Any) -> str:
+    return f"choice({','.join(map(shown, value))})" if isinstance(value, list) else str(value)
+
+
+def _inclusions(given: Any) -> tuple[Inclusion, ...]:
+    """Return the inclusion relations of `tune.includes`; null removes an inherited one."""
+    found = []
+    for other, value in given.items() if isinstance(given, dict) else [("", given)]:
+        parts = {"set": value} if isinstance(value, str) and other else value
+        if isinstance(parts, dict) and {"set"} <= parts.keys() <= {"set", "when"}:
+            found.append(Inclusion(other, tuple(words(parts["set"])), tuple(words(parts.get("when") or ""))))
+        elif parts is not None:
+            raise ConfigError(
+                f"tune.includes: {shown(value)} must be overrides by name, as `agn: optimizer.gamma=1e30`"
+            )
+    return tuple(found)
 
 
 def lines(text: str) -> list[str] | None:
@@ -87,6 +150,9 @@ def space(overrides: Sequence[str], config: DictConfig) -> dict[str, Range | Cho
     found: dict[str, Range | Choices] = {}
     for override in parse(overrides):
         key = override.key_or_group
+        if not (override.is_sweep_override() and exists(config, key)):
+            why = "no such setting" if override.is_sweep_override() else "is no search space"
+            raise ConfigError(f"{override.input_line}: {why}; write SETTING: interval(LOW,HIGH) or a list under `tune`")
         found[key] = _range(override, OmegaConf.select(config, key)) or _choices(override)
     return found
 

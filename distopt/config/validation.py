@@ -19,6 +19,7 @@ from distopt.settings import (
     TEXT,
     WORD,
     Check,
+    count,
     flat,
     list_of,
     number,
@@ -27,8 +28,10 @@ from distopt.settings import (
     problem,
     shown,
     whole,
+    without_tune,
 )
 
+MOST_WORKERS = 1_000_000
 MANY = 3  # missing parts that are named one by one
 FOLDER = PATH._replace(words="the name of a folder")
 NAME = Check(
@@ -40,7 +43,7 @@ DEVICES = Check("a whole number from 1 to 64", whole(1, 64).accepts)
 KNOWN_TRACKERS = list_of(one_of(*trackers.NAMES), f"a list of some of {', '.join(trackers.NAMES)}", different=True)
 
 CHECKS: Mapping[str, Check] = {
-    "workers": whole(1),
+    "workers": count(1, MOST_WORKERS),
     "epochs": or_null(number(0, above=True, most=1e9)),
     "steps": or_null(whole(1)),
     "tokens": or_null(whole(1)),
@@ -63,6 +66,8 @@ CHECKS: Mapping[str, Check] = {
     "checkpoint.seconds": or_null(POSITIVE),
     "evaluate.points": whole(1),
     "evaluate.every": or_null(whole(1)),
+    "evaluate.start": or_null(POSITIVE),
+    "evaluate.growth": number(1.001),
     "evaluate.samples": whole(1),
     "evaluate.average": or_null(one_of("ema", "polyak")),
     "evaluate.decay": number(0, 1, below=True),
@@ -72,6 +77,8 @@ CHECKS: Mapping[str, Check] = {
     "stop.loss": or_null(number()),
     "stop.metric": or_null(WORD._replace(words="the name of a metric")),
     "stop.target": or_null(number()),
+    "stop.hold": or_null(number(1)),
+    "stop.deadline": or_null(POSITIVE),
     "model.precision": one_of("float32", "bf16"),
     "model.sharding": one_of("none", "fsdp", "tensor"),
     "model.statistics": one_of("recompute", "average", "local"),
@@ -154,7 +161,7 @@ def validate(config: DictConfig) -> dict[str, Any]:
 def _plain(config: DictConfig) -> dict[str, Any]:
     """Resolve interpolations; refuse a configuration in which a part is missing or of the wrong kind."""
     given: Any = OmegaConf.to_container(config, resolve=True)
-    plain = completed(given)
+    plain = completed(without_tune(given))
     parts = [*GROUPS[:-1], *(key for key, value in packaged("config").items() if isinstance(value, dict))]
     if wrong := [key for key in parts if plain.get(key) and not isinstance(plain[key], dict)]:
         raise ConfigError([f"{key}={shown(plain[key])} must hold settings by name" for key in wrong])
@@ -206,7 +213,7 @@ def _unlimited(plain: Mapping[str, Any]) -> list[str]:
     criteria = dict(plain["stop"])
     if without_data := plain["dataset"]["name"] == "none":
         del criteria["accuracy"]  # without data there is no accuracy
-    del criteria["metric"]
+    criteria = {key: value for key, value in criteria.items() if key not in ("metric", "hold", "deadline")}
     budgets = [plain["steps"], plain["tokens"], None if without_data else plain["epochs"]]
     endless = all(value is None for value in budgets) and all(value is None for value in criteria.values())
     if endless and plain["launcher"]["name"] != "replay":

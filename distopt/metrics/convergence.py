@@ -136,6 +136,18 @@ def to_stay(curve: Curve, target: float, better: Better = "higher") -> float:
     return float(curve.x[hits[0]]) if hits.size else float("inf")
 
 
+def to_hold(curve: Curve, target: float, hold: float, better: Better = "higher") -> float:
+    """Return the first x from which every evaluation meets the target, up to the first at `hold` · x; ∞ if none is.
+
+    If the curve ends before `hold` · x, the target must hold until its end.
+    """
+    there = reached(curve.y, target, better)
+    misses = np.append(0, np.cumsum(~there))
+    ends = np.minimum(np.searchsorted(curve.x, hold * curve.x), there.size - 1)
+    hits = np.flatnonzero(there & (misses[ends + 1] == misses[:-1]))
+    return float(curve.x[hits[0]]) if hits.size else float("inf")
+
+
 def area(curve: Curve, until: Array, offset: float = 0.0) -> Array:
     """Return the integral of y - offset over [0, M] for each M of `until`, in units of y times units of x.
 

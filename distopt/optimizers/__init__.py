@@ -16,6 +16,7 @@ from distopt.optimizers.parts import diagnostics
 from distopt.optimizers.parts.fragments import fragmented
 from distopt.optimizers.parts.quorum import partial
 from distopt.rules import DistributedOptimizer, Result
+from distopt.settings import without_tune
 from distopt.topologies import Topology
 
 LAUNCHER_SETTINGS = {"name", "window"}  # of the group `optimizer`, but read by launchers, not by factories
@@ -52,7 +53,8 @@ def build(settings: Mapping[str, Any], local: optax.GradientTransformation, work
         ConfigError: unknown name, or settings that are unknown to the factory, missing or refused.
     """
     make = factory(settings["name"])
-    arguments = {key: value for key, value in settings.items() if key not in LAUNCHER_SETTINGS}
+    own = without_tune({"optimizer": settings})["optimizer"]
+    arguments = {key: value for key, value in own.items() if key not in LAUNCHER_SETTINGS}
     given = {"local": local, "workers": workers}
     arguments |= {name: given[name] for name in GIVEN & set(inspect.signature(make).parameters)}
     try:

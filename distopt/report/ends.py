@@ -13,6 +13,7 @@ from distopt.records import SHOWN, Metric
 from distopt.report.order import round_robin
 from distopt.report.table import render
 from distopt.runs.results import Run
+from distopt.runs.unconverged import still_improving
 
 if TYPE_CHECKING:
     from distopt.runner.sweep import End
@@ -44,6 +45,7 @@ def summary(run: Run, *, figures: bool = True) -> str:
         if f"{split}_loss_final" in numbers:
             finals = [_final(metric, numbers.get(f"{split}_{metric.name}_final")) for metric in reversed(run.metrics)]
             rows[split] = f"{', '.join(finals)} (of the {run.evaluated})"
+    rows["budget"] = still_improving(run)
     rows["parameters"] = f"{info['parameters']:,}" if info.get("parameters") else None
     if flops := info.get("step_flops"):
         share = run.product_share

@@ -6,10 +6,10 @@ import signal
 import threading
 import time
 import traceback
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import Future
 from concurrent.futures.process import BrokenProcessPool
-from contextlib import suppress
+from contextlib import contextmanager, suppress
 from itertools import count
 from pathlib import Path
 from typing import TYPE_CHECKING, NamedTuple
@@ -192,16 +192,24 @@ def be_idle() -> None:
     signal.signal(signal.SIGINT, signal.SIG_IGN)
 
 
-def attempt_elsewhere(jobs: Sequence[Job]) -> Made:
-    """Make runs together in another process than the sweep's, which only then minds Ctrl-C."""
+@contextmanager
+def at_work() -> Iterator[None]:
+    """Let a process of a pool mind stop signals while it has a task; they raise KeyboardInterrupt."""
     signal.signal(signal.SIGINT, signal.default_int_handler)
     try:
         with _AT_WORK, as_keyboard_interrupt():
+            yield
+    finally:
+        be_idle()
+
+
+def attempt_elsewhere(jobs: Sequence[Job]) -> Made:
+    """Make runs together in another process than the sweep's, which only then minds Ctrl-C."""
+    try:
+        with at_work():
             return attempt(jobs, Console(quiet=True))
     except KeyboardInterrupt:  # pressed before the first run began
         return Made([None] * len(jobs), signalled=True)
-    finally:
-        be_idle()
 
 
 def result_of(future: Future[Made], jobs: Sequence[Job]) -> Made | None:

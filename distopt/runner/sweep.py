@@ -2,7 +2,7 @@
 
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from functools import partial
+from functools import lru_cache, partial
 from math import gcd
 from pathlib import Path
 from typing import TYPE_CHECKING, NamedTuple
@@ -71,6 +71,7 @@ class Sweep:
         self._wanted, self._processes, self._together = processes, processes or 1, together
         self._seconds: list[float] = []  # wall seconds of the runs made so far
         self._interrupted = False
+        self._history = lru_cache(1)(History)  # a search makes many small sweeps in one large folder
         self._said: set[str] = set()  # what need not be said again
 
     def run(self, configs: Sequence[tuple[str, DictConfig]]) -> list[End]:
@@ -93,7 +94,7 @@ class Sweep:
     def _carry_out(self, jobs: Mapping[int, Job]) -> dict[int, End]:
         """Make runs that wait for no other of them, and return the ends of those that began."""
         ends: dict[int, End] = {}
-        history = History({job.output for job in jobs.values()})
+        history = self._history(frozenset(job.output for job in jobs.values()))
         for problem in history.problems:
             self._say(f"warning: {problem}", "yellow")
         for i, job in jobs.items():

@@ -191,7 +191,7 @@ class Recorder:
                     self.info |= {"status": "failed", "reason": unwritten(error)}
         self._write_info()
         from distopt.metrics import conservation, staleness
-        from distopt.runs import results  # pandas imports slowly, and training need not wait for it
+        from distopt.runs import results, unconverged  # pandas imports slowly, and training need not wait for it
 
         run = results.load(self.folder)
         restarted = bool(run.events["kind"].isin(RESTARTS).any())
@@ -206,6 +206,9 @@ class Recorder:
             ended = {"status": status, "reason": reason}
             self.info |= ended
             run.info.update(ended)
+            self._write_info()
+        elif warning := unconverged.still_improving(run):
+            run.info["warnings"] = self.info["warnings"] = [*self.info.get("warnings", ()), warning]
             self._write_info()
         write_atomically(self.folder / "summary.json", json.dumps(run.summary, indent=2).encode())
         self._lock.release()

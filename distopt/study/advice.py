@@ -16,6 +16,7 @@ from distopt.launchers.workload import cluster, experiment_from_config, workload
 from distopt.metrics.traffic import sent
 from distopt.runs.summary import twice
 from distopt.study.answers import SURE
+from distopt.study.conditions import Conditions, conditions
 
 USUAL = ("synchronous", "averaging", "diloco", "downpour", "dynsgd", "adag", "aeasgd")
 """Optimizers to begin with: with and without a barrier, with short and with long windows."""
@@ -28,6 +29,7 @@ BUSY = 0.9  # share of the server's time, or of its port's, likewise
 
 COLUMNS = ["optimizer", "update_s", "samples_per_s", "staleness_mean", "bytes_per_s", "worker_wait", "server_busy"]
 COLUMNS += ["place", "why", "bounds"]
+MEASURED = ["slowdown", "findings", "setting"]  # on the nearest workload of a study
 
 
 class Place(NamedTuple):
@@ -48,11 +50,46 @@ class Ranks(NamedTuple):
     workloads: dict[str, str]  # overrides by name
     places: dict[str, Place]  # of each optimizer
     optimizers: int
+    rows: pd.DataFrame | None = None  # of `workloads.csv`, with findings; None: a study of format 1
 
     @property
     def candidates(self) -> list[str]:
         """The best optimizers of the study, and the usual ones."""
         return [*dict.fromkeys([*list(self.places)[:BEST], *USUAL])]
+
+
+class Nearest(NamedTuple):
+    """The workload of a study whose conditions are most like a user's."""
+
+    name: str
+    factors: dict[str, float]  # the user's conditions over its own
+    rows: pd.DataFrame  # `MEASURED` by optimizer, the fastest first
+
+
+def nearest(words: Sequence[str], ranks: Ranks, folder: str | None = None) -> Nearest | None:
+    """Return the nearest workload that somebody solved; None if there is none, or the study has no conditions."""
+    if ranks.rows is None:
+        return None
+    mine = conditions(validate(compose(words, folder)))
+    solved = {name: own for name, own in ranks.rows.groupby("workload") if np.isfinite(own["time_to_target_s"]).any()}
+    theirs = {name: Conditions(*own.iloc[0][list(Conditions._fields)]) for name, own in solved.items()}
+    if not theirs:
+        return None
+    name = min(theirs, key=lambda name: mine.distance(theirs[name]))
+    rows = solved[name].sort_values("time_to_target_s", kind="stable")
+    parts = rows["optimizer"].str.partition(" ")  # the name, and overrides of its own
+    setting = ("optimizer=" + rows["optimizer"] + " " + rows["setting"].fillna("")).str.strip()
+    times = rows["time_to_target_s"]
+    rows = rows.assign(optimizer=parts[0], slowdown=times / times.min(), setting=setting.where(np.isfinite(times), ""))
+    return Nearest(
+        str(name), mine.factors(theirs[name]), rows.drop_duplicates("optimizer").set_index("optimizer")[MEASURED]
+    )
+
+
+def measured(frame: pd.DataFrame, found: Nearest) -> pd.DataFrame:
+    """Return the advice with what the nearest workload measured, the fastest there first."""
+    joined = frame.join(found.rows, "optimizer").fillna({"findings": "", "setting": ""})
+    return joined.sort_values("slowdown", kind="stable", ignore_index=True)
 
 
 NO_STUDY = Ranks(Path(), {}, {}, 0)
@@ -156,6 +193,18 @@ def read(folder: Path) -> Ranks:
         for i, name in enumerate(names, start=1):  # of variants of an optimizer the one with the best score counts
             places.setdefault(name.split()[0], Place(i, 1 + losers.count(name), len(names) - winners.count(name)))
         told = dict(zip(rows["workload"].astype(str), rows["overrides"].astype(str), strict=True))
-        return Ranks(folder, told, places, len(names))
+        return Ranks(folder, told, places, len(names), _audited(rows, folder) if "inequality" in rows else None)
     except BROKEN as error:
         raise ResultsError(f"study={folder}: no study has ended there ({reason(error)})") from None
+
+
+def _audited(rows: pd.DataFrame, folder: Path) -> pd.DataFrame:
+    """Return the rows of `workloads.csv` with the kinds of the findings on each, or on its whole workload."""
+    findings = pd.read_csv(regular(folder / "findings.csv"), dtype=str).to_dict("records")
+    rows = rows.astype({"workload": str, "optimizer": str})
+
+    def kinds(workload: str, optimizer: str) -> str:
+        own = [each for each in findings if each["workload"] == workload]
+        return ", ".join(each["kind"] for each in own if pd.isna(each["optimizer"]) or each["optimizer"] == optimizer)
+
+    return rows.assign(findings=[*map(kinds, rows["workload"], rows["optimizer"])])

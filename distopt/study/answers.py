@@ -1,65 +1,30 @@
 """The answers of a study: a few sentences, each with how sure it is, and what did not work."""
 
-from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any
 
 import numpy as np
 import pandas as pd
 
-from distopt.report.comparison.grid import Profiles
 from distopt.report.table import with_interval
 from distopt.study.carry_out import Result
 from distopt.study.outcome import Outcome
+from distopt.tuning.tuned import by_label
 
 SURE = 0.05  # corrected p-values below this are called sure
 NAMED = 5  # optimizers that a sentence names
 
 
 def answers(found: Outcome) -> list[str]:
-    """Return the sentences: who is never far behind, who is first, and who is surely faster than the reference."""
+    """Return the sentences: the verdict on each cluster, and who is significantly faster than the reference."""
     if not len(found.profiles.costs):
         return ["Undetermined: no two optimizers ran on the same workload."]
-    return [_steadiest(found.profiles), _first(found.profiles), *_against(found)]
-
-
-def _steadiest(profiles: Profiles) -> str:
-    """Say who reaches the target everywhere, and how late at most; workloads on which nobody does are left out."""
-    solved = np.isfinite(profiles.costs).any(axis=1)
-    ratios = profiles.ratios[solved]
-    latest = dict(zip(profiles.optimizers, ratios.max(axis=0, initial=0.0), strict=True))
-    late = [(names, most) for names, most in _level(latest) if np.isfinite(most)]
-    if not len(ratios) or not late:
-        return "No optimizer reaches every target in half of its runs or more."
-    (names, most), *others = late
-    is_, needs = ("are", "need") if len(names) > 1 else ("is", "needs")
-    told = f"{is_} the fastest" if most == 1 else f"{needs} at most {most:.3g} times as long as the fastest"
-    rest = [f"{_listed(names)} ({most:.3g} times)" for names, most in others[: NAMED - 1]]
-    where = "on every workload" if solved.all() else "wherever anyone reaches the target"
-    return f"**{_listed(names)} {told} {where}**{f'; next: {_listed(rest)}' if rest else ''}."
-
-
-def _level(values: Mapping[str, float]) -> list[tuple[list[str], float]]:
-    """Return names with their values, the smallest first; those of equal ones are together."""
-    found: dict[float, list[str]] = {}
-    for name in sorted(values, key=values.__getitem__):
-        found.setdefault(values[name], []).append(name)
-    return [(names, value) for value, names in found.items()]
-
-
-def _first(profiles: Profiles) -> str:
-    """Say who reaches the target first on how many workloads; those that are level are named together."""
-    names, count = np.array(profiles.optimizers), len(profiles.costs)
-    wins = Counter(_level_names(names[own == 1].tolist()) for own in profiles.ratios)
-    order = wins.most_common()
-    told = [f"{who} on {won}" for who, won in order[:NAMED]]
-    told += [f"others on {sum(won for _, won in order[NAMED:])}"] * (len(order) > NAMED)
-    return f"First at the target, of {count} workload{'s' * (count > 1)}: {'; '.join(told)}."
+    return [*(f"On {cluster}: {verdict}." for cluster, verdict in found.verdicts.items()), *_against(found)]
 
 
 def _level_names(names: Sequence[str]) -> str:
     """Name who is first, which may be several or nobody."""
-    return f"{_listed(names)} (level)" if len(names) > 1 else names[0] if names else "nobody"
+    return f"{_listed(names)} (tied)" if len(names) > 1 else names[0] if names else "nobody"
 
 
 def _against(found: Outcome) -> Iterator[str]:
@@ -68,7 +33,7 @@ def _against(found: Outcome) -> Iterator[str]:
     faster = rows["speed_ratio"] > 1
     sure = (rows["p_holm"] < SURE) & (rows["speed_ratio"] != 1)  # 1: most pairs are equal, whoever wins the others
     quick, slow, open_ = (rows[which].to_dict("records") for which in (sure & faster, sure & ~faster, ~sure))
-    yield f"Significantly faster than {found.reference}: {_ratios(quick) if quick else 'none'}."
+    yield f"Over all workloads, significantly faster than {found.reference}: {_ratios(quick) if quick else 'none'}."
     if slow:
         yield f"Significantly slower: {_ratios(slow[::-1])}."
     if open_:
@@ -121,9 +86,10 @@ def failures(results: Sequence[Result]) -> list[str]:
     for result in results:
         name = result.workload.name
         wanted = "finishes" if result.goal.target is None else "finishes and reaches the target"
-        if never := [each.contender.label for each in result.tuned if each.chosen is None]:
+        grouped = by_label(result.tuned)
+        if never := [label for label, own in grouped.items() if all(each.chosen is None for each in own)]:
             said.append(f"On {name} no trial of {_listed(never)} {wanted}.")
-        if cut := [each.contender.label for each in result.tuned if each.chosen is not None and not each.finished]:
+        if cut := [*by_label(each for each in result.tuned if each.chosen is not None and not each.finished)]:
             said.append(f"On {name} {_listed(cut)} {_have(cut)} runs that do not finish, also at the best setting.")
         for optimizer, why in result.workload.unfit.items():
             unfit.setdefault((optimizer, why), []).append(name)

@@ -1,15 +1,29 @@
 """All runs of a study; what is finished is found in its folder and not repeated."""
 
+import hashlib
+import json
 from collections.abc import Iterator
+from pathlib import Path
 from typing import NamedTuple
 
 from rich.console import Console
 
+from distopt.config import fingerprint, validate
+from distopt.errors import ResultsError
+from distopt.files import formats
+from distopt.files.atomic import write_atomically
+from distopt.files.untrusted import BROKEN, read_mapping, reason
 from distopt.runner.finished import History
 from distopt.runner.sweep import duration
+from distopt.runs.provenance import code_of
 from distopt.study.plan import Study, Workload
+from distopt.tuning import notes, outcome
+from distopt.tuning.audit import Finding, audit
 from distopt.tuning.goal import Goal
-from distopt.tuning.search import Search, Tuned
+from distopt.tuning.protocol import tune
+from distopt.tuning.tuned import Tuned
+
+DERIVED = ("target", "within", "horizon", "equal")  # the parts of a goal that only a tuning finds
 
 
 class Result(NamedTuple):
@@ -17,11 +31,23 @@ class Result(NamedTuple):
 
     workload: Workload
     goal: Goal  # with the target, also if that was derived
-    tuned: list[Tuned]
+    tuned: list[Tuned]  # every search of every contender
+
+    @property
+    def findings(self) -> list[Finding]:
+        """What speaks against it."""
+        return audit(self.tuned, self.goal, {each.label: each.min_rounds for each in self.workload.contenders})
 
 
-def carry_out(study: Study, console: Console) -> Iterator[Result]:
-    """Tune on every workload, and report the chosen settings by runs of their own; yield what each of them gives.
+def carry_out(study: Study, console: Console, *, any_code: bool = False) -> Iterator[Result]:
+    """Tune on every workload, and yield what each of them gives.
+
+    A finished workload is kept in `searches/NAME.json`, from which the study resumes without the folders of its runs.
+
+    Args:
+        study: what to tune.
+        console: shows a line per trial.
+        any_code: also resume from workloads that another version of the code computed.
 
     Raises:
         ConfigError: no optimizer suits a workload.
@@ -30,22 +56,59 @@ def carry_out(study: Study, console: Console) -> Iterator[Result]:
     names = study.asked.workloads
     for i, name in enumerate(names, start=1):
         console.rule(f"{name}, workload {i} of {len(names)}", align="left", style="dim")
-        workload = study.workload(name)
-        search = Search(workload.contenders, workload.settings, workload.goal, console)
-        found = search.run()
-        yield Result(workload, search.goal, found)
+        workload, path = study.workload(name), study.output / "searches" / f"{name}.json"
+        marks = _marks(workload)
+        result = _stored(path, workload, {"asked": marks["asked"]} if any_code else marks)
+        if result is None:
+            result = Result(workload, *tune(workload.contenders, workload.settings, workload.goal, console))
+            rows = outcome.table(result.tuned, result.goal)
+            winner, verdict = outcome.verdict_of(rows, result.findings, workload.settings.searches)
+            notes.write(outcome.final_folders(result.tuned), winner, verdict, result.findings)
+            _store(path, result, marks)
+        yield result
+
+
+def _marks(workload: Workload) -> dict[str, str]:
+    """Return hashes of all that was asked for on a workload, and of the code that computes it."""
+    every = [variant for each in workload.contenders for variant in (each, *each.variants)]
+    configs = [validate(each.config()) for each in every]
+    spaces = [(each.label, sorted(each.space.items()), each.includes) for each in every]
+    told = {
+        "asked": (spaces, [*map(fingerprint, configs)], workload.settings._replace(processes=1)),
+        "code": [*map(code_of, configs)],
+    }
+    return {key: hashlib.sha256(json.dumps(value).encode()).hexdigest()[:16] for key, value in told.items()}
+
+
+def _stored(path: Path, workload: Workload, marks: dict[str, str]) -> Result | None:
+    try:
+        kept = read_mapping(path) if path.exists() else {}
+        if not marks.items() <= kept.items():
+            return None
+        goal = workload.goal._replace(**{key: kept["goal"][key] for key in DERIVED})
+        return Result(workload, goal, [Tuned.from_json(each) for each in kept["searches"]])
+    except BROKEN as error:
+        raise ResultsError(f"{path}: cannot be read ({reason(error)}); remove it to repeat the workload") from None
+
+
+def _store(path: Path, result: Result, marks: dict[str, str]) -> None:
+    path.parent.mkdir(parents=True, exist_ok=True)
+    formats.stamp_folder("study", path.parent.parent)
+    goal = {key: getattr(result.goal, key) for key in DERIVED}
+    kept = marks | {"goal": goal, "searches": [each.portable for each in result.tuned]}
+    write_atomically(path, json.dumps(kept, separators=(",", ":")).encode())
 
 
 def cost(study: Study) -> str:
-    """Return in words how many runs a study takes at most, how long they take if that is known, and how many are there.
+    """Return in words about how many runs a study takes, how long they take if that is known, and how many are there.
 
-    Fewer are made where an optimizer cannot run, or no trial of it is worth anything. Those that are there tell the
-    time; some of them may have other settings.
+    Fewer are made where an optimizer cannot run, or a search ends early; more for special cases and a derived target.
+    Those that are there tell the time; some of them may have other settings.
     """
     names = study.asked.workloads
     needed = sum(study.settings(name).runs * study.most(name) for name in names)
     history = History(study.output / name for name in names)
-    words = f"at most {needed:,} runs"
+    words = f"about {needed:,} runs"
     if history.mean is None:
         return f"{words}; the first ones will tell how long they take"
     whole = duration(history.mean * needed / study.settings(next(iter(names))).processes)

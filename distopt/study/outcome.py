@@ -8,17 +8,16 @@ import numpy as np
 import numpy.typing as npt
 import pandas as pd
 
-from distopt.metrics.statistics import UNKNOWN, Interval, holm, paired_difference, sign_test
+from distopt.metrics.statistics import UNKNOWN, Interval, holm, mean_interval, paired_difference, sign_test
 from distopt.report.comparison.grid import Profiles, profiles
-from distopt.report.comparison.grouping import Configuration
 from distopt.study.carry_out import Result
+from distopt.study.clusters import cluster_tiers
 from distopt.tuning import outcome as tuning
-from distopt.tuning.goal import Goal
+from distopt.tuning.tuned import Tuned, by_label
 
 Array = npt.NDArray[np.float64]
-SHARE = 0.95  # of the best value, where no target is given
 RACE = ["optimizer", "other", "workloads", "pairs", "speed_ratio", "speed_ratio_low", "speed_ratio_high", "p_value"]
-TAKEN = ["typical_worse_by", "failed", "samples", "time_s", "setting"]  # from the table of a tuning
+TAKEN = ["typical_worse_by", "failed", "samples", "time_s", "setting", "default"]  # from the table of a tuning
 
 
 class Outcome(NamedTuple):
@@ -27,8 +26,8 @@ class Outcome(NamedTuple):
     `workloads` has a row for every optimizer on every workload, the fastest first, with the difference of its final
     value from the reference's. `ranking` has one for every optimizer over all workloads, the best score first (see
     `grid.Profiles.table`), with how many times as fast as the reference it is. `races` compares times to the target in
-    all pairs of optimizers, over all workloads. Comparisons are paired by seed. Their `p_holm` is corrected for all
-    rows of a table, in `workloads` for those of one workload.
+    all pairs of optimizers, over all workloads. Their pairs are whole searches. `p_holm` is corrected for all rows of a
+    table, in `workloads` for those of one workload. `tiers` and `verdicts`: see `clusters.cluster_tiers`.
     """
 
     reference: str
@@ -36,15 +35,14 @@ class Outcome(NamedTuple):
     ranking: pd.DataFrame
     races: pd.DataFrame
     profiles: Profiles
-    configurations: list[Configuration]  # those that were reported
+    tiers: pd.DataFrame
+    verdicts: dict[str, str]
 
 
 class _Seen(NamedTuple):
-    """A workload with the times to its target and the final values of every optimizer, one for each final seed."""
+    """A workload with every optimizer's time to the target in each search, and its independent final values."""
 
     result: Result
-    last: Goal
-    race: Goal
     times: dict[str, Array]
     finals: dict[str, Array]
 
@@ -52,9 +50,8 @@ class _Seen(NamedTuple):
 def judge(results: Sequence[Result]) -> Outcome:
     """Compare what was tuned by the runs that report it.
 
-    Times are to the target of the workload; if it has none, to a share of the best that any optimizer reached. A run
-    that did not finish, or never reached the target, has an infinite one. Without a reference it is the first optimizer
-    of those that ran on the most workloads.
+    A search counts with the median time of its final runs; that is infinite if most of them never reached the target,
+    or no trial did. Without a reference it is the first optimizer of those that ran on the most workloads.
     """
     seen = [_seen(result) for result in results]
     wanted = [told for each in results if (told := each.workload.settings.reference)]  # where it could take part
@@ -62,14 +59,13 @@ def judge(results: Sequence[Result]) -> Outcome:
     times = {each.result.workload.name: {name: [_median(own)] for name, own in each.times.items()} for each in seen}
     found = profiles(times)
     races = pd.DataFrame([_race(seen, *pair) for pair in combinations(_names(seen), 2)], columns=RACE)
-    configurations = [each for result in results for each in _configurations(result).values()]
     return Outcome(
         reference,
         pd.concat([_rows(each, reference) for each in seen], ignore_index=True),
         _ranking(found, seen, reference),
         _corrected(races),
         found,
-        configurations,
+        *cluster_tiers(results),
     )
 
 
@@ -77,32 +73,13 @@ def _names(seen: Sequence[_Seen]) -> list[str]:
     return [*dict.fromkeys(name for each in seen for name in each.times)]
 
 
-def _configurations(result: Result) -> dict[str, Configuration]:
-    final = {each.contender.label: tuple(run for run in each.final if run) for each in result.tuned}
-    return {label: Configuration(label, runs) for label, runs in final.items() if runs}
-
-
 def _seen(result: Result) -> _Seen:
-    goal, seeds = result.goal, result.workload.settings.final_seeds
-    target = _target(result) if goal.target is None else goal.target
-    last, race = goal._replace(target=None), goal._replace(target=target)
-
-    def values(goal: Goal) -> dict[str, Array]:
-        found = {each.contender.label: [goal.value(run) for run in each.final] for each in result.tuned}
-        return {name: np.array(own or [goal.worst] * seeds, np.float64) for name, own in found.items()}
-
-    return _Seen(result, last, race, values(race), values(last))
-
-
-def _target(result: Result) -> float:
-    """Return a share of the best that any optimizer reached when it was tuned; NaN if none has a setting.
-
-    These are other runs than those that are compared, on other samples.
-    """
-    tried = [[run for run in each.trials[each.chosen] if run] for each in result.tuned if each.chosen is not None]
-    if not tried:
-        return float("nan")
-    return result.goal.share(min(tried, key=lambda runs: result.goal.worse(result.goal.score(runs), 0.0)), SHARE)
+    goal, grouped = result.goal, by_label(result.tuned)
+    timed = goal.target is not None  # else no trial of anybody finished
+    times = {name: [goal.value(each.final) if timed else np.inf for each in own] for name, own in grouped.items()}
+    last = {name: [[score.last for score in each.final] or [np.nan] for each in own] for name, own in grouped.items()}
+    finals = {name: [*map(np.mean, own)] if len(own) > 1 else own[0] for name, own in last.items()}
+    return _Seen(result, *({name: np.array(own) for name, own in each.items()} for each in (times, finals)))
 
 
 def _median(times: Array) -> float:
@@ -111,19 +88,26 @@ def _median(times: Array) -> float:
 
 def _rows(seen: _Seen, reference: str) -> pd.DataFrame:
     """Return a row per optimizer: times, final values, and what the tuning tells of it."""
-    rows: list[dict[str, Any]] = [
-        {"workload": seen.result.workload.name, "optimizer": name}
-        | seen.race.interval(times.tolist()).columns("time_to_target_s")
-        | {"success_rate": float(np.isfinite(times).mean())}
-        | _known(seen.last.interval(seen.finals[name].tolist())).columns("final")
+    goal, workload = seen.result.goal, seen.result.workload
+    told = tuning.table(seen.result.tuned, goal).set_index("optimizer")
+    times = told.reindex(columns=[f"time_to_target_s{end}" for end in ("", "_low", "_high")])
+    rows: list[dict[Any, Any]] = [
+        {"workload": workload.name, "optimizer": name}
+        | times.loc[name].fillna({"time_to_target_s": np.inf}).to_dict()
+        | {"success_rate": float(np.mean([_successes(each) for each in own]))}
+        | _known(mean_interval(seen.finals[name])).columns("final")
         | _end(seen, name, reference)
-        | {"metric": f"{seen.race.split} {seen.race.metric.name}", "better": seen.race.metric.better}
-        | {"target": seen.race.target, "overrides": seen.result.workload.words}
-        for name, times in seen.times.items()
+        | {"metric": f"{goal.split} {goal.metric.name}", "better": goal.metric.better}
+        | {"target": np.nan if goal.target is None else goal.target, "overrides": workload.words}
+        for name, own in by_label(seen.result.tuned).items()
     ]
-    told = tuning.table(seen.result.tuned, seen.result.goal).set_index("optimizer")
     frame = _corrected(pd.DataFrame(rows)).join(told[TAKEN], "optimizer")
-    return frame.sort_values("time_to_target_s", kind="stable")
+    where = {"cluster": workload.cluster, **workload.conditions._asdict(), "searches": workload.settings.searches}
+    return frame.assign(**where).sort_values("time_to_target_s", kind="stable")
+
+
+def _successes(tuned: Tuned) -> float:
+    return float(np.mean([each.ending == "scored" for each in tuned.final] or [False]))
 
 
 def _end(seen: _Seen, name: str, reference: str) -> dict[str, float]:
@@ -149,7 +133,7 @@ def _ranking(found: Profiles, seen: Sequence[_Seen], reference: str) -> pd.DataF
 
 
 def _race(seen: Sequence[_Seen], one: str, other: str) -> dict[str, object]:
-    """Return how many times as fast one optimizer is as another, over all workloads and seeds."""
+    """Return how many times as fast one optimizer is as another, over all workloads and searches."""
     shared = [each.times for each in seen if one in each.times and other in each.times]
     logs = np.concatenate([_log_ratio(times[other], times[one]) for times in shared] or [np.empty(0)])
     interval, p_value = sign_test(logs)

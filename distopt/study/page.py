@@ -12,6 +12,7 @@ import pandas as pd
 
 from distopt.files import formats
 from distopt.files.atomic import write_atomically
+from distopt.report.figures.cluster_map import map_figure
 from distopt.report.figures.heatmap import times_figure
 from distopt.report.figures.plots import save
 from distopt.report.figures.profile import profile_figure
@@ -19,8 +20,12 @@ from distopt.report.figures.style import STYLE
 from distopt.report.table import render
 from distopt.study.answers import answers, failures, winners
 from distopt.study.carry_out import Result
+from distopt.study.clusters import cluster_tiers
+from distopt.study.conditions import Conditions
 from distopt.study.outcome import Outcome, judge
 from distopt.study.plan import Study, Workload
+from distopt.tuning.audit import Finding
+from distopt.tuning.goal import HOLD
 
 HEADERS = {
     "score": "score",
@@ -35,24 +40,33 @@ HEADERS = {
     "time_s": "time of a run (s)",
     "setting": "best setting",
     "p_holm": "p",
+    "default": "time with defaults (s)",
+    "slowdown": "time over the best's",
 }
 HIDDEN = ["typical_worse_by", "workload", "metric", "better", "target", "overrides", "samples", "p_value"]
+HIDDEN += ["cluster", "searches", *Conditions._fields]
 FIGURES = {
+    "map": "Time to the target of every optimizer on every cluster over that of the best",
     "times": "Time to the target of the best optimizers on every workload over that of the fastest",
     "profile": "Share of workloads on which an optimizer needs at most q times the time of the fastest",
 }
+TIERS = (
+    "Times are geometric means over a cluster's workloads and searches; a search that misses the target counts with "
+    "twice the budget. Intervals are 95 % bootstrap intervals over whole searches, and need at least two. No member of "
+    "a *tier* is significantly slower than its best (Holm-corrected). A winner is alone in the first tier, and no "
+    "finding of the audit undermines it."
+)
 RANKING = (
     "A *score* of 1 is always the fastest; 0 is never within four times the time of the fastest. Where an optimizer "
-    "cannot run, it counts as never at the target. *Times as fast as {reference}* is the median over pairs of runs "
-    "with equal workload and seed, where both ran, with its exact 95 % interval. *p* is of the sign test, corrected by "
-    "Holm's method for all rows. *Significantly* means p < 0.05. An interval is for its row alone, and may exclude 1 "
-    "where p is larger. Tests and intervals compare the chosen settings, not the optimizers: they leave out the "
-    "variance of the search, and another search may rank differently."
+    "cannot run, it counts as never at the target. *Times as fast as {reference}* is the median over pairs of whole "
+    "searches on the same workload, with its exact 95 % interval. *p* is of the sign test, corrected by Holm's method "
+    "for all rows. *Significantly* means p < 0.05. An interval is for its row alone, and may exclude 1 where p is "
+    "larger. This table mixes clusters."
 )
 ENDS = (
-    "Times are medians over seeds, final values means; ± and [ ] are 95 % intervals. *More than {reference}* is the "
-    "difference of final values, paired by seed; *p* is of the "
-    "paired t-test, corrected by Holm's method for all optimizers on the workload."
+    "± and [ ] are 95 % intervals over searches; with a single search they are over its final seeds, and leave out the "
+    "variance of the search. *More than {reference}* is the paired difference of final values; *p* is of the paired "
+    "t-test, corrected by Holm's method for all optimizers on the workload."
 )
 LISTED = 10  # optimizers of a workload on the page; all are in `workloads.csv`
 PAGE = """<!doctype html>
@@ -82,13 +96,16 @@ def write(study: Study, results: Sequence[Result]) -> Path:
     found = judge(results)
     study.output.mkdir(parents=True, exist_ok=True)
     formats.stamp_folder("study", study.output)
-    for name, table in {"workloads": found.workloads, "ranking": found.ranking, "races": found.races}.items():
+    audited = [(each.workload.name, *finding) for each in results for finding in each.findings]
+    tables = {name: getattr(found, name) for name in ("workloads", "ranking", "races", "tiers")}
+    for name, table in (tables | {"findings": pd.DataFrame(audited, columns=["workload", *Finding._fields])}).items():
         write_atomically(study.output / f"{name}.csv", table.to_csv(index=False, float_format="%.6g").encode())
-    names = [each.workload.name for each in results if len(each.tuned) > 1]
+    names = [each.workload.name for each in results if len(each.workload.contenders) > 1]
     with matplotlib.rc_context(STYLE):
         figures = {
+            "map": map_figure(found.tiers),
             "times": times_figure(found.profiles, names),
-            "profile": profile_figure(found.profiles, found.configurations),
+            "profile": profile_figure(found.profiles, []),
         }
         drawn = [name for name, figure in figures.items() if figure and save(figure, study.output, name)]
     text = "\n".join(_lines(study, results, found, drawn))
@@ -96,6 +113,12 @@ def write(study: Study, results: Sequence[Result]) -> Path:
     page = study.output / "study.html"
     write_atomically(page, _html(study.asked.question, text, study.output).encode())
     return page
+
+
+def summary(results: Sequence[Result]) -> list[str]:
+    """Return the verdict on each cluster and all findings, for the terminal."""
+    verdicts = [f"{cluster}: {verdict}" for cluster, verdict in cluster_tiers(results)[1].items()]
+    return [*(f"warning: {each.workload.name}: {finding}" for each in results for finding in each.findings), *verdicts]
 
 
 def _lines(study: Study, results: Sequence[Result], found: Outcome, drawn: Sequence[str]) -> Iterator[str]:
@@ -107,6 +130,11 @@ def _lines(study: Study, results: Sequence[Result], found: Outcome, drawn: Seque
     yield from (f"- {sentence}" for sentence in answers(found))
     yield f"\n{_how(len(study.asked.optimizers), [each.workload for each in results])}\n"
     yield from (f"![{FIGURES[name]}]({name}.svg)\n" for name in drawn)
+    yield f"## On each cluster\n\n{TIERS}\n"
+    for cluster, verdict in found.verdicts.items():
+        yield f"### {cluster}\n\n{verdict[:1].upper()}{verdict[1:]}.\n"
+        if len(rows := found.tiers[found.tiers["cluster"] == cluster]):
+            yield _table(rows.drop(columns="cluster"), found)
     yield f"## Over all workloads\n\n{RANKING.format(reference=found.reference)}\n"
     yield _table(found.ranking.drop(columns=["workloads", "p_value"]), found)
     yield f"## On each workload\n\n{ENDS.format(reference=found.reference)}\n"
@@ -115,11 +143,13 @@ def _lines(study: Study, results: Sequence[Result], found: Outcome, drawn: Seque
         rows = found.workloads[found.workloads["workload"] == result.workload.name]
         sign = "<=" if rows["better"].iloc[0] == "lower" else ">="
         target = f"{rows['metric'].iloc[0]} {sign} {rows['target'].iloc[0]:.4g}"
-        chosen = "" if result.goal.target else f"; settings chosen by {result.goal.words}"
+        chosen = f" within {result.goal.within:.4g} s" if result.goal.within else ""
         yield f"### {result.workload.name}\n\n`{result.workload.words}`; target: {target}{chosen}\n"
         yield _table(rows[:LISTED].drop(columns=HIDDEN), found)
         if len(rows) > LISTED:
             yield f"The other {len(rows) - LISTED} are in `workloads.csv`.\n"
+        yield from (f"- **Audit:** {finding}." for finding in result.findings)
+        yield ""
     if told := failures(results):
         yield "## What did not work\n"
         yield from (f"- {sentence}" for sentence in told)
@@ -128,17 +158,16 @@ def _lines(study: Study, results: Sequence[Result], found: Outcome, drawn: Seque
 def _how(optimizers: int, workloads: Sequence[Workload]) -> str:
     """Say how many optimizers there were, and how they were tuned and compared."""
     told = {
-        f"{_count(each.settings.trials, 'trial')} with {_count(each.settings.seeds, 'seed')} each, and is reported "
-        f"with {_count(each.settings.final_seeds, 'other seed')}"
+        f"{each.settings.searches} × {_count(each.settings.trials, 'trial')} with "
+        f"{_count(each.settings.seeds, 'seed')} each, and each search is reported with "
+        f"{_count(each.settings.final_seeds, 'other seed')}"
         for each in workloads
     }
     tuned = " or ".join(sorted(told))
     return (
         f"{_count(optimizers, 'optimizer')} took part. On every workload each had {tuned}. Where the metric is of "
-        "held-out samples, one half of them chose the settings, and the other half reports them. A target is reached "
-        "at the first evaluation that is as good, if at least half of the later ones are so too. A run that never "
-        "reaches it counts with an infinite time, and so do all of an optimizer of which no trial did. Significance "
-        "refers to the chosen hyperparameters; another search may find others."
+        "held-out samples, one half of them chose the settings, and the other half reports them. A target counts as "
+        f"reached at time t if it holds until {HOLD} t."
     )
 
 

@@ -1,21 +1,26 @@
 """The workloads of a study, and who is tuned on each of them."""
 
+import json
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import NamedTuple
 from zlib import crc32
 
 from distopt.choices import resolve
+from distopt.config import validate
 from distopt.config.combinations import combine
 from distopt.config.overrides import chooses, compose_unchecked, exists, parse
 from distopt.config.overrides import words as split
 from distopt.errors import ConfigError, DistoptError
+from distopt.runner.run import is_virtual
+from distopt.study.conditions import Conditions, conditions
 from distopt.study.file import Asked
 from distopt.tuning import settings as tuning
 from distopt.tuning.contenders import ONCE, Contender, contenders, last
 from distopt.tuning.goal import Goal
-from distopt.tuning.search import goal_of
+from distopt.tuning.protocol import goal_of
 
+SHARE = "95%"  # of the reference's best, where no target is given
 SEEDS = 1000  # of a workload, apart from those of others, so that runs on different workloads are independent
 
 
@@ -28,6 +33,9 @@ class Workload(NamedTuple):
     settings: tuning.Settings
     goal: Goal
     unfit: dict[str, str]  # optimizers that cannot run on it, with the reason
+    cluster: str = ""  # with the number of workers, for readers
+    cluster_id: str = ""  # equal for workloads with the same cluster and workers
+    conditions: Conditions = Conditions(1, 0.0, 1.0)
 
 
 class Study(NamedTuple):
@@ -86,7 +94,11 @@ class Study(NamedTuple):
         if goal.metric.vanishes and settings.target is None:
             raise ConfigError(f"workloads.{name}: {goal.metric.name} goes to 0, which has no shares; give a target")
         told = " ".join(word for word in common if not word.startswith(("seed=", "output=")))
-        return Workload(name, told, _joined(found), settings, goal, unfit)
+        settings = settings._replace(target=SHARE) if settings.target is None else settings
+        config = validate(_joined(found)[0].config())
+        where = config["cluster"] if is_virtual(config) else config["launcher"]
+        cluster = f"{where['name']}, {config['workers']} workers", json.dumps([where, config["workers"]])
+        return Workload(name, told, _joined(found), settings, goal, unfit, *cluster, conditions(config))
 
 
 def plan(asked: Asked, folder: str | None = None) -> Study:

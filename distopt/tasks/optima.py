@@ -4,7 +4,7 @@ Single precision would not do: where f* is 1, two values of f that differ by les
 """
 
 from collections.abc import Callable
-from functools import lru_cache
+from functools import cached_property, lru_cache
 from typing import Any, NamedTuple
 
 import jax
@@ -16,12 +16,13 @@ from numpy.typing import NDArray
 from distopt.errors import ConfigError
 from distopt.rules import Params
 from distopt.tasks import Batch, Task
-from distopt.trees import Chunks
+from distopt.trees import Chunks, fetched
 
 Vector = NDArray[np.float64]
 """Parameters as one vector, shape (d,): the leaves of their tree one after the other."""
 TOLERANCE = 1e-12  # ‖∇f‖ at an optimum that is computed, relative to that at 0 where it is larger than 1
 FIRST, STEPS, HALVINGS = 1000, 100, 30  # steps of L-BFGS, then of Newton, and how often one of these is halved
+RESIDENT = 2**26  # bytes of samples that stay on the device
 INNER = 1e-4  # ‖Hp + ∇f‖ / ‖∇f‖ of a step p of Newton's method
 
 
@@ -65,14 +66,21 @@ class Objective:
         with jax.enable_x64(True):
             return jax.tree.map(np.asarray, self._programs.tree(theta))
 
+    @cached_property
+    def _chunks(self) -> Any:
+        """The samples in portions: on the device if they are few, since every evaluation reads them all."""
+        chunks, arrays = Chunks(self.samples, self.task.at_once), jax.tree.leaves(self.samples)
+        few = all(isinstance(each, np.ndarray) for each in arrays) and sum(each.nbytes for each in arrays) <= RESIDENT
+        return jax.device_put([*chunks]) if few else chunks
+
     def _mean(self, program: Any, *arguments: Vector) -> Any:
         """Return Σ over the samples / Σ weight + the same of the penalty."""
         of_samples, of_penalty = program
         with jax.enable_x64(True):
-            chunks = Chunks(self.samples, self.task.at_once)
-            parts = [jax.device_get(of_samples(*arguments, batch)) for batch in chunks]
+            given = jax.device_put(arguments)
+            parts = fetched([of_samples(*given, batch) for batch in self._chunks])
             total, weight = (np.sum([part[i] for part in parts], axis=0, dtype=np.float64) for i in (0, 1))
-            return total / weight + np.asarray(of_penalty(*arguments))
+            return total / weight + np.asarray(of_penalty(*given))
 
 
 def vector(params: Params) -> Vector:

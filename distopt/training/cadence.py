@@ -2,6 +2,7 @@
 
 from collections.abc import Iterable
 from itertools import islice
+from math import log
 
 
 class Cadence:
@@ -12,10 +13,11 @@ class Cadence:
     Args:
         every: updates between evaluations; None: only the time counts.
         seconds: on the run's clock between evaluations; None: only updates count.
+        growth: the times of evaluations are `seconds` times its powers instead; None: multiples of `seconds`.
     """
 
-    def __init__(self, every: int | None, seconds: float | None = None) -> None:
-        self._every, self._seconds = every, seconds
+    def __init__(self, every: int | None, seconds: float | None = None, growth: float | None = None) -> None:
+        self._every, self._seconds, self._growth = every, seconds, growth
         self._decided = self._passed = 0  # the last update asked about, and the intervals up to it
         self._marked = {0: None}  # an ordered set
 
@@ -41,4 +43,7 @@ class Cadence:
         return list(islice(reversed(self._marked), count))
 
     def _intervals(self, update: int, time_s: float) -> int:
-        return max(update // self._every if self._every else 0, int(time_s / self._seconds) if self._seconds else 0)
+        passed = time_s / self._seconds if self._seconds else 0
+        if self._growth and passed >= 1:
+            passed = 1 + log(passed, self._growth)
+        return max(update // self._every if self._every else 0, int(passed))

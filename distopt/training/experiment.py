@@ -243,6 +243,8 @@ class Experiment(NamedTuple):
     def cadence(self) -> Cadence:
         """Return a new record of which updates are evaluated."""
         settings, seconds = self.config["evaluate"], self.config["stop"]["seconds"]
+        if settings["start"] and not settings["every"]:
+            return Cadence(None, settings["start"], settings["growth"])
         if settings["every"] or seconds is None:
             return Cadence(self.evaluate_every)
         counted = self.limited or self.expected_updates

@@ -136,6 +136,9 @@ def _unknown_goals(config: Mapping[str, Any], task: Task) -> list[str]:
     stop, names = config["stop"], [metric.name for metric in (*task.evaluated, *metrics_of(config, task.metrics))]
     if (stop["metric"] is None) != (stop["target"] is None):
         return ["stop.metric and stop.target: give both or neither"]
+    if all(stop[key] is None for key in ("accuracy", "loss", "target")):
+        ways = "set stop.accuracy, stop.loss, or stop.metric and stop.target"
+        return [f"stop.{key}={stop[key]}: needs a target; {ways}" for key in ("hold", "deadline") if stop[key]]
     wanted = {f"stop.{name}": name for name in ("accuracy", "loss") if stop[name] is not None}
     wanted |= {f"stop.metric={stop['metric']}": stop["metric"]} if stop["metric"] is not None else {}
     has = f"model={config['model']['name']} has {', '.join(names)}"

@@ -1,14 +1,14 @@
 """Who takes part in a tuning, and where each of them is searched."""
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from math import ceil
 from typing import TYPE_CHECKING, NamedTuple
 
 from omegaconf import DictConfig, OmegaConf
 
 from distopt.config import check_overrides, combine, validate
-from distopt.config.overrides import chooses, compose_unchecked, exists, parse
-from distopt.config.spaces import Space, declared, searched, space
+from distopt.config.overrides import GROUPS, chooses, compose_unchecked, exists, parse
+from distopt.config.spaces import Inclusion, Space, declared, searched, space
 from distopt.errors import ConfigError
 
 if TYPE_CHECKING:
@@ -30,16 +30,58 @@ class Contender(NamedTuple):
     words: tuple[str, ...]  # its overrides, each with one value
     space: Space
     folder: str | None = None  # the user's own configuration files
+    variants: tuple["Contender", ...] = ()  # itself with other inner optimizers, which have their own spaces
+    inner: tuple[str, ...] = ()  # of a variant: the override that chooses its inner optimizer
+    includes: tuple[Inclusion, ...] = ()
+    min_rounds: int = 1
+    given: frozenset[str] = frozenset()  # the keys whose space the user gave
 
     def config(self, *more: str) -> DictConfig:
         """Return the configuration of a run with more overrides."""
-        return compose_unchecked([*self.words, *more], self.folder)
+        return compose_unchecked(last([*self.words, *self.inner, *more]), self.folder)
+
+    def accepts(self, words: Sequence[str]) -> bool:
+        """Return whether more overrides give a valid configuration."""
+        return not _problems(self.config(*words))
+
+    def has(self, words: Sequence[str], wanted: Sequence[str]) -> bool:
+        """Return whether a setting already has what some overrides would set; a group counts by its choice."""
+        mine, then = self.config(*words), self.config(*words, *wanted)
+        keys = [f"{key}.name" if key in GROUPS else key for key in as_point(wanted)]
+        return all(OmegaConf.select(mine, key) == OmegaConf.select(then, key) for key in keys)
+
+    def is_special(self, word: str) -> bool:
+        """Return whether an override is one that turns the method into a special case."""
+        return any(word in relation.set for relation in self.includes)
+
+    def space_of(self, words: Sequence[str]) -> Space:
+        """Return the space of a setting, which depends on its inner optimizer."""
+        space = next((each.space for each in self.variants if {*each.inner} <= {*words}), self.space)
+        return {key: dimension for key, dimension in space.items() if key in as_point(words)}
+
+    @property
+    def budgets(self) -> dict[str, float]:
+        """The settings that end its runs by their length; `epochs` only counts with data and without others."""
+        config = self.config()
+        found = {key: value for key in BUDGETS if (value := OmegaConf.select(config, key)) is not None}
+        if config.dataset.name == "none" or found.keys() & {"steps", "tokens"}:
+            found.pop("epochs", None)
+        return found
 
     def shortened(self, share: float) -> tuple[str, ...]:
         """Return the overrides that leave a share of the budget, at least one step or update."""
-        config = self.config()
-        budget = {key: value for key in BUDGETS if (value := OmegaConf.select(config, key)) is not None}
-        return tuple(f"{key}={value * share if BUDGETS[key] else ceil(value * share)}" for key, value in budget.items())
+        budgets = self.budgets.items()
+        return tuple(f"{key}={value * share if BUDGETS[key] else ceil(value * share)}" for key, value in budgets)
+
+
+def as_point(words: Iterable[str]) -> dict[str, str]:
+    """Return the values of overrides by key."""
+    return {key: value for key, _, value in (word.partition("=") for word in words)}
+
+
+def as_words(point: Mapping[str, str]) -> tuple[str, ...]:
+    """Return values as overrides, in one order for equal settings: the optimizer's, then the inner optimizer's."""
+    return tuple(f"{key}={point[key]}" for key in sorted(point, key=lambda key: (not key.startswith("optimizer"), key)))
 
 
 def contenders(words: Sequence[str], folder: str | None = None) -> list[Contender]:
@@ -94,15 +136,30 @@ def _key(word: str) -> str:
 
 
 def _contender(label: str, files: Sequence[str], values: Sequence[str], folder: str | None) -> Contender:
-    """Return a contender; raises ConfigError if its settings or an end of its space are not valid."""
-    spaces = [override.input_line for override in parse(values) if searched(override)]
-    fixed = {_key(word): word for word in values if word not in spaces}
+    """Return a contender, with a variant for its paper's inner optimizer unless the user has said anything of that."""
+    found, inner = _searched(label, files, values, folder), declared(files, folder).local
+    told = any(_key(word).lstrip("+").partition(".")[0] == "local" for word in (*files, *values))
+    if inner is None or told or inner == found.config().local.name:
+        return found
+    word = f"local={inner}"
+    check_overrides([word], folder)
+    variant = _searched(found.label, [*files, word], values, folder)
+    return found._replace(variants=(variant._replace(words=found.words, inner=(word,)),))
+
+
+def _searched(label: str, files: Sequence[str], values: Sequence[str], folder: str | None) -> Contender:
+    """Return a contender without variants; raises ConfigError if its settings or an end of its space are not valid."""
+    spaces = {_key(each.input_line): each.input_line for each in parse(values) if searched(each)}
+    fixed = {_key(word): word for word in values if _key(word) not in spaces}
     words = *files, *fixed.values()
-    config = compose_unchecked(words, folder)
+    config, own = compose_unchecked(words, folder), declared(files, folder)
     validate(config)
-    wanted = declared(files, folder) | {_key(word): word for word in spaces}
+    wanted = own.spaces | spaces
     dimensions = space([word for key, word in wanted.items() if key not in fixed], config)
     found = Contender(label or str(config.optimizer.name), words, dimensions, folder)
+    found = found._replace(includes=own.includes, min_rounds=own.min_rounds, given=frozenset(spaces))
+    for relation in own.includes:
+        check_overrides([*files, *relation.set], folder)
     problems = [
         f"{wanted[key]}: {problem}"
         for key, dimension in found.space.items()

@@ -1,14 +1,36 @@
 """What is tuned for: the last value of a metric, or the time to a target; and what a run is worth by it."""
 
-from collections.abc import Mapping, Sequence
-from typing import Any, NamedTuple
+from collections.abc import Sequence
+from typing import Literal, NamedTuple
 
 import numpy as np
 
-from distopt.metrics.convergence import Curve, best, curve, to_stay
+from distopt.metrics.convergence import Curve, best, curve, to_hold
 from distopt.metrics.statistics import Interval, mean_interval, median_interval
 from distopt.records import Metric
 from distopt.runs.results import Run
+from distopt.training.targets import DEADLINE
+
+HOLD = 1.5  # a target that is reached at time t must hold until HOLD · t
+SPAN = 100  # the first evaluation is at this fraction of the horizon
+GROWTH = 1.07  # ratio of the times of consecutive evaluations
+WATCHED = 3  # a trial is evaluated from this fraction of its deadline
+Cost = tuple[float, ...]  # of a trial; the smaller the better
+Ending = Literal["scored", "missed", "pruned", "failed"]
+
+
+class Score(NamedTuple):
+    """What is kept of a run."""
+
+    value: float  # seconds to the target, or the last value; the goal's worst unless it was scored
+    ending: Ending = "failed"  # missed: no target in the whole budget; pruned: none by its deadline
+    last: float = float("nan")  # values of the metric
+    best: float = float("nan")
+    first: float = float("nan")
+    samples: int = 0
+    time_s: float = float("nan")
+    rounds: float = float("nan")  # commits of a worker
+    folder: str | None = None
 
 
 class Goal(NamedTuple):
@@ -18,6 +40,9 @@ class Goal(NamedTuple):
     split: str
     target: float | None = None
     within: float | None = None  # seconds on the run's clock, after which nothing counts
+    horizon: float | None = None  # seconds that a run takes, if time is scored
+    equal: bool = False  # whether every run has that time as its budget
+    trivial: tuple[float, str] | None = None  # the metric of a trivial predictor, and its name
 
     @property
     def lower(self) -> bool:
@@ -30,6 +55,11 @@ class Goal(NamedTuple):
         return float("inf") if self.lower else float("-inf")
 
     @property
+    def sign(self) -> int:
+        """The factor that turns the metric into a cost."""
+        return 1 if self.metric.better == "lower" else -1
+
+    @property
     def words(self) -> str:
         """Return the goal in words."""
         sign = "<=" if self.metric.better == "lower" else ">="
@@ -38,30 +68,74 @@ class Goal(NamedTuple):
             return f"{self.metric.name}{within}" if within else f"final {self.metric.name}"
         return f"time to {self.metric.name} {sign} {self.target:.4g}{within}"
 
-    def value(self, run: Run | None) -> float:
-        """Return the last value of a run, or its seconds to the target on its own clock."""
-        found = self._counted(run) if run else None
-        if run is None or found is None or not run.finished or not found.y.size or not np.isfinite(found.y[-1]):
-            return self.worst
+    @property
+    def budget(self) -> tuple[str, ...]:
+        """The overrides of every run: equal time, and evaluations that are spaced by time."""
+        others = ("epochs=null", "steps=null", "tokens=null", "stop.updates=null")
+        found = (*others, f"stop.seconds={self.horizon}") if self.equal else ()
+        return found if self.target is None else (*found, *self._spaced(0.0))
+
+    def early(self, deadline: float | None) -> tuple[str, ...]:
+        """Return the overrides that stop a trial once the target has held, or at a deadline without it.
+
+        Evaluations long before the deadline are left out: a trial that is at the target by then leads in any case.
+        """
         if self.target is None:
-            return float(found.y[-1])
-        return to_stay(_as_asked(found, run.config["evaluate"]), self.target, self.metric.better)
+            return ()
+        stop = (f"stop.metric={self.metric.name}", f"stop.target={self.target}", f"stop.hold={HOLD}")
+        return (*stop, f"{DEADLINE}={deadline:.3g}", *self._spaced(deadline / WATCHED)) if deadline else stop
+
+    def _spaced(self, after: float) -> tuple[str, ...]:
+        """Return the overrides that evaluate on the grid of all runs, from about a time on."""
+        if not self.horizon:
+            return ()
+        first = self.horizon / SPAN
+        skipped = int(np.log(max(after / first, 1)) / np.log(GROWTH))
+        return f"evaluate.start={first * GROWTH**skipped:.6g}", f"evaluate.growth={GROWTH}"
+
+    def score(self, run: Run | None) -> Score:
+        """Return what a run is worth."""
+        found = self._counted(run) if run else None
+        if run is None or found is None or not found.y.size:
+            return Score(self.worst, folder=str(run.folder) if run else None)
+        sound = run.finished and bool(np.isfinite(found.y[-1]))
+        value, ending = self._value(found, sound, pruned=(run.info["reason"] or "").startswith(DEADLINE))
+        numbers, last = run.summary, float(found.y[-1]) if sound else float("nan")
+        values = last, best(found.y, self.metric.better), float(found.y[0])
+        rounds = numbers["commits"] / run.info["workers"]
+        return Score(value, ending, *values, numbers["samples"], numbers["time_s"], rounds, str(run.folder))
+
+    def _value(self, found: Curve, sound: bool, *, pruned: bool) -> tuple[float, Ending]:
+        if self.target is None:
+            return (float(found.y[-1]), "scored") if sound else (self.worst, "failed")
+        time_s = to_hold(found, self.target, HOLD, self.metric.better)
+        if np.isfinite(time_s) and (sound or found.x[-1] > HOLD * time_s):  # a trial stops before a later divergence
+            return time_s, "scored"
+        return self.worst, "failed" if not sound else "pruned" if pruned else "missed"
+
+    def cost(self, scores: Sequence[Score]) -> Cost:
+        """Return what ranks a setting by its runs: the share without a score, then the time, then the last value."""
+        missing = float(np.mean([each.ending != "scored" for each in scores]))
+        last = self.sign * float(np.mean([each.last for each in scores]))
+        timed = self.target is not None and not missing
+        time_s = float(np.prod([each.value ** (1 / len(scores)) for each in scores])) if timed else 0.0
+        return missing, time_s, last if np.isfinite(last) else float("inf")
 
     def interval(self, values: Sequence[float]) -> Interval:
         """Return the mean of last values over seeds, or the median of times, which may be infinite."""
         return mean_interval(values) if self.target is None else median_interval(values)
 
-    def score(self, runs: Sequence[Run | None]) -> float:
-        """Return what a setting is worth by its runs, one per seed."""
-        return self.interval([self.value(run) for run in runs]).value
+    def value(self, scores: Sequence[Score]) -> float:
+        """Return what a setting is worth by its runs, one per seed; the worst without any."""
+        return self.interval([each.value for each in scores]).value if scores else self.worst
 
     def worse(self, value: float, than: float) -> float:
         """Return how much worse a value is than another one."""
         return value - than if self.lower else than - value
 
-    def share(self, runs: Sequence[Run], share: float) -> float:
+    def share(self, scores: Sequence[Score], share: float) -> float:
         """Return the target that is a share of the mean best value of runs, where less is better 1 / share of it."""
-        reached = float(np.mean([best(self._counted(run).y, self.metric.better) for run in runs]))
+        reached = float(np.mean([each.best for each in scores]))
         return reached / share if self.metric.better == "lower" else reached * share
 
     def _counted(self, run: Run) -> Curve:
@@ -74,16 +148,3 @@ class Goal(NamedTuple):
             return Curve(found.x[:0], found.y[:0])
         end = np.interp(self.within, found.x, found.y)
         return Curve(np.append(found.x[:before], self.within), np.append(found.y[:before], end))
-
-
-def _as_asked(found: Curve, settings: Mapping[str, Any]) -> Curve:
-    """Return the evaluations of a run without those that were not asked for.
-
-    Runs whose windows turn out shorter than planned make more updates, and are evaluated more often. They would seem
-    to reach a target earlier than others.
-    """
-    points = settings["points"]
-    if settings["every"] is not None or found.x.size <= 2 * points:
-        return found
-    places = np.unique(np.searchsorted(found.x, np.linspace(0, found.x[-1], points + 1)))
-    return Curve(found.x[places], found.y[places])

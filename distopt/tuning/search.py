@@ -1,210 +1,248 @@
-"""The search: trials of all contenders, the choice of a setting for each, and the runs that report it."""
+"""One search of one contender: its trials, the choice of a setting, and the runs that report it."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
+from functools import cached_property
 from pathlib import Path
 from typing import NamedTuple
 
 import numpy as np
 from rich.console import Console
 
-from distopt import config as configuration
-from distopt.choices import resolve
-from distopt.config.validation import CHECKS
-from distopt.datasets.dataset import Dataset, length
-from distopt.errors import ConfigError, listed
-from distopt.runner.run import check
-from distopt.runner.sweep import NOT_STARTED, Sweep
+from distopt.config.spaces import Choices, Range
+from distopt.runner.sweep import FEW, NOT_STARTED, End, Sweep
 from distopt.runs import results
 from distopt.runs.results import Run
-from distopt.settings import problem
-from distopt.training import building, devices
-from distopt.tuning.contenders import Contender
-from distopt.tuning.goal import Goal
+from distopt.tuning.contenders import Contender, as_point, as_words, last
+from distopt.tuning.goal import SPAN, Goal, Score
 from distopt.tuning.journal import journal, turn
-from distopt.tuning.settings import KEPT, REFERENCE, Settings
+from distopt.tuning.refine import FIRST, Point, neighbour, refine
+from distopt.tuning.settings import COORDINATE, FINALISTS, KEPT, Settings
 from distopt.tuning.trials import AT_RANDOM, Trials
+from distopt.tuning.tuned import Trial, Tuned, Words, ranked
 
-Runs = tuple[Run | None, ...]  # one per seed; None: it has no folder
-
-
-class Tuned(NamedTuple):
-    """What is known of a contender after its trials."""
-
-    contender: Contender
-    trials: dict[tuple[str, ...], Runs]  # by their settings, as overrides
-    chosen: tuple[str, ...] | None = None  # the best of them; None: not one finished, or reached the target
-    final: Runs = ()  # with the chosen settings
-    heats: tuple[Runs, ...] = ()  # shorter ones, which decided what trials there are
-
-    @property
-    def finished(self) -> bool:
-        """Whether there is a choice, and the runs that report it finished."""
-        return self.chosen is not None and all(run is not None and run.finished for run in self.final)
+SAMPLED, MORE_SAMPLED = 8, 4  # quasi-random trials before the refinement, and more for each other inner optimizer
+SLACK = 1.25  # a trial is pruned at this multiple of the best one's time, so that runners-up are still measured
+SEARCHES, SELECTION = 1_000_000, 500_000  # offsets of the seeds of each repetition, and of those that select
 
 
 class Interrupted(Exception):
-    """Ctrl-C ended the runs."""
+    """A stop signal ended the runs."""
 
 
-def goal_of(contenders: Sequence[Contender], settings: Settings) -> Goal:
-    """Build the experiment of every contender, and return what they are tuned for.
+class Task(NamedTuple):
+    """A search to make."""
 
-    Raises:
-        DistoptError: an experiment that cannot run, no such metric, or a reference that is not tuned.
+    contender: Contender
+    settings: Settings
+    goal: Goal
+    search: int = 0
+
+
+def explore(task: Task, console: Console) -> Tuned:
+    """Make the sampled trials and refine the best; what is finished is found in the folder of the runs."""
+    search = Search(task, console)
+    search.sample()
+    if task.settings.sampler == COORDINATE:
+        search.refine()
+    return search.tuned._replace(chosen=search.choice(search.trials.values()))
+
+
+def conclude(task: Task, found: Tuned, special: Mapping[str, Words], console: Console) -> Tuned:
+    """Try special cases, choose among the best trials with more seeds, and make the final runs.
+
+    Args:
+        task: the search.
+        found: what `explore` returned.
+        special: settings of this contender that make it another method, by that one's name.
+        console: shows a line per trial.
     """
-    labels = [contender.label for contender in contenders]
-    if settings.reference and resolve("optimizer", settings.reference, labels) not in labels:
-        raise ConfigError(f"reference={settings.reference}: is not tuned here; choose from {listed(labels)}")
-    data: Dataset | str | None = "load"
-    for contender in contenders:
-        config = configuration.validate(contender.config())
-        devices.ask(config)
-        built = building.build(config, data)
-        check([built])
-        data = built.dataset
-        known = {metric.name: metric for metric in built.evaluated}
-        if settings.metric and settings.metric not in known:
-            raise ConfigError(f"metric={settings.metric}: no such metric; choose from {listed(known)}")
-    metric = known[settings.metric or next(iter(known))]
-    if settings.share and metric.vanishes:
-        raise ConfigError(
-            f"target={settings.target}: {metric.name} goes to 0, of which there is no share; give a value"
-        )
-    value = None if settings.share else settings.target
-    if metric.name == "accuracy" and (told := problem("metric=accuracy target", value, CHECKS["stop.accuracy"])):
-        raise ConfigError(told)
-    split = "validation" if built.dataset and length(built.dataset.validation) else "train"
-    target = None if value is None else float(value)
-    within = None if isinstance(settings.within, str) else settings.within
-    return Goal(metric, split, target, within)
+    search = Search(task, console, found)
+    for name, words in special.items():
+        search.attempt([words], f"as {name}")
+    return search.report(search.select())
 
 
 class Search:
-    """Tunes contenders; what is finished is found in the folder of the runs and not repeated."""
+    """The trials of a task so far."""
 
-    def __init__(self, contenders: Sequence[Contender], settings: Settings, goal: Goal, console: Console) -> None:
-        """Find or begin the journal; `goal` is that of `goal_of`.
+    def __init__(self, task: Task, console: Console, found: Tuned | None = None) -> None:
+        self._task, self._console = task, console
+        self._contender, self._settings, self._goal = task.contender, task.settings, task.goal
+        self.trials = {trial.words: trial for trial in found.trials} if found else {}
+        self._samples = found.samples if found else 0
+        self._default = found.default if found else ()
+        config = task.contender.config()
+        self._seed, self._folder = config.seed + SEARCHES * task.search, Path(config.output)
+        self._fresh: dict[Path, Run] = {}
+        self._sweep = Sweep(None, self._keep)
 
-        Raises:
-            ResultsError: the journal is another file, or cannot be written.
-        """
-        self._settings, self._console, self.goal = settings, console, goal
-        labels = [contender.label for contender in contenders]
-        self._reference = labels.index(resolve("optimizer", settings.reference, labels)) if settings.reference else 0
-        config = contenders[0].config()
-        self._seed, self.folder = config.seed, Path(config.output)
-        storage, tuned_for = journal(self.folder), f"{settings.metric} {settings.target}"
-        tuned_for += f" {settings.within}" if settings.within else ""
-        with turn(self.folder):
-            self._trials = [Trials(each, storage, settings.sampler, tuned_for) for each in contenders]
+    @cached_property
+    def _studies(self) -> list[Trials]:
+        """The Optuna study of each inner optimizer."""
+        settings, storage = self._settings, journal(self._folder)
+        given = storage, str(settings.sampler), settings.tuned_for(), settings.sampler_seed + self._task.search
+        with turn(self._folder):
+            return [Trials(each, *given) for each in (self._contender, *self._contender.variants)]
 
-    def run(self) -> list[Tuned]:
-        """Carry out all trials, choose a setting for every contender, and report it by runs of their own.
+    @property
+    def tuned(self) -> Tuned:
+        """The trials as a result."""
+        trials = tuple(self.trials.values())
+        return Tuned(self._contender.label, self._task.search, trials, self._default, samples=self._samples)
 
-        Raises:
-            Interrupted: the runs were interrupted; they go on when this is called again.
-        """
-        tried: list[dict[tuple[str, ...], Runs]] = [{} for _ in self._trials]
-        self._heats: list[list[Runs]] = [[] for _ in self._trials]
+    def pilot(self) -> Score:
+        """Make one run with the contender's defaults."""
+        return self._make([()], self._seeds(0, 1), self._goal, "validation")[0][0]
+
+    def sample(self) -> None:
+        """Make the trials that Optuna's sampler proposes; the inner optimizers take turns."""
+        settings, studies = self._settings, self._studies
+        count = settings.trials
+        if settings.sampler == COORDINATE:
+            count = min(count, SAMPLED + MORE_SAMPLED * (len(studies) - 1))
         done = 0
-        while done < self._settings.trials:
-            upto = self._settings.trials
-            if self._settings.sampler == "tpe":  # which learns from every trial
-                upto = min(upto, max(AT_RANDOM, done + 1))
-            self._try(range(done, upto), tried)
+        while done < count:
+            upto = {COORDINATE: done + 1, "tpe": min(count, max(AT_RANDOM, done + 1))}.get(str(settings.sampler), count)
+            numbered = [(studies[i % len(studies)], i // len(studies)) for i in range(done, upto)]
+            with turn(self._folder):
+                for study, number in numbered:
+                    study.ask(number + 1)
+            asked = {(study, number): study.words(number) for study, number in numbered}
+            kept = [*asked.values()]
+            for share in settings.heats:
+                kept = self._halve(kept, share)
+            self.attempt(kept, "sampled")
+            with turn(self._folder):
+                for (study, number), words in asked.items():
+                    if words in self.trials:
+                        study.tell(number, self._noted(words))
             done = upto
-        if self._settings.derived:
-            self._derive(tried)
-        return self._report(
-            [
-                Tuned(trials.contender, runs, self._best(runs), heats=tuple(heats))
-                for trials, runs, heats in zip(self._trials, tried, self._heats, strict=True)
-            ]
-        )
+        self._default = self.trials.get(studies[0].words(0), Trial((), ())).scores
 
-    def _try(self, numbers: range, tried: Sequence[dict[tuple[str, ...], Runs]]) -> None:
-        """Carry out trials of every contender, and add their runs to `tried`."""
-        with turn(self.folder):
-            for trials in self._trials:
-                trials.ask(numbers.stop)
-        numbered = [(i, number) for i in range(len(self._trials)) for number in numbers]
-        for share in self._settings.heats:
-            numbered = self._halve(numbered, share)
-        made = self._carry_out(numbered)
-        with turn(self.folder):  # another process may note the same
-            for (i, number), runs in made.items():
-                tried[i][self._trials[i].words(number)] = runs
-                value = self.goal.score(runs)
-                self._trials[i].tell(number, value if self.goal.lower else -value)
+    def _halve(self, asked: Sequence[Words], share: float) -> list[Words]:
+        """Return the best third of some settings by their last value after a share of the budget."""
+        goal = self._goal._replace(target=None, within=None)
+        short = self._contender._replace(words=self._contender.words + self._goal.budget).shortened(share)
+        made = self._spend([(*words, *short) for words in asked], self._seeds(0, self._settings.seeds), goal)
+        order = ranked(map(Trial, asked, made), goal)
+        return [trial.words for trial in order[: -(-len(order) // KEPT)]]
 
-    def _halve(self, numbered: Sequence[tuple[int, int]], share: float) -> list[tuple[int, int]]:
-        """Carry out trials with a share of the budget, and return the best third of each contender's.
+    def refine(self) -> None:
+        """Use the rest of the trials for a coordinate search, with the inner optimizer of the best so far."""
+        contender = self._contender
 
-        Last values decide, as no target may be in reach yet.
-        """
-        goal, made = self.goal._replace(target=None, within=None), self._carry_out(numbered, share)
-        kept = []
-        for i in range(len(self._trials)):
-            own = {number: runs for (j, number), runs in made.items() if j == i}
-            self._heats[i] += own.values()
-            order = sorted(own, key=lambda number: goal.worse(goal.score(own[number]), 0.0))
-            kept += [(i, number) for number in sorted(order[: -(-len(order) // KEPT)])]
-        return kept
+        def best() -> Point:
+            return as_point(ranked(self.trials.values(), self._goal)[0].words)
 
-    def _carry_out(self, numbered: Sequence[tuple[int, int]], share: float = 1.0) -> dict[tuple[int, int], Runs]:
-        """Carry out trials, each given by its contender and its number, with a share of the budget."""
-        short = [trials.contender.shortened(share) if share < 1 else () for trials in self._trials]
-        asked = [(self._trials[i].contender, (*self._trials[i].words(number), *short[i])) for i, number in numbered]
-        made = self._make(asked, range(self._seed, self._seed + self._settings.seeds), "validation")
-        return dict(zip(numbered, made, strict=True))
+        space = contender.space_of(as_words(best()))
+        for point in refine(best, space, lambda point: contender.accepts(as_words(point))):
+            if len(self.trials) >= self._settings.trials:
+                return
+            self.attempt([as_words(point)], "refined")
 
-    def _report(self, found: Sequence[Tuned]) -> list[Tuned]:
-        """Return what was found with the final runs: seeds that no trial had, on the other held-out samples."""
-        first = self._seed + self._settings.seeds
-        asked = [(each.contender, each.chosen) for each in found if each.chosen is not None]
-        made = iter(self._make(asked, range(first, first + self._settings.final_seeds), "test"))
-        return [each if each.chosen is None else each._replace(final=next(made)) for each in found]
+    def attempt(self, asked: Sequence[Words], origin: str) -> None:
+        """Make the trials of those settings that have none yet."""
+        new = [words for words in dict.fromkeys(asked) if words not in self.trials]
+        early = self._goal.early(self._deadline() if self._settings.sampler == COORDINATE else None)
+        made = self._spend([(*words, *early) for words in new], self._seeds(0, self._settings.seeds), self._goal)
+        for words, scores in zip(new, made, strict=True):
+            self.trials[words] = Trial(words, scores)
+            self._say(f"trial {len(self.trials)}, {origin}", words, scores)
+            if origin != "sampled":
+                study = self._studies[0]
+                with turn(self._folder):
+                    study.note(words, self._noted(words))
 
-    def _make(self, asked: Sequence[tuple[Contender, tuple[str, ...]]], seeds: range, part: str) -> list[Runs]:
-        """Carry out runs of some settings with every seed, evaluated on a part of the held-out samples."""
-        part = part if self.goal.split == "validation" else "null"
-        configs = [
-            (" ".join([each.label, *words, f"seed={seed}"]), each.config(*words, f"held_out={part}", f"seed={seed}"))
-            for each, words in asked
-            for seed in seeds
-        ]
+    def _deadline(self) -> float | None:
+        """Return the time by which a trial must be at the target; None before one has reached it in every seed."""
+        times = [max(each.value for each in trial.scores) for trial in self.trials.values()]
+        if self._goal.target is None or not np.isfinite(fastest := min(times, default=np.inf)):
+            return None
+        return SLACK * max(fastest, (self._goal.horizon or 0) / SPAN)
+
+    def choice(self, trials: Iterable[Trial]) -> Words | None:
+        """Return the best setting of those that are scored in most seeds; None if there is none."""
+        scored = [each for each in ranked(trials, self._goal) if np.isfinite(self._goal.value(each.scores))]
+        return scored[0].words if scored else None
+
+    def select(self) -> Words | None:
+        """Return the chosen setting. The best trial's lead may be luck, so the finalists get as many seeds again."""
+        order = ranked(self.trials.values(), self._goal)
+        finalists = [each for each in order if np.isfinite(self._goal.value(each.scores))][:FINALISTS]
+        if self._settings.sampler != COORDINATE or len(finalists) < 2:
+            return self.choice(finalists)
+        asked = [(*each.words, *self._goal.early(None)) for each in finalists]
+        more = self._spend(asked, self._seeds(SELECTION, self._settings.seeds), self._goal)
+        doubled = [Trial(each.words, each.scores + scores) for each, scores in zip(finalists, more, strict=True)]
+        return ranked(doubled, self._goal)[0].words
+
+    def report(self, chosen: Words | None) -> Tuned:
+        """Return the result, with final runs of the whole budget: fresh seeds, on the other held-out samples."""
+        if chosen is None:
+            return self.tuned
+        seeds = self._seeds(self._settings.seeds, self._settings.final_seeds)
+        (final,) = self._make([chosen], seeds, self._goal, "test")
+        self._say("final", chosen, final)
+        return self.tuned._replace(chosen=chosen, final=final, edges=self._edges(chosen))
+
+    def _edges(self, chosen: Words) -> tuple[str, ...]:
+        """Return the chosen numbers that are the largest or smallest of all trials, although more is valid."""
+        point, contender = as_point(chosen), self._contender
+        alike = [other for words in self.trials if (other := as_point(words)).get("local") == point.get("local")]
+        found = []
+        for key, dimension in contender.space_of(chosen).items():
+            ordered = dimension.as_range() if isinstance(dimension, Choices) else dimension
+            if not isinstance(ordered, Range) or contender.is_special(f"{key}={point[key]}"):
+                continue
+            value, tried = float(point[key]), [float(other[key]) for other in alike if other[key] != "null"]
+            ends = [factor for factor, end in ((FIRST, max(tried)), (1 / FIRST, min(tried))) if value == end]
+            if any(neighbour(point, key, ordered, end, lambda p: contender.accepts(as_words(p))) for end in ends):
+                found.append(f"{key}={point[key]}")
+        return tuple(found)
+
+    def _seeds(self, first: int, count: int) -> range:
+        return range(self._seed + first, self._seed + first + count)
+
+    def _spend(self, asked: Sequence[Words], seeds: range, goal: Goal) -> list[tuple[Score, ...]]:
+        """Make runs that count as the cost of the search."""
+        made = self._make(asked, seeds, goal, "validation")
+        self._samples += sum(each.samples for scores in made for each in scores)
+        return made
+
+    def _make(self, asked: Sequence[Words], seeds: range, goal: Goal, part: str) -> list[tuple[Score, ...]]:
+        """Make the runs of some settings with every seed, evaluated on a part of the held-out samples."""
+        common = f"held_out={part if goal.split == 'validation' else 'null'}"
+        every = [last([*self._goal.budget, *words, common, f"seed={seed}"]) for words in asked for seed in seeds]
+        configs = [(" ".join([self._contender.label, *words]), self._contender.config(*words)) for words in every]
         if not configs:
             return []
-        few = self._settings.seeds  # of a trial: final runs need no new programs if as many train together
-        most = few if len(seeds) > few and len(seeds) % few == 0 else None
-        ends = Sweep(self._console, processes=self._settings.processes, together=most).run(configs)
+        sweep, processes = self._sweep, self._settings.processes
+        if processes > 1 and len(configs) > FEW:
+            sweep = Sweep(None, self._keep, processes=processes)
+        ends = sweep.run(configs)
         if any(end.status in ("interrupted", NOT_STARTED) for end in ends):
             raise Interrupted
-        runs = [results.load(end.folder) if end.folder else None for end in ends]
-        return [tuple(runs[i : i + len(seeds)]) for i in range(0, len(runs), len(seeds))]
+        for reason in dict.fromkeys(end.reason for end in ends if end.status == "failed"):
+            self._print(f"{self._contender.label}: a run failed: {reason}", "red")
+        runs = (self._fresh.pop(end.folder, None) or results.load(end.folder) if end.folder else None for end in ends)
+        scores = [goal.score(run) for run in runs]
+        return [tuple(scores[i : i + len(seeds)]) for i in range(0, len(scores), len(seeds))]
 
-    def _best(self, tried: Mapping[tuple[str, ...], Runs]) -> tuple[str, ...] | None:
-        """Return the best setting, the first of equal ones; None if none is worth anything."""
-        scores = {words: self.goal.score(runs) for words, runs in tried.items()}
-        best = min(scores, key=lambda words: self.goal.worse(scores[words], 0.0))
-        return best if np.isfinite(scores[best]) else None
+    def _keep(self, end: End, run: Run | None) -> None:
+        if run and end.folder:
+            self._fresh[end.folder] = run
 
-    def _derive(self, tried: Sequence[Mapping[tuple[str, ...], Runs]]) -> None:
-        """Take what the reference reached with its best setting as the target, and its time as the limit.
+    def _noted(self, words: Words) -> float:
+        """Return a trial's value for Optuna, which minimizes."""
+        return self._goal.worse(self._goal.value(self.trials[words].scores), 0.0)
 
-        If no trial of it finished, the next contender of which one did takes its place; without any nothing is derived.
-        """
-        settings, labels = self._settings, [trials.contender.label for trials in self._trials]
-        best = [self._best(runs) for runs in tried]
-        there = [i for i in (self._reference, *range(len(best))) if best[i] is not None]
-        if not there:
-            return
-        if there[0] != self._reference:
-            told = f"no trial of {labels[self._reference]} has finished; {labels[there[0]]} takes its place"
-            self._console.print(f"{settings.derived}: {told}", style="yellow")
-        runs = [run for run in tried[there[0]][best[there[0]] or ()] if run]
-        if settings.share is not None:
-            self.goal = self.goal._replace(target=self.goal.share(runs, settings.share))
-        if settings.within == REFERENCE:
-            self.goal = self.goal._replace(within=float(np.mean([run.summary["time_s"] for run in runs])))
-        self._console.print(f"{settings.derived}: tuned for {self.goal.words}")
+    def _say(self, what: str, words: Words, scores: Sequence[Score]) -> None:
+        goal, value = self._goal, self._goal.value(scores)
+        told = f"{value:.4g}{'' if goal.target is None else ' s'}"
+        if not np.isfinite(value):
+            told = next(each.ending for each in scores if each.ending != "scored")
+        which = f" (search {self._task.search + 1})" if self._settings.searches > 1 else ""
+        self._print(f"{self._contender.label}{which}, {what}: {' '.join(words)}: {told}")
+
+    def _print(self, line: str, style: str | None = None) -> None:
+        self._console.print(line, style=style, markup=False, soft_wrap=True, highlight=False)

@@ -5,11 +5,13 @@ from typing import Any, NamedTuple
 
 from distopt.config.overrides import base, keys, nearest, parse, unknown
 from distopt.errors import ConfigError
-from distopt.settings import WORD, Check, number, one_of, or_null, problem, whole
+from distopt.settings import WORD, Check, count, number, one_of, or_null, problem
 
-SAMPLERS = ("quasi_random", "tpe")
+COORDINATE, QUASI_RANDOM, _ = SAMPLERS = ("coordinate", "quasi_random", "tpe")
 REFERENCE = "reference"
 KEPT = 3  # of so many trials a pruner keeps one
+FINALISTS = 3  # best trials that get more seeds
+MOST_TRIALS, MOST_SEEDS, MOST_SEARCHES, MOST_PROCESSES = 10_000, 1000, 100, 1024
 _SHARE = number(0, 100, above=True)
 
 
@@ -25,16 +27,22 @@ def _share(value: Any) -> float | None:
 class Settings(NamedTuple):
     """The words of the command that are no settings of runs."""
 
-    trials: int = 20  # of every contender, the first one with the defaults
+    trials: int = 30  # of every contender, the first one with the defaults
     seeds: int = 2  # of every trial
     final_seeds: int = 5  # other ones, with which the chosen settings are reported
     metric: str | None = None  # null: the primary one of the task
     target: float | str | None = None  # to reach: a value, or a share of the reference's best, such as 95%
     within: float | str | None = None  # seconds that count; `reference`: as many as its runs take at its best setting
     reference: str | None = None  # the contender that targets refer to; null: the first one
-    sampler: str = SAMPLERS[0]
+    sampler: str | None = None  # null: coordinate, unless there is a pruner or the journal has an earlier search
     pruner: str | None = None  # halving: only the best third of the trials goes on, twice
     processes: int = 1  # that train side by side, in virtual time
+    searches: int = 1  # independent repetitions of the whole search, each with its own seeds
+    sampler_seed: int = 0  # of the first of them
+
+    def tuned_for(self) -> str:
+        """Return what tells the journal's studies of one goal from those of others."""
+        return f"{self.metric} {self.target}" + (f" {self.within}" if self.within else "")
 
     @property
     def share(self) -> float | None:
@@ -48,12 +56,14 @@ class Settings(NamedTuple):
 
     @property
     def runs(self) -> int:
-        """The number of runs of each contender."""
+        """The number of runs of each contender, without special cases and those from which the goal is derived."""
         trials, runs = self.trials, self.final_seeds
         for _ in self.heats:
             runs += trials * self.seeds
             trials = -(-trials // KEPT)
-        return runs + trials * self.seeds
+        if self.sampler in (None, COORDINATE) and not self.pruner and trials > 1:
+            trials += min(trials, FINALISTS)
+        return self.searches * (runs + trials * self.seeds)
 
     @property
     def derived(self) -> str | None:
@@ -64,16 +74,18 @@ class Settings(NamedTuple):
 
 
 CHECKS: dict[str, Check] = {
-    "trials": whole(1),
-    "seeds": whole(1),
-    "final_seeds": whole(1),
+    "trials": count(1, MOST_TRIALS),
+    "seeds": count(1, MOST_SEEDS),
+    "final_seeds": count(1, MOST_SEEDS),
+    "searches": count(1, MOST_SEARCHES),
+    "sampler_seed": count(0, 2**31),
     "metric": or_null(WORD._replace(words="the name of a metric")),
     "target": Check("a number, or a share such as 95%", lambda v: or_null(number()).accepts(v) or bool(_share(v))),
     "within": Check("seconds > 0, or reference", lambda v: v == REFERENCE or or_null(number(0, above=True)).accepts(v)),
     "reference": or_null(WORD._replace(words="the name of an optimizer")),
-    "sampler": one_of(*SAMPLERS),
+    "sampler": or_null(one_of(*SAMPLERS)),
     "pruner": or_null(one_of("halving")),
-    "processes": whole(1),
+    "processes": count(1, MOST_PROCESSES),
 }
 
 
@@ -108,8 +120,7 @@ def read(words: Sequence[str]) -> tuple[Settings, list[str]]:
     if problems:
         raise ConfigError(problems)
     settings = Settings(**given)
-    if settings.derived and settings.sampler == "tpe":
-        raise ConfigError(f"{settings.derived} sampler=tpe: needs the target from the start; give it as a value")
-    if settings.pruner and settings.sampler == "tpe":
-        raise ConfigError("pruner=halving sampler=tpe: a choice among trials needs all of them; leave one out")
+    if settings.pruner and settings.sampler not in (None, QUASI_RANDOM):
+        both = f"pruner=halving sampler={settings.sampler}"
+        raise ConfigError(f"{both}: a choice among trials needs all of them; leave one out")
     return settings, others

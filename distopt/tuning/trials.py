@@ -3,6 +3,7 @@
 import hashlib
 import json
 import warnings
+from collections.abc import Sequence
 from typing import Any
 
 import optuna
@@ -13,27 +14,30 @@ from optuna.storages import BaseStorage
 from optuna.trial import FrozenTrial, TrialState
 
 from distopt import config as configuration
-from distopt.config.spaces import Choices, Range
+from distopt.config.spaces import Choices, Range, Space
+from distopt.files import formats
 from distopt.settings import shown
-from distopt.tuning.contenders import Contender
+from distopt.tuning.contenders import Contender, as_point, as_words
+from distopt.tuning.settings import MOST_TRIALS
 
+FORMAT = "format"  # an attribute that studies of format 1 lack
 AT_RANDOM = 10  # first trials of TPE, which learn from no other ones
 
 
 class Trials:
     """What is tried of one contender."""
 
-    def __init__(self, contender: Contender, storage: BaseStorage, sampler: str, goal: str) -> None:
+    def __init__(self, contender: Contender, storage: BaseStorage, sampler: str, goal: str, seed: int = 0) -> None:
         """Find the contender's study in the journal, or begin one.
 
-        A study is of one configuration, space, sampler and `goal`. A journal may hold many.
+        A study is of one configuration, space, sampler with its seed, and `goal`. A journal may hold many.
         """
-        family = configuration.fingerprint({**configuration.validate(contender.config()), "seed": None})
-        mark = json.dumps([family, repr(sorted(contender.space.items())), sampler, goal])
-        name = f"{contender.label} {hashlib.sha256(mark.encode()).hexdigest()[:12]}"
-        self.contender, self._space = contender, contender.space
-        self._study = optuna.create_study(storage=storage, study_name=name, load_if_exists=True)
-        self._study.sampler = _sampler(sampler, len(self._there))
+        self._name = _name(contender, contender.space, f"{sampler} {seed}" if seed else sampler, goal)
+        self.contender, self._space, self._storage = contender, contender.space, storage
+        self._study = optuna.create_study(storage=storage, study_name=self._name, load_if_exists=True)
+        if not self._study.get_trials(deepcopy=False):
+            self._study.set_user_attr(FORMAT, formats.VERSIONS["tuning"])
+        self._study.sampler = _sampler(sampler, seed, len(self._there))
         self._defaults = {
             key: default
             for key, dimension in contender.space.items()
@@ -56,20 +60,51 @@ class Trials:
     def words(self, number: int) -> tuple[str, ...]:
         """Return a trial as overrides."""
         values = self._there[number].params
-        return tuple(f"{key}={_word(dimension, values[key])}" for key, dimension in self._space.items())
+        point = {key: _word(dimension, values[key]) for key, dimension in self._space.items()}
+        return as_words(as_point(self.contender.inner) | point)
 
     def tell(self, number: int, cost: float) -> None:
         """Note how a trial ended, the less the better, infinite if it is worth nothing."""
         self._study.tell(self._there[number].number, cost, skip_if_finished=True)
 
+    def note(self, words: Sequence[str], cost: float) -> None:
+        """Record a trial that no sampler proposed. It may lie outside the space, so a study beside this one has it."""
+        study = optuna.create_study(storage=self._storage, study_name=f"{self._name} refined", load_if_exists=True)
+        if all(trial.user_attrs["overrides"] != [*words] for trial in study.get_trials(deepcopy=False)):
+            study.add_trial(optuna.trial.create_trial(value=cost, user_attrs={"overrides": [*words]}))
 
-def _sampler(name: str, seed: int) -> BaseSampler:
+
+def earlier_space(contender: Contender, storage: BaseStorage, sampler: str, goal: str) -> Space | None:
+    """Return the space in which a journal of format 1 searched a contender; None if it has no such study."""
+    for study in storage.get_all_studies():
+        if FORMAT in study.user_attrs or not study.study_name.startswith(f"{contender.label} "):
+            continue
+        for trial in storage.get_all_trials(study._study_id, deepcopy=False)[:1]:
+            space = {key: _dimension(distribution) for key, distribution in trial.distributions.items()}
+            same = all(space.get(key) == contender.space[key] for key in contender.given)
+            if same and study.study_name == _name(contender, space, sampler, goal):
+                return space
+    return None
+
+
+def _name(contender: Contender, space: Space, sampler: str, goal: str) -> str:
+    family = configuration.fingerprint({**configuration.validate(contender.config()), "seed": None})
+    mark = json.dumps([family, repr(sorted(space.items())), sampler, goal])
+    return f"{contender.label} {hashlib.sha256(mark.encode()).hexdigest()[:12]}"
+
+
+def _sampler(name: str, seed: int, done: int) -> BaseSampler:
     """Return a sampler. Quasi-random points are a fixed sequence; TPE goes on with other random numbers."""
     with warnings.catch_warnings():
         warnings.simplefilter("ignore", optuna.exceptions.ExperimentalWarning)
         if name == "tpe":
-            return TPESampler(seed=seed, n_startup_trials=AT_RANDOM, multivariate=True, constant_liar=True)
-        return QMCSampler(seed=0, scramble=True, warn_independent_sampling=False)
+            return TPESampler(
+                seed=(seed * MOST_TRIALS + done) % 2**32,
+                n_startup_trials=AT_RANDOM,
+                multivariate=True,
+                constant_liar=True,
+            )
+        return QMCSampler(seed=seed, scramble=True, warn_independent_sampling=False)
 
 
 def _distribution(dimension: Range | Choices) -> BaseDistribution:
@@ -78,6 +113,13 @@ def _distribution(dimension: Range | Choices) -> BaseDistribution:
     if dimension.whole:
         return IntDistribution(int(dimension.low), int(dimension.high), log=dimension.log)
     return FloatDistribution(dimension.low, dimension.high, log=dimension.log)
+
+
+def _dimension(distribution: Any) -> Range | Choices:
+    if isinstance(distribution, CategoricalDistribution):
+        return Choices(tuple(map(str, distribution.choices)))
+    ends = float(distribution.low), float(distribution.high)
+    return Range(*ends, distribution.log, isinstance(distribution, IntDistribution))
 
 
 def _word(dimension: Range | Choices, value: Any) -> str:

@@ -4,12 +4,14 @@ from pathlib import Path
 
 import pytest
 import yaml
-from omegaconf import OmegaConf
+from omegaconf import OmegaConf, open_dict
 
 from distopt.config import choices, validate
 from distopt.config.overrides import compose_unchecked
-from distopt.config.spaces import TUNED, Range, declared, lines, space
+from distopt.config.spaces import Declared, Range, declared, space
 from distopt.errors import ConfigError
+from distopt.settings import TUNED, flat
+from distopt.tuning.contenders import contenders
 
 CONF = Path(__file__).parents[2] / "conf"
 FILES = [path for group in TUNED for path in sorted((CONF / group).glob("*.yaml"))]
@@ -17,15 +19,67 @@ FILES = [path for group in TUNED for path in sorted((CONF / group).glob("*.yaml"
 
 @pytest.mark.parametrize("path", FILES, ids=lambda path: f"{path.parent.name}-{path.stem}")
 def test_every_file_declares_a_space_around_its_defaults(path: Path) -> None:
-    text = path.read_text(encoding="utf-8")
-    declared = lines(text)
-    assert declared is not None, f"{path}: add a line `# @tune KEY=SPACE`, or `# @tune` if there is nothing to tune"
-    defaults = OmegaConf.create(yaml.safe_load(text))
-    for key, dimension in space(declared, defaults).items():
+    settings = yaml.safe_load(path.read_text(encoding="utf-8"))
+    assert "tune" in settings, f"{path}: add `tune:` with spaces, or `tune: {{}}` if there is nothing to tune"
+    given = {key: value for key, value in settings.pop("tune").items() if key not in Declared._fields}
+    defaults = OmegaConf.create(settings)
+    for key, dimension in space([f"{key}={value}" for key, value in flat(given).items()], defaults).items():
         default = OmegaConf.select(defaults, key)
         assert isinstance(dimension, Range)
         assert dimension.low <= default <= dimension.high, key
         assert dimension.whole == isinstance(default, int), key
+        assert dimension.low == {"window": 1, "momentum": 0}.get(key, dimension.low), key
+
+
+@pytest.mark.parametrize(
+    ("own", "expected"),
+    [
+        ("", {"window": "tag(log,interval(1,50))", "gamma": "tag(log,interval(1e-5,1e-3))"}),
+        ("tune: {window: [5, 10], gamma: null}", {"window": "choice(5,10)"}),
+        ("# @tune window=interval(2,4)", {"window": "interval(2,4)"}),
+    ],
+)
+def test_a_file_inherits_spaces_and_its_runs_do_not_have_them(tmp_path, own, expected):
+    (tmp_path / "optimizer").mkdir()
+    (tmp_path / "optimizer" / "mine.yaml").write_text(f"defaults: [adag, _self_]\n{own}\n")
+    spaces = declared(["optimizer=mine"], str(tmp_path)).spaces
+    del spaces["local.learning_rate"]
+    assert spaces == {f"optimizer.{key}": f"optimizer.{key}={value}" for key, value in expected.items()}
+    assert compose_unchecked(["optimizer=mine"], str(tmp_path)) == compose_unchecked(["optimizer=adag"])
+
+
+@pytest.mark.parametrize(
+    ("own", "told"),
+    [
+        ("{windw: [1, 2]}", "optimizer.windw=choice.1,2.: no such setting"),
+        ("{window: 5}", "optimizer.window=5: is no search space"),
+        ("{min_rounds: many}", "tune.min_rounds=many must be"),
+        ("{includes: {agn: [1]}}", "tune.includes: .1. must be overrides by name"),
+        ("{includes: {agn: optimizer.gama=1}}", "optimizer.gama: no such key"),
+        ("{local: sdg}", "local=sdg: no such choice"),
+    ],
+)
+def test_a_wrong_declaration_is_named(tmp_path, own, told):
+    (tmp_path / "optimizer").mkdir()
+    (tmp_path / "optimizer" / "mine.yaml").write_text(f"defaults: [adag, _self_]\ntune: {own}\n")
+    with pytest.raises(ConfigError, match=told):
+        contenders(["optimizer=mine"], str(tmp_path))
+
+
+def test_a_configuration_from_an_applications_own_hydra_may_have_spaces():
+    config = compose_unchecked([])
+    with open_dict(config):
+        config.optimizer.tune = {"window": "interval(1,2)"}
+    assert validate(config) == validate(compose_unchecked([]))
+
+
+def test_the_papers_inner_optimizer_is_searched_unless_the_user_chose_one():
+    (fedopt,) = contenders(["optimizer=fedopt"])
+    assert [(each.config().local.name, each.space["local.learning_rate"].high) for each in fedopt.variants] == [
+        ("sgd", 1)
+    ]
+    for word in ("local=adam", "local.learning_rate=0.01"):
+        assert contenders(["optimizer=fedopt", word])[0].variants == ()
 
 
 @pytest.mark.slow
@@ -35,7 +89,7 @@ def test_the_ends_of_every_space_are_valid(group: str) -> None:
         chosen = [f"{group}={name}", "launcher=sim"]
         if group == "local":  # which not every optimizer suits
             chosen.append("optimizer=synchronous")
-        dimensions = space([*declared(chosen).values()], compose_unchecked(chosen))
+        dimensions = space([*declared(chosen).spaces.values()], compose_unchecked(chosen))
         for end in (0, -1):
             validate(compose_unchecked([*chosen, *(f"{key}={each.ends[end]}" for key, each in dimensions.items())]))
 

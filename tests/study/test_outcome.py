@@ -1,124 +1,107 @@
-"""What a study concludes, on runs that are made up."""
+"""What a study concludes, on searches that are made up."""
 
 import math
 from types import SimpleNamespace
-from typing import Any
 
-import numpy as np
+import pandas as pd
 import pytest
 
-from distopt.records import ACCURACY
+from distopt.config import compose, validate
+from distopt.study import advice, page
 from distopt.study.answers import answers, failures, winners
 from distopt.study.carry_out import Result
-from distopt.study.outcome import Outcome, judge
+from distopt.study.conditions import Conditions, conditions
+from distopt.study.outcome import judge
 from distopt.study.plan import Workload
-from distopt.tuning.goal import Goal
-from distopt.tuning.search import Tuned
 from distopt.tuning.settings import Settings
+from tests.tuning.made_up import TIME, searches
 
-SEEDS = 5
-
-
-def run(time_s: float, final: float) -> Any:
-    """Reaches 0.8 at a time, if that is finite, and else nothing."""
-    curve, at = ([0.1, 0.2], [0.0, 100.0]) if math.isinf(time_s) else ([0.1, 0.8, final], [0.0, time_s, 100.0])
-    columns = {"time_s": np.array(at), "split": np.array(["validation"] * len(at)), "accuracy": np.array(curve)}
-    config = {"evaluate": {"points": 10, "every": None}}
-    return SimpleNamespace(config=config, columns=columns, finished=True, summary={"samples": 1, "time_s": 100.0})
+FAST, WAN = Conditions(8, 0.0, 1.1), Conditions(8, 10.0, 2.0)
+INF = math.inf
 
 
-def result(name: str, speeds: dict[str, float], unfit: dict[str, str] | None = None) -> Result:
-    """Each optimizer needs 10 s over its speed, somewhat more with later seeds."""
-    tuned = []
-    for i, (label, speed) in enumerate(speeds.items()):
-        time_s = 10 / speed if speed else math.inf
-        runs = tuple(run(time_s * (1 + seed / 50), 0.85 + i / 100 + seed / 1000 * (1 + i)) for seed in range(SEEDS))
-        words = ("local.learning_rate=1",)
-        tuned.append(Tuned(SimpleNamespace(label=label), {words: runs[:1]}, words, runs))  # type: ignore[arg-type]
-    goal = Goal(ACCURACY, "validation", 0.8)
-    return Result(Workload(name, "", [], Settings(final_seeds=SEEDS), goal, unfit or {}), goal, tuned)
+def result(name, where, times, unfit=None):
+    """`times` has a time per search of each optimizer."""
+    cluster = "fast" if where == FAST else "wan"
+    contenders = [SimpleNamespace(label=label, min_rounds=10) for label in times]
+    settings = Settings(searches=len(next(iter(times.values()))))
+    workload = Workload(name, "", contenders, settings, TIME, unfit or {}, cluster, cluster, where)
+    return Result(workload, TIME, [each for label, own in times.items() for each in searches(label, *own)])
 
 
 @pytest.fixture(scope="module")
-def results() -> list[Result]:
-    unfit = {"easgd": "optimizer=easgd: cannot"}
+def results():
     return [
-        result("a", {"agn": 1.0, "adag": 2.0, "easgd": 0.5}),
-        result("b", {"agn": 1.0, "adag": 1.5, "easgd": 0.0}),
-        result("c", {"agn": 1.0, "adag": 0.9}, unfit),
+        result("a-wan", WAN, {"agn": (10, 11, 12), "adag": (5, 6, 5.5), "easgd": (60, 70, 65)}),
+        result("b-wan", WAN, {"agn": (20, 22, 21), "adag": (10, 10.5, 11), "easgd": (90, 80, 85)}),
+        result("a-fast", FAST, {"agn": (4, 5, 4.5), "adag": (9, 9.5, 9), "easgd": (INF,) * 3}),
+        result("b-fast", FAST, {"agn": (4, 4.5, 4), "adag": (8, 8.5, 9)}, {"easgd": "optimizer=easgd: cannot"}),
     ]
 
 
 @pytest.fixture(scope="module")
-def found(results: list[Result]) -> Outcome:
+def found(results):
     return judge(results)
 
 
-def test_the_ranking_is_by_how_far_each_falls_behind_on_all_workloads(found: Outcome) -> None:
-    rows = found.ranking.set_index("optimizer")
-    assert [*rows.index] == ["adag", "agn", "easgd"]
-    assert rows["fastest_share"].tolist() == pytest.approx([2 / 3, 1 / 3, 0])
-    assert rows.loc["easgd", "ran"] == 2
+def test_each_cluster_has_its_own_tiers(found):
+    rows = found.tiers.set_index(["cluster", "optimizer"])
+    assert [*rows.index] == [("fast", "agn"), ("fast", "adag"), ("wan", "adag"), ("wan", "agn"), ("wan", "easgd")]
+    assert rows["tier"].tolist() == [1, 2, 1, 2, 3]
+    slower = rows.loc["wan", "agn"]
+    assert 1.7 < slower["slowdown_low"] < slower["slowdown"] == pytest.approx(2, abs=0.01)
 
 
-def test_optimizers_are_compared_in_pairs_where_both_ran_and_never_is_infinite(found: Outcome) -> None:
-    races = found.races.set_index(["optimizer", "other"])
-    adag, easgd = races.loc[("agn", "adag")], races.loc[("agn", "easgd")]
-    assert (adag["pairs"], easgd["pairs"]) == (3 * SEEDS, 2 * SEEDS)
-    assert adag["speed_ratio"] == pytest.approx(1 / 1.5)
-    assert (adag["speed_ratio_low"], adag["speed_ratio_high"]) == pytest.approx((1 / 2, 1 / 0.9))
-    assert (easgd["speed_ratio"], easgd["speed_ratio_low"]) == (math.inf, pytest.approx(2))
-    assert easgd["p_value"] == pytest.approx(2 / 2**10)
-    assert easgd["p_holm"] == pytest.approx(3 * 2 / 2**10)
-
-
-def test_the_ranking_compares_everybody_with_the_reference_alone(found: Outcome) -> None:
-    rows = found.ranking.set_index("optimizer")
-    assert found.reference == "agn"
-    assert rows["speed_ratio"].to_dict() == pytest.approx({"adag": 1.5, "agn": math.nan, "easgd": 0.0}, nan_ok=True)
-    assert rows.loc["easgd", "p_holm"] == pytest.approx(2 * 2 / 2**10)  # corrected for two comparisons, not for three
-
-
-def test_the_answers_say_how_sure_they_are(found: Outcome, results: list[Result]) -> None:
-    assert answers(found) == [
-        "**adag needs at most 1.11 times as long as the fastest on every workload**; next: agn (2 times).",
-        "First at the target, of 3 workloads: adag on 2; agn on 1.",
-        "Significantly faster than agn: none.",
-        "Significantly slower: easgd (misses the target in most runs).",
-        "For adag the difference is not significant.",
-    ]
-    assert failures(results) == ["easgd cannot run on c: optimizer=easgd: cannot."]
-
-
-def test_without_a_reference_it_is_the_first_that_runs_on_the_most_workloads() -> None:
-    assert judge([result("a", {"easgd": 1.0, "agn": 1.0}), result("b", {"adag": 1.0, "agn": 1.0})]).reference == "agn"
-
-
-def test_who_is_level_is_named_together() -> None:
-    found = judge([result("a", {"agn": 1.0, "adag": 1.0, "easgd": 0.5}), result("b", {"agn": 1.0, "adag": 1.0})])
+def test_a_rival_whose_search_failed_undermines_the_winner(found):
     assert answers(found)[:2] == [
-        "**adag and agn are the fastest on every workload**.",
-        "First at the target, of 2 workloads: adag and agn (level) on 2.",
+        "On fast: no winner: agn leads, but the findings on easgd undermine that.",
+        "On wan: winner: adag.",
     ]
-    assert winners(found)["first"].tolist() == ["agn and adag (level)"] * 2
 
 
-def test_each_workload_has_its_winners(found: Outcome) -> None:
-    rows = winners(found).set_index("workload")
-    assert rows["first"].tolist() == ["adag", "adag", "agn"]
-    assert rows["best"].tolist() == ["easgd", "adag", "adag"]
-    assert rows.loc["a", "difference"] == pytest.approx(0.02 + 2 * 0.002)
-    assert rows.loc["a", "p_holm"] < 0.05
+def test_a_search_is_one_pair_however_many_seeds_it_has(found):
+    races = found.races.set_index(["optimizer", "other"])
+    assert races.loc[("agn", "adag"), ["workloads", "pairs"]].tolist() == [4, 12]
+    assert races.loc[("agn", "easgd"), ["pairs", "p_value"]].tolist() == pytest.approx([9, 2 / 2**9])
 
 
-def test_a_single_optimizer_is_compared_with_nobody() -> None:
-    found = judge([result("a", {"agn": 1.0})])
-    assert answers(found) == ["Undetermined: no two optimizers ran on the same workload."]
-    assert winners(found)["first"].tolist() == ["agn"]
-    assert not len(found.races)
-    assert "p_holm" in found.races
+def test_one_search_is_a_screening():
+    found = judge([result(name, WAN, {"agn": (10,), "adag": (2,)}) for name in "abc"])
+    assert found.verdicts == {
+        "wan": "no winner: adag leads in a screening with one search; set searches=3 to test that"
+    }
+    assert found.tiers["slowdown_low"].isna().all()
 
 
-def test_a_workload_that_nobody_solves_is_not_called_won() -> None:
-    found = judge([result("a", {"agn": 1.0, "adag": 2.0}), result("b", {"agn": 0.0, "adag": 0.0})])
-    assert answers(found)[0].startswith("**adag is the fastest wherever anyone reaches the target**")
+def test_what_did_not_work_is_told(results, found):
+    assert failures(results) == [
+        "On a-fast no trial of easgd finishes and reaches the target.",
+        "easgd cannot run on b-fast: optimizer=easgd: cannot.",
+    ]
+    assert winners(found)["first"].tolist() == ["adag", "adag", "agn", "agn"]
+
+
+def test_a_workload_that_nobody_solved_has_no_winner():
+    found = judge([result("a", WAN, {"agn": (INF,) * 2, "adag": (INF,) * 2})])
+    assert found.verdicts == {"wan": "no winner: no optimizer has a result"}
+    assert winners(found)["first"].tolist() == ["nobody"]
+
+
+def test_conditions_are_in_units_of_a_step():
+    words = ["model=booth", "dataset=none", "steps=1", "workers=4", "cluster.step.law=exponential"]
+    found = conditions(validate(compose([*words, "cluster.network.up.latency_s=0.05"])))
+    assert found.communication == pytest.approx(5)
+    assert found.inequality == pytest.approx(1 + 1 / 2 + 1 / 3 + 1 / 4, rel=0.1)  # the largest of four
+
+
+@pytest.mark.thorough
+def test_advice_comes_from_the_nearest_workload(results, tmp_path):
+    asked = SimpleNamespace(question="who?", workloads=[*"abcd"], optimizers=[*"abc"])
+    page.write(SimpleNamespace(output=tmp_path, asked=asked), results)
+    assert (tmp_path / "map.svg").is_file()
+    assert pd.read_csv(tmp_path / "findings.csv").iloc[:, :3].to_numpy().tolist() == [["a-fast", "failed", "easgd"]]
+    ranks = advice.read(tmp_path)
+    far, near = (advice.nearest(["workers=16", f"cluster={name}"], ranks) for name in ("wan", "homogeneous"))
+    assert (far.name, [*far.rows.index], far.factors["workers"]) == ("a-wan", ["adag", "agn", "easgd"], 2)
+    assert far.rows.loc["adag", "setting"] == "optimizer=adag local.learning_rate=1"
+    assert near.rows.loc["easgd"].tolist() == [INF, "failed", ""]

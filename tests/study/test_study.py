@@ -1,6 +1,7 @@
 """`distopt study` from its file to its page, on functions in virtual time; and `distopt advise`."""
 
 import json
+import shutil
 from pathlib import Path
 
 import pandas as pd
@@ -39,17 +40,22 @@ def test_a_study_ends_with_an_answer_and_goes_on_where_it_stopped(
     assert main(["study", str(study), f"output={output}"]) == 0
     told = capsys.readouterr().out.splitlines()
     assert told == [
-        "2 optimizers on bowl: at most 6 runs; the first ones will tell how long they take",
+        "2 optimizers on bowl: about 6 runs; the first ones will tell how long they take",
         str(output / "study.html"),
     ]
     page = (output / "study.md").read_text(encoding="utf-8")
     assert page.startswith("# Who is first?")
-    assert "First at the target, of " in page
+    assert "- On homogeneous, 2 workers: no winner" in page
     rows = pd.read_csv(output / "workloads.csv")
     assert sorted(rows["optimizer"]) == ["agn local.learning_rate=0.01", "synchronous"]
     assert rows["target"].tolist() == [5, 5]
     assert main(["study", str(study), f"output={output}", "--cost"]) == 0
-    assert capsys.readouterr().out.endswith(" for all; its folder has 6\n")
+    assert capsys.readouterr().out.endswith(" for all; its folder has 7\n")
+    shutil.rmtree(output / "bowl")  # the study resumes without its runs
+    assert main(["study", str(study), f"output={output}"]) == 0
+    assert (output / "study.md").read_text(encoding="utf-8") == page
+    assert not (output / "bowl").exists()
+    capsys.readouterr()
     words = ["workers=4", "optimizer=downpour,synchronous", "launcher=sim", "dataset=digits", "model=logistic"]
     assert main(["advise", *words, "--study", str(output), "--format", "json"]) == 0
     rows = {row["optimizer"]: row for row in json.loads(capsys.readouterr().out)}
@@ -57,6 +63,7 @@ def test_a_study_ends_with_an_answer_and_goes_on_where_it_stopped(
         ("1 (1 to 2)", "–"),
         ("2 (1 to 2)", "–"),
     )  # two pairs are never sure
+    assert rows["synchronous"]["setting"].startswith("optimizer=synchronous local.learning_rate=")
     assert rows["synchronous"]["worker_wait"] > rows["downpour"]["worker_wait"]
 
 
@@ -76,13 +83,13 @@ def test_the_reference_of_a_study_need_not_be_its_first_optimizer(
 ) -> None:
     words = ["optimizer=agn,synchronous", "reference=synchronous", f"output={tmp_path / 'out'}"]
     assert main(["study", str(study), *words, "--cost"]) == 0
-    assert "2 optimizers on booth, bowl: at most 12 runs" in capsys.readouterr().out
+    assert "2 optimizers on booth, bowl: about 12 runs" in capsys.readouterr().out
 
 
 def test_optimizers_are_chosen_one_by_one(capsys: pytest.CaptureFixture[str], study: Path, tmp_path: Path) -> None:
     run = ["study", str(study), f"output={tmp_path / 'out'}"]
     assert main([*run, "optimizer=agn local=sgd,adam optimizer.window=5,10", "--cost"]) == 0
-    assert capsys.readouterr().out.startswith("1 optimizer on booth, bowl: at most 12 runs")
+    assert capsys.readouterr().out.startswith("1 optimizer on booth, bowl: about 12 runs")
     assert main([*run, "optimizer=agn,agn", "--cost"]) == 1
     assert "a list of different ones" in capsys.readouterr().err
 
@@ -108,6 +115,8 @@ def test_settings_that_some_optimizers_have_are_for_those(study: Path, tmp_path:
     ("old", "new", "told"),
     [
         ("trials: 1", "trails: 1", "mine.yaml: trails: no such key; did you mean trials? There are: "),
+        ("  bowl:", "  booth:", "{folder}/mine.yaml: cannot be read (it has the key booth twice"),
+        ("seeds: 1", "trials: 1", "{folder}/mine.yaml: cannot be read (it has the key trials twice"),
         ("trials: 1", "trials: 0", "mine.yaml: trials=0 must be a whole number >= 1"),
         (
             "workloads:\n  booth: model=booth target=9\n  bowl: model=quadratic target=5",
@@ -138,7 +147,7 @@ def test_what_is_no_study_is_refused_in_a_line(
 ) -> None:
     study.write_text(FILE.replace(old, new))
     assert main(["study", str(study), f"output={tmp_path / 'out'}"]) == 1
-    assert capsys.readouterr().err.startswith(f"distopt: {told}")
+    assert capsys.readouterr().err.startswith(f"distopt: {told.format(folder=tmp_path)}")
     assert not (tmp_path / "out").exists()
 
 

@@ -1,85 +1,104 @@
-"""What a setting is worth, and what the table says of a contender."""
+"""What a run and a setting are worth, and what the table says of a contender."""
 
+import json
 import math
 from types import SimpleNamespace
-from typing import Any
 
 import numpy as np
 import pytest
 
 from distopt.records import ACCURACY, LOSS
 from distopt.tuning.goal import Goal
-from distopt.tuning.outcome import table
-from distopt.tuning.search import Tuned
+from distopt.tuning.outcome import table, verdict_of
+from distopt.tuning.tuned import Trial, Tuned, ranked
+from tests.tuning.made_up import FINAL, TIME, score, search, searches
 
-FINAL, TIME = Goal(ACCURACY, "validation"), Goal(ACCURACY, "validation", target=0.8)
-
-
-def run(*accuracies: float, finished: bool = True) -> Any:
-    count = len(accuracies)
-    columns = {"time_s": np.arange(1.0, count + 1), "split": np.array(["validation"] * count)}
-    columns["accuracy"] = np.array(accuracies, float)
-    config = {"evaluate": {"points": 10, "every": None}}
-    return SimpleNamespace(config=config, columns=columns, finished=finished, summary={"samples": 100, "time_s": 2.0})
+INF = math.inf
 
 
-def tuned(name: str, trials: dict[str, list[Any]], chosen: str | None, final: list[Any]) -> Any:
-    words = {(key,): tuple(runs) for key, runs in trials.items()}
-    return Tuned(SimpleNamespace(label=name), words, (chosen,) if chosen else None, tuple(final))  # type: ignore[arg-type]
+def run(*accuracies, finished=True, reason=None):
+    """Evaluated after 1, 2, ... seconds."""
+    columns = {"time_s": np.arange(1.0, len(accuracies) + 1), "split": np.array(["validation"] * len(accuracies))}
+    return SimpleNamespace(
+        columns=columns | {"accuracy": np.array(accuracies, float)},
+        finished=finished,
+        info={"reason": reason, "workers": 2},
+        summary={"samples": 100, "time_s": 2.0, "commits": 6},
+        folder="run",
+    )
 
 
 @pytest.mark.parametrize(
     ("goal", "each", "worth"),
     [
-        (FINAL, run(0.5, 0.9), 0.9),
-        (FINAL, run(0.5, 0.9, finished=False), -math.inf),
-        (FINAL, None, -math.inf),
-        (TIME, run(0.5, 0.8, 0.7, 0.8), 2),
-        (TIME, run(0.5, 0.7), math.inf),
-        (Goal(LOSS, "validation"), None, math.inf),
-        (FINAL._replace(within=2.5), run(0.5, 0.7, 0.9), 0.8),
-        (FINAL._replace(within=0.5), run(0.5, 0.7), -math.inf),
-        (TIME._replace(within=1.5), run(0.5, 0.9), math.inf),
+        (FINAL, run(0.5, 0.9), (0.9, "scored")),
+        (FINAL, run(0.5, 0.9, finished=False), (-INF, "failed")),
+        (FINAL, None, (-INF, "failed")),
+        (Goal(LOSS, "validation"), None, (INF, "failed")),
+        (FINAL._replace(within=2.5), run(0.5, 0.7, 0.9), (0.8, "scored")),
+        (FINAL._replace(within=0.5), run(0.5, 0.7), (-INF, "failed")),
+        (TIME, run(0.5, 0.8, 0.8, 0.1), (2, "scored")),  # it held until 3
+        (TIME, run(0.5, 0.8, 0.7, 0.8, 0.8), (4, "scored")),
+        (TIME, run(0.5, 0.8, 0.8, 0.1, finished=False), (2, "scored")),
+        (TIME, run(0.5, 0.8, finished=False), (INF, "failed")),
+        (TIME, run(0.5, 0.7), (INF, "missed")),
+        (TIME, run(0.5, 0.7, reason="stop.deadline=2 passed without the target"), (INF, "pruned")),
+        (TIME._replace(within=1.5), run(0.5, 0.9), (INF, "missed")),
     ],
 )
-def test_a_run_that_did_not_finish_or_reach_the_target_is_the_worst(goal: Goal, each: Any, worth: float) -> None:
-    assert goal.value(each) == worth
+def test_what_a_run_is_worth(goal, each, worth):
+    assert goal.score(each)[:2] == worth
 
 
-def test_a_share_of_the_best_is_easier_to_reach_than_the_best() -> None:
-    assert FINAL.share([run(0.9, 0.8), run(0.7, 0.5)], 0.5) == pytest.approx(0.4)
+def test_a_share_of_the_best_is_easier_to_reach_than_the_best():
+    assert FINAL.share([FINAL.score(run(0.9, 0.8)), FINAL.score(run(0.7, 0.5))], 0.5) == pytest.approx(0.4)
     worse = Goal(ACCURACY._replace(better="lower"), "validation")
-    assert worse.share([run(0.2, 0.3)], 0.5) == pytest.approx(0.4)
-    assert FINAL._replace(within=2).share([run(0.5, 0.6, 0.9)], 0.5) == pytest.approx(0.3)
+    assert worse.share([worse.score(run(0.2, 0.3))], 0.5) == pytest.approx(0.4)
 
 
-def test_the_table_has_the_best_first_and_tells_how_sensitive_each_is() -> None:
-    lost = [run(0.1, finished=False), run(0.9)]
-    rows = table(
-        [
-            tuned("never", {"a": lost}, None, []),
-            tuned("good", {"a": [run(0.9)], "b": [run(0.6)], "c": [run(0.7)]}, "a", [run(0.8), run(0.84)]),
-            tuned("better", {"a": [run(0.85)], "b": lost, "c": lost}, "a", [run(0.85), run(0.89)]),
-        ],
-        FINAL,
-    ).set_index("optimizer")
+def test_hits_rank_by_time_and_misses_by_their_last_value():
+    scores = {
+        "diverged": [score(INF, math.nan, ending="failed")] * 2,
+        "far": [score(INF, 0.3)] * 2,
+        "near": [score(INF, 0.7)] * 2,
+        "lucky": [score(1.0), score(INF, 0.3)],
+        "slow": [score(9.0)] * 2,
+        "fast": [score(2.0), score(10.0)],
+    }
+    order = ranked([Trial((name,), tuple(each)) for name, each in scores.items()], TIME)
+    assert [trial.words[0] for trial in order] == [*reversed(scores)]
+
+
+def test_the_evaluations_of_a_pruned_trial_lie_on_the_grid_of_all_runs():
+    first, later = (float(words[-2].removeprefix("evaluate.start=")) for words in (TIME.budget, TIME.early(30.0)))
+    assert first == 1
+    assert 10 / 1.07 < later <= 10
+    assert math.log(later, 1.07) == pytest.approx(round(math.log(later, 1.07)), abs=1e-4)
+
+
+def test_the_table_has_the_best_first_and_tells_how_sensitive_each_is():
+    trials = tuple(Trial((f"a={value}",), (score(value),)) for value in (0.9, 0.6, 0.7))
+    good = search("good", 0.8, 0.84, 0.81, trials=trials, chosen=("a=0.9",))
+    rows = table([search("never", -INF), good, search("better", 0.85, 0.891, 0.862)], FINAL).set_index("optimizer")
     assert [*rows.index] == ["better", "good", "never"]
-    assert rows["final"].tolist()[:2] == pytest.approx([0.87, 0.82])
-    assert rows.loc["good", "difference"] == pytest.approx(-0.05)
-    assert rows.loc["good", "typical_worse_by"] == pytest.approx(0.2)
-    assert rows.loc["better", "typical_worse_by"] == math.inf
-    assert rows["failed"].tolist() == [2, 0, 1]
-    assert rows["samples"].tolist() == [500, 300, 200]
-    assert math.isnan(rows.loc["never", "final"])
+    assert rows["tier"].tolist() == [1, 2, 3]
+    assert rows.loc["good", ["final", "difference", "chosen_by", "typical_worse_by"]].tolist() == pytest.approx(
+        [2.45 / 3, -0.051, 0.9, 0.2]
+    )
+    assert rows["failed"].tolist() == [0, 0, 1]
+    assert rows.loc["never", "setting"] == "no successful trial"
 
 
-def test_who_is_evaluated_more_often_than_asked_is_not_seen_earlier() -> None:
-    """Ten evaluations were asked for, and the target is reached at 3.2 of 100 seconds."""
-    often = run(*np.linspace(0.5, 12, 1000).clip(0, 0.9))
-    often.columns["time_s"] = np.arange(1, 1001) / 10
-    assert TIME.value(often) == pytest.approx(10, rel=0.02)
+def test_with_several_searches_the_interval_is_over_them():
+    """The seeds of each search agree exactly, and the searches do not."""
+    found = [*searches("a", 10, 14, 12), *searches("b", 14, 11, 13)]
+    rows = table(found, TIME)
+    assert rows["time_to_target_s"][0] == pytest.approx((10 * 14 * 12) ** (1 / 3))
+    assert rows["time_to_target_s_low"][0] < 9
+    assert verdict_of(rows, [], 3) == (None, "no winner: a, b do not differ significantly")
+    assert verdict_of(table([*found[:3], *searches("c", 50, 68, 61)], TIME), [], 3) == ("a", "winner: a")
 
 
-def test_a_trial_failed_if_one_of_its_runs_did() -> None:
-    trials = {"a": [run(0.9)] * 3, "b": [run(0.9), run(0.9), run(0.1)]}
-    assert table([tuned("agn", trials, "a", [run(0.9)])], TIME)["failed"].tolist() == [1]
+def test_a_search_survives_json():
+    found = search("a", 1.0, INF, edges=("x=1",), included={"b": ("y=2",)})
+    assert Tuned.from_json(json.loads(json.dumps(found))) == found

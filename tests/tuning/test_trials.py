@@ -33,3 +33,11 @@ def test_another_process_finds_the_trials_and_goes_on_with_them(agn: Contender, 
     other = Trials(agn, journal(tmp_path), sampler, "time")
     other.ask(1)
     assert other.words(0) == tried[0]
+
+
+def test_the_sampler_seed_chooses_other_points(agn, tmp_path):
+    found = [Trials(agn, journal(tmp_path), "coordinate", "loss", seed) for seed in (0, 1)]
+    for trials in found:
+        trials.ask(2)
+    assert found[0].words(0) == found[1].words(0)
+    assert found[0].words(1) != found[1].words(1)

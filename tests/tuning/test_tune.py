@@ -25,7 +25,7 @@ def test_the_best_setting_is_reported_with_fresh_seeds_and_trials_are_added(
 ) -> None:
     rates = "local.learning_rate=interval(0.001,0.02)"
     for trials in (1, 2):
-        code, told = tune(capsys, tmp_path, "optimizer=agn", rates, f"trials={trials}")
+        code, told = tune(capsys, tmp_path, "optimizer=agn", rates, f"trials={trials}", "sampler=quasi_random")
         (row,) = told["rows"]
         ends: dict[str, dict[int, float]] = {}
         for run in results.load_all([tmp_path])[0]:
@@ -39,11 +39,64 @@ def test_the_best_setting_is_reported_with_fresh_seeds_and_trials_are_added(
 
 
 def test_halving_gives_two_thirds_of_the_trials_up_twice(capsys: pytest.CaptureFixture[str], tmp_path: Path) -> None:
-    code, told = tune(capsys, tmp_path, "optimizer=agn", "trials=4", "pruner=halving", "within=reference")
+    code, told = tune(capsys, tmp_path, "optimizer=agn", "trials=4", "pruner=halving")
     runs = results.load_all([tmp_path])[0]
     assert code == 0
     assert sorted(run.config["stop"]["updates"] for run in runs) == [1, 1, 1, 1, 2, 2, 6, 6]
     assert told["rows"][0]["samples"] == sum(run.summary["samples"] for run in runs if run.config["seed"] == 0)
+
+
+TIMED = [
+    "launcher=sim",
+    "model=booth",
+    "dataset=none",
+    "local=sgd",
+    "workers=2",
+    "seeds=1",
+    "final_seeds=2",
+    "target=0.01",
+]
+
+
+def timed(capsys, output, *words):
+    main(["tune", *TIMED, f"output={output}", *words, "--format", "json"])
+    return json.loads(capsys.readouterr().out)
+
+
+def test_the_protocol_gives_equal_time_leaves_the_range_and_tries_special_cases(capsys, tmp_path):
+    words = ["optimizer=downpour,agn", "steps=200", "trials=24", "local.learning_rate=tag(log,interval(0.001,0.005))"]
+    told = timed(capsys, tmp_path, *words)
+    rows = {row["optimizer"]: row for row in told["rows"]}
+    assert told["budget_s"] == pytest.approx(2, rel=0.05)
+    assert rows["agn"]["time_to_target_s"] <= 1.25 * rows["downpour"]["time_to_target_s"] < 0.5
+    assert float(rows["downpour"]["setting"].rpartition("=")[2]) > 0.005
+    runs = results.load_all([tmp_path])[0]
+    assert sum(run.config["stop"]["seconds"] != told["budget_s"] for run in runs) == 1  # the pilot
+    assert any(run.info["reason"].startswith("stop.deadline") for run in runs if run.info["reason"])
+    assert timed(capsys, tmp_path, *words) == told
+    assert len(results.load_all([tmp_path])[0]) == len(runs)
+    assert main(["report", str(tmp_path)]) == 0
+    assert told["verdict"][1:] in (tmp_path / "report.html").read_text(encoding="utf-8")
+
+
+def test_processes_make_the_searches_that_one_would(capsys, tmp_path):
+    words = ["optimizer=agn", "stop.seconds=2", "trials=3", "searches=2", "optimizer.window=1"]
+    alone, shared = (timed(capsys, tmp_path / str(n), *words, f"processes={n}") for n in (1, 2))
+    assert alone["rows"] == shared["rows"]
+    assert {run.seed // 1_000_000 for run in results.load_all([tmp_path / "2"])[0]} == {0, 1}
+
+
+def test_a_target_that_nobody_reaches_is_told_with_the_best_value(capsys, tmp_path):
+    told = timed(capsys, tmp_path, "optimizer=agn", "stop.seconds=0.05", "trials=2", "target=1e-9")
+    assert told["winner"] is None
+    assert "nobody reached the target: the best loss was" in told["findings"][0]["words"]
+
+
+def test_a_best_value_at_the_end_of_a_list_is_on_an_edge(capsys, tmp_path):
+    _, told = tune(capsys, tmp_path, "optimizer=agn", "local.learning_rate=0.001,0.002", "trials=10")
+    assert [each["words"] for each in told["findings"] if each["kind"] == "edge"] == [
+        "its best setting lies on an edge of what was tried (local.learning_rate=0.002); add trials or widen it"
+    ]
 
 
 def test_an_optimizer_that_always_diverges_is_told(capsys: pytest.CaptureFixture[str], tmp_path: Path) -> None:
@@ -68,6 +121,19 @@ def test_the_next_one_takes_the_place_of_a_reference_that_always_diverges(
         (["trails=3"], "trails: no such key; did you mean trials?"),
         (["second=3"], "second: no such key; did you mean stop.seconds?"),
         (["trials=0"], "trials=0 must be a whole number >= 1"),
+        (["trials=1000000000"], "trials=1000000000 must be a whole number >= 1 and <= 10,000"),
+        (["seeds=1000000000"], "seeds=1000000000 must be a whole number >= 1 and <= 1,000"),
+        (["workers=1000000000"], "workers=1000000000 must be a whole number >= 1 and <= 1,000,000"),
+        (
+            [
+                "experiment=study/functions",
+                "dataset=quadratics",
+                "model=quadratics",
+                "metric=suboptimality",
+                "target=0",
+            ],
+            "target=0: no run can reach it",
+        ),
         (["pruner=halving", "sampler=tpe"], "pruner=halving sampler=tpe: a choice among trials needs all of them"),
         (["metric=acuracy"], "metric=acuracy: no such metric; choose from loss"),
         (

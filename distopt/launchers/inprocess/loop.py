@@ -13,11 +13,12 @@ from distopt.rules import DistributedOptimizer, Params
 from distopt.runs.checkpoints import Due, pack
 from distopt.training import devices
 from distopt.training.batches import Itinerary
-from distopt.training.evaluation import Evaluator, reached
+from distopt.training.evaluation import Evaluator
 from distopt.training.experiment import Experiment
 from distopt.training.flops import product_rate
 from distopt.training.replicas import merged
 from distopt.training.statistics import kept
+from distopt.training.targets import Targets
 from distopt.training.worker_programs import Replica
 
 Rows = list[dict[str, Any]]
@@ -87,6 +88,7 @@ def train(
     now, taken, cadence = 0.0, 0, experiment.cadence()
     if start := experiment.start:
         now, taken, judge.evaluated = start.time_s, start.numbers["taken"], start.numbers["evaluated"]
+        judge.targets.since = start.numbers.get("since")
         engine.load(start.arrays, start.numbers["engine"])
         cadence.resume(start.update, now, judge.evaluated)
         order = remainder(order, start, experiment.optimizer.synchrony)
@@ -117,6 +119,7 @@ def train(
         if keeps:
             arrays, numbers = engine.save()
             numbers = {"engine": numbers, "taken": taken, "evaluated": judge.evaluated, "seconds": watch.spent()}
+            numbers["since"] = judge.targets.since
             yield News([], [], checkpoint=Checkpoint(engine.version, now, pack(arrays), numbers))
             due.taken(engine.version)
     rows = yield from engine.flush()
@@ -164,7 +167,7 @@ class Judge:
 
     def __init__(self, experiment: Experiment, evaluate: Evaluator, watch: Watch) -> None:
         self.reason: str | None = None
-        self._stop, self._goals = experiment.config["stop"], experiment.goals
+        self._stop, self.targets = experiment.config["stop"], Targets(experiment)
         self._evaluate = evaluate
         self._watch = watch
         self.evaluated = -1  # the last update with an evaluation
@@ -176,7 +179,7 @@ class Judge:
         phase = self._watch.enter("compile" if self.evaluated < 0 else "evaluate")  # the first one is hardly more
         rows = self._evaluate(engine.result, update=engine.version, time_s=time_s, samples=engine.samples)
         self.evaluated = engine.version
-        self.reason = self.reason or reached(self._goals, rows)
+        self.reason = self.reason or self.targets.ends(rows)
         self._watch.enter(phase)
         return rows
 

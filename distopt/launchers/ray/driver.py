@@ -22,6 +22,7 @@ from distopt.runs.checkpoints import Due, wanted
 from distopt.training.experiment import Experiment
 from distopt.training.shapes import shapes
 from distopt.training.statistics import kept
+from distopt.training.targets import Targets
 from distopt.windows import Planned
 
 SETTLE_S = 10.0  # after the end, for what is still under way
@@ -91,10 +92,10 @@ class Crew:
         self._server = servers[0]  # None once it is lost
         self._servers = Servers(servers, self._ask, experiment)
         self._workers = [self._actors.worker(hosted) for hosted in self.layout.hosted]
-        goals = experiment.goals
-        meanwhile = bool(goals) or wanted(experiment.config)  # needed during training
+        targets = Targets(experiment)
+        meanwhile = bool(targets) or wanted(experiment.config)  # needed during training
         self._evaluation = Evaluation(
-            self._ray, self._actors, self._servers, self._ask, goals, meanwhile, self._timeout
+            self._ray, self._actors, self._servers, self._ask, targets, meanwhile, self._timeout
         )
         opened = self._wait(call_all(servers, "open"), "the server to start on the driver's node")
         where = self._wait(call_all(self._workers, "ping"))

@@ -7,8 +7,7 @@ from distopt.launchers.ray.actors import Actors
 from distopt.launchers.ray.calls import Lost, Stopped
 from distopt.launchers.ray.servers import Servers
 from distopt.records import Interrupted, News
-from distopt.training.evaluation import reached
-from distopt.training.experiment import Goal
+from distopt.training.targets import Targets
 
 ATTEMPTS = 3  # evaluators that may be lost in a row
 
@@ -21,7 +20,7 @@ class Evaluation:
         actors: makes evaluators.
         servers: that have the snapshots.
         ask: calls a method of an actor; raises Lost.
-        goals: that end training when one is reached.
+        targets: that end training.
         meanwhile: evaluate during training.
         timeout: seconds in which servers hand out a snapshot.
     """
@@ -32,7 +31,7 @@ class Evaluation:
         actors: Actors,
         servers: Servers,
         ask: Callable[..., Any],
-        goals: Sequence[Goal],
+        targets: Targets,
         meanwhile: bool,
         timeout: float,
     ) -> None:
@@ -43,7 +42,7 @@ class Evaluation:
         self._actors = actors
         self._servers, self._server = servers, servers.actors[0]
         self._ask = ask
-        self._goals = goals
+        self._targets = targets
         self._lost, self._timeout = 0, timeout  # evaluators lost in a row
 
     def follow(self, snapshots: int, interrupted: Interrupted) -> list[dict[str, Any]]:
@@ -66,7 +65,7 @@ class Evaluation:
                 continue
             self._lost = 0
             found += rows
-            if reason := reached(self._goals, rows):
+            if reason := self._targets.ends(rows):
                 self._ask(self._server, "end", "stopped", reason)
         return found
 

@@ -209,10 +209,10 @@ def add_caption(figure: Figure, configurations: Sequence[Configuration], note: s
     """Write the common settings of all runs and a note below the figure, in small print."""
     if not current().caption:
         return
-    words = caption([run for configuration in configurations for run in configuration.runs])
+    runs = [run for configuration in configurations for run in configuration.runs]
     letters = int(figure.get_figwidth() * 19)
     lines = [""]
-    for part in (f"{words} · {note}" if note else words).split(" · "):
+    for part in " · ".join(filter(None, [caption(runs) if runs else "", note])).split(" · "):
         longer = f"{lines[-1]} · {part}" if lines[-1] else part
         lines[-1:] = [longer] if len(longer) <= letters else [lines[-1], part]
     figure.supxlabel("\n".join(fill(line, letters) for line in lines if line), fontsize=7, color="0.35")

@@ -11,9 +11,11 @@ from distopt.records import ACCURACY, Metric
 from distopt.report.comparison.grid import workload
 from distopt.report.comparison.grouping import Configuration, Group
 from distopt.report.comparison.rows import against, measure
+from distopt.report.comparison.untuned import untuned
 from distopt.report.page.race import Heat, first_by_workers, heats
 from distopt.report.table import text, with_interval
 from distopt.runs.results import Run
+from distopt.tuning import notes
 
 SHOWN = 8  # lines of evidence
 ALONE = "Undetermined: no two optimizers ran on the same setting."
@@ -34,13 +36,25 @@ def answers(group: Group, rows: Sequence[Mapping[str, Any]], metric: Metric, spl
     best = f"Which ends with the {'lowest' if metric.better == 'lower' else 'highest'} {metric.name}?"
     last = "Which is the most accurate in the end?" if metric == ACCURACY else best
     target = float(rows[0]["target"])
+    first, evidence = _first(found, f"{split} {metric.name}", target)
+    audits = notes.read(run.folder for run in group.runs)
+    if len(found[0].entrants if found else ()) > 1 and any(each.winner is None for each in audits):
+        first, evidence = "Undetermined: the tuning's audit names no winner.", [f"Leading: {first}", *evidence]
     return [
-        Answer("Which optimizer reaches the target first?", *_first(found, f"{split} {metric.name}", target)),
+        Answer("Which optimizer reaches the target first?", first, evidence),
         Answer("By how much, and is it significant?", *_margin(found, metric, split)),
         Answer("Does it hold at other worker counts?", *_workers(found)),
         Answer(last, *_final(group, rows, metric, split)),
         Answer("What failed?", *failures(group.runs)),
+        *_doubts(group, audits),
     ]
+
+
+def _doubts(group: Group, audits: Sequence[notes.Note]) -> list[Answer]:
+    """Return the audits of the tunings behind a group, or that it was not tuned."""
+    told = [(each.verdict, [*each.findings]) for each in audits] or [(untuned(group) or "", [])]
+    question = "Were the optimizers tuned well?"
+    return [Answer(question, f"{words[:1].upper()}{words[1:]}.", lines) for words, lines in told if words]
 
 
 def _first(found: Sequence[Heat], metric: str, target: float) -> tuple[str, list[str]]:

@@ -21,7 +21,7 @@ from tests.report.comparison.test_compare import straight
 
 
 def answers(folder, **options):
-    """First to the target, margin, worker counts, most accurate, failures."""
+    """First to the target, margin, worker counts, most accurate, failures, and any doubt about the tuning."""
     found = compare_runs(load_all([folder])[0], **options)
     return content(found, [], folder)["groups"][0]["answers"]
 
@@ -40,7 +40,9 @@ def data_of(text):
 
 
 def test_the_first_by_how_much_and_how_sure(tmp_path):
-    first, margin, workers, final, failed = answers(make(tmp_path, {("agn", 4): [0.08] * 6, ("adag", 4): [0.04] * 6}))
+    make(tmp_path, {("agn", 4): [0.08] * 6, ("adag", 4): [0.04] * 6})
+    first, margin, workers, final, failed, tuned = answers(tmp_path)
+    assert tuned.sentence.startswith("Untuned defaults (adag, agn): the order may change")
     assert first.sentence == "agn reaches a validation accuracy of 0.4 first."
     assert first.evidence == ["agn after 5.00 [5.00, 5.00] s, median of 6 seeds"]
     assert margin.sentence == "The first is 2 times as fast as the next; the interval excludes a tie."
@@ -91,7 +93,7 @@ def test_nobody_arrives_and_somebody_fails(tmp_path):
     facts = folders.info("failed", reason="worker 1 was lost")
     folders.write(tmp_path / "lost", settings=folders.config("adag"), facts=facts, eval_rows=straight(0.01))
     folders.write(tmp_path / "more", settings=folders.config("adag", workers=16), eval_rows=straight(0.01))
-    first, margin, workers, _, failed = answers(tmp_path, target=0.99)
+    first, margin, workers, _, failed, _ = answers(tmp_path, target=0.99)
     assert first.sentence == "None: no optimizer reaches a validation accuracy of 0.99 in more than half of its runs."
     assert "Undetermined" in margin.sentence
     assert workers.sentence == "Undetermined: none reaches the target with 4 and 16 workers."

@@ -12,7 +12,7 @@ import jax
 import jax.numpy as jnp
 import numpy as np
 
-from distopt.launchers.inprocess.cores import threads
+from distopt.launchers.inprocess.cores import done, threads
 from distopt.launchers.inprocess.vectorized.fleet import Central, Fleet, Pulls, Served, Turns
 from distopt.launchers.inprocess.vectorized.programs import LocalSteps, Program, Programs
 from distopt.launchers.inprocess.vectorized.turns import Stretches, Turn
@@ -173,14 +173,15 @@ class Pool:
         self._flights = []
         together = [chunk for flights in by_steps.values() for chunk in chunks(flights, self._most)]
         for first in range(0, len(together), len(self._threads)):
-            begun = [self._take(*each) for each in zip(self._threads, together[first:], strict=False)]
+            others = self._threads if len(together) > 1 else [None]  # a handover costs more than a small batch
+            begun = [self._take(*each) for each in zip(others, together[first:], strict=False)]
             wait([progress for _, progress, _ in begun])  # until all have read the fleet, which changes now
             for rows, progress, batches in begun:
                 given = self._numbers, self._fleet, rows, progress.result(), batches, self._keys
                 self._fleet = self._call(self._programs.arrive, len(rows), *given)
 
     def _take(
-        self, thread: ThreadPoolExecutor, batch: tuple[list[tuple[int, Itinerary, int]], int]
+        self, thread: ThreadPoolExecutor | None, batch: tuple[list[tuple[int, Itinerary, int]], int]
     ) -> tuple[np.ndarray, Future[Progress], Batches]:
         """Start to take the steps of a batch of windows; return its rows, and what their commits need."""
         flights, size = batch
@@ -188,12 +189,13 @@ class Pool:
         each += each[:1] * (size - len(flights))
         rows = np.full(size, self._workers * len(self._replicas), np.int32)  # what is missing is nobody's
         rows[: len(flights)] = [row for row, *_ in flights]
-        batches: Batches = jax.tree.map(lambda *leaves: np.stack(leaves), *each)
+        batches: Batches = jax.tree.map(lambda *leaves: np.array(leaves), *each)
         if not self._varied:
             batches = batches._replace(steps=each[0].steps)
         given = self._step_numbers, self._position(self._fleet), rows, batches, self._keys, self._replicas[0].data
         program = self._ready(self._steps.take, _sizes(batches), *given)
-        return rows, thread.submit(program, *given), batches._replace(indices=None, samples=None)
+        progress = thread.submit(program, *given) if thread else done(program(*given))
+        return rows, progress, batches._replace(indices=None, samples=None)
 
     def _position(self, fleet: Fleet) -> Position:
         """Return what local steps read of all workers."""

@@ -1,0 +1,17 @@
+# @package _global_
+# an MLP on non-IID MNIST: each worker has few classes
+defaults:
+  - override /dataset: mnist
+  - override /model: mlp
+  - override /launcher: sim
+dataset:
+  partition: dirichlet
+  alpha: 0.3
+model:
+  hidden: [32]
+batch_size: 16
+epochs: null
+steps: 1000  # of every worker, however many samples it has
+evaluate:
+  points: 12
+  samples: 100

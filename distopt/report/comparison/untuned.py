@@ -1,0 +1,33 @@
+"""Whether a comparison ranks optimizers with their default hyperparameters."""
+
+from functools import cache
+from typing import Any
+
+from distopt.choices import descriptions, packaged
+from distopt.errors import listed
+from distopt.report.comparison.grouping import Group
+from distopt.runs.results import Run
+from distopt.settings import flat
+
+
+def untuned(group: Group) -> str | None:
+    """Return a warning if optimizers are compared and some ran with nothing but their defaults; else None."""
+    names = dict.fromkeys(each.optimizer for each in group.configurations)
+    plain = [name for name in names if all(_has_defaults(run) for run in group.runs if run.optimizer == name)]
+    if len(names) < 2 or not plain:
+        return None
+    return f"untuned defaults ({listed(plain, 5)}): the order may change with tuning; see `distopt tune`"
+
+
+def _has_defaults(run: Run) -> bool:
+    """Return whether a run has the packaged hyperparameters; a final run of a tuning has chosen them."""
+    if run.config.get("held_out") == "test":
+        return False
+    given = flat({group: run.config[group] for group in ("optimizer", "local")})
+    defaults = [_defaults(group, str(run.config[group]["name"])) for group in ("optimizer", "local")]
+    return all(defaults) and all(given.get(key, value) == value for each in defaults for key, value in each.items())
+
+
+@cache
+def _defaults(group: str, name: str) -> dict[str, Any]:
+    return flat({group: packaged(f"{group}/{name}")}) if name in descriptions(group) else {}

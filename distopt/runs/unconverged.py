@@ -1,0 +1,35 @@
+"""The warning for a run whose budget ran out while its loss was still falling fast."""
+
+import numpy as np
+
+from distopt.metrics.convergence import curve
+from distopt.runs.results import Run
+
+LAST = 0.25  # share of the updates that is looked at
+FAST = 0.05  # share of the whole decrease of the loss that happened in them
+FEWEST = 4  # evaluations
+
+
+def still_improving(run: Run) -> str | None:
+    """Return a warning that names the budget to raise, or None."""
+    budget = _exhausted(run)
+    split = "validation" if "validation_loss_final" in run.summary else "train"
+    x, y = curve(run.columns, "loss", split, "updates")
+    if budget is None or x.size < FEWEST or not y[-1] < y[0]:
+        return None
+    before = float(np.interp((1 - LAST) * x[-1], x, y))
+    if before - y[-1] < FAST * (y[0] - y[-1]):
+        return None
+    return (
+        f"the {split} loss was still falling fast at the end ({before:.4g} to {y[-1]:.4g} in the last quarter): "
+        f"raise {budget}, or tune local.learning_rate with `distopt tune`"
+    )
+
+
+def _exhausted(run: Run) -> str | None:
+    """Return the budget that ended a run, with its value; None if something else did."""
+    if run.status == "done":
+        key = next((key for key in ("steps", "tokens", "epochs") if run.config[key] is not None), None)
+        return key and f"{key}={run.config[key]}"
+    setting = (run.info["reason"] or "").partition(" ")[0]
+    return setting if run.status == "stopped" and setting.startswith(("stop.updates=", "stop.seconds=")) else None

@@ -1,0 +1,77 @@
+"""Searches in parallel: each process makes whole searches, and so compiles a contender's programs once."""
+
+from collections.abc import Callable, Sequence
+from concurrent.futures import ProcessPoolExecutor
+from concurrent.futures.process import BrokenProcessPool
+from contextlib import ExitStack
+from multiprocessing import get_context
+from typing import Any, TypeVar
+
+from rich.console import Console
+
+from distopt.errors import DistoptError
+from distopt.runner import attempts
+from distopt.runner.display import Terminal
+from distopt.runs.provenance import cores
+from distopt.tuning.search import Interrupted
+
+T = TypeVar("T")
+TASKS = 12  # of a process before another takes its place, as compiled programs stay in memory
+
+
+class Pool(ExitStack):
+    """Calls functions of a task's arguments and a console, here or in several processes; a context manager."""
+
+    def __init__(self, processes: int, console: Console) -> None:
+        super().__init__()
+        self._processes, self._console = processes, console
+        self._pool: ProcessPoolExecutor | None = None
+
+    def map(self, function: Callable[..., T], tasks: Sequence[tuple[Any, ...]]) -> list[T]:
+        """Return the results in order.
+
+        Raises:
+            Interrupted: by a stop signal.
+            DistoptError: a process was killed.
+        """
+        try:
+            if self._processes == 1 or len(tasks) == 1:
+                return [function(*each, self._console) for each in tasks]
+            futures = [self._started().submit(_call, function, each, self._console.quiet) for each in tasks]
+            return [future.result() for future in futures]
+        except KeyboardInterrupt:
+            raise Interrupted from None
+        except BrokenProcessPool:
+            remedy = "it may need more memory; repeat the command to resume, with fewer processes"
+            raise DistoptError(f"processes={self._processes}: one was killed; {remedy}") from None
+
+    def _started(self) -> ProcessPoolExecutor:
+        if self._pool is None:
+            spawn, threads = get_context("spawn"), max(1, cores() // self._processes)  # JAX does not survive a fork
+            self._pool = ProcessPoolExecutor(
+                self._processes, spawn, attempts.set_up, (threads,), max_tasks_per_child=TASKS
+            )
+            self.push(self._stop)
+        return self._pool
+
+    def _stop(self, error: Any, *_: Any) -> None:
+        """End the processes; after an error they are told to stop, since a signal may have reached only this one."""
+        assert self._pool
+        for process in [*self._pool._processes.values()] if error else ():
+            process.terminate()
+        self._pool.shutdown(cancel_futures=True)
+
+
+def _call(function: Callable[..., T], arguments: tuple[Any, ...], quiet: bool) -> T:
+    global _stopped
+    if _stopped:  # the task was handed over before the signal came
+        raise Interrupted
+    try:
+        with attempts.at_work():
+            return function(*arguments, Console(quiet=True) if quiet else Terminal())
+    except (KeyboardInterrupt, Interrupted):
+        _stopped = True
+        raise Interrupted from None
+
+
+_stopped = False

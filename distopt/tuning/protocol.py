@@ -1,0 +1,180 @@
+"""A whole tuning: the goal, equal time where time is scored, and every search of every contender."""
+
+from collections.abc import Sequence
+from pathlib import Path
+from typing import NamedTuple
+
+import numpy as np
+from rich.console import Console
+
+from distopt import config as configuration
+from distopt.choices import resolve
+from distopt.config.validation import CHECKS
+from distopt.datasets.dataset import Dataset, length
+from distopt.errors import ConfigError, listed
+from distopt.runner.run import check, is_virtual
+from distopt.settings import problem
+from distopt.training import building, devices
+from distopt.tuning.contenders import Contender
+from distopt.tuning.goal import Goal
+from distopt.tuning.journal import journal
+from distopt.tuning.pool import Pool
+from distopt.tuning.search import Search, Task, conclude, explore
+from distopt.tuning.settings import COORDINATE, QUASI_RANDOM, REFERENCE, Settings
+from distopt.tuning.special import special_cases
+from distopt.tuning.trials import earlier_space
+from distopt.tuning.trivial import trivial
+from distopt.tuning.tuned import Tuned
+
+NON_NEGATIVE = ("suboptimality", "distance_to_optimum", "rmse", "mae", "bits_per_byte", "bits_per_token", "perplexity")
+SHARES = ("accuracy", "auc", "f1", "ndcg_at_10", "hit_at_10")
+
+
+class Tuning(NamedTuple):
+    """What a tuning found."""
+
+    goal: Goal  # with the target and the time, also where these were derived
+    searches: list[Tuned]
+
+
+def goal_of(contenders: Sequence[Contender], settings: Settings) -> Goal:
+    """Build the experiment of every contender, and return what they are tuned for.
+
+    Raises:
+        DistoptError: an experiment that cannot run, no such metric, a target that no run can reach, or a reference
+            that is not tuned.
+    """
+    _reference_first(contenders, settings)
+    data: Dataset | str | None = "load"
+    for contender in contenders:
+        config = configuration.validate(contender.config())
+        devices.ask(config)
+        built = building.build(config, data)
+        check([built])
+        data = built.dataset
+        known = {metric.name: metric for metric in built.evaluated}
+        if settings.metric and settings.metric not in known:
+            raise ConfigError(f"metric={settings.metric}: no such metric; choose from {listed(known)}")
+    metric = known[settings.metric or next(iter(known))]
+    if settings.share and metric.vanishes:
+        raise ConfigError(
+            f"target={settings.target}: {metric.name} goes to 0, of which there is no share; give a value"
+        )
+    value = None if settings.share else settings.target
+    if metric.name in SHARES and (told := problem(f"metric={metric.name} target", value, CHECKS["stop.accuracy"])):
+        raise ConfigError(told)
+    target = None if value is None else float(value)
+    if metric.name in NON_NEGATIVE and target is not None and target <= 0:
+        raise ConfigError(f"target={value}: no run can reach it, as {metric.name} is positive; give a value > 0")
+    split = "validation" if built.dataset and length(built.dataset.validation) else "train"
+    within = None if isinstance(settings.within, str) else settings.within
+    return Goal(metric, split, target, within, trivial=trivial(built.dataset, metric.name))
+
+
+def tune(contenders: Sequence[Contender], settings: Settings, goal: Goal, console: Console) -> Tuning:
+    """Tune all contenders; `goal` is that of `goal_of`. Finished runs are found in the folder and not repeated.
+
+    Raises:
+        Interrupted: by a stop signal; calling this again resumes.
+        ResultsError: the journal is another file, or cannot be written.
+    """
+    contenders, settings = _resumed(contenders, settings, console)
+    virtual = is_virtual(contenders[0].config())
+    with Pool(settings.processes if virtual else 1, console) as pool:
+        first = _reference_first(contenders, settings)
+        if settings.derived:
+            goal = _derived(first, settings, goal, pool, console)
+        goal = _timed(first, settings, goal, pool)
+        console.print(f"tuning for the {goal.words}", markup=False, highlight=False)
+        searches = range(settings.searches)
+        alone = len(contenders) * settings.searches == 1  # then its runs may be made in parallel
+        own = settings if alone else settings._replace(processes=1)
+        tasks = [Task(each, own, goal, search) for each in contenders for search in searches]
+        explored = pool.map(explore, [(task,) for task in tasks])
+        of_search = [{each.label: each for each in explored if each.search == search} for search in searches]
+        special = [
+            special_cases(task.contender, contenders, of_search[task.search], goal)
+            if settings.sampler == COORDINATE
+            else ({}, {})
+            for task in tasks
+        ]
+        found = pool.map(conclude, [*zip(tasks, explored, (tried for tried, _ in special), strict=True)])
+    return Tuning(goal, [each._replace(included=included) for each, (_, included) in zip(found, special, strict=True)])
+
+
+def _reference_first(contenders: Sequence[Contender], settings: Settings) -> list[Contender]:
+    """Return the contenders in the order in which they serve as the reference; raises ConfigError."""
+    labels = [contender.label for contender in contenders]
+    reference = resolve("optimizer", settings.reference, labels) if settings.reference else labels[0]
+    if reference not in labels:
+        raise ConfigError(f"reference={settings.reference}: is not tuned here; choose from {listed(labels)}")
+    return sorted(contenders, key=lambda contender: contender.label != reference)
+
+
+def _resumed(
+    contenders: Sequence[Contender], settings: Settings, console: Console
+) -> tuple[Sequence[Contender], Settings]:
+    """Return contenders and settings with which a search that release 0.2 began in the folder continues."""
+    storage, sampler = journal(Path(contenders[0].config().output)), settings.sampler or QUASI_RANDOM
+    spaces = [earlier_space(each, storage, sampler, settings.tuned_for()) for each in contenders]
+    if all(space is None for space in spaces):
+        return contenders, settings._replace(
+            sampler=settings.sampler or (QUASI_RANDOM if settings.pruner else COORDINATE)
+        )
+    if settings.sampler is None:
+        told = f"continuing the journal's earlier search, with its spaces; sampler={COORDINATE} begins a new one"
+        console.print(told, style="yellow", markup=False, highlight=False)
+    pairs = zip(contenders, spaces, strict=True)
+    kept = [each if space is None else each._replace(space=space, variants=()) for each, space in pairs]
+    return kept, settings._replace(sampler=sampler)
+
+
+def _derived(contenders: Sequence[Contender], settings: Settings, goal: Goal, pool: Pool, console: Console) -> Goal:
+    """Tune the reference for its last value; return the goal with a share of its best as target, or with its time.
+
+    If no trial of it finishes, the next contender takes its place; without any, nothing is derived.
+    """
+    last = _timed(contenders, settings, goal._replace(target=None), pool)
+    for contender in contenders:
+        (found,) = pool.map(explore, [(Task(contender, settings._replace(target=None), last),)])
+        if found.scores:
+            break
+    else:
+        return goal
+    if contender is not contenders[0]:
+        told = f"no trial of {contenders[0].label} has finished; {contender.label} takes its place"
+        console.print(f"{settings.derived}: {told}", style="yellow", markup=False, highlight=False)
+    if settings.share is not None:
+        goal = goal._replace(target=_rounded(goal.share(found.scores, settings.share)))
+    seconds = _rounded(float(np.mean([each.time_s for each in found.scores])))
+    return goal._replace(within=seconds if settings.within == REFERENCE else goal.within)
+
+
+def _timed(contenders: Sequence[Contender], settings: Settings, goal: Goal, pool: Pool) -> Goal:
+    """Return the goal with the time that every run gets, if time is scored.
+
+    It is `within`, or `stop.seconds` if that is the only budget, or else what the reference's defaults take for the
+    budget. A schedule whose length is the budget needs that budget, so then runs keep it.
+    """
+    if goal.target is None and goal.within is None:
+        return goal
+    configs = [configuration.validate(each.config()) for each in contenders]
+    equal = all(each["schedule"]["name"] == "constant" or each["schedule"]["length"] for each in configs)
+    budgets = contenders[0].budgets
+    horizon = goal.within or (budgets["stop.seconds"] if [*budgets] == ["stop.seconds"] else None)
+    for contender in contenders if horizon is None else ():
+        (horizon,) = pool.map(_pilot, [(Task(contender, settings, goal._replace(target=None)),)])
+        if horizon:
+            break
+    equal = equal and bool(horizon)
+    return goal._replace(horizon=horizon, equal=equal, within=horizon if equal else goal.within)
+
+
+def _pilot(task: Task, console: Console) -> float | None:
+    """Return the seconds that a contender's defaults take for the budget; None if the run does not finish."""
+    score = Search(task, console).pilot()
+    return _rounded(score.time_s) if score.ending == "scored" else None
+
+
+def _rounded(value: float) -> float:
+    return float(f"{value:.4g}")

@@ -1,0 +1,64 @@
+"""Special cases: the settings with which a contender is a simpler method, at that method's best."""
+
+from collections.abc import Iterator, Mapping, Sequence
+
+from distopt.config.spaces import Choices, Inclusion
+from distopt.tuning.contenders import Contender, as_point, as_words
+from distopt.tuning.goal import Goal
+from distopt.tuning.tuned import Tuned, Words, ranked
+
+
+def special_cases(
+    contender: Contender, contenders: Sequence[Contender], found: Mapping[str, Tuned], goal: Goal
+) -> tuple[dict[str, Words], dict[str, Words]]:
+    """Return the settings to try, by the name of the included method; and the included contenders' own settings.
+
+    An included method that is tuned too lends its best setting for which the relation holds. Otherwise the contender's
+    own best setting is moved into the special case. Settings that the user has fixed are never changed.
+
+    Args:
+        contender: whose special cases are wanted.
+        contenders: all of the tuning.
+        found: their trials, by label.
+        goal: that ranks trials.
+    """
+    own = as_point(ranked(found[contender.label].trials, goal)[0].words)
+    tried, included = {}, {}
+    for relation in contender.includes:
+        if not _free(contender, relation.set):
+            continue
+        point = dict(own)
+        for other, words in _lent(contender, relation, contenders, found, goal):
+            point = {key: value for key, value in own.items() if not key.startswith("local")} | {
+                key: value for key, value in as_point(words).items() if key.startswith("local") or key in own
+            }
+            included[other.label] = words
+        if contender.accepts(words := as_words(point | as_point(relation.set))):
+            tried[relation.other] = words
+    return tried, included
+
+
+def _free(contender: Contender, words: Words) -> bool:
+    """Return whether overrides leave the user's single values and lists alone."""
+    fixed = as_point(contender.words)
+    for key, value in as_point(words).items():
+        dimension = contender.space.get(key)
+        allowed = dimension.values if isinstance(dimension, Choices) else (fixed.get(key, value),)
+        if value not in allowed:
+            return False
+    return True
+
+
+def _lent(
+    contender: Contender, relation: Inclusion, contenders: Sequence[Contender], found: Mapping[str, Tuned], goal: Goal
+) -> Iterator[tuple[Contender, Words]]:
+    """Yield the contender that is the included method under the same conditions, if any, with its best setting."""
+    for other in contenders:
+        theirs = {word for word in other.words if not word.startswith("optimizer=")} - {*relation.when}
+        ours = {word for word in contender.words if not word.startswith("optimizer")} - {*relation.when}
+        if other.config().optimizer.name != relation.other or not ours <= theirs <= {*contender.words}:
+            continue
+        order = ranked(found[other.label].trials, goal)
+        if trial := next((each for each in order if other.has(each.words, relation.when)), None):
+            yield other, trial.words
+            return

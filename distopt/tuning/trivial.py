@@ -1,0 +1,54 @@
+"""What a predictor that needs no optimizer reaches: a target must be better than that."""
+
+import numpy as np
+
+from distopt.datasets.dataset import Dataset, length
+
+MOST = 100_000  # samples that are looked at
+PRIOR = 1.0  # pseudo-counts of the lower order in a smoothed n-gram model
+
+
+def trivial(data: Dataset | None, metric: str) -> tuple[float, str] | None:
+    """Return the metric of a trivial predictor on the held-out samples, and its name; None if there is none."""
+    if data is None or data.kind not in PREDICTORS:
+        return None
+    part = 0 if data.kind == "tokens" else 1
+    held_out = data.validation if length(data.validation) else data.train
+    train, test = (np.asarray(samples[part][:MOST]) for samples in (data.train, held_out))
+    predictor, name = PREDICTORS[data.kind]
+    value = predictor(train, test, data.classes).get(metric)
+    return None if value is None else (float(value), name)
+
+
+def _majority(train: np.ndarray, test: np.ndarray, classes: int) -> dict[str, float]:
+    shares = (np.bincount(train, minlength=classes) + PRIOR / classes) / (len(train) + PRIOR)
+    return {"accuracy": np.mean(test == shares.argmax()), "loss": -np.log(shares[test]).mean()}
+
+
+def _mean(train: np.ndarray, test: np.ndarray, classes: int) -> dict[str, float]:
+    del classes
+    errors = test - train.mean()
+    square = np.mean(errors**2)
+    return {"rmse": np.sqrt(square), "mae": np.abs(errors).mean(), "loss": square / 2, "r2": 0.0}
+
+
+def _bigram(train: np.ndarray, test: np.ndarray, tokens: int) -> dict[str, float]:
+    """Return the cross-entropy of a bigram model that is smoothed towards the unigram one."""
+    (before, after), (given, wanted) = (
+        (blocks[:, :-1].ravel().astype(np.int64), blocks[:, 1:].ravel().astype(np.int64)) for blocks in (train, test)
+    )
+    unigram = (np.bincount(after, minlength=tokens) + PRIOR / tokens) / (len(after) + PRIOR)
+    pairs, asked = np.sort(before * tokens + after), given * tokens + wanted
+    counts = np.searchsorted(pairs, asked, "right") - np.searchsorted(pairs, asked, "left")
+    chances = (counts + PRIOR * unigram[wanted]) / (np.bincount(before, minlength=tokens)[given] + PRIOR)
+    nats = -np.log(chances).mean()
+    return {"loss": nats, "perplexity": np.exp(nats)} | dict.fromkeys(
+        ("bits_per_byte", "bits_per_token"), nats / np.log(2)
+    )
+
+
+PREDICTORS = {
+    "classes": (_majority, "the class frequencies"),
+    "numbers": (_mean, "the mean"),
+    "tokens": (_bigram, "a bigram model"),
+}

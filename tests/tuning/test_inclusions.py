@@ -1,0 +1,35 @@
+"""Every declared inclusion relation holds: with its overrides a method computes what the simpler one does."""
+
+import numpy as np
+import pytest
+
+import distopt
+from distopt.choices import descriptions
+from distopt.config.spaces import declared
+from distopt.tuning.contenders import last
+from tests.marks import quick, thorough
+
+SETUP = "experiment=study/functions workers=4 steps=12 evaluate.points=1 launcher.width=1 optimizer.window=3"
+RELATIONS = {
+    f"{name}-{each.other}": (name, each)
+    for name in descriptions("optimizer")
+    for each in declared([f"optimizer={name}"]).includes
+}
+
+
+def test_the_relations_cover_the_methods_of_the_thesis():
+    assert {"agn-downpour", "adag-agn", "eamsgd-aeasgd", "diloco-averaging"} <= RELATIONS.keys()
+    assert len(RELATIONS) >= 26
+
+
+@pytest.mark.parametrize("key", quick(RELATIONS, ["agn-downpour"], thorough))
+def test_a_method_is_its_special_case(key, tmp_path):
+    name, relation = RELATIONS[key]
+    inner = "local=sgd" if "local=sgd" in relation.when else "local=adam"
+
+    def final(optimizer, words):
+        given = [*SETUP.split(), inner, "local.learning_rate=0.05", f"optimizer={optimizer}", *words]
+        with np.load(distopt.run([*last(given), f"output={tmp_path}"]).folder / "model.npz") as model:
+            return np.concatenate([each.ravel() for each in model.values()])
+
+    assert final(name, relation.set) == pytest.approx(final(relation.other, relation.when), abs=2e-5)

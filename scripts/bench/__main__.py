@@ -29,6 +29,7 @@ from scripts.bench.sim import (
 from scripts.bench.start import commands, start
 from scripts.bench.streaming import streaming
 from scripts.bench.tools import Line, make_images
+from scripts.bench.tuning import tuning
 
 BENCHMARKS: dict[str, Callable[[Path], Iterable[Line]]] = {
     "throughput": throughput,
@@ -51,6 +52,7 @@ BENCHMARKS: dict[str, Callable[[Path], Iterable[Line]]] = {
     "long": flat_memory,
     "million": many_commits,
     "sweep": sweep,
+    "tuning": tuning,
     "compare": comparison,
     "report": report,
     "page": report_page,

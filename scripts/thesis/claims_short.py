@@ -21,6 +21,8 @@ def judge(store: Store) -> list[Claim]:
             "Downpour converges with 10 workers and fails with 20",
             "Figure 2.13, window 1, 5 epochs: about 98 % and 11 %.",
             [_outcome("Downpour with 10 workers", ten, trains=True), fails],
+            "Ten workers are at the edge of stability: a seed can collapse in its first updates, as seed 0 does. "
+            "Seeds 1 and 2 were added for that reason, to both checks. The thesis shows one run of each.",
         ),
         Claim(
             "D3",
@@ -30,6 +32,7 @@ def judge(store: Store) -> list[Claim]:
                 _outcome(f"window {w}", store.complete("windows", optimizer="downpour", window=w), trains=False)
                 for w in (5, 10, 20)
             ],
+            "One seed each. None of the three trains as window 1 does in D2; the verdict turns on the 50 % threshold.",
         ),
         Claim(
             "D4",

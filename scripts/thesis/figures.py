@@ -37,20 +37,22 @@ def _panels(columns: int, height: float) -> tuple[Figure, list[Axes]]:
 def _accuracy(cells: pd.DataFrame) -> Figure:
     figure, (ax,) = _panels(1, 2.7)
     for shift, name in ((-0.22, "agn"), (0.0, "aeasgd"), (0.22, "adag")):
-        x, ours = np.arange(len(cells)) + shift, cells[f"{name}_validation"]
+        x, ours = np.arange(len(cells)) + shift, 1 - cells[f"{name}_validation"]
         look: dict[str, Any] = {"color": color(name), "marker": marker(name), "ls": "", "ms": 5}
         if (theirs := cells.get(f"published_{name}_val_acc")) is not None:
-            ax.vlines(x, theirs, ours, color=color(name), lw=0.8)
-            ax.plot(x, theirs, mfc="white", **look)
+            ax.vlines(x, 1 - theirs, ours, color=color(name), lw=0.8)
+            ax.plot(x, 1 - theirs, mfc="white", **look)
         ax.plot(x, ours, label=NAMES[name], **look)
     kinds = [
         Line2D([], [], color="0.3", marker="o", mfc=fill, ls="", label=label)
         for label, fill in (("published", "white"), ("measured", "0.3"))
     ]
-    ax.legend(handles=[*ax.get_legend_handles_labels()[0], *kinds], ncols=5, loc="lower left")
+    ax.legend(handles=[*ax.get_legend_handles_labels()[0], *kinds], ncols=2, loc="upper left")
     ax.set_xticks(range(len(cells)), [f"{workers}, {window}" for workers, window in cells.index])
-    ax.set(xlabel="workers, window", ylabel="validation accuracy after 40 epochs")
+    ax.set(xlabel="workers, window", ylabel="validation error after 40 epochs", yscale="log")
+    ax.set_yticks([0.01, 0.015, 0.02, 0.03, 0.05, 0.1, 0.2])
     ax.yaxis.set_major_formatter(PercentFormatter(1, decimals=1))
+    ax.yaxis.set_minor_formatter(NullFormatter())
     ax.grid(False, axis="x")
     return figure
 

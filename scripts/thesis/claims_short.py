@@ -51,6 +51,7 @@ def judge(store: Store) -> list[Claim]:
             "ADAG removes AGN's early divergence with 30 workers",
             "Figure 4.4: AGN's training loss peaks at about 1.6 near update 200, ADAG's does not.",
             [_removes(store)],
+            "ADAG lowers the peak with every window, on one seed. "
             f"The figure does not state its window; the thesis's script ran {', '.join(map(str, SPIKE))}.",
         ),
     ]

@@ -2,12 +2,11 @@
 
 import json
 from collections.abc import Iterable
-from contextlib import suppress
 from pathlib import Path
 from typing import NamedTuple
 
 from distopt.files.atomic import write_atomically
-from distopt.files.untrusted import BROKEN, read_mapping
+from distopt.files.untrusted import BROKEN, read_mapping, reason
 
 NAME = "audit.json"
 
@@ -29,11 +28,13 @@ def write(folders: Iterable[Path], winner: str | None, verdict: str, findings: I
 
 def read(folders: Iterable[Path]) -> list[Note]:
     """Return the different notes of some runs."""
-    found = []
-    for path in (folder / NAME for folder in folders):
-        with suppress(*BROKEN):  # most runs are of no tuning
-            kept = read_mapping(path)
-            found.append(
-                Note(kept["winner"] and str(kept["winner"]), str(kept["verdict"]), (*map(str, kept["findings"]),))
-            )
-    return [*dict.fromkeys(found)]
+    return [*dict.fromkeys(_note(folder / NAME) for folder in folders if (folder / NAME).exists())]
+
+
+def _note(path: Path) -> Note:
+    """Return a note; a damaged one names no winner, since its findings are unknown."""
+    try:
+        kept = read_mapping(path)
+        return Note(kept["winner"] and str(kept["winner"]), str(kept["verdict"]), (*map(str, kept["findings"]),))
+    except BROKEN as error:
+        return Note(None, f"an {NAME} cannot be read; repeat `distopt tune` to write it again", (reason(error),))

@@ -52,6 +52,13 @@ def test_the_first_by_how_much_and_how_sure(tmp_path):
     assert failed.sentence == "Nothing: all 12 runs finished."
 
 
+@pytest.mark.parametrize("audit", ['{"winner": null, "verdict": "no winner", "findings": []}', '{"winner": "ag'])
+def test_an_audit_without_a_winner_or_a_damaged_one_withholds_the_first(tmp_path, audit):
+    make(tmp_path, {("agn", 4): [0.08], ("adag", 4): [0.04]})
+    (tmp_path / "agn-4-0" / "audit.json").write_text(audit)
+    assert answers(tmp_path)[0].sentence == "Undetermined: the tuning's audit names no winner."
+
+
 def test_few_seeds_and_one_seed_do_not_pretend(tmp_path):
     slopes = {("agn", 4): [0.08, 0.04, 0.05], ("adag", 4): [0.04, 0.05, 0.08]}
     margin = answers(make(tmp_path / "three", slopes))[1]

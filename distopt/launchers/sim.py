@@ -7,6 +7,7 @@ import jax
 from distopt.cluster import Draws, Update, schedule
 from distopt.launchers.inprocess.loop import NOTHING, Engine, train
 from distopt.launchers.inprocess.one_by_one import Single
+from distopt.launchers.inprocess.vectorized.chained import Chained, chainable
 from distopt.launchers.inprocess.vectorized.pool import Pool, power_of_four, width_for
 from distopt.launchers.inprocess.vectorized.run import Batched, unsupported
 from distopt.launchers.inprocess.vectorized.turns import STRETCH
@@ -16,6 +17,7 @@ from distopt.runs.checkpoints import wanted
 from distopt.training import devices
 from distopt.training.building import taught
 from distopt.training.experiment import Experiment
+from distopt.training.flops import step_flops
 from distopt.training.program_cache import family
 from distopt.training.shapes import shapes
 from distopt.training.warnings import uneven
@@ -30,6 +32,8 @@ CACHE_BYTES = 2**20  # replicas of one batch should fit in a core's cache: beyon
 GPU_BYTES = 2**30  # of one batch on a GPU, which a single window does not fill
 MOST = 32  # runs that train together: more would only make everybody wait for the last one
 ROOM_BYTES = 2**28  # parameters and local state of all replicas that train together
+CHEAP_FLOPS = 10**7  # of a window up to which calls from Python and copies of rows cost more than its steps
+MANY = 2000  # windows of a run from which a program of its own repays its compilation
 
 
 def check(experiment: Experiment) -> list[str]:
@@ -46,7 +50,8 @@ def check(experiment: Experiment) -> list[str]:
 def room(experiment: Experiment) -> int:
     """Return how many experiments that differ from this one in seed and numbers can train together."""
     most = max(1, ROOM_BYTES // (replica_bytes(experiment) * experiment.workers))
-    if width([experiment] * min(most, MOST)) < WORTHWHILE or wanted(experiment.config):
+    small = chained(experiment) or width([experiment] * min(most, MOST)) >= WORTHWHILE
+    if not small or wanted(experiment.config):
         return 1  # a run resumes from its checkpoint alone, so it must train alone from the start
     return min(most, MOST)
 
@@ -54,7 +59,7 @@ def room(experiment: Experiment) -> int:
 def launch(experiments: Sequence[Experiment], watch: Watch, interrupted: Interrupted) -> Launch:
     """Train in the order and on the clock that the cluster model gives; see `distopt.launchers`."""
     experiments = [paced(experiment) for experiment in taught(experiments)]
-    together = room(experiments[0])
+    together = 1 if any(map(chained, experiments)) else room(experiments[0])
     if len({(family(experiment), experiment.window, experiment.rows) for experiment in experiments}) > 1:
         together = 1  # schedules or batches of other lengths, where seeds have other budgets
     for first in range(0, len(experiments), together):
@@ -70,17 +75,20 @@ def _train(experiments: Sequence[Experiment], first: int, watch: Watch, interrup
     """Train some runs together, vectorized over workers and runs where replicas are small enough to gain from it."""
     watch.enter("compile")
     replicas = [Replica(experiment, brief=True) for experiment in experiments]
-    wide = width(experiments)
+    wide, chains = width(experiments), chained(experiments[0])
     if start := experiments[0].start:  # the engine that wrote it: another release or device may choose the other one
         wide = max(wide, WORTHWHILE) if "idle" in start.numbers["engine"] else 1
-    pool = Pool(experiments, replicas, watch, wide) if wide >= WORTHWHILE else None
+        chains = "chained" in start.numbers["engine"]
+    pool = None
+    if chains or wide >= WORTHWHILE:
+        pool = Pool(experiments, replicas, watch, max(wide, WORTHWHILE) if chains else wide, prepare=not chains)
     active: dict[int, Training] = {}
     for i, (experiment, replica) in enumerate(zip(experiments, replicas, strict=True)):
         planned = cluster(experiment), workload(experiment)
         order: Iterable[Update]
         engine: Engine
         if pool:
-            engine, order = Batched(experiment, pool, i), schedule(*planned)
+            engine, order = (Chained if chains else Batched)(experiment, pool, i), schedule(*planned)
         else:
             engine = single = Single(experiment, replica)
             order = schedule(*planned, single.windows.steps_of if judged(experiment) else None)
@@ -122,6 +130,18 @@ def replica_bytes(experiment: Experiment) -> int:
     """Return the size of one replica's parameters and local state."""
     params = shapes(experiment).params
     return tree_bytes((params, jax.eval_shape(experiment.local.init, params)))
+
+
+def chained(experiment: Experiment) -> bool:
+    """Return whether a run takes many updates in one compiled call: it has many cheap windows, of small replicas."""
+    if experiment.config["launcher"]["width"] or jax.default_backend() != "cpu" or experiment.workers < WORTHWHILE:
+        return False
+    updates = experiment.config["stop"]["updates"] or MANY
+    windows = sum(experiment.windows) if experiment.limited else updates * experiment.quorum
+    if windows < MANY or not chainable(experiment):
+        return False
+    small = replica_bytes(experiment) * max(WORTHWHILE, experiment.quorum) <= WORTHWHILE * CACHE_BYTES
+    return small and step_flops(experiment) * experiment.window <= CHEAP_FLOPS
 
 
 def width(experiments: Sequence[Experiment]) -> int:

@@ -173,4 +173,4 @@ def _compiled(task: Task) -> _Programs:
     def both(samples: Callable[..., Any], penalty: Callable[..., Any]) -> tuple[Any, Any]:
         return jax.jit(samples), jax.jit(penalty)
 
-    return _Programs(flat.size, tree, both(of_samples, of_penalty), both(slope, pull), both(bend, tighten))
+    return _Programs(flat.size, jax.jit(tree), both(of_samples, of_penalty), both(slope, pull), both(bend, tighten))

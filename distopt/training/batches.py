@@ -74,6 +74,22 @@ class Itinerary:
             self._gatherer.foresee(following, lambda: self._indices(*following))
         return Batches(np.int32(self.worker), np.int32(first), np.int32(steps), indices, samples, clock)
 
+    def several(self, steps: np.ndarray) -> Batches:
+        """Return what `next` would for windows of these lengths, stacked; the device must keep the samples."""
+        before, total = np.cumsum(steps) - steps, int(steps.sum())
+        firsts = (self.step + before).astype(np.int32)
+        indices = np.zeros((len(steps), self._rows, self._experiment.batch_size), np.int32)
+        if self._sampler:
+            indices[np.arange(self._rows) < steps[:, None]] = self._sampler.batches(self.step, total)
+        clock = None
+        if self._experiment.schedule is not None:
+            clocks = [self._experiment.clock(self.worker, first) for first in firsts.tolist()]
+            clock = jax.tree.map(lambda *leaves: np.array(leaves), *clocks)
+        self.step += total
+        self._windows += len(steps)
+        self.last = int(steps[-1])
+        return Batches(np.full(len(steps), self.worker, np.int32), firsts, steps, indices, None, clock)
+
     def _indices(self, first: int, steps: int) -> np.ndarray:
         """Return the rows of the samples of a window, int32 of shape (`Experiment.rows`, batch size)."""
         indices = np.zeros((self._rows, self._experiment.batch_size), np.int32)

@@ -7,7 +7,7 @@ from typing import Any
 import jax
 import optax
 
-from distopt import datasets, local, models, optimizers
+from distopt import local, models, optimizers
 from distopt.datasets import Dataset
 from distopt.errors import ConfigError
 from distopt.peering import Peering
@@ -18,6 +18,7 @@ from distopt.training import statistics, teacher
 from distopt.training.averaging import with_average
 from distopt.training.budget import divide, whole_portions
 from distopt.training.experiment import Experiment
+from distopt.training.loading import loaded
 from distopt.training.scheduling import follow, once, rules_of
 from distopt.training.trial import exchange
 from distopt.training.unsuited import unsuited
@@ -37,7 +38,7 @@ def build(config: Mapping[str, Any], dataset: Dataset | str | None = "load") -> 
     problems: list[str] = []
     tx = _attempt(problems, once, local.build, config["local"])
     optimizer = _attempt(problems, once, optimizers.from_config, rules_of(config), tx or optax.identity())
-    data = _attempt(problems, _loaded, config) if isinstance(dataset, str) else dataset
+    data = _attempt(problems, loaded, config) if isinstance(dataset, str) else dataset
     if problems:
         raise ConfigError(problems)
     given = (data.shape, data.classes, data.kind, data.sparse) if data else (None, None)
@@ -120,11 +121,6 @@ def _check_replies(rules: DistributedOptimizer, experiment: Experiment) -> None:
         if given := " ".join(key for key, chosen in around.items() if chosen):
             raise ConfigError(f"schedule.clock=updates {given}: {error}; leave {given} out") from None
         raise ConfigError(f"schedule.clock=updates optimizer={config['optimizer']['name']}: {error}") from None
-
-
-def _loaded(config: Mapping[str, Any]) -> Dataset | None:
-    data = datasets.load(config["dataset"])
-    return data and datasets.divided(data, config["held_out"])
 
 
 def taught(experiments: Sequence[Experiment]) -> list[Experiment]:

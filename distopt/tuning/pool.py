@@ -9,10 +9,12 @@ from typing import Any, TypeVar
 
 from rich.console import Console
 
+from distopt.config.identity import contents
 from distopt.errors import DistoptError
 from distopt.runner import attempts
 from distopt.runner.display import Terminal
 from distopt.runs.provenance import cores
+from distopt.training.loading import reusing
 from distopt.tuning.search import Interrupted
 
 T = TypeVar("T")
@@ -36,7 +38,8 @@ class Pool(ExitStack):
         """
         try:
             if self._processes == 1 or len(tasks) == 1:
-                return [function(*each, self._console) for each in tasks]
+                with reusing(contents):
+                    return [function(*each, self._console) for each in tasks]
             futures = [self._started().submit(_call, function, each, self._console.quiet) for each in tasks]
             return [future.result() for future in futures]
         except KeyboardInterrupt:
@@ -67,7 +70,7 @@ def _call(function: Callable[..., T], arguments: tuple[Any, ...], quiet: bool) -
     if _stopped:  # the task was handed over before the signal came
         raise Interrupted
     try:
-        with attempts.at_work():
+        with attempts.at_work(), reusing(contents):
             return function(*arguments, Console(quiet=True) if quiet else Terminal())
     except (KeyboardInterrupt, Interrupted):
         _stopped = True

@@ -13,6 +13,7 @@ import jax.numpy as jnp
 import numpy as np
 
 from distopt.launchers.inprocess.cores import done, threads
+from distopt.launchers.inprocess.vectorized.chain import chain_of, chain_program, length
 from distopt.launchers.inprocess.vectorized.fleet import Central, Fleet, Pulls, Served, Turns
 from distopt.launchers.inprocess.vectorized.programs import LocalSteps, Program, Programs
 from distopt.launchers.inprocess.vectorized.turns import Stretches, Turn
@@ -74,9 +75,20 @@ class Recorded(NamedTuple):
 
 
 class Pool:
-    """All replicas and servers of `experiments`, in batches of up to `most` windows."""
+    """All replicas and servers of `experiments`, in batches of up to `most` windows.
 
-    def __init__(self, experiments: Sequence[Experiment], replicas: Sequence[Replica], watch: Watch, most: int) -> None:
+    With `prepare` the programs for batches are compiled ahead; a run of chains rarely needs them.
+    """
+
+    def __init__(
+        self,
+        experiments: Sequence[Experiment],
+        replicas: Sequence[Replica],
+        watch: Watch,
+        most: int,
+        *,
+        prepare: bool = True,
+    ) -> None:
         self._workers = experiments[0].workers
         self._replicas = replicas
         self._watch = watch
@@ -100,7 +112,11 @@ class Pool:
         self._stretches = Stretches(experiments)
         self._served: dict[int, Recorded] = {}
         self._keys = jnp.stack([replica.step_key for replica in replicas])
-        self._prepare(experiments[0])
+        self._chain: Program = shared(
+            experiments[0], "chain", lambda: chain_program(self._steps, self._programs), on=family(experiments[0])
+        )
+        if prepare:
+            self._prepare(experiments[0])
         initial = [replica.params for replica in replicas], [replica.model_state for replica in replicas]
         self._fleet: Fleet
         self._central: Central
@@ -136,6 +152,15 @@ class Pool:
             early: workers that pull the center for a commit after this stretch, and before which turn they do.
         """
         self._stretches.ask(run, turns, early)
+
+    def chain(self, turns: list[Turn], itineraries: Sequence[Itinerary]) -> Recorded:
+        """Take updates of the only run at once, with the windows of their commits; see `Chain`."""
+        quorum = len(turns[0].commits)
+        chain = chain_of(turns, itineraries, self._stretches.links({0: turns}, (length(quorum), 1, quorum)))
+        state = (self._numbers, self._step_numbers), self._fleet, self._central
+        given = *state, chain, self._keys, self._replicas[0].data
+        self._fleet, self._central, served = self._call(self._chain, _sizes(chain), *given)
+        return Recorded(served, 0, len(turns))
 
     def served(self, run: int) -> Recorded | None:
         """Return what is recorded of the requested turns; None if they are not taken yet."""

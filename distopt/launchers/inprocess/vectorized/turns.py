@@ -70,7 +70,8 @@ class Stretches:
                 own = workers == list(turn.answered)
                 answers[some] = range(first, first + len(workers)) if own else first
                 landed = some.stop
-        return Turns(who, due, landing, answers, self._links(runs, who.shape), self._pulls(runs, who.shape))
+        links = self.links({run: self._asked[run][0] for run in runs}, who.shape)
+        return Turns(who, due, landing, answers, links, self._pulls(runs, who.shape))
 
     def _pulls(self, runs: Sequence[int], shape: tuple[int, ...]) -> Pulls | None:
         """Return when workers pull the center for their commits, if they do."""
@@ -87,11 +88,11 @@ class Stretches:
             early[: len(pulls)], turns[: len(pulls)] = np.array(pulls).T
         return Pulls(before, early, turns)
 
-    def _links(self, runs: Sequence[int], shape: tuple[int, ...]) -> Links | None:
-        """Return whom the committers of the requested updates hear, if workers exchange with neighbours."""
+    def links(self, turns: Mapping[int, list[Turn]], shape: tuple[int, ...]) -> Links | None:
+        """Return whom the committers of some runs' updates hear, if workers exchange with neighbours."""
         if self._peerings[0] is None:
             return None
-        found = {run: [self._heard(run, turn) for turn in self._asked[run][0]] for run in runs}
+        found = {run: [self._heard(run, turn) for turn in own] for run, own in turns.items()}
         width = max(heard.sources.shape[1] for each in found.values() for heard in each)
         sources, weights = np.zeros((*shape, width), np.int32), np.zeros((*shape, width), np.float32)
         for run, each in found.items():

@@ -1,0 +1,120 @@
+"""Many updates in one compiled call give what one window at a time gives, within floating-point rounding."""
+
+import jax
+import numpy as np
+import pytest
+
+import distopt
+from distopt.config import compose, validate
+from distopt.launchers import sim
+from distopt.launchers.inprocess.vectorized import chain
+from distopt.launchers.inprocess.vectorized.pool import Pool
+from distopt.runner.run import is_small
+from distopt.training.batches import Itinerary
+from distopt.training.building import build
+from tests.launchers.inprocess.test_vectorized import CLOSE, FAILING, HETEROGENEOUS, SAME
+from tests.launchers.test_checkpoints import BOOTH, train
+from tests.marks import slow, thorough
+
+LOGISTIC = ["launcher=sim", "model=logistic", "workers=5", "epochs=4", "optimizer.window=2", "evaluate.points=2"]
+
+
+@pytest.fixture
+def chains(monkeypatch):
+    """Let short runs take chains of few windows; return the lengths of those taken."""
+    lengths, take = [], Pool.chain
+    monkeypatch.setattr(sim, "MANY", 1)
+    monkeypatch.setattr(chain, "WINDOWS", 20)
+    monkeypatch.setattr(Pool, "chain", lambda it, turns, *rest: (lengths.append(len(turns)), take(it, turns, *rest))[1])
+    return lengths
+
+
+@pytest.mark.parametrize(
+    "settings",
+    [
+        ["optimizer=adag", *HETEROGENEOUS],
+        thorough(
+            ["optimizer=diloco", "dataset.partition=dirichlet", "schedule=cosine"]
+        ),  # workers end at unequal times
+        thorough(["optimizer=sgp"]),
+        thorough(["optimizer=downpour", *FAILING]),
+        slow(["optimizer=adpsgd", *FAILING]),
+        slow(["optimizer=aeasgd", *FAILING]),
+        slow(["optimizer=zealous", *HETEROGENEOUS]),
+        slow(["optimizer=fedbuff", *HETEROGENEOUS]),
+        slow(["optimizer=scaffold"]),
+        slow(["optimizer=softsync", *HETEROGENEOUS]),
+        slow(["optimizer=dcasgd", "compression=topk"]),
+    ],
+    ids=" ".join,
+)
+def test_chains_give_what_single_windows_give(tmp_path, chains, settings):
+    words = [*LOGISTIC, *settings, f"output={tmp_path}"]
+    single = distopt.run([*words, "launcher.width=1"])
+    assert not chains
+    chained = distopt.run(words)
+    assert max(chains) > 1
+    assert single.status == chained.status == "done"
+    for name in SAME:
+        assert single.commits[name].tolist() == chained.commits[name].tolist(), name
+    for name in CLOSE:
+        np.testing.assert_allclose(single.commits[name], chained.commits[name], rtol=1e-4, atol=1e-6, err_msg=name)
+    np.testing.assert_allclose(single.evals["loss"], chained.evals["loss"], rtol=1e-4)
+    assert single.events.equals(chained.events)
+
+
+@pytest.mark.thorough
+def test_checkpoints_change_no_bit_and_resume_with_chains(chains, monkeypatch):
+    words = ["optimizer=downpour", *BOOTH, *FAILING, "workers=5", "launcher.width=null"]
+    plain = train([*words, "checkpoint.every=null"])
+    commits, evals, taken, outcome = train(words)
+    assert (commits, evals) == plain[:2]
+    assert len(taken) > 1
+    monkeypatch.setattr(sim, "MANY", 10**9)  # the checkpoint decides, not what a new run would choose
+    for rows, _, start in taken[:-1]:
+        chains.clear()
+        resumed = train(words, start)
+        assert chains
+        assert resumed[0] == commits[rows:]
+        np.testing.assert_equal(resumed[3].center, outcome.center)
+
+
+def test_a_diverging_chain_ends_where_single_windows_do(tmp_path, chains):
+    words = ["launcher=sim", "workers=8", "model=rosenbrock", "dataset=none", "optimizer=downpour", "local=sgd"]
+    words += ["local.learning_rate=0.0008", "optimizer.window=1", "stop.updates=1000", f"output={tmp_path}"]
+    chained, single = distopt.run(words), distopt.run([*words, "launcher.width=1"])
+    assert chains
+    assert chained.status == single.status == "diverged"
+    assert len(chained.commits) == len(single.commits) > 1
+    with np.load(chained.folder / "model.npz") as model:
+        assert np.isfinite(model["x"]).all()
+
+
+@pytest.mark.parametrize(
+    ("settings", "expected"),
+    [
+        ([], True),
+        (["steps=null", "epochs=null", "stop.seconds=5"], True),
+        (["steps=100"], False),
+        (["workers=3", "steps=10000"], False),
+        (["optimizer.window=17", "steps=10000"], False),
+        (["launcher.width=16"], False),
+        (["optimizer=ssp"], False),
+        (["model=mlp", "model.hidden=[1000,1000]"], False),
+    ],
+    ids=str,
+)
+def test_only_long_runs_of_cheap_windows_take_chains(settings, expected):
+    given = ["launcher=sim", "model=logistic", "optimizer=downpour", "workers=8", "optimizer.window=1", "steps=1000"]
+    config = compose(list({word.partition("=")[0]: word for word in [*given, *settings]}.values()))
+    assert sim.chained(build(validate(config))) is expected
+    assert is_small(config) or not expected  # a sweep gives such runs a process per core
+
+
+def test_several_windows_at_once_are_those_taken_one_by_one():
+    experiment = build(validate(compose([*LOGISTIC, "schedule=cosine"])))
+    one, many, steps = Itinerary(experiment, 3), Itinerary(experiment, 3), np.array([2, 1, 2, 2], np.int32)
+    for _ in range(2):
+        stacked = jax.tree.map(lambda *leaves: np.array(leaves), *[one.next(each) for each in steps.tolist()])
+        np.testing.assert_equal(many.several(steps), stacked)
+        assert many.save() == one.save()

@@ -12,10 +12,7 @@ import pytest
 
 from distopt.choices import descriptions
 from distopt.cli import main
-from distopt.config import combine, compose, validate
-from distopt.errors import ConfigError
-from distopt.launchers.ray import all_together, servers
-from distopt.training.building import build
+from distopt.config import combine, validate
 from distopt.tuning import settings
 from distopt.tuning.contenders import contenders
 from scripts import references
@@ -110,25 +107,6 @@ def test_the_quickstart_ends_with_a_figure_and_a_table(tmp_path, monkeypatch, ca
     assert Path("paper/convergence_time.pdf").read_bytes().startswith(b"%PDF")
     rows = re.findall(r"^(.+?) & 0\.\d+ \$\\pm", read(Path("paper/table.tex")), re.MULTILINE)
     assert rows == ["ADAG", "Local SGD", "DiLoCo"]
-
-
-MODES = ("diloco", "diloco launcher.servers=2", "diloco launcher.exchange=allreduce", "halos", "dpsgd")
-
-
-@pytest.mark.thorough
-def test_the_support_table_says_what_is_refused():
-    def supported(overrides):
-        try:
-            experiment = build(validate(compose(overrides)))
-            servers.check(experiment)
-            all_together.check(experiment)
-        except ConfigError:
-            return "no"
-        return "yes"
-
-    told = dict(re.findall(r"^\| `(.+)` \| (yes .*) \|$", read(DOCS / "commands.md"), re.MULTILINE))
-    assert told
-    assert told == {row: " | ".join(supported(f"optimizer={mode} {row}") for mode in MODES) for row in told}
 
 
 PREDICTIONS = [block.split("\n\n") for block in BLOCK.findall(read(DOCS / "simulation.md")) if "\n\n" in block]

@@ -14,7 +14,7 @@ from distopt import cli
 from distopt.config import combine, compose, validate
 from distopt.config.overrides import nearest
 from distopt.errors import ConfigError, DistoptError
-from distopt.launchers.ray import nodes
+from distopt.launchers.ray.hosts import nodes
 from distopt.settings import flat
 
 KEYS = list(flat(validate(compose(["launcher=sim"]))))

@@ -2,4 +2,6 @@
 # @alias simulation, simulated
 name: sim
 width: null  # windows per vectorized batch; null: by the model's size
+servers: 1  # the same as cluster.server.count
+exchange: server  # allreduce is the same as cluster.network.collective=ring
 devices_per_worker: 1  # over which each worker's replica lies: GPUs, or virtual CPU devices; see model.sharding

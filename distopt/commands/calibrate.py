@@ -51,7 +51,7 @@ def _check(real: "Run") -> None:
     launcher = real.config.get("launcher", {}).get("name")
     if launcher != "ray":
         raise ResultsError(f"{real.folder}: is a run with launcher={launcher}; only launcher=ray measures real times")
-    if real.config["launcher"].get("exchange") == "allreduce":
+    if real.all_reduced:
         raise ResultsError(
             f"{real.folder}: its workers had no server to calibrate; repeat it with launcher.exchange=server"
         )

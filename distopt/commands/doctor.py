@@ -59,7 +59,7 @@ def _network(args: argparse.Namespace) -> int:
 
     from distopt.cluster.files import write
     from distopt.cluster.links import Link
-    from distopt.launchers.ray.network import measure
+    from distopt.launchers.ray.hosts.network import measure
     from distopt.report.table import plain
 
     if args.address and args.processes:

@@ -27,27 +27,23 @@ def main(args: argparse.Namespace) -> int:
     """Print the prediction."""
     import json
 
+    from distopt import modes
     from distopt.cluster import Cluster, predict
     from distopt.config import compose, recorded, validate
     from distopt.launchers.memory import memory
-    from distopt.launchers.ray import servers
     from distopt.launchers.workload import experiment_from_config, workload
-    from distopt.training import devices, statistics
+    from distopt.training import devices, statistics, suitability
     from distopt.windows import Judged
 
     config = validate(recorded(args.overrides) or compose(args.overrides, args.config_dir))
-    cluster = Cluster.from_settings(config["cluster"])
+    cluster = Cluster.from_settings(modes.cluster_settings(config))
     experiment = experiment_from_config(config, args.samples, args.parameters)
-    if (count := config["launcher"].get("servers", 1)) > 1:
-        servers.check(experiment)
-        cluster = cluster._replace(servers=max(cluster.servers, count))
+    if config["launcher"].get("servers", 1) > 1:
+        suitability.check(experiment)
     load = workload(experiment)
     stop = config["stop"]
     if any(stop[key] is not None for key in ("accuracy", "loss", "target")):
         print("stop.accuracy, stop.loss and stop.target need training and are left out", file=sys.stderr)
-    if experiment.together:
-        other = "cluster.network.collective=ring or another pattern"
-        print(f"launcher.exchange=allreduce: predicted with a server; set {other} for what it takes", file=sys.stderr)
     if isinstance(load.until, Judged):
         print("training decides when windows end: predicted with full ones, of optimizer.window steps", file=sys.stderr)
     if (which := statistics.chosen(config)) != "recompute":

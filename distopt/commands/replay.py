@@ -106,7 +106,7 @@ def _compare(recorded: "Run", replayed: "Run", pairs: "list[tuple[np.ndarray, np
     devices = [_devices(run) for run in (recorded, replayed)]
     launcher = recorded.config["launcher"]
     together = recorded.info.get("vectorized", launcher["name"] == "sim")  # runs of earlier versions do not tell
-    reordered = together or launcher.get("exchange") == "allreduce" or devices[0] - {"cpu"}
+    reordered = together or recorded.all_reduced or devices[0] - {"cpu"}
     upgraded = recorded.info.get("code") != replayed.info["code"]
     upgraded |= any("previous" in entry for entry in recorded.info.get("resumed", []))
     tolerance = most if most is not None else ROUNDED if reordered or upgraded else 0

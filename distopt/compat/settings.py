@@ -39,6 +39,7 @@ OF: dict[tuple[str, str | None], dict[str, Any]] = {  # by group, and by name in
         "server": {"count": 1},
     },
     ("launcher", None): {"devices_per_worker": 1},
+    ("launcher", "sim"): {"servers": 1, "exchange": "server"},
     ("launcher", "ray"): {**SERVERS, "on_worker_loss": "fail", "chaos": None},
     ("stop", None): {"metric": None, "target": None, "hold": None, "deadline": None},
     ("optimizer", "adag"): {"form": "weight", "placement": "server"},

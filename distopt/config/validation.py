@@ -12,7 +12,7 @@ from distopt.compat.settings import completed
 from distopt.config.overrides import GROUPS, unknown
 from distopt.errors import ConfigError, listed
 from distopt.files.untrusted import reason
-from distopt.launchers.ray import faults
+from distopt.launchers.ray.transport import faults
 from distopt.settings import (
     FLAG,
     PATH,

@@ -8,9 +8,9 @@ from typing import Any, NamedTuple
 
 import jax
 
-from distopt.launchers.ray import local_state
-from distopt.launchers.ray.peers import Places
-from distopt.launchers.ray.shared_memory import Wire, room
+from distopt.launchers.ray.control import local_state
+from distopt.launchers.ray.modes.gossip.peers import Places
+from distopt.launchers.ray.transport.shared_memory import Wire, room
 from distopt.synchrony import Synchrony
 from distopt.training.devices import partition
 from distopt.training.experiment import Experiment
@@ -33,7 +33,7 @@ class Memory(NamedTuple):
 def memory(experiment: Experiment, servers: int = 1, nodes: int = 1) -> Memory:
     """Return the memory of a run whose workers and servers are dealt evenly to nodes."""
     layout, workers = shapes(experiment), experiment.workers
-    if experiment.config["cluster"]["network"]["collective"] != "server":
+    if experiment.mode == "allreduce":
         worker = _worker(experiment, layout, 0)
         worker["rule"] += _state(experiment, layout)
         return Memory({"worker": worker}, ceil(workers / nodes) * sum(worker.values()))

@@ -6,7 +6,7 @@ from typing import Any
 import jax
 import jax.numpy as jnp
 
-from distopt import datasets, local, models, optimizers
+from distopt import datasets, local, models, modes, optimizers
 from distopt.cluster import Cluster, Regions, Workload
 from distopt.errors import ConfigError
 from distopt.records import LOSS
@@ -14,7 +14,7 @@ from distopt.rules import Params
 from distopt.tasks import Task
 from distopt.training.adding import apart
 from distopt.training.budget import UNLIMITED, divide, steps_of, whole_portions
-from distopt.training.building import peered
+from distopt.training.building import mode_of, peered
 from distopt.training.experiment import Experiment
 from distopt.training.shapes import shapes
 from distopt.training.trial import exchange
@@ -23,13 +23,13 @@ from distopt.trees import tree_bytes
 
 def cluster(experiment: Experiment) -> Cluster:
     """Return the cluster model of an experiment."""
-    return Cluster.from_settings(experiment.config["cluster"])
+    return Cluster.from_settings(modes.cluster_settings(experiment.config))
 
 
 def workload(experiment: Experiment) -> Workload:
     """Return what an experiment asks of a cluster."""
     rules, layout = experiment.optimizer, shapes(experiment)
-    served = experiment.config["cluster"]["network"]["collective"] == "server"
+    served = modes.collective(experiment.config) == "server"
     return Workload(
         workers=experiment.workers,
         window=experiment.window,
@@ -85,6 +85,7 @@ def experiment_from_config(
     dealt = samples is None  # as in a run
     if data is not None and dealt:
         samples = data.samples
+    mode_of(config)
     tx = local.build(config["local"])
     optimizer = optimizers.from_config(config, tx)
     workers = min(config["workers"], optimizer.workers or config["workers"])

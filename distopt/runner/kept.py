@@ -120,6 +120,7 @@ def _info(experiment: Experiment, clock: str) -> dict[str, Any]:
         "seed": experiment.seed,
         "clock": clock,
         "launcher": experiment.config["launcher"]["name"],
+        "mode": experiment.mode,
         "workers": experiment.workers,
         "attackers": [*attackers(experiment.config["attack"], experiment.workers)],
         "parameters": experiment.parameters,

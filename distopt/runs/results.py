@@ -88,6 +88,12 @@ class Run:
         return steps * self.info["step_flops"] / seconds / (sum(rates) / len(rates)) if seconds > 0 else None
 
     @property
+    def all_reduced(self) -> bool:
+        """Whether real workers summed their commits with collectives."""
+        launcher = self.config.get("launcher", {})
+        return launcher.get("name") == "ray" and self.info.get("mode", launcher.get("exchange")) == "allreduce"
+
+    @property
     def finished(self) -> bool:
         """Whether the run finished: `done`, or `stopped` by a criterion of its own."""
         return self.status in FINISHED

@@ -26,6 +26,8 @@ def twice(info: Mapping[str, Any], config: Mapping[str, Any]) -> bool:
     """
     if info.get("peering"):
         return not info["peering"]["meetings"]
+    if "mode" in info and info.get("launcher") != "replay":
+        return bool(info["mode"] == "allreduce")
     key = "cluster.network.collective" if info.get("clock") == "virtual" else "launcher.exchange"
     return bool(flat(config).get(key, "server") != "server")
 

@@ -5,6 +5,7 @@ from typing import Any, NamedTuple
 
 import numpy as np
 
+from distopt import modes
 from distopt.cluster import Cluster, predict
 from distopt.cluster.draws import Workload
 from distopt.cluster.laws import Law
@@ -36,7 +37,7 @@ class Conditions(NamedTuple):
 def conditions(config: Mapping[str, Any]) -> Conditions:
     """Return the conditions of a validated configuration, on its cluster model."""
     workers, size = config["workers"], BYTES * experiment_from_config(config).parameters
-    cluster = Cluster.from_settings(config["cluster"])._replace(start_s=0.0, failure_s=float("inf"))
+    cluster = Cluster.from_settings(modes.cluster_settings(config))._replace(start_s=0.0, failure_s=float("inf"))
     step = Law(cluster.step.seconds)
     equal = cluster._replace(step=step, trace=None, spread=0.0, straggler_chance=0.0, straggler_workers=())
     free = cluster._replace(up=Link(), down=Link(), server=Law(0.0), collective=None, shared=False)

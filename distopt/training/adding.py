@@ -12,7 +12,7 @@ from distopt.errors import ConfigError
 from distopt.files.untrusted import reason
 from distopt.rules import DistributedOptimizer, WhenFree
 from distopt.training.experiment import Experiment
-from distopt.training.scheduling import once, rules_of
+from distopt.training.factories import once, rules_of
 from distopt.training.verification import refutes_mean_only
 
 
@@ -25,12 +25,6 @@ def apart(experiment: Experiment) -> str | None:
         return "its windows end when the server is free, and there is none; choose another optimizer"
     if q == 1:
         return None
-    if experiment.config["attack"]["name"] != "none":
-        return "attacks are applied to single commits at the server; choose attack=none"
-    if rules.carried:
-        return "statistics of the model travel with commits, and are not all-reduced; set model.statistics=recompute"
-    if (rules.worker.sends or "").startswith("encoded"):
-        return "compressed commits cannot be all-reduced; choose compression=none"
     declared = rules.server.mean_only
     try:
         if declared is False or refutes_mean_only(rules, experiment.model.initial[0], q):
@@ -61,5 +55,5 @@ def check(experiment: Experiment) -> None:
     config = experiment.config
     if config["fold"]["name"] == "mean":
         return
-    if words := apart(experiment._replace(optimizer=unwrapped(config), config={**config, "attack": {"name": "none"}})):
+    if words := apart(experiment._replace(optimizer=unwrapped(config))):
         raise ConfigError(f"fold={config['fold']['name']} optimizer={config['optimizer']['name']}: {words}")

@@ -7,7 +7,7 @@ from distopt.errors import ConfigError
 from distopt.optimizers.parts.averaged import averaged
 from distopt.records import AVERAGE, Metric
 from distopt.rules import DistributedOptimizer
-from distopt.training.scheduling import Build, once
+from distopt.training.factories import Build, once
 
 
 def with_average(

@@ -7,19 +7,20 @@ from typing import Any
 import jax
 import optax
 
-from distopt import local, models, optimizers
+from distopt import local, models, modes, optimizers
 from distopt.datasets import Dataset
 from distopt.errors import ConfigError
 from distopt.peering import Peering
 from distopt.rules import DistributedOptimizer, Meetings
 from distopt.tasks.distillation import distilled
 from distopt.tasks.smoothing import smoothed
-from distopt.training import statistics, teacher
+from distopt.training import statistics, support, teacher
 from distopt.training.averaging import with_average
 from distopt.training.budget import divide, whole_portions
 from distopt.training.experiment import Experiment
+from distopt.training.factories import once, rules_of
 from distopt.training.loading import loaded
-from distopt.training.scheduling import follow, once, rules_of
+from distopt.training.scheduling import follow
 from distopt.training.trial import exchange
 from distopt.training.unsuited import unsuited
 
@@ -35,47 +36,60 @@ def build(config: Mapping[str, Any], dataset: Dataset | str | None = "load") -> 
         ConfigError: names, settings, shapes or sizes that do not fit together.
         DataError: data that are missing or damaged.
     """
+    draft = _resolve(config, dataset)
+    _check(draft)
+    return _complete(draft)
+
+
+def mode_of(config: Mapping[str, Any]) -> modes.ModeName:
+    """Return the exchange mode of a configuration; raises ConfigError if it lacks a feature that is asked for."""
+    plain = once(optimizers.build, rules_of(config)["optimizer"], once(local.build, config["local"]), config["workers"])
+    mode = modes.select(config, peers=bool(plain.peers), regions=bool(plain.above))
+    support.require(config, mode)
+    return mode
+
+
+def _resolve(config: Mapping[str, Any], dataset: Dataset | str | None) -> Experiment:
+    """Return the experiment with each group resolved by itself; its inner optimizer follows no schedule yet."""
     problems: list[str] = []
     tx = _attempt(problems, once, local.build, config["local"])
-    optimizer = _attempt(problems, once, optimizers.from_config, rules_of(config), tx or optax.identity())
+    optimizer = None
+    if tx is None or _attempt(problems, mode_of, config):
+        optimizer = _attempt(problems, once, optimizers.from_config, rules_of(config), tx or optax.identity())
     data = _attempt(problems, loaded, config) if isinstance(dataset, str) else dataset
-    if problems:
+    if problems or optimizer is None:
         raise ConfigError(problems)
     given = (data.shape, data.classes, data.kind, data.sparse) if data else (None, None)
     model = _attempt(problems, once, models.build, config["model"], *given)
     if model and config["teacher"] is not None:
         data = _attempt(problems, teacher.bring, data, config["teacher"], config["dataset"], config["trust_code"])
         model = once(distilled, config["distillation"], model, data.kind) if data else None
-    workers = min(config["workers"], optimizer.workers or config["workers"])
+    workers, window = min(config["workers"], optimizer.workers or config["workers"]), config["optimizer"]["window"]
     divided = _attempt(problems, divide, config, data, workers)
-    if model:
-        problems += unsuited(config, data, model, optimizer)
     if problems:
         raise ConfigError(problems)
-    if smoothing := config["label_smoothing"]:
-        model = once(smoothed, model, smoothing)
-    shards, budget = divided
-    experiment = Experiment(
-        config=config,
-        dataset=data,
-        model=model,
-        local=optimizer.local or tx,
-        optimizer=optimizer,
-        workers=workers,
-        window=config["optimizer"]["window"],
-        batch_size=config["batch_size"],
-        seed=config["seed"],
-        shards=shards,
-        budget=whole_portions(budget, optimizer, config["optimizer"]["window"]),
-        peering=peered(config, optimizer, workers),
-    )
-    _check_ends(experiment)
-    method, rules, schedule = follow(config, tx, optimizer, experiment.reach)
-    if schedule is None and rules is not optimizer:
-        _check_replies(rules, experiment)
-    batch = teacher.batch_shapes(data, experiment.batch_size)
-    rules = statistics.carry(config, with_average(config, rules), model, batch)
-    return experiment._replace(local=method, optimizer=rules, schedule=schedule, built=(method, rules, schedule))
+    sizes = workers, window, config["batch_size"], config["seed"], divided[0]
+    budget, peering = whole_portions(divided[1], optimizer, window), peered(config, optimizer, workers)
+    return Experiment(config, data, model, tx, optimizer, *sizes, budget, peering=peering)
+
+
+def _check(draft: Experiment) -> None:
+    """Raise ConfigError if groups do not suit each other."""
+    if problems := unsuited(draft.config, draft.dataset, draft.model, draft.optimizer):
+        raise ConfigError(problems)
+    _check_ends(draft)
+
+
+def _complete(draft: Experiment) -> Experiment:
+    """Return the experiment with label smoothing, its schedule, and the average and statistics that it keeps."""
+    config = draft.config
+    model = once(smoothed, draft.model, config["label_smoothing"]) if config["label_smoothing"] else draft.model
+    method, rules, schedule = follow(config, draft.local, draft.optimizer, draft.reach)
+    if schedule is None and rules is not draft.optimizer:
+        _check_replies(rules, draft)
+    batch = teacher.batch_shapes(draft.dataset, draft.batch_size)
+    built = method, statistics.carry(config, with_average(config, rules), model, batch), schedule
+    return draft._replace(model=model, local=method, optimizer=built[1], schedule=schedule, built=built)
 
 
 def peered(config: Mapping[str, Any], optimizer: DistributedOptimizer, workers: int) -> Peering | None:

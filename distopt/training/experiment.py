@@ -8,6 +8,7 @@ import jax
 import numpy as np
 import optax
 
+from distopt import modes
 from distopt.datasets import Dataset
 from distopt.datasets.dataset import leaves
 from distopt.peering import Peering
@@ -18,8 +19,8 @@ from distopt.tasks import Task
 from distopt.training.averaging import metrics_of
 from distopt.training.budget import UNLIMITED
 from distopt.training.cadence import Cadence
+from distopt.training.factories import anew
 from distopt.training.numbers import Source
-from distopt.training.scheduling import anew
 from distopt.windows import Judged, WhenFree, count, length
 
 RESIDENT = 256 << 20  # bytes of samples in files up to which `dataset.resident=auto` keeps them on the device
@@ -135,7 +136,12 @@ class Experiment(NamedTuple):
     @property
     def together(self) -> bool:
         """Return whether workers on real processes add up their commits among themselves, without a server."""
-        return bool(self.config["launcher"].get("exchange", "server") == "allreduce")
+        return self.mode == "allreduce" and self.config["launcher"]["name"] == "ray"
+
+    @property
+    def mode(self) -> modes.ModeName:
+        """Return how workers exchange."""
+        return modes.select(self.config, peers=bool(self.optimizer.peers), regions=bool(self.optimizer.above))
 
     @property
     def sharding(self) -> str:

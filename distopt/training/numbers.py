@@ -22,7 +22,8 @@ from distopt.schedules import Clock
 from distopt.settings import changed
 from distopt.training import statistics
 from distopt.training.averaging import with_average
-from distopt.training.scheduling import Build, Followed, anew, follow, once, rules_of
+from distopt.training.factories import Build, anew, once, rules_of
+from distopt.training.scheduling import Followed, follow
 from distopt.training.trial import exchange
 
 LAYERS, WIDTH = 3, 4  # of the parameters with which rules are traced

@@ -72,7 +72,7 @@ def inseparable(experiment: Experiment) -> str | None:
         return "its windows end when the server is free, and there are several"
     if rules.synchrony.start_after:
         return "its workers start one after the other from the center, which only one server can give them"
-    if rules.result is not None or rules.average is not None:
+    if rules.result is not None:
         return "it evaluates more than the center"
     layout = shapes(experiment)
     if not all(_alike(tree, layout.params) for tree in (layout.message, layout.reply)):

@@ -16,6 +16,9 @@ from distopt.training.trips import Trip, Trips
 from distopt.training.update import Folded
 from distopt.trees import tree_bytes
 
+#: fields of a `Region` by their names in checkpoints: arrays, and numbers
+SAVED = {"starts": "start", "states": "state", "sent": "sent"}, {"steps": "steps", "sequence": "sequence"}
+
 
 class Programs(NamedTuple):
     """What the server of a region does as a worker of the one above."""
@@ -37,16 +40,70 @@ class Programs(NamedTuple):
         return cls(jax.jit(commit), jax.jit(adopt))
 
 
-def columns(region: int, q: int, sizes: tuple[int, int]) -> dict[str, np.ndarray]:
-    """Return what the q rows of an update tell of its region; the last one has what is exchanged above after it.
+def members_of(optimizer: DistributedOptimizer, workers: int) -> list[list[int]]:
+    """Return the workers of each region."""
+    found: dict[int, list[int]] = {}
+    for worker in range(workers):
+        found.setdefault(optimizer.synchrony.group_of(worker, workers), []).append(worker)
+    return [*found.values()]
+
+
+class Region:
+    """The server of a region as a worker of the global one: the same state machine in every launcher.
 
     Args:
-        region: its number.
-        q: commits of the update.
-        sizes: bytes of the commit of the region's server, and of the reply; 0 if it does not commit.
+        number: of the region.
+        server: its own, at the center that all begin with.
+        above: the global rules.
+        programs: compiled from them.
+        trips: counts its updates.
     """
-    last = np.arange(q) == q - 1
-    return {"region": np.full(q, region), **{name: size * last for name, size in zip(WIDE, sizes, strict=True)}}
+
+    def __init__(self, number: int, server: Server, above: Above, programs: Programs, trips: Trips) -> None:
+        self.number, self.server, self.trips = number, server, trips
+        self._waits, self._programs = above.waits, programs
+        self.start = server.center  # when it last adopted a reply
+        self.state = above.rules.worker.init(server.center)
+        self.sent, _ = trial_commit(above.rules, server.center)  # its last commit
+        self.steps = self.sequence = 0  # updates in that commit, and its number
+        self.held: list[int] = []  # workers that wait for the reply
+
+    def updated(self, applied: Applied) -> tuple[Applied, bool]:
+        """Count an update, and commit if it is time to; return whether it did.
+
+        The update is returned with its region's columns, and without the replies that are held back.
+        """
+        commits = self.trips.updated(self.number, done=not self.server.active)
+        if commits:
+            self.commit()
+        applied, q = self.server.measure(applied), len(applied.deliveries)
+        last = (np.arange(q) == q - 1) * commits  # its row has what is exchanged with the global server
+        wide = {name: last * tree_bytes(tree) for name, tree in zip(WIDE, (self.sent, self.start), strict=True)}
+        applied = applied._replace(measured={**applied.measured, "region": np.full(q, self.number), **wide})
+        if commits and self._waits:
+            self.held, applied = sorted(applied.replies), applied._replace(replies={})
+        return applied, commits
+
+    def commit(self) -> None:
+        """Make a commit of what the region has learnt since it last adopted a reply."""
+        self.steps, self.sequence = self.trips.since[self.number], self.sequence + 1
+        self.sent, self.state = self._programs.commit(self.start, self.server.center, np.int32(self.steps), self.state)
+
+    @property
+    def delivery(self) -> Delivery:
+        """The last commit."""
+        sent, last = (self.number, self.sequence, self.sent, self.steps), not self.server.active
+        return Delivery(*sent, 0, {}, 0.0, 0.0, tree_bytes(self.sent), last)
+
+    def merge(self, reply: Reply) -> dict[int, Reply]:
+        """Adopt the reply to the last commit; return the replies to the workers that waited for it."""
+        server, steps = self.server, np.int32(self.trips.since[self.number])
+        server.center, self.state = self._programs.adopt(reply, self.start, server.center, steps, self.state)
+        self.start, held, self.held = server.center, self.held, []
+        self.trips.merged(self.number)
+        for worker in held:
+            server.replies[worker] = server.pull(worker)
+        return dict.fromkeys(held, server.center)
 
 
 def late(above: Server, since: Sequence[int]) -> list[int]:
@@ -88,23 +145,15 @@ class Regions:
         guarded: bool = False,
     ) -> None:
         assert optimizer.above, "else all workers have the same server"
-        self._rules, groups = optimizer.above, optimizer.synchrony.groups or 1
-        self._region = [optimizer.synchrony.group_of(worker, workers) for worker in range(workers)]
-        members = [[k for k, own in enumerate(self._region) if own == region] for region in range(groups)]
-        self._regions = [Server(optimizer, center, workers, program, guarded=guarded, members=own) for own in members]
-        self._above = Server(self._rules.rules, center, groups, above)
-        self._programs = Programs.of(self._rules)
-        self._trips = Trips(groups, self._rules.period)
-        self._starts = [center] * groups  # each center when its server last adopted a reply
-        self._states = [self._rules.rules.worker.init(center)] * groups
-        message, _ = trial_commit(self._rules.rules, center)
-        self._sent = [message] * groups  # each region's last commit
-        self._replies: list[Reply] = [center] * groups
-        self._steps, self._sequence = [0] * groups, [0] * groups  # updates in that commit, and its number
+        rules, members = optimizer.above, members_of(optimizer, workers)
+        self._trips, programs = Trips(len(members), rules.period), Programs.of(rules)
+        servers = [Server(optimizer, center, workers, program, guarded=guarded, members=own) for own in members]
+        self._regions = [Region(i, server, rules, programs, self._trips) for i, server in enumerate(servers)]
+        self._of = {worker: region for region, own in zip(self._regions, members, strict=True) for worker in own}
+        self._servers, self._above = servers, Server(rules.rules, center, len(members), above)
+        self._replies: list[Reply] = [center] * len(members)
         self._reached: set[int] = set()  # regions under way whose commit has reached the server above
         self._answered: set[int] = set()  # of these, those that it has answered
-        self._held: dict[int, list[int]] = {}  # workers of regions that wait
-        self._bytes = tree_bytes(message), tree_bytes(center)
         self.version = 0
         self._known = 0  # the version of the server above at the last update of a region
 
@@ -116,21 +165,21 @@ class Regions:
     @property
     def pending(self) -> dict[int, Delivery]:
         """Return the commits of workers that wait for their quorum."""
-        return {worker: each for server in self._regions for worker, each in server.pending.items()}
+        return {worker: each for server in self._servers for worker, each in server.pending.items()}
 
     @property
     def refused(self) -> set[int]:
         """Return the workers whose last commit was refused."""
-        return set().union(*(server.refused for server in self._regions))
+        return set().union(*(server.refused for server in self._servers))
 
     def warm_up(self, message: Any) -> None:
         """Compile the updates; changes nothing."""
-        self._regions[0].warm_up(message)  # for regions of all sizes
-        self._above.warm_up(self._sent[0])
+        self._servers[0].warm_up(message)  # for regions of all sizes
+        self._above.warm_up(self._regions[0].sent)
 
     def pull(self, worker: int) -> Params:
         """Note that a worker pulls the center of its region, and return it."""
-        return self._regions[self._region[worker]].pull(worker)
+        return self._of[worker].server.pull(worker)
 
     def deliver(self, delivery: Delivery) -> Applied | None:
         """Take a worker's commit; see `Server.deliver`. Workers of a region that now waits are answered later.
@@ -138,27 +187,15 @@ class Regions:
         Raises:
             ResultsError: its region is waiting, which only an order that was made elsewhere can overlook.
         """
-        region = self._region[delivery.worker]
-        if region in self._held:
+        region = self._of[delivery.worker]
+        if region.held:
             early = f"worker {delivery.worker} commits while the server of its region waits for the global one"
             raise ResultsError(f"launcher.trace: {early}; take the order of a run")
-        server = self._regions[region]
-        applied = server.deliver(delivery)
-        if applied is None:
+        if (applied := region.server.deliver(delivery)) is None:
             return None
         self.version += 1
         self._known = self._above.version
-        commits = self._trips.updated(region, done=not server.active)
-        if commits:
-            self._send(region)
-        applied = server.measure(applied)
-        told = columns(region, len(applied.deliveries), self._bytes if commits else (0, 0))
-        measured = {**applied.measured, **told}
-        applied = applied._replace(version=self.version, before=self._above.center, measured=measured)
-        if commits and self._rules.waits:
-            self._held[region] = sorted(applied.replies)
-            applied = applied._replace(replies={})
-        return applied
+        return region.updated(applied)[0]._replace(version=self.version, before=self._above.center)
 
     def travel(self, trip: Trip) -> Applied | None:
         """Carry out a step of an exchange above; return the replies to workers that have waited for it."""
@@ -167,14 +204,9 @@ class Regions:
             self._reached.add(region)
             self._arrive(region)
             return None
-        server, steps = self._regions[region], np.int32(self._trips.since[region])
-        window = self._starts[region], server.center, steps, self._states[region]
-        server.center, self._states[region] = self._programs.adopt(self._replies[region], *window)
-        self._starts[region] = server.center
-        self._trips.merged(region)
+        replies = self._regions[region].merge(self._replies[region])
         self._reached.discard(region)
         self._answered.discard(region)
-        replies = {worker: server.pull(worker) for worker in self._held.pop(region, ())}
         return Applied(self.version, self._above.center, [], [], None, replies, {}) if replies else None
 
     def coming(self) -> list[Trip]:
@@ -188,78 +220,55 @@ class Regions:
         self._settle()
         for region in late(self._above, self._trips.since):
             self._trips.under_way.add(region)
-            self._send(region)
+            self._regions[region].commit()
         self._settle()
         self.version += self._above.version > self._known
 
     def save(self) -> tuple[dict[str, Any], dict[str, Any]]:
         """Return the state between two updates for `load`: arrays, and numbers that JSON can hold."""
-        servers = [server.save() for server in (*self._regions, self._above)]
-        arrays = {"starts": self._starts, "states": self._states, "sent": self._sent, "replies": self._replies}
-        lists = {"steps": self._steps, "sequence": self._sequence}
-        sets = {"reached": self._reached, "answered": self._answered}
-        return {name: [*each] for name, each in arrays.items()} | {"servers": [tree for tree, _ in servers]}, {
+        servers = [server.save() for server in (*self._servers, self._above)]
+        arrays, lists = ({name: [getattr(r, field) for r in self._regions] for name, field in f.items()} for f in SAVED)
+        return arrays | {"replies": [*self._replies], "servers": [tree for tree, _ in servers]}, lists | {
             "servers": [numbers for _, numbers in servers],
             "trips": self._trips.save(),
             "version": self.version,
             "known": self._known,
-            "held": [[region, *workers] for region, workers in self._held.items()],
-            **{name: [*each] for name, each in lists.items()},
-            **{name: sorted(each) for name, each in sets.items()},
+            "held": [[region.number, *region.held] for region in self._regions if region.held],
+            "reached": sorted(self._reached),
+            "answered": sorted(self._answered),
         }
 
     def load(self, arrays: Mapping[str, Any], numbers: Mapping[str, Any]) -> None:
         """Restore what `save` returned."""
-        for server, tree, told in zip(
-            (*self._regions, self._above), arrays["servers"], numbers["servers"], strict=True
-        ):
-            server.load(tree, told)
-        self._starts, self._states, self._sent, self._replies = (
-            [*arrays[name]] for name in ("starts", "states", "sent", "replies")
-        )
-        self._steps, self._sequence = [*numbers["steps"]], [*numbers["sequence"]]
+        for server, *saved in zip((*self._servers, self._above), arrays["servers"], numbers["servers"], strict=True):
+            server.load(*saved)
+        held = {region: workers for region, *workers in numbers["held"]}
+        for i, region in enumerate(self._regions):
+            region.held = held.get(i, [])
+            for given, fields in zip((arrays, numbers), SAVED, strict=True):
+                vars(region).update({field: given[name][i] for name, field in fields.items()})
+        self._replies = [*arrays["replies"]]
         self._reached, self._answered = set(numbers["reached"]), set(numbers["answered"])
-        self._held = {region: workers for region, *workers in numbers["held"]}
         self._trips.load(numbers["trips"])
         self.version, self._known = numbers["version"], numbers["known"]
-        for region in sorted(self._reached - self._answered):  # they wait for their quorum again
-            self._arrive(region)
+        for number in sorted(self._reached - self._answered):  # they wait for their quorum again
+            self._arrive(number)
 
     def measure(self, applied: Applied) -> Applied:
         """Return an update, which is measured already, or replies that nobody waited for."""
-        return self._regions[0].measure(applied)
+        return self._servers[0].measure(applied)
 
     def rows(self, applied: Applied, time_s: float) -> list[Row]:
         """Return the rows of an update's commits; see `Server.rows`."""
         try:
-            return self._regions[0].rows(applied, time_s)
+            return self._servers[0].rows(applied, time_s)
         except Diverged:
             self.version, self._above.center = applied.version - 1, applied.before
             raise
 
-    def _send(self, region: int) -> None:
-        """Let the server of a region commit."""
-        self._steps[region] = self._trips.since[region]
-        self._sequence[region] += 1
-        window = self._starts[region], self._regions[region].center, np.int32(self._steps[region])
-        self._sent[region], self._states[region] = self._programs.commit(*window, self._states[region])
-
     def _arrive(self, region: int) -> None:
         """Deliver the last commit of a region to the server above."""
-        applied = self._above.deliver(
-            Delivery(
-                worker=region,
-                sequence=self._sequence[region],
-                message=self._sent[region],
-                steps=self._steps[region],
-                samples=0,
-                measured={},
-                compute_s=0.0,
-                exchange_s=0.0,
-                bytes_up=self._bytes[0],
-                last=not self._regions[region].active,
-            )
-        )
+        applied = self._above.deliver(self._regions[region].delivery)
         for each, reply in applied.replies.items() if applied else ():
             self._replies[each] = reply
             self._answered.add(each)

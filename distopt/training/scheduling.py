@@ -1,48 +1,19 @@
 """An optimizer and its local method, made to follow the schedule of a configuration."""
 
-import json
 import math
-from collections.abc import Callable, Hashable, Mapping
+from collections.abc import Mapping
 from typing import Any
 
 import optax
 
-from distopt import local, models, optimizers, plugins, schedules
+from distopt import local, optimizers, schedules
 from distopt.errors import ConfigError
 from distopt.optimizers.parts import scheduled
 from distopt.rules import DistributedOptimizer, Planned
 from distopt.schedules import Schedule
+from distopt.training.factories import Build, once, rules_of
 
 Followed = tuple[optax.GradientTransformation, DistributedOptimizer, Schedule | None]
-
-
-def once(make: Callable[..., Any], *arguments: Any) -> Any:
-    """Call `make` once for equal arguments, so that equal experiments have the same functions and share programs.
-
-    An optimizer or model that was edited since, as in a notebook, is made again.
-    """
-    factory = None
-    if make is optimizers.from_config:
-        factory = optimizers.factory(arguments[0]["optimizer"]["name"])
-    elif make is models.build:
-        factory = plugins.find("models", arguments[0]["name"])
-    settings = [json.dumps(each, sort_keys=True) if isinstance(each, Mapping) else each for each in arguments]
-    key = make, factory, *settings
-    if key not in _built:
-        _built[key] = make(*arguments)
-    return _built[key]
-
-
-_built: dict[Hashable, Any] = {}
-
-
-def anew(make: Callable[..., Any], *arguments: Any) -> Any:
-    """Call `make`: settings that are arguments of a program must not outlive it."""
-    return make(*arguments)
-
-
-Build = Callable[..., Any]
-"""`once` or `anew`."""
 
 
 def follow(
@@ -78,16 +49,6 @@ def follow(
     clock = schedule.clock or ("updates" if at_server else "steps")
     if at_server and clock != "updates":
         raise ConfigError(f"schedule.clock={clock}: {named} takes its steps at the server; set schedule.clock=updates")
-    if optimizer.peers and clock in ("updates", "samples"):
-        raise ConfigError(
-            f"schedule.clock={clock}: {named} is decentralized and has no global step count; set "
-            "schedule.clock=steps or share"
-        )
-    if optimizer.above and clock in ("updates", "samples"):
-        raise ConfigError(
-            f"schedule.clock={clock}: {named} has regional servers and no global step count; set "
-            "schedule.clock=steps or share"
-        )
     if clock == "updates" and not schedule.length and reach["steps"] < math.inf and _by_speed(config, optimizer):
         raise ConfigError(
             f"schedule.clock=updates: {named} gives slower workers shorter windows, so that the number of updates is "
@@ -130,15 +91,3 @@ def _length(schedule: Schedule, clock: str, budget: float) -> float:
     if problems := schedules.unfit(schedule, clock, length, budget):
         raise ConfigError(problems)
     return length
-
-
-def rules_of(config: Mapping[str, Any]) -> dict[str, Any]:
-    """Return the settings that decide the rules.
-
-    The window is none of them, as launchers read it; it only has to be longer than what fragments overlap.
-    """
-    named = ("optimizer", "compression", "fold", "attack", "fragments", "quorum", "diagnostics", "workers")
-    found = {key: config.get(key) for key in named}
-    if not (found["fragments"] or {}).get("overlap"):
-        found["optimizer"] = {**config["optimizer"], "window": 1}
-    return found

@@ -20,7 +20,7 @@ from distopt.files.untrusted import reason
 from distopt.optimizers.parts.carried import carrying
 from distopt.rules import DistributedOptimizer, Evaluated, Params, Statistic
 from distopt.tasks import ModelState, Task
-from distopt.training.scheduling import Build, once
+from distopt.training.factories import Build, once
 from distopt.trees import named, paths
 
 SAMPLES = 1024  # training samples whose statistics are taken
@@ -102,13 +102,6 @@ def carry(config: Mapping[str, Any], optimizer: DistributedOptimizer, task: Task
         norm = "model.norm=batch or " if "norm" in config["model"] else ""
         told = f"model={config['model']['name']} has no running statistics"
         raise ConfigError(f"{asked}: {told}; set {norm}model.statistics=recompute")
-    if optimizer.peers is not None:
-        name = config["optimizer"]["name"]
-        raise ConfigError(f"{asked} optimizer={name}: no server keeps them; set model.statistics=recompute")
-    if optimizer.above is not None:
-        name = config["optimizer"]["name"]
-        told = f"optimizer={name} has a server in each region, and none has the statistics of all"
-        raise ConfigError(f"{asked}: {told}; set model.statistics=recompute")
     if which == "average" and optimizer.result and optimizer.result.members:
         name = config["optimizer"]["name"]
         told = f"optimizer={name} evaluates an ensemble, whose members have their own; set model.statistics=local"

@@ -48,17 +48,11 @@ def unsuited(config: Mapping[str, Any], data: Dataset | None, task: Task, optimi
 
 
 def _unserved(config: Mapping[str, Any], optimizer: DistributedOptimizer) -> list[str]:
-    """Return a problem for each setting that needs a server."""
-    who, problems = f"workers of optimizer={config['optimizer']['name']}", []
-    asked = [f"checkpoint.{key}={value}" for key, value in config["checkpoint"].items() if value is not None]
-    asked += [f"resume={config['resume']}"] if config["resume"] else []
-    if asked and config["launcher"]["name"] == "ray":
-        told = f"{who} have no server whose state could be kept; take launcher=sim, or leave it out"
-        problems.append(f"{asked[0]} launcher=ray: {told}")
-    if optimizer.worker.steps.until is not None or optimizer.worker.pull:
-        told = "with neighbours take whole windows and pull nothing; leave out `Steps.until` and `WorkerRule.pull`"
-        problems.append(f"{who} that exchange {told}")
-    return problems
+    """Return a problem if the rule of a decentralized optimizer needs a server."""
+    if optimizer.worker.steps.until is None and not optimizer.worker.pull:
+        return []
+    told = "with neighbours take whole windows and pull nothing; leave out `Steps.until` and `WorkerRule.pull`"
+    return [f"workers of optimizer={config['optimizer']['name']} that exchange {told}"]
 
 
 def _unsettled(config: Mapping[str, Any], synchrony: Synchrony) -> list[str]:
@@ -69,9 +63,8 @@ def _unsettled(config: Mapping[str, Any], synchrony: Synchrony) -> list[str]:
         given, why = f"fragments.count={config['fragments']['count']}", "late workers wait for the next fragment"
     else:
         return []
-    launcher = {"on_worker_loss": "fail", "servers": 1, "exchange": "server"}
     needed: dict[str, tuple[Any, Any]] = {
-        **{f"launcher.{key}": (config["launcher"].get(key, value), value) for key, value in launcher.items()},
+        "launcher.on_worker_loss": (config["launcher"].get("on_worker_loss", "fail"), "fail"),
         **{f"checkpoint.{key}": (value, None) for key, value in config["checkpoint"].items()},
         "resume": (config["resume"], None),
         "on_bad_commit": (config["on_bad_commit"], "stop"),

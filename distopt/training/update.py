@@ -10,8 +10,8 @@ import jax.numpy as jnp
 from distopt.optimizers.parts import probes
 from distopt.rules import NOBODY, Commits, DistributedOptimizer, Links, Message, Params, State, Update
 from distopt.training import numbers
+from distopt.training.factories import anew
 from distopt.training.numbers import Source
-from distopt.training.scheduling import anew
 from distopt.trees import norms, repeated
 
 

@@ -65,7 +65,7 @@ def _undeclared(experiment: Experiment) -> list[str]:
     config = experiment.config
     needed = {
         "mean_only": experiment.together or config["fold"]["name"] != "mean",
-        "elementwise": config["launcher"].get("servers", 1) > 1,
+        "elementwise": experiment.mode == "shards" and config["launcher"]["name"] == "ray",
     }
     return [
         f"optimizer={config['optimizer']['name']}: the run is correct only if its server rule is {name}, which it does "

@@ -40,7 +40,7 @@ def compute() -> None:
 
 def with_ray(stack: ExitStack) -> None:
     """Start Ray and an actor that does that."""
-    from distopt.launchers.ray import local_cluster
+    from distopt.launchers.ray.hosts import local_cluster
 
     class Actor:
         def work(self) -> None:

@@ -8,7 +8,7 @@ from typing import Any
 
 import numpy as np
 
-from distopt.launchers.ray import local_cluster
+from distopt.launchers.ray.hosts import local_cluster
 from scripts.bench.tools import LIMITED, Line, plain_loop, run
 
 THESIS = ["model=mlp_thesis", "dataset=npz", "batch_size=128", "optimizer.window=10", *LIMITED]

@@ -9,7 +9,7 @@ from typing import Any
 import jax
 import numpy as np
 
-from distopt.launchers.ray.shared_memory import nearby
+from distopt.launchers.ray.transport.shared_memory import nearby
 from distopt.training.flops import product_rate
 from scripts.bench.tools import Line
 from scripts.gpu.sizes import Sizes

@@ -7,7 +7,7 @@ import pytest
 
 from distopt.cluster import Cluster
 from distopt.config import compose, validate
-from distopt.launchers.ray.network import PATTERNS
+from distopt.launchers.ray.hosts.network import PATTERNS
 from scripts.tools.processes import Launched, distopt
 
 pytestmark = pytest.mark.thorough

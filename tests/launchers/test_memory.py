@@ -9,8 +9,8 @@ import pytest
 
 from distopt.config import compose, validate
 from distopt.launchers.memory import memory
-from distopt.launchers.ray.peers import Places
-from distopt.launchers.ray.shared_memory import Slots, Wire
+from distopt.launchers.ray.modes.gossip.peers import Places
+from distopt.launchers.ray.transport.shared_memory import Slots, Wire
 from distopt.launchers.workload import experiment_from_config
 from distopt.training.batches import Itinerary
 from distopt.training.building import build

@@ -9,8 +9,8 @@ import pytest
 from distopt.config import compose, validate
 from distopt.errors import ConfigError
 from distopt.launchers.inprocess.vectorized.run import unsupported
-from distopt.launchers.ray.host import environment
-from distopt.launchers.ray.layout import layout
+from distopt.launchers.ray.hosts.host import environment
+from distopt.launchers.ray.hosts.layout import layout
 from distopt.training import devices
 from distopt.training.devices import partition, split
 from distopt.training.experiment import Experiment

@@ -3,29 +3,15 @@
 from collections.abc import Iterable
 from typing import Any
 
-from distopt.launchers.ray import versions
-from distopt.launchers.ray.host import (
-    CoordinatorHost,
-    EvaluatorHost,
-    Host,
-    RegionHost,
-    RegistryHost,
-    ServerHost,
-    WorkerHost,
-    environment,
-    packed,
-)
-from distopt.launchers.ray.layout import Layout
+from distopt.launchers.ray.control.client import Client
+from distopt.launchers.ray.control.mode import ServerSpec
+from distopt.launchers.ray.hosts import versions
+from distopt.launchers.ray.hosts.host import EvaluatorHost, Host, WorkerHost, environment, packed
+from distopt.launchers.ray.hosts.layout import Layout
 from distopt.runs.provenance import cores
 from distopt.training.experiment import Experiment
 
-SERVER = "distopt.launchers.ray.server_actor:ParameterServer"
-FIRST_SHARD = "distopt.launchers.ray.shard_actor:FirstShard"
-SHARD = "distopt.launchers.ray.shard_actor:FurtherShard"
-ABOVE = "distopt.launchers.ray.above_actor:ServerAbove"
-REGION = "distopt.launchers.ray.region_actor:RegionServer"
-COORDINATOR = "distopt.launchers.ray.coordinator:Coordinator"
-REGISTRY = "distopt.launchers.ray.registry:Registry"
+SERVER = "distopt.launchers.ray.control.controller:Controller"
 WORKER = "distopt.launchers.ray.worker_actor:WorkerGroup"
 NO_RETRIES = {"max_restarts": 0, "max_task_retries": 0}  # a retried call would apply a commit twice; see `exchange`
 
@@ -33,12 +19,12 @@ NO_RETRIES = {"max_restarts": 0, "max_task_retries": 0}  # a retried call would 
 class Actors:
     """Makes the actors of a run."""
 
-    def __init__(self, ray: Any, experiment: Experiment, layout: Layout) -> None:
+    def __init__(self, ray: Any, experiment: Experiment, layout: Layout, client: type[Client]) -> None:
         from ray.util.placement_group import placement_group
 
         self._ray = ray
         self._experiment = experiment
-        self._layout = layout
+        self._layout, self._client = layout, client
         self._first: Any = None  # the first server
         self._data = ray.put(experiment.dataset)
         bundle = {"CPU": layout.cpus} | ({"GPU": layout.gpus} if layout.gpus else {})
@@ -67,29 +53,13 @@ class Actors:
         finally:
             cloudpickle.unregister_pickle_by_value(versions)
 
-    def server(self, node: str, epoch: int, part: int = 0) -> Any:
-        """Create the server, or that of a part of the parameters or of a region, on a node and on no other.
-
-        Ray pays no heed to a mere wish of an actor without cores.
-        """
-        n, budget = self._experiment.workers, self._experiment.budget.tolist()
-        calls = 4 * n + 8  # at a time: a commit may wait for its quorum, and be sent again meanwhile
-        options = {"max_concurrency": calls, "scheduling_strategy": _on(node)}
-        which: tuple[Any, ...] = ()
-        host: type[Host] = ServerHost
-        target = SERVER
-        if self._experiment.peering:
-            host, target = RegistryHost, REGISTRY
-        elif self._experiment.together:
-            host, target = CoordinatorHost, COORDINATOR
-        elif self._experiment.optimizer.above:
-            target = ABOVE
-            if part:
-                host, target, which = RegionHost, REGION, (part - 1, self._first)
-        elif (count := self._experiment.config["launcher"]["servers"]) > 1:
-            target, which = (SHARD if part else FIRST_SHARD), (part, count)
-        server = self._actor(host, target, *which, self._experiment.source, n, budget, epoch, **options)
-        self._first = self._first if part else server
+    def server(self, spec: ServerSpec, epoch: int) -> Any:
+        """Create a server-side actor on its node and on no other: Ray ignores a mere wish of an actor without cores."""
+        run = self._experiment
+        calls = 4 * run.workers + 8  # at a time: a commit may wait for its quorum, and be sent again meanwhile
+        options: dict[str, Any] = {"max_concurrency": calls, "scheduling_strategy": _on(spec.node)}
+        server = self._actor(spec.host, SERVER, spec.backend, run.source, run.budget.tolist(), epoch, **options)
+        self._first = self._first or server
         return server
 
     def worker(self, hosted: list[int]) -> Any:
@@ -106,8 +76,8 @@ class Actors:
 
     def _group(self, host: type[Host], hosted: list[int], **options: Any) -> Any:
         options["devices"] = self._experiment.devices
-        meeting = [self._first] if self._experiment.together and hosted else []
-        return self._actor(host, WORKER, self._experiment.config, self._data, hosted, *meeting, **options)
+        given = self._client, self._experiment.config, self._data, hosted, self._first
+        return self._actor(host, WORKER, *given, **options)
 
     def _actor(
         self,

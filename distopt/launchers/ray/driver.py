@@ -7,16 +7,17 @@ from contextlib import suppress
 from typing import Any
 
 from distopt.errors import DistoptError
-from distopt.launchers.ray import local_state
 from distopt.launchers.ray.actors import Actors
-from distopt.launchers.ray.calls import POLL_S, Calls, Lost, call_all
+from distopt.launchers.ray.control import local_state
+from distopt.launchers.ray.control.controller import Report
 from distopt.launchers.ray.evaluation import Evaluation
-from distopt.launchers.ray.exchange import Reach
-from distopt.launchers.ray.layout import layout, unlike
-from distopt.launchers.ray.liveness import Attendance, Group
-from distopt.launchers.ray.placement import Placement, require_room, server_nodes
-from distopt.launchers.ray.servers import Servers
-from distopt.launchers.ray.versions import difference, installed
+from distopt.launchers.ray.hosts.calls import POLL_S, Calls, Lost, call_all
+from distopt.launchers.ray.hosts.layout import layout, unlike
+from distopt.launchers.ray.hosts.liveness import Attendance, Group
+from distopt.launchers.ray.hosts.placement import Placement, require_room
+from distopt.launchers.ray.hosts.versions import difference, installed
+from distopt.launchers.ray.modes import MODES
+from distopt.launchers.ray.transport.channel import Endpoint
 from distopt.records import Interrupted, News, Watch
 from distopt.runs.checkpoints import Due, wanted
 from distopt.training.experiment import Experiment
@@ -30,7 +31,7 @@ REPLACEMENTS = 3  # of a worker in a row without a commit: after these, the next
 SIGNALLED = "interrupted", "stopped by a signal"
 
 
-class Crew:
+class Driver:
     """The actors of one run, seen from the driver."""
 
     def __init__(
@@ -47,8 +48,8 @@ class Crew:
         self._on_loss = experiment.config["launcher"]["on_worker_loss"]
         self._actors: Any = None
         self._workers: list[Any] = []
-        self._server: Any = None
-        self._servers: Any = None
+        self._mode = MODES[experiment.mode](experiment, calls.ask)
+        self.lost = False  # whether a server is gone
         self._evaluation: Any = None
         self.warnings: list[str] = []  # of what shows only once the actors are there
         self._rows = self._events = self._version = 0
@@ -64,11 +65,11 @@ class Crew:
             Stopped: the user interrupted.
         """
         self._due = Due(self._experiment.config["checkpoint"], self.checkpoint.update if self.checkpoint else 0)
-        servers, nodes = self._create()
+        nodes = self._create()
         self._watch.enter("compile")
-        center = self._prepare(servers, nodes)
+        center = self._prepare(nodes)
         self._watch.enter("train")  # the server's clock starts with this call: no commit may be later than training
-        self._wait(call_all(servers, "start", center, self._experiment.cadence(), self.checkpoint))
+        self._wait(call_all(self._mode.actors, "start", center, self._experiment.cadence(), self.checkpoint))
         if self.checkpoint and self.checkpoint.numbers["evaluated"] == self.checkpoint.update:
             # The server's first snapshot was evaluated before the checkpoint.
             self._evaluation.done, self._evaluation.last = 1, self.checkpoint.update
@@ -76,58 +77,49 @@ class Crew:
         for worker, hosted in zip(self._workers, self.layout.hosted, strict=True):
             self._attendance.enter(Group(worker, hosted, ("train",)))
 
-    def _create(self) -> tuple[list[Any], list[str]]:
-        """Create the actors where they promise to be; return the servers, and their nodes."""
+    def _create(self) -> list[str]:
+        """Create the actors where they promise to be; return the servers' nodes."""
         experiment = self._experiment
         resources = self._ray.cluster_resources()
         self.layout = layout(experiment, resources.get("CPU", 0), resources.get("GPU", 0))
         strategy = experiment.config["launcher"]["placement"]
         require_room(strategy, self.layout, self._ray.nodes())
-        self._actors = Actors(self._ray, experiment, self.layout)
+        self._actors = Actors(self._ray, experiment, self.layout, self._mode.client)
         self._wait(self._actors.reserved(), "free resources on the cluster")
         here, nodes = self._ray.get_runtime_context().get_node_id(), self._actors.nodes()
-        homes = server_nodes(experiment, self.layout, nodes, here, self._ray.nodes())
-        self._compare({*nodes, *homes} - {here})
-        servers = [self._actors.server(node, self._epoch, i) for i, node in enumerate(homes)]
-        self._server = servers[0]  # None once it is lost
-        self._servers = Servers(servers, self._ask, experiment)
+        homes = [node for node, hosted in zip(nodes, self.layout.hosted, strict=True) for _ in hosted]
+        specs = self._mode.servers(here, homes, [node["NodeID"] for node in self._ray.nodes() if node["Alive"]])
+        self._compare({*nodes, *(spec.node for spec in specs)} - {here})
+        self._mode.actors = [self._actors.server(spec, self._epoch) for spec in specs]
         self._workers = [self._actors.worker(hosted) for hosted in self.layout.hosted]
         targets = Targets(experiment)
         meanwhile = bool(targets) or wanted(experiment.config)  # needed during training
-        self._evaluation = Evaluation(
-            self._ray, self._actors, self._servers, self._ask, targets, meanwhile, self._timeout
-        )
-        opened = self._wait(call_all(servers, "open"), "the server to start on the driver's node")
+        self._evaluation = Evaluation(self._ray, self._actors, self._mode, targets, meanwhile, self._timeout)
+        opened = self._wait(call_all(self._mode.actors, "open"), "the server to start on the driver's node")
         where = self._wait(call_all(self._workers, "ping"))
         self._placement = Placement(strategy, here, opened[0], [node for node, _ in where], opened[1:])
         self._placement.check()
         if self.layout.gpus:
             kinds = self._wait(call_all(self._workers, "device"))
             self.warnings = unlike(self.layout.hosted, kinds)
-        return servers, opened
+        return opened
 
-    def _prepare(self, servers: list[Any], nodes: list[str]) -> Any:
+    def _prepare(self, nodes: list[str]) -> Any:
         """Let the actors compile, and connect them; return a reference to the initial center."""
-        experiment = self._experiment
-        paths = self._wait(
-            [
-                *call_all(servers, "prepare", shapes(experiment), local_state.layout(experiment)),
-                *call_all(self._workers, "prepare", self._server, self._epoch),
-            ]
-        )[: len(servers)]
+        experiment, servers = self._experiment, self._mode.actors
+        preparing = call_all(servers, "prepare", shapes(experiment), local_state.layout(experiment))
+        paths = self._wait([*preparing, *call_all(self._workers, "prepare", servers, self._epoch)])[: len(servers)]
         center = self._workers[0].call.remote("initial")
         if isinstance(experiment.optimizer.worker.steps.until, Planned):
             speeds = self.checkpoint.numbers["speeds"] if self.checkpoint else self._speeds()
             experiment = self._experiment = experiment._replace(speeds=tuple(speeds))
-        afar = not experiment.peering and {*self._placement.workers, *nodes} != {self._placement.driver}
-        doors = self._wait(call_all(servers, "door")) if afar else [None] * len(servers)
-        reaches = [Reach(*each) for each in zip(servers, paths, nodes, doors, strict=True)]
-        self._wait(call_all(self._workers, "attach", reaches, experiment.speeds))
-        if afar:
-            for worker in self._workers:  # one after the other: each alone on the lines
-                self._wait(worker.call.remote("probe"))
-        if len(servers) > 1:
-            self._wait(self._server.call.remote("meet", servers[1:]))
+        afar = {*self._placement.workers, *nodes} != {self._placement.driver}
+        addresses = self._wait(call_all(servers, "backend.listen")) if afar else [None] * len(servers)
+        endpoints = [Endpoint(*each) for each in zip(nodes, paths, addresses, strict=True)]
+        self._wait(call_all(self._workers, "attach", endpoints, experiment.speeds))
+        for worker in self._workers if afar else ():  # one after the other: each alone on the lines
+            self._wait(worker.call.remote("client.probe"))
+        self._wait(call_all(servers, "backend.meet", servers))
         return center
 
     def _compare(self, nodes: Collection[str]) -> None:
@@ -159,35 +151,28 @@ class Crew:
                 for group, reason, own in self._attendance.look(POLL_S):
                     if problem := self._lose(group, reason, own):
                         failure = failure or problem
-                        self._ask(self._server, "end", "failed", failure)
+                        self._mode.first("end", "failed", failure)
                         patience = min(patience, time.monotonic() + SETTLE_S)
-                if self._experiment.together and time.monotonic() > patience:
+                if self._mode.deadlocks and time.monotonic() > patience:
                     self._attendance.dismiss()  # they may wait for each other: some have noticed the loss, others not
                 if self._interrupted():
-                    self._ask(self._server, "end", *SIGNALLED)
+                    self._mode.first("end", *SIGNALLED)
                 yield self._news()
                 if self._due(self._version, stopping=self._ended == SIGNALLED):
                     yield self._take_checkpoint()
-            if self._experiment.optimizer.above:  # the servers of regions exchange a little longer than workers
-                self._ask(self._server, "settle")
+            until, settled = time.monotonic() + SETTLE_S, False
+            while not settled:  # servers may exchange a little longer than workers
+                settled = self._mode.settled() or bool(failure) or time.monotonic() > until
                 yield self._news()
-            until = time.monotonic() + SETTLE_S
-            while not (failure or self._servers.settled) and time.monotonic() < until:
-                time.sleep(POLL_S)  # parts of the last commits are still on their way
-                yield self._news()
+                time.sleep(0 if settled else POLL_S)
         except Lost as error:
-            self._server = None  # this is the cause, whatever failures workers reported
+            self.lost = True  # this is the cause, whatever failures workers reported
             return "failed", f"the parameter server failed: {error}"
         return ("failed", failure) if failure else (self._ended or ("done", None))
 
-    @property
-    def lost(self) -> bool:
-        """Return whether the server is gone."""
-        return self._server is None
-
     def _take_checkpoint(self) -> News:
-        told, checkpoint = self._ask(self._server, "checkpoint", self._rows, self._events)
-        news, self._checkpointed = self._news(told), told[2]
+        told, checkpoint = self._mode.first("checkpoint", self._rows, self._events)
+        news, self._checkpointed = self._news(told), told.snapshots
         more = {
             "evaluated": self._evaluation.last,
             "seconds": self._watch.spent(),
@@ -197,21 +182,20 @@ class Crew:
         self._due.taken(checkpoint.update)
         return news._replace(checkpoint=self.checkpoint)
 
-    def _news(self, told: Any = None) -> News:
-        told = told or self._ask(self._server, "news", self._rows, self._events)
-        rows, events, snapshots, self._ended = told
-        self._version = rows[-1]["update"] if rows else self._version
-        self._rows += len(rows)
-        self._events += len(events)
-        for row in rows:
+    def _news(self, report: Report | None = None) -> News:
+        report = report or self._mode.news(self._rows, self._events)
+        self._version, self._ended = report.commits[-1]["update"] if report.commits else self._version, report.ended
+        self._rows += len(report.commits)
+        self._events += len(report.events)
+        for row in report.commits:
             self._replacements.pop(row["worker"], None)
-        rows, snapshots = self._servers.complete(rows, snapshots)
-        return News(rows, self._evaluation.follow(snapshots, self._interrupted), events=events)
+        report = self._mode.complete(report)
+        return News(report.commits, self._evaluation.follow(report.snapshots, self._interrupted), events=report.events)
 
     def _lose(self, group: Group, reason: str, own: bool) -> str | None:
         """Apply `launcher.on_worker_loss` to a lost group; return why the run cannot continue, or None."""
         self._workers.remove(group.actor)
-        leaves_work = self._ask(self._server, "lose", group.hosted, group.incarnation, reason)
+        leaves_work = self._mode.lose(group.hosted, group.incarnation, reason)
         if not (own or leaves_work):
             return None
         if own or self._on_loss == "fail":
@@ -228,7 +212,7 @@ class Crew:
         self._replacements |= dict.fromkeys(group.hosted, again + 1)
         actor = self._actors.worker(group.hosted)
         incarnation = group.incarnation + 1
-        call = ("replace", self._server, self._epoch, incarnation, self._experiment.speeds)
+        call = ("replace", self._mode.actors, self._epoch, incarnation, self._experiment.speeds)
         self._workers.append(actor)
         self._attendance.enter(Group(actor, group.hosted, call, incarnation))
         return None
@@ -239,7 +223,7 @@ class Crew:
         Raises:
             Lost: no actor can evaluate, or the server is lost meanwhile.
         """
-        for news in self._evaluation.finish(self._workers) if self._server is not None else ():
+        for news in () if self.lost else self._evaluation.finish(self._workers):
             yield news
             if self.checkpoint and self._evaluation.done == self._checkpointed:
                 # It was saved ahead of these evaluations, which a resume would otherwise undo.
@@ -248,18 +232,14 @@ class Crew:
 
     def center(self) -> dict[str, Any] | None:
         """Return the final center by name; None if it was lost with the server."""
-        if self._server is None:
-            return None
-        try:
-            self._servers.close()
-            return kept(self._servers.final())
-        except Lost:
-            return None
+        with suppress(Lost):
+            return None if self.lost else kept(self._mode.final())
+        return None
 
     def details(self) -> dict[str, Any]:
         """Return what `run.json` says about the actors that are alive."""
         told = []
-        for actor in (*self._workers, *([self._server] if self._server is not None else [])):
+        for actor in (*self._workers, *([] if self.lost else self._mode.actors[:1])):
             with suppress(Lost):
                 told.append(self._ask(actor, "describe"))
         actors = [found for found in told if "workers" in found]
@@ -284,7 +264,7 @@ class Crew:
     def dismiss(self) -> None:
         """End every actor and free their places."""
         evaluator = self._evaluation.actor if self._evaluation else None
-        for actor in [*self._workers, evaluator, *(self._servers.actors if self._servers else [])]:
+        for actor in [*self._workers, evaluator, *self._mode.actors]:
             if actor is not None:
                 self._ray.kill(actor)
         if self._actors is not None:

@@ -1,11 +1,11 @@
 """Evaluations of the center on Ray actors, seen from the driver: during training if wanted, the rest after it."""
 
-from collections.abc import Callable, Generator, Iterator, Sequence
+from collections.abc import Generator, Iterator, Sequence
 from typing import Any
 
 from distopt.launchers.ray.actors import Actors
-from distopt.launchers.ray.calls import Lost, Stopped
-from distopt.launchers.ray.servers import Servers
+from distopt.launchers.ray.control.mode import Mode
+from distopt.launchers.ray.hosts.calls import Lost, Stopped
 from distopt.records import Interrupted, News
 from distopt.training.targets import Targets
 
@@ -18,30 +18,19 @@ class Evaluation:
     Args:
         ray: the module.
         actors: makes evaluators.
-        servers: that have the snapshots.
-        ask: calls a method of an actor; raises Lost.
+        mode: whose actors have the snapshots.
         targets: that end training.
         meanwhile: evaluate during training.
         timeout: seconds in which servers hand out a snapshot.
     """
 
-    def __init__(
-        self,
-        ray: Any,
-        actors: Actors,
-        servers: Servers,
-        ask: Callable[..., Any],
-        targets: Targets,
-        meanwhile: bool,
-        timeout: float,
-    ) -> None:
+    def __init__(self, ray: Any, actors: Actors, mode: Mode, targets: Targets, meanwhile: bool, timeout: float) -> None:
         self.done = 0  # snapshots evaluated
         self.last = -1  # the update of the latest of them
         self.actor = actors.evaluator() if meanwhile else None
         self._ray = ray
         self._actors = actors
-        self._servers, self._server = servers, servers.actors[0]
-        self._ask = ask
+        self._mode = mode
         self._targets = targets
         self._lost, self._timeout = 0, timeout  # evaluators lost in a row
 
@@ -60,13 +49,13 @@ class Evaluation:
             except Stopped:
                 break
             except Lost as error:
-                self._ask(self._server, "open")  # raises Lost if the server is gone
+                self._mode.first("open")  # raises Lost if the server is gone
                 self._replace(error)
                 continue
             self._lost = 0
             found += rows
             if reason := self._targets.ends(rows):
-                self._ask(self._server, "end", "stopped", reason)
+                self._mode.first("end", "stopped", reason)
         return found
 
     def finish(self, workers: Sequence[Any]) -> Generator[News, None, None]:
@@ -75,7 +64,7 @@ class Evaluation:
         Raises:
             Lost: no actor can, not even a new one; or the server is gone.
         """
-        snapshots = self._servers.close()
+        snapshots = self._mode.close()
         candidates = self._candidates(workers)
         actor = next(candidates)
         while self.done < snapshots:
@@ -88,10 +77,10 @@ class Evaluation:
 
     def _next(self, actor: Any, interrupted: Interrupted = lambda: False) -> list[dict[str, Any]]:
         """Evaluate the next snapshot on an actor; raises Stopped if the run is interrupted first."""
-        parts = self._servers.snapshot(self.done)
+        parts = self._mode.snapshot(self.done)
         if self._ray.wait(parts, num_returns=len(parts), timeout=self._timeout)[1]:
             raise Lost(f"the server was silent for launcher.timeout={self._timeout:g} seconds")
-        rows = self._ask(actor, "evaluate", *parts, until=interrupted)
+        rows = self._mode.ask(actor, "evaluate", *parts, until=interrupted)
         self.done, self.last = self.done + 1, rows[-1]["update"]
         return rows
 
@@ -103,7 +92,7 @@ class Evaluation:
             self.actor = self._actors.evaluator()
             return
         self.actor = None
-        self._ask(self._server, "end", "failed", f"the center cannot be evaluated: {error}")
+        self._mode.first("end", "failed", f"the center cannot be evaluated: {error}")
 
     def _candidates(self, workers: Sequence[Any]) -> Iterator[Any]:
         """Yield the actors that may evaluate: the existing ones, then a new one."""

@@ -10,14 +10,16 @@ from collections.abc import Sequence
 from contextlib import AbstractContextManager
 from typing import Any
 
+from distopt import modes
 from distopt.datasets.dataset import in_memory
-from distopt.launchers.ray import all_together, local_cluster, local_state, nodes, servers
-from distopt.launchers.ray.calls import Lost, Stopped
-from distopt.launchers.ray.driver import Crew
-from distopt.launchers.ray.layout import Layout, layout
+from distopt.launchers.ray.control import local_state
+from distopt.launchers.ray.driver import Driver
+from distopt.launchers.ray.hosts import local_cluster, nodes
+from distopt.launchers.ray.hosts.calls import Lost, Stopped
+from distopt.launchers.ray.hosts.layout import Layout, layout
 from distopt.records import Interrupted, Launch, News, Outcome, Watch
 from distopt.runs.provenance import cores
-from distopt.training import devices
+from distopt.training import devices, suitability
 from distopt.training.experiment import Experiment
 from distopt.trees import tree_bytes
 
@@ -28,8 +30,7 @@ TOGETHER = False
 
 def check(experiment: Experiment) -> list[str]:
     """Return warnings about a run; raises ConfigError if the machine lacks what it needs, or nobody answers."""
-    servers.check(experiment)
-    all_together.check(experiment)
+    suitability.check(experiment)
     words = devices.warnings(experiment)
     if (name := experiment.config["cluster"]["name"]) != "homogeneous":
         words.append(f"cluster={name}: is for launcher=sim; real workers ignore it, so add launcher=sim")
@@ -46,7 +47,7 @@ def check(experiment: Experiment) -> list[str]:
 
 def _crowded(experiment: Experiment, planned: Layout) -> list[str]:
     """Return warnings about more workers or servers than this machine has cores."""
-    words, count = list[str](), experiment.config["launcher"]["servers"]
+    words, count = list[str](), modes.servers(experiment.config)
     if experiment.workers > cores() and not planned.gpus:
         words.append(
             f"{experiment.workers} workers share {cores()} cores: wall-clock times measure contention as well as "
@@ -67,38 +68,38 @@ def launch(experiments: Sequence[Experiment], watch: Watch, interrupted: Interru
 def _train(ray: Any, experiment: Experiment, watch: Watch, interrupted: Interrupted) -> Launch:
     restored: Counter[int] = Counter()  # number of restores from each checkpoint, by its update
     epoch = experiment.start.numbers["epoch"] + 1 if experiment.start else 0
-    crew = Crew(ray, experiment, watch, interrupted, epoch)
+    driver = Driver(ray, experiment, watch, interrupted, epoch)
     try:
         while True:
             try:
-                crew.start()
+                driver.start()
             except Stopped:
                 when = "while the server was restored" if restored else "before training began"
                 yield News([], [], outcome=Outcome("interrupted", when, None, {}))
                 return
-            if crew.warnings:
-                yield News([], [], warnings=crew.warnings)
-            status, reason = yield from crew.train()
-            start = crew.checkpoint
-            if not crew.lost or start is None or not _can_restore(experiment, restored[start.update]):
+            if driver.warnings:
+                yield News([], [], warnings=driver.warnings)
+            status, reason = yield from driver.train()
+            start = driver.checkpoint
+            if not driver.lost or start is None or not _can_restore(experiment, restored[start.update]):
                 break
             restored[start.update] += 1
             yield News([], [], undone=reason)
-            crew.dismiss()
+            driver.dismiss()
             watch.back(start.numbers["seconds"])
             epoch += 1
-            crew = Crew(ray, experiment._replace(start=start), watch, interrupted, epoch)
+            driver = Driver(ray, experiment._replace(start=start), watch, interrupted, epoch)
         watch.enter("evaluate")
-        center = crew.center()
+        center = driver.center()
         yield News([], [], center=center)
-        details = crew.details()
+        details = driver.details()
         try:
-            yield from crew.evaluate()
+            yield from driver.evaluate()
         except Lost as error:
             status, reason = "failed", reason if status == "failed" else str(error)
         yield News([], [], outcome=Outcome(status, reason, center, details))
     finally:
-        crew.dismiss()
+        driver.dismiss()
 
 
 def _can_restore(experiment: Experiment, times: int) -> bool:

@@ -6,7 +6,6 @@ import threading
 import time
 from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from functools import partial
 from typing import Any
 
 import jax
@@ -15,14 +14,9 @@ import numpy as np
 
 from distopt import process
 from distopt.datasets import Dataset
-from distopt.launchers.ray import all_together
-from distopt.launchers.ray.exchange import Ended, Exchange, Late, Reach
-from distopt.launchers.ray.link import Link
-from distopt.launchers.ray.membership import Place, Start
-from distopt.launchers.ray.with_neighbours import WithNeighbours
-from distopt.launchers.ray.with_regions import WithRegions
-from distopt.launchers.ray.with_server import WithServer
-from distopt.launchers.ray.with_servers import WithServers
+from distopt.launchers.ray.control.client import Client, Ended, PendingReply
+from distopt.launchers.ray.control.membership import Place, Start
+from distopt.launchers.ray.transport.channel import Endpoint
 from distopt.rules import Params
 from distopt.runs.provenance import peak_memory
 from distopt.training import building, devices
@@ -38,16 +32,15 @@ from distopt.trees import fetched, tree_bytes
 from distopt.windows import WhenFree
 
 PACED = 5  # windows by which a worker's speed is measured
-MANY = 1_000_000  # more than there are workers, so that every process has a number of its own
 
 
 class WorkerGroup:
     """Hosts some of an experiment's workers as threads. JAX releases the interpreter lock while it computes."""
 
     def __init__(
-        self, config: Mapping[str, Any], data: Dataset | None, workers: list[int], coordinator: Any = None
+        self, client: type[Client], config: Mapping[str, Any], data: Dataset | None, workers: list[int], server: Any
     ) -> None:
-        group = all_together.join(coordinator, config, workers) if coordinator else None  # before JAX is used
+        group = client.rendezvous(server, config, workers) if workers else None  # before JAX is used
         (self._experiment,) = building.taught([building.build(config, data)])
         self._rule = self._experiment.optimizer.worker
         self._workers = workers
@@ -56,25 +49,15 @@ class WorkerGroup:
 
         devices.claim(self._experiment)
         self._replica = Replica(self._experiment, brief=True)
-        several = config["launcher"]["servers"] > 1
-        way: Callable[..., Exchange] = WithServers if several else WithServer
-        if group:
-            way = partial(all_together.AllTogether, group)
-        elif self._experiment.peering:
-            way = WithNeighbours
-        elif self._experiment.optimizer.above:
-            way = WithRegions
-        self._exchange = way(self._experiment, self._replica, workers)
+        self.client = client(self._experiment, self._replica, workers, group)
         self._traffic = traffic(shapes(self._experiment), self._experiment.optimizer.synchrony)
         self._evaluator: Evaluator | None = None
 
-    def prepare(self, server: Any, epoch: int = 0, incarnation: int = 0) -> None:
-        """Connect to the server, and compile every program, so that no window has to."""
-        chaos = self._experiment.config["launcher"]["chaos"]
-        self._link = Link(server, chaos, self._workers[0] + MANY * incarnation)
+    def prepare(self, servers: Sequence[Any], epoch: int = 0, incarnation: int = 0) -> None:
+        """Connect to the servers, and compile every program, so that no window has to."""
         self._sender = (incarnation, epoch)
         self._replica.warm_up()
-        self._exchange.connect(self._link, incarnation, epoch)
+        self.client.connect(servers, incarnation, epoch)
         process.hand_back_memory()
 
     def initial(self) -> Params:
@@ -94,20 +77,10 @@ class WorkerGroup:
             seconds.append(time.perf_counter() - began)
         return float(np.median(seconds)) / int(batches.steps)
 
-    def attach(self, reaches: Sequence[Reach], speeds: tuple[float, ...]) -> None:
-        """Open the ways to the servers, or the registry, and set the workers' speeds."""
+    def attach(self, endpoints: Sequence[Endpoint], speeds: tuple[float, ...]) -> None:
+        """Open the servers' slots, and set the workers' speeds."""
         self._experiment = self._experiment._replace(speeds=speeds)
-        self._exchange.attach(reaches)
-        self._exchange.enrol()
-
-    def probe(self) -> None:
-        """Measure the lines to the server, if there are streams."""
-        self._exchange.probe()
-
-    def message(self, worker: int, place: int) -> np.ndarray:
-        """Return what lies in a place of a hosted worker, for a neighbour on another node."""
-        assert isinstance(self._exchange, WithNeighbours), "else there is a server"
-        return self._exchange.message(worker, place)
+        self.client.attach(endpoints)
 
     async def train(self) -> None:
         """Run all hosted workers to the end of training; raises what the first failing one raised.
@@ -117,12 +90,11 @@ class WorkerGroup:
         self._training = self._training or asyncio.ensure_future(self._each(self._work))
         await asyncio.shield(self._training)
 
-    async def replace(self, server: Any, epoch: int, incarnation: int, speeds: tuple[float, ...]) -> None:
+    async def replace(self, servers: Sequence[Any], epoch: int, incarnation: int, speeds: tuple[float, ...]) -> None:
         """Prepare and train in place of a lost actor; messages travel by value, as slots can no longer be opened."""
         if self._training is None:
-            self._experiment = self._experiment._replace(speeds=speeds)
-            self.prepare(server, epoch, incarnation)
-            self._exchange.enrol()
+            self.prepare(servers, epoch, incarnation)
+            self.attach((), speeds)
         await self.train()
 
     def ping(self) -> tuple[str, int]:
@@ -152,9 +124,9 @@ class WorkerGroup:
                 start, waited_s = self._go_on(worker, -1)
             while start is not None:
                 if start.kept is not None and start.center is None:  # where it was before a window, taken again
-                    position = self._replica.devices.own(jax.tree.map(jnp.array, self._exchange.kept.read(start.kept)))
+                    position = self._replica.devices.own(jax.tree.map(jnp.array, self.client.kept.read(start.kept)))
                 elif start.center is not None:
-                    kept = None if start.kept is None else self._exchange.kept.read(start.kept)
+                    kept = None if start.kept is None else self.client.kept.read(start.kept)
                     position = self._replica.begin(start.center, kept)
                 position, sequence = self._train(worker, position, start, waited_s)
                 start = None
@@ -169,7 +141,7 @@ class WorkerGroup:
     def _go_on(self, worker: int, sequence: int) -> tuple[Start | None, float]:
         """Ask the server where to continue, and return the answer and the seconds waited for it."""
         asked = time.perf_counter()
-        return self._link("go_on", worker, sequence, *self._sender), time.perf_counter() - asked
+        return self.client.go_on(worker, sequence), time.perf_counter() - asked
 
     def _train(self, worker: int, position: Position, start: Start, waited_s: float) -> tuple[Position, int]:
         """Compute windows, exchange and adopt, until the budget is used up or one window taken over is done."""
@@ -177,8 +149,8 @@ class WorkerGroup:
         itinerary, rule = Itinerary(self._experiment, place.owner, place.first_step, sequence), self._rule
         last = place.steps <= 0
         while not (last or self._failed.is_set()):
-            opened = self._exchange.open(worker, sequence + 1, position)
-            began, late = time.perf_counter(), self._exchange.late(worker)
+            opened = self.client.open(worker, sequence + 1, position)
+            began, late = time.perf_counter(), self.client.pending.pop(worker, None)
             flight = self._fly(worker, position, itinerary, place.steps if place.taken else 0, late)
             measured = {name: float(v) for name, v in flight.measured.items()}  # waits for the window
             computed = time.perf_counter()
@@ -189,7 +161,7 @@ class WorkerGroup:
             exchange_s += waited_s
             sequence += 1
             if rule.pull:
-                flight = self._exchange.pull(worker, sequence, flight)
+                flight = self.client.pull(worker, sequence, flight)
             flight = flight._replace(message=self._replica.devices.whole(flight.message))
             steps, last = itinerary.last, place.taken or itinerary.remaining <= 0
             samples = steps * self._experiment.batch_size if self._experiment.dataset else 0
@@ -198,15 +170,17 @@ class WorkerGroup:
                 self._traffic.up, last, columns,
                 incarnation=self._sender[0], epoch=self._sender[1], bytes_down=self._traffic.down(sequence),
             )  # fmt: skip
-            position, stop = self._exchange.exchange(head, flight, opened)
+            position, stop = self.client.exchange(head, flight, opened)
             del flight  # the next window needs its memory
             last = last or stop
             exchange_s = time.perf_counter() - computed
         if not self._failed.is_set():
-            self._exchange.finish(worker, sequence, position.params)
+            self.client.finish(worker, sequence, position.params)
         return position, sequence
 
-    def _fly(self, worker: int, position: Position, itinerary: Itinerary, steps: int, late: Late | None) -> Flight:
+    def _fly(
+        self, worker: int, position: Position, itinerary: Itinerary, steps: int, late: PendingReply | None
+    ) -> Flight:
         """Compute a worker's next window, which may end before all its steps are taken."""
         batches = itinerary.next(steps)
         if late is not None:
@@ -220,7 +194,7 @@ class WorkerGroup:
         for steps in range(1, itinerary.last + 1):
             progress = self._replica.step(position, progress, batches._replace(steps=np.int32(steps)))
             jax.block_until_ready(progress.loss)
-            if self._exchange.free(worker):
+            if self.client.free(worker):
                 break
         itinerary.stop(steps)
         return self._replica.arrive(position, progress, batches)
@@ -253,7 +227,7 @@ class WorkerGroup:
             "devices": self._experiment.devices,
             "threads": int(os.environ.get("PJRT_NPROC", "0")),
             "product_flops_per_s": product_rate(self._experiment.precision),
-            **self._exchange.describe(),
+            **self.client.describe(),
             "peak_memory_bytes": peak_memory(),
             "replica_bytes": tree_bytes(self._replica.params),
         }

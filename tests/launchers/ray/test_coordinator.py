@@ -5,35 +5,26 @@ import math
 from collections.abc import Coroutine
 from typing import Any
 
-import jax
 import numpy as np
 
-from distopt.config import compose, validate
-from distopt.launchers.ray.coordinator import Coordinator, Due, Made
-from distopt.launchers.ray.server_actor import Ack
+from distopt.launchers.ray.control.controller import Controller
+from distopt.launchers.ray.modes.allreduce.backend import Coordinator, Due, Made, Permit
 from distopt.rules import Evaluated
-from distopt.training.building import build
-from distopt.training.cadence import Cadence
 from distopt.training.messages import Delivery
-from distopt.training.shapes import shapes
-from distopt.training.worker_programs import Replica
+from tests.launchers.ray.local import started
 
 TASK = ("launcher=ray", "launcher.exchange=allreduce", "model=booth", "dataset=none", "workers=3", "steps=40")
 
 
-def coordinator(*words: str) -> Coordinator:
-    experiment = build(validate(compose([*TASK, "optimizer=averaging", "local=sgd", "optimizer.window=1", *words])))
-    made = Coordinator(experiment.source, 3, experiment.budget.tolist())
-    made.prepare(shapes(experiment))
-    made.start(jax.tree.map(np.asarray, Replica(experiment).params), Cadence(5))
-    return made
+def coordinator(*words: str) -> Controller:
+    return started(Coordinator, [*TASK, "optimizer=averaging", "local=sgd", "optimizer.window=1", *words])[1]
 
 
 def commit(
-    to: Coordinator, worker: int, sequence: int, norm: float = 1.0, last: bool = False
-) -> Coroutine[Any, Any, Ack]:
+    to: Controller, worker: int, sequence: int, norm: float = 1.0, last: bool = False
+) -> Coroutine[Any, Any, Permit]:
     head = Delivery(worker, sequence, norm, 1, 0, {"loss": 1.0}, 0.0, 0.0, 8, last, bytes_down=8)
-    return to.exchange(head, Made(sequence - 1, {"rate": 0.5}))
+    return to.backend.exchange(head, Made(sequence - 1, {"rate": 0.5}))
 
 
 def test_all_enter_an_update_once_the_last_one_has_told_of_its_commit() -> None:
@@ -43,7 +34,7 @@ def test_all_enter_an_update_once_the_last_one_has_told_of_its_commit() -> None:
         await asyncio.sleep(0.01)
         assert not any(each.done() for each in waiting)
         acks = [await commit(run, 2, 1), *await asyncio.gather(*waiting)]
-        assert acks == [Ack(stop=False, turn=Due(1, (0, 1, 2), (1, 1, 1)))] * 4
+        assert acks == [Permit(stop=False, due=Due(1, (0, 1, 2), (1, 1, 1)))] * 4
         assert run.news(0, 0)[0] == [], "nobody has made the update yet"
         waiting = [asyncio.ensure_future(commit(run, worker, 2)) for worker in (0, 1)]
         await asyncio.sleep(0.01)
@@ -52,7 +43,7 @@ def test_all_enter_an_update_once_the_last_one_has_told_of_its_commit() -> None:
         ]
         assert run.lose([2], 0, "gone")
         run.end("failed", "worker 2 is gone")
-        assert [ack.turn for ack in await asyncio.gather(*waiting)] == [None, None]
+        assert [ack.due for ack in await asyncio.gather(*waiting)] == [None, None]
 
     asyncio.run(scene())
 
@@ -61,13 +52,13 @@ def test_a_worker_that_is_done_enters_the_updates_of_the_others() -> None:
     async def scene() -> None:
         run = coordinator()
         await asyncio.gather(*[commit(run, worker, 1, last=worker == 0) for worker in range(3)])
-        done = asyncio.ensure_future(run.attend(0, Made(1, {}), 0, 0))
+        done = asyncio.ensure_future(run.backend.attend(0, Made(1, {}), 0, 0))
         acks = await asyncio.gather(*[commit(run, worker, 2, last=True) for worker in (1, 2)])
-        assert [ack.turn for ack in (await done, *acks)] == [Due(2, (1, 2), (1, 1))] * 3
-        assert await run.attend(0, Made(2, {}), 0, 0) == Ack(stop=True)
-        assert run.lacks(2)
-        run.hand_in(2, {"x": np.ones(2)})
-        assert run.close() == 2
+        assert [ack.due for ack in (await done, *acks)] == [Due(2, (1, 2), (1, 1))] * 3
+        assert await run.backend.attend(0, Made(2, {}), 0, 0) == Permit(stop=True)
+        assert run.backend.lacks(2)
+        run.backend.hand_in(2, {"x": np.ones(2)})
+        assert run.close() == [0, 2]
         assert run.news(0, 0)[3] == ("done", None)
 
     asyncio.run(scene())
@@ -77,11 +68,11 @@ def test_a_commit_that_is_not_finite_ends_training_before_anybody_enters_its_upd
     async def scene() -> None:
         run = coordinator()
         acks = await asyncio.gather(*[commit(run, worker, 1, norm=math.nan if worker else 1.0) for worker in range(3)])
-        assert acks == [Ack(stop=True)] * 3
+        assert acks == [Permit(stop=True)] * 3
         status, reason = run.news(0, 0)[3] or ("", "")
         assert status == "diverged"
         assert "worker 1" in str(reason)
-        assert not run.lacks(0)
+        assert not run.backend.lacks(0)
 
     asyncio.run(scene())
 

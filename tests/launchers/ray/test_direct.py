@@ -10,7 +10,7 @@ from typing import Any
 import numpy as np
 import pytest
 
-from distopt.launchers.ray.direct import Address, Broken, Caller, Entrance
+from distopt.launchers.ray.transport.direct import Address, Broken, Caller, Entrance
 
 
 def loop() -> asyncio.AbstractEventLoop:

@@ -8,15 +8,11 @@ import jax
 import numpy as np
 import pytest
 
-from distopt.config import compose, validate
-from distopt.launchers.ray import local_state
-from distopt.launchers.ray.server_actor import Ack, ParameterServer
-from distopt.launchers.ray.shared_memory import Wire
-from distopt.training.building import build
-from distopt.training.cadence import Cadence
+from distopt.launchers.ray.modes.server.backend import Ack, ParameterServer
+from distopt.launchers.ray.transport.shared_memory import Wire
 from distopt.training.messages import Delivery
 from distopt.training.shapes import shapes
-from distopt.training.worker_programs import Replica
+from tests.launchers.ray.local import started
 
 TASK = ("launcher=ray", "model=logistic", "workers=4", "epochs=4", "optimizer.window=1", "batch_size=32")
 
@@ -25,10 +21,7 @@ class Served:
     """A server, and what workers on other nodes send it."""
 
     def __init__(self, *overrides: str) -> None:
-        self.experiment = build(validate(compose([*TASK, *overrides])))
-        self.server = ParameterServer(self.experiment.source, 4, self.experiment.budget.tolist())
-        self.server.prepare(shapes(self.experiment), local_state.layout(self.experiment))
-        self.server.start(jax.tree.map(np.asarray, Replica(self.experiment).params), Cadence(1000))
+        self.experiment, self.server = started(ParameterServer, [*TASK, *overrides], every=1000)
 
     def commit(
         self, worker: int, sequence: int, *, last: bool = False, value: float = 0.001
@@ -37,8 +30,8 @@ class Served:
         like = shapes(self.experiment).message
         message = jax.tree.map(lambda leaf: np.full(leaf.shape, value, leaf.dtype), like)
         head = Delivery(worker, sequence, None, 1, 32, {"loss": 1.0}, 0.0, 0.0, 0, last)
-        kept = np.full(self.server._keepsakes._wire.buffer_bytes, sequence, np.uint8)
-        return self.server.exchange(head, Wire(like).pack(message), kept)
+        kept = np.full(self.server.local_states._wire.buffer_bytes, sequence, np.uint8)
+        return self.server.backend.exchange(head, Wire(like).pack(message), kept)
 
     @property
     def ended(self) -> tuple[str, str | None] | None:
@@ -82,7 +75,7 @@ async def whose_first_worker_is_done() -> Served:
     """Return a server after the first update of three of its four workers, of which one had no more to do."""
     served = Served("optimizer=backup", "optimizer.backups=1", "launcher.on_worker_loss=continue")
     await asyncio.gather(served.commit(0, 1, last=True), served.commit(1, 1), served.commit(2, 1))
-    served.server._members.places[0] = served.server._members.places[0]._replace(end=1)
+    served.server.members.places[0] = served.server.members.places[0]._replace(end=1)
     return served
 
 
@@ -96,7 +89,7 @@ def test_who_was_done_takes_over_what_the_others_need_for_a_whole_quorum() -> No
         assert start is not None
         assert start.place.owner == 1
         await asyncio.gather(*[served.commit(worker, 2, last=worker == 0) for worker in (0, 2, 3)])
-        assert served.server._server.version == 2
+        assert served.server.backend.server.version == 2
 
     asyncio.run(scene())
 

@@ -6,9 +6,9 @@ from typing import Any
 import pytest
 
 from distopt.errors import ConfigError
-from distopt.launchers.ray import layout as module
-from distopt.launchers.ray.host import environment
-from distopt.launchers.ray.layout import Layout, layout, unlike
+from distopt.launchers.ray.hosts import layout as module
+from distopt.launchers.ray.hosts.host import environment
+from distopt.launchers.ray.hosts.layout import Layout, layout, unlike
 from tests.small import experiment
 
 

@@ -7,7 +7,7 @@ import sys
 import pytest
 
 from distopt.errors import DistoptError
-from distopt.launchers.ray import local_cluster, nodes
+from distopt.launchers.ray.hosts import local_cluster, nodes
 from scripts.tools.processes import Cluster, Launched
 
 pytestmark = pytest.mark.ray

@@ -5,9 +5,9 @@ from typing import Any
 
 import pytest
 
-from distopt.launchers.ray import faults, link
-from distopt.launchers.ray.direct import Address
-from distopt.launchers.ray.link import Link
+from distopt.launchers.ray.transport import faults, link
+from distopt.launchers.ray.transport.direct import Address
+from distopt.launchers.ray.transport.link import Link
 
 
 class Counter:
@@ -51,7 +51,7 @@ def test_every_call_takes_effect_once_in_order(ray: None, fault: str) -> None:
     link = Link(server, {"seed": 3, fault: 0.3}, process=1)
     answers = [link("count", number) for number in range(100)]
     assert answers == [list(range(number + 1)) for number in range(100)]
-    faults = link.describe()["faults"]
+    faults = link.chaos.done
     assert 15 < faults[fault] < 60
     assert sum(faults.values()) == faults[fault]
     assert link.repeated == (0 if fault == "twice" else faults[fault])

@@ -7,8 +7,8 @@ from typing import Any
 import pytest
 from ray.exceptions import ActorDiedError, ActorUnavailableError, RayTaskError
 
-from distopt.launchers.ray import liveness
-from distopt.launchers.ray.liveness import Attendance, Group
+from distopt.launchers.ray.hosts import liveness
+from distopt.launchers.ray.hosts.liveness import Attendance, Group
 
 TIMEOUT = 60
 

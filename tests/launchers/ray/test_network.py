@@ -34,15 +34,17 @@ LONG = ("epochs=null", "stop.updates=400", "model.hidden=[256,256]", "batch_size
 SERVERS = """
 import ray, sys
 from distopt.launchers.ray.actors import Actors
-from distopt.launchers.ray.layout import layout
+from distopt.launchers.ray.control.mode import ServerSpec
+from distopt.launchers.ray.modes.server import ParameterServer, ServerClient
+from distopt.launchers.ray.hosts.layout import layout
 from distopt.config import compose, validate
 from distopt.training import building
 
 ray.init(address=sys.argv[1], logging_level="ERROR")
 built = building.build(validate(compose(["launcher=ray"])))
 here = ray.get_runtime_context().get_node_id()
-actors = Actors(ray, built, layout(built, 2, 0))
-servers = [actors.server(here, 0) for _ in range(6)]
+actors = Actors(ray, built, layout(built, 2, 0), ServerClient)
+servers = [actors.server(ServerSpec(ParameterServer, here), 0) for _ in range(6)]
 print([ray.get(server.call.remote("open")) == here for server in servers])
 """
 

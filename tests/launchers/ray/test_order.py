@@ -4,7 +4,7 @@ import asyncio
 
 import pytest
 
-from distopt.launchers.ray.order import Order
+from distopt.launchers.ray.modes.shards.order import Order
 
 
 async def had(order: Order, *commits: tuple[int, int]) -> list[tuple[int, int]]:

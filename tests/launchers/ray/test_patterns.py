@@ -2,7 +2,7 @@
 
 import pytest
 
-from distopt.launchers.ray.network import steps
+from distopt.launchers.ray.hosts.network import steps
 
 
 def heard(pattern: str, size: int, at_first: list[int]) -> list[int]:

@@ -5,9 +5,9 @@ from typing import Any
 import pytest
 
 from distopt.errors import ConfigError, DistoptError
-from distopt.launchers.ray.layout import Layout
-from distopt.launchers.ray.placement import Placement, require_room
-from distopt.launchers.ray.versions import difference, installed
+from distopt.launchers.ray.hosts.layout import Layout
+from distopt.launchers.ray.hosts.placement import Placement, require_room
+from distopt.launchers.ray.hosts.versions import difference, installed
 
 
 def nodes(*cpus: float, alive: bool = True) -> list[dict[str, Any]]:

@@ -12,14 +12,14 @@ import distopt
 from distopt.cluster import predict
 from distopt.config import compose, validate
 from distopt.launchers import sim
-from distopt.launchers.ray.server_actor import ParameterServer
-from distopt.launchers.ray.shared_memory import Wire
+from distopt.launchers.ray.modes.server.backend import ParameterServer
+from distopt.launchers.ray.transport.shared_memory import Wire
 from distopt.runs.results import Run
 from distopt.training.building import build
-from distopt.training.cadence import Cadence
 from distopt.training.messages import Delivery
 from distopt.training.shapes import shapes
 from scripts.tools.processes import distopt as command
+from tests.launchers.ray.local import started
 from tests.launchers.records import assert_complete, assert_same
 from tests.launchers.test_replay import REPEATED, center
 
@@ -68,12 +68,9 @@ def test_workers_that_fail_come_back_to_the_center(tmp_path: Path) -> None:
 
 
 def test_a_pull_that_is_sent_again_is_answered_with_the_same_center() -> None:
-    experiment = build(validate(compose(["optimizer=gem", *BOOTH, "stop.updates=60"])))
-    layout = shapes(experiment)
+    experiment, control = started(ParameterServer, ["optimizer=gem", *BOOTH, "stop.updates=60", "model.start=[0,0]"])
+    layout, server = shapes(experiment), control.backend
     message, center = Wire(layout.message), Wire(layout.center)
-    server = ParameterServer(experiment.source, 4, experiment.budget.tolist())
-    server.prepare(layout)
-    server.start({"x": np.zeros(2, np.float32)}, Cadence(1))
 
     def pulled(sequence: int) -> list[float]:
         return center.read(server.pull(0, sequence, True, 0, 0).payload)["x"].tolist()
@@ -82,7 +79,7 @@ def test_a_pull_that_is_sent_again_is_answered_with_the_same_center() -> None:
     head = Delivery(1, 1, None, 1, 0, {"loss": 1.0}, 0.0, 0.0, 8, last=False)
     asyncio.run(server.exchange(head, message.pack({"x": np.ones(2, np.float32)})))
     assert [pulled(1), pulled(2)] == [[0, 0], [1, 1]]
-    server.end("interrupted", None)
+    control.end("interrupted", None)
     assert server.pull(0, 3, True, 0, 0).stop
 
 

@@ -9,7 +9,7 @@ import pytest
 import distopt
 from distopt.config import compose, validate
 from distopt.errors import ConfigError
-from distopt.launchers.ray.driver import Crew
+from distopt.launchers.ray.driver import Driver
 from distopt.records import Watch
 from distopt.runs.results import Run
 from distopt.training.building import build
@@ -155,7 +155,7 @@ def test_more_than_there_is_is_refused_before_anything_starts(
 def test_a_cluster_without_room_is_told_and_nothing_else_goes_wrong() -> None:
     experiment = build(validate(compose(SETTINGS)))
     ray = SimpleNamespace(cluster_resources=lambda: {"CPU": 0.0}, kill=lambda actor: None)
-    crew = Crew(ray, experiment, Watch(), lambda: False)
+    driver = Driver(ray, experiment, Watch(), lambda: False)
     with pytest.raises(ConfigError, match="0 CPU"):
-        crew.start()
-    crew.dismiss()
+        driver.start()
+    driver.dismiss()

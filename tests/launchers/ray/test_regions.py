@@ -3,6 +3,8 @@
 import asyncio
 import random
 from contextlib import ExitStack
+from functools import partial
+from operator import attrgetter
 from pathlib import Path
 from typing import Any
 
@@ -13,9 +15,10 @@ import pytest
 import distopt
 from distopt.config import compose, validate
 from distopt.errors import ConfigError
-from distopt.launchers.ray.above_actor import ServerAbove
-from distopt.launchers.ray.region_actor import RegionServer
-from distopt.launchers.ray.shared_memory import Wire
+from distopt.launchers.ray.control.controller import Controller
+from distopt.launchers.ray.modes.regions.global_server import GlobalServer
+from distopt.launchers.ray.modes.regions.region_server import RegionServer
+from distopt.launchers.ray.transport.shared_memory import Wire
 from distopt.records import Row
 from distopt.runs import results
 from distopt.training.building import build
@@ -46,7 +49,7 @@ class Local:
 
     async def remote(self, method: str, *arguments: Any) -> Any:
         await asyncio.sleep(random.random() / 500)
-        result = getattr(self.guest, method)(*arguments)
+        result = attrgetter(method)(self.guest)(*arguments)
         return await result if asyncio.iscoroutine(result) else result
 
 
@@ -60,19 +63,19 @@ def delivery(worker: int, sequence: int) -> Delivery:
 
 async def trained(experiment: Experiment) -> tuple[list[Row], list[Row], Any]:
     """Let workers commit at random times; return the rows of commits and of events, and the final center."""
-    told = experiment.source, experiment.workers, experiment.budget.tolist()
-    above = Local(ServerAbove, *told)
-    regions = [Local(RegionServer, region, above, *told) for region in range(2)]
+    told = experiment.source, experiment.budget.tolist()
+    above = Local(Controller, GlobalServer, *told)
+    regions = [Local(Controller, partial(RegionServer, region), *told) for region in range(2)]
     for each in (above, *regions):
         each.guest.prepare(shapes(experiment))
-    above.guest.meet(regions)
+        each.guest.backend.meet([above, *regions])
     for each in (above, *regions):
         each.guest.start({"x": np.zeros(2, np.float32)}, Cadence(10))
 
     wire = Wire(message(0, 1))
 
     async def work(worker: int) -> None:
-        server = regions[experiment.optimizer.synchrony.group_of(worker, experiment.workers)].guest
+        server = regions[experiment.optimizer.synchrony.group_of(worker, experiment.workers)].guest.backend
         for sequence in range(1, COMMITS + 1):
             ack = await server.exchange(delivery(worker, sequence), wire.pack(message(worker, sequence)))
             assert not ack.stop
@@ -80,13 +83,15 @@ async def trained(experiment: Experiment) -> tuple[list[Row], list[Row], Any]:
 
     working = asyncio.gather(*map(work, range(experiment.workers)))
     while not working.done():  # as the driver does
-        await above.guest.news(0, 0)
+        await above.guest.backend.poll()
         await asyncio.sleep(0.01)
     await working
-    await above.guest.settle()
-    rows, events, _, ended = await above.guest.news(0, 0)
+    await above.guest.backend.settle()
+    await above.guest.backend.poll()
+    rows, events, _, ended = above.guest.news(0, 0)
     assert ended is None
-    await above.guest.close()
+    await above.guest.backend.collect()
+    above.guest.close()
     return rows, events, above.guest.final()
 
 

@@ -4,20 +4,13 @@ import asyncio
 from collections.abc import Coroutine
 from typing import Any
 
-import jax
 import numpy as np
 import pytest
 
-from distopt.config import compose, validate
-from distopt.launchers.ray import local_state
-from distopt.launchers.ray.peers import Home, whereabouts
-from distopt.launchers.ray.registry import Registry
-from distopt.launchers.ray.server_actor import Ack
-from distopt.training.building import build
-from distopt.training.cadence import Cadence
+from distopt.launchers.ray.modes.gossip.backend import Permit, Registry
+from distopt.launchers.ray.modes.gossip.peers import Home, whereabouts
 from distopt.training.messages import Delivery
-from distopt.training.shapes import shapes
-from distopt.training.worker_programs import Replica
+from tests.launchers.ray.local import started
 
 TASK = ("launcher=ray", "model=booth", "dataset=none", "local=sgd", "workers=4", "steps=40", "optimizer.window=1")
 
@@ -26,18 +19,16 @@ class Registered:
     """A registry, and what four workers tell it."""
 
     def __init__(self, *overrides: str) -> None:
-        self.experiment = build(validate(compose([*TASK, *overrides])))
-        self.registry = Registry(self.experiment.source, 4, self.experiment.budget.tolist())
-        self.registry.prepare(shapes(self.experiment), local_state.layout(self.experiment))
-        self.registry.start(jax.tree.map(np.asarray, Replica(self.experiment).params), Cadence(5))
+        self.experiment, self.control = started(Registry, [*TASK, *overrides])
+        self.registry = self.control.backend
         self.registry.enrol(range(4), None, opens=True)
 
-    def commit(self, worker: int, sequence: int, incarnation: int = 0) -> Coroutine[Any, Any, Ack]:
+    def commit(self, worker: int, sequence: int, incarnation: int = 0) -> Coroutine[Any, Any, Permit]:
         columns = {"commit_norm": 1.0}
         head = Delivery(worker, sequence, None, 1, 0, {"loss": 1.0}, 0.0, 0.0, 8, last=False, columns=columns)
-        return self.registry.exchange(head._replace(incarnation=incarnation), None)
+        return self.registry.exchange(head._replace(incarnation=incarnation))
 
-    async def round(self, number: int, workers: tuple[int, ...] = (0, 1, 2, 3)) -> list[Ack]:
+    async def round(self, number: int, workers: tuple[int, ...] = (0, 1, 2, 3)) -> list[Permit]:
         """Let workers exchange, and hand in what they have if that is wanted or they stop."""
         acks = await asyncio.wait_for(asyncio.gather(*[self.commit(worker, number) for worker in workers]), 60)
         for worker, ack in zip(workers, acks, strict=True):
@@ -51,12 +42,12 @@ class Registered:
     @property
     def ended(self) -> tuple[str, str | None] | None:
         """Status and reason, once training has ended."""
-        return self.registry.news(0, 0)[3]
+        return self.control.news(0, 0)[3]
 
     @property
     def kinds(self) -> list[tuple[int, int, str, int]]:
         """Update, worker, kind and `kept` of the events."""
-        return [(e["update"], e["worker"], e["kind"], e["kept"]) for e in self.registry.news(0, 0)[1]]
+        return [(e["update"], e["worker"], e["kind"], e["kept"]) for e in self.control.news(0, 0)[1]]
 
 
 @pytest.mark.parametrize(
@@ -69,22 +60,22 @@ def test_those_who_no_longer_reach_each_other_end_the_run(topology: str, lost: l
         await run.round(1)
         left = tuple(k for k in range(4) if k not in lost)
         if not falls:
-            run.registry.lose(lost, 0, "gone")
+            run.control.lose(lost, 0, "gone")
             await run.round(2, left)
             assert run.ended is None
             return
         waiting = asyncio.gather(*[run.commit(worker, 2) for worker in left])
         await asyncio.sleep(0)
-        assert run.registry.lose(lost, 0, "gone")
+        assert run.control.lose(lost, 0, "gone")
         await asyncio.wait_for(waiting, 60)
         assert all([(await run.commit(worker, 3)).stop for worker in left])
         told = f"worker {lost[0]} left: without it topology={topology} is disconnected"
         assert run.ended == ("failed", f"{told}; launcher.on_worker_loss=replace keeps it connected")
-        assert run.registry._server.version == 2
+        assert run.registry.server.version == 2
         for worker in left:
             run.hand_in(worker, 2)
-        assert run.registry.close() == 2
-        head, stacked = run.registry.snapshot(1)
+        assert run.control.close() == [0, 2]
+        head, stacked = run.control.snapshot(1)
         assert head["update"] == 2
         assert stacked["x"][:, 0].tolist() == list(left)
 
@@ -100,13 +91,13 @@ def test_what_a_lost_worker_had_after_its_last_round_is_evaluated_if_it_is_known
         await asyncio.gather(*[run.commit(worker, 5) for worker in range(4)])
         if handed_in:
             run.hand_in(2, 5)
-        run.registry.lose([2], 0, "gone")
+        run.control.lose([2], 0, "gone")
         for worker in (0, 1, 3):
             run.hand_in(worker, 5)
         for number in range(6, 11):
             await run.round(number, (0, 1, 3))
         assert run.kinds == [(5, 2, "lost", 0), (5, 2, "orphaned", int(handed_in))]
-        seen = [(head["update"], stacked["x"][:, 0].tolist()) for head, stacked in map(run.registry.snapshot, range(3))]
+        seen = [(head["update"], stacked["x"][:, 0].tolist()) for head, stacked in map(run.control.snapshot, range(3))]
         assert [update for update, _ in seen] == [0, 5, 10]
         assert seen[1][1] == ([0, 1, 2, 3] if handed_in else [0, 1, 3])
         assert seen[2][1] == [0, 1, 3]
@@ -119,13 +110,13 @@ def test_a_replaced_worker_takes_its_last_window_again_and_is_answered_the_same(
         run = Registered("optimizer=dpsgd", "launcher.on_worker_loss=replace")
         await run.round(1)
         [ack, *_] = await run.round(2)
-        run.registry.lose([0], 0, "gone")
+        run.control.lose([0], 0, "gone")
         assert run.ended is None
-        start = await run.registry.go_on(0, -1, 1, 0)
+        start = run.registry.go_on(0, -1, 1, 0)
         assert start is not None
         assert (start.sequence, start.place.first_step, start.center) == (1, 1, None)
         assert start.kept is not None
-        assert await run.registry.go_on(0, -1, 1, 0) is start
+        assert run.registry.go_on(0, -1, 1, 0) is start
         assert run.kinds == [(2, 0, "lost", 0), (2, 0, "replaced", 1)]
         assert (await run.commit(0, 2)).stop  # its former self
         assert (await run.commit(0, 2, incarnation=1)).turn == ack.turn
@@ -159,7 +150,7 @@ def test_meetings_under_way_at_the_end_do_not_count() -> None:
             assert run.registry.met(worker, 1, 0, 0).stop
         assert run.ended == ("stopped", "stop.updates=1 reached")
         assert sum([(await task).stop for task in tasks]) == 4 - len(turns)
-        assert len(run.registry.news(0, 0)[0]) == 1
+        assert len(run.control.news(0, 0)[0]) == 1
 
     asyncio.run(scene())
 

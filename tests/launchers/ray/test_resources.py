@@ -12,7 +12,8 @@ import pytest
 
 from distopt.config import compose, validate
 from distopt.errors import DistoptError
-from distopt.launchers.ray import launch, local_cluster
+from distopt.launchers.ray import launch
+from distopt.launchers.ray.hosts import local_cluster
 from distopt.runs import results
 from distopt.training.building import build
 from scripts.tools.processes import LIMIT_S, Launched

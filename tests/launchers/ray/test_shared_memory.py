@@ -14,8 +14,8 @@ import jax.numpy as jnp
 import numpy as np
 import pytest
 
-from distopt.launchers.ray import shared_memory
-from distopt.launchers.ray.shared_memory import ALIGN, CENTER, DOWN, KEPT, PINNED, UP, Slots, Wire, nearby
+from distopt.launchers.ray.transport import shared_memory
+from distopt.launchers.ray.transport.shared_memory import ALIGN, CENTER, DOWN, KEPT, PINNED, UP, Slots, Wire, nearby
 
 TREES: dict[str, Any] = {
     "odd shapes": {"a": np.arange(7, dtype=np.float32), "b": np.ones((3, 5, 1), np.float32)},
@@ -165,7 +165,7 @@ def test_too_large_slots_are_refused_and_leave_no_file(monkeypatch: pytest.Monke
 
 ABANDONED = """
 import os, tempfile
-from distopt.launchers.ray.shared_memory import Slots
+from distopt.launchers.ray.transport.shared_memory import Slots
 make = tempfile.mkstemp
 def told(**where):
     made = make(**where)

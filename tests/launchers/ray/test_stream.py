@@ -7,9 +7,9 @@ from contextlib import suppress
 import numpy as np
 import pytest
 
-from distopt.launchers.ray.carriage import Carriage
-from distopt.launchers.ray.shared_memory import CENTER, DOWN, KEPT, UP, Slots, Wire
-from distopt.launchers.ray.stream import REQUEST, TO_WORKER, Address, Door, Stream
+from distopt.launchers.ray.transport.channel import Channel
+from distopt.launchers.ray.transport.shared_memory import CENTER, DOWN, KEPT, UP, Slots, Wire
+from distopt.launchers.ray.transport.stream import REQUEST, TO_WORKER, Address, Stream, StreamServer
 
 SIZES = (1_000_000, 640, 320, 64)
 WORKERS = 3
@@ -25,7 +25,7 @@ def slots() -> Slots:
 
 @pytest.fixture
 def address(slots: Slots) -> Address:
-    return Door("127.0.0.1", slots, WORKERS).address
+    return StreamServer("127.0.0.1", slots, WORKERS).address
 
 
 @pytest.fixture
@@ -90,16 +90,16 @@ def test_a_connection_that_breaks_is_an_error(stream: Stream) -> None:
 
 
 def test_a_worker_goes_on_by_value_when_its_connection_breaks(slots: Slots, stream: Stream) -> None:
-    carriage, wire = Carriage(), Wire(np.zeros(160, np.float32))
-    carriage.streams[1] = stream
+    channel, wire = Channel(None), Wire(np.zeros(160, np.float32))
+    channel.streams[1] = stream
     tree, payload = np.arange(160, dtype=np.float32), np.ones(640, np.uint8)
-    assert carriage.lay(DOWN, wire, tree, 1, 1) is None
+    assert channel.lay(DOWN, wire, tree, 1, 1) is None
     np.testing.assert_array_equal(wire.read(slots.get(DOWN, 1, 1)), tree)
-    assert carriage.take(DOWN, 1, 1, None) is not None
+    assert channel.take(DOWN, 1, 1, None) is not None
     stream._connection.shutdown(socket.SHUT_RDWR)
-    packed = carriage.lay(DOWN, wire, tree, 1, 2)
+    packed = channel.lay(DOWN, wire, tree, 1, 2)
     assert packed is not None
     np.testing.assert_array_equal(wire.read(packed), tree)
-    assert not carriage.reaches(1)
-    assert carriage.take(DOWN, 1, 2, None) is None
-    assert carriage.take(DOWN, 1, 2, payload) is payload
+    assert not channel.reaches(1)
+    assert channel.take(DOWN, 1, 2, None) is None
+    assert channel.take(DOWN, 1, 2, payload) is payload

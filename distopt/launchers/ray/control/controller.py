@@ -1,0 +1,237 @@
+"""The controller of a server-side actor in every mode: membership, deduplication, stopping, records, checkpoints."""
+
+import asyncio
+import time
+from collections.abc import Callable, Iterable, Sequence
+from typing import Any, NamedTuple
+
+import numpy as np
+
+from distopt import process
+from distopt.launchers.ray.control.backend import Backend, Ending
+from distopt.launchers.ray.control.local_state import LocalStates
+from distopt.launchers.ray.control.membership import Members, Start
+from distopt.launchers.ray.control.snapshots import Snapshots
+from distopt.records import Checkpoint, Row
+from distopt.rules import Params
+from distopt.runs.checkpoints import pack, unpack
+from distopt.runs.provenance import peak_memory
+from distopt.training.cadence import Cadence
+from distopt.training.messages import Applied, Delivery, Diverged, Misfit
+from distopt.training.numbers import Source
+from distopt.training.shapes import Shapes
+
+
+class Report(NamedTuple):
+    """What a controller has recorded since the driver last confirmed."""
+
+    commits: list[Row]
+    events: list[Row]
+    snapshots: int  # in all
+    ended: Ending | None
+
+
+class Controller:
+    """All its calls run in one thread, and none interrupts an update.
+
+    Args:
+        backend: makes the mode's part, given the controller.
+        source: of the rules.
+        budget: local steps of each worker.
+        epoch: the number of earlier servers of the run.
+    """
+
+    def __init__(self, backend: Callable[..., Backend], source: Source, budget: Sequence[int], epoch: int = 0) -> None:
+        self.source, self.config, self.budget, self.workers = source, source.config, budget, len(budget)
+        _, self.rules, _ = source.rules()
+        self.rows: list[Row] = []
+        self.ended: Ending | None = None
+        self.samples = self.exchanges = 0
+        self.time_s = 0.0  # of the last update
+        self.snapshots = Snapshots()
+        self._epoch, self._confirmed = epoch, 0  # rows the driver has
+        self._waiting: dict[int, asyncio.Future[None]] = {}
+        self._unread: Applied | None = None  # answered, but its rows are not read yet
+        self.backend = backend(self)
+
+    def open(self) -> str:
+        """Return the Ray node this actor is on."""
+        import ray
+
+        return ray.get_runtime_context().get_node_id()
+
+    def prepare(self, layout: Shapes, kept: Any = ()) -> str | None:
+        """Compile, given the shapes of messages and of a worker's local state; return the path of shared memory."""
+        self.local_states = LocalStates(kept, self.workers)
+        path = self.backend.prepare(layout, kept)
+        process.hand_back_memory()
+        return path
+
+    def start(self, center: Params, cadence: Cadence, saved: Checkpoint | None = None) -> None:
+        """Take the initial center, or a checkpoint, and start the clock."""
+        self.cadence, backend = cadence, self.backend
+        backend.start(center)
+        given = self.budget, self.config["optimizer"]["window"], self._epoch, self.clock, self.local_states.get
+        self.members = Members(backend.server, *given)
+        if saved:
+            self._restore(saved)
+        backend.snapshot()
+        self._began = time.perf_counter() - self.time_s
+
+    def clock(self) -> float:
+        """Return the seconds since training began."""
+        return time.perf_counter() - self._began
+
+    def _restore(self, saved: Checkpoint) -> None:
+        numbers, backend = saved.numbers, self.backend
+        arrays = unpack(backend.save()[0] | {"kept": self.local_states.like(numbers["kept"])}, saved.arrays)
+        backend.load(arrays, numbers)
+        self.local_states.load(arrays["kept"], backend.server.applied)
+        self.members.load(numbers["members"])
+        self.time_s, self.samples, self.exchanges = saved.time_s, numbers["samples"], numbers["exchanges"]
+        self.cadence.resume(saved.update, saved.time_s, saved.update)
+
+    def checkpoint(self, seen: int, events: int) -> tuple[Report, Checkpoint]:
+        """Return what `news` returns, and a checkpoint of the state after it; training waits only for a copy."""
+        report, (arrays, numbers) = self.news(seen, events), self.backend.save()
+        kept = self.local_states.save(self.backend.server.applied)
+        copied = {name: np.array(array) for name, array in pack(arrays | {"kept": kept}).items()}
+        numbers |= {"members": self.members.save(), "samples": self.samples, "epoch": self._epoch}
+        numbers |= {"exchanges": self.exchanges, "kept": list(kept)}
+        return report, Checkpoint(self.backend.version, self.time_s, copied, numbers)
+
+    def accepts(self, head: Delivery, kept: np.ndarray | None = None) -> bool:
+        """Return whether a commit's sender is current; if the commit is new, keep the local state that came with it."""
+        self.exchanges += 1
+        if self.members.refused(head.worker, head.incarnation, head.epoch):
+            return False
+        if kept is not None and self.is_new(head):
+            self.local_states.put(head.worker, head.sequence, kept)
+        return True
+
+    def is_new(self, head: Delivery) -> bool:
+        """Return whether a commit was neither applied nor dropped; a retry of one that was changes nothing."""
+        return head.sequence > self.backend.server.applied[head.worker]
+
+    async def deliver(self, delivery: Delivery) -> None:
+        """Take a commit, unless it waits already, and wait until its worker may go on."""
+        worker, backend = delivery.worker, self.backend
+        self.read()
+        if self.ended is None and not backend.waits(worker):
+            began = time.perf_counter()
+            try:
+                applied = backend.take(delivery)
+            except Misfit as error:
+                self.halt("failed", str(error))
+                return
+            if applied is not None:
+                self.publish(applied, began)
+        if self.ended is None and backend.waits(worker):
+            waiting = self._waiting.setdefault(worker, asyncio.get_running_loop().create_future())
+            await asyncio.shield(waiting)  # a retry of this commit may wait for the same update
+
+    def publish(self, applied: Applied, began: float) -> None:
+        """Send an update's replies, wake its workers, and end training if it is over; its rows are read later."""
+        self.read()
+        recorded, stop = self.backend.reply(applied), self.backend.stop
+        now = time.perf_counter()
+        if applied.deliveries or applied.dropped:
+            self.time_s, self._server_s = now - self._began, (now - began) / max(1, len(applied.deliveries))
+        self._unread = recorded
+        self.members.applied(applied)
+        if stop["updates"] is not None and applied.version >= stop["updates"]:
+            self.end("stopped", f"stop.updates={stop['updates']} reached")
+        elif stop["seconds"] is not None and self.time_s >= stop["seconds"]:
+            self.end("stopped", f"stop.seconds={stop['seconds']} reached")
+        self.end_if_over()
+        self.wake()
+        self.backend.published(applied)
+
+    def read(self) -> None:
+        """Read the rows of the last update and keep it for evaluation; training ends if it diverged."""
+        if self._unread is None:
+            return
+        applied, self._unread = self._unread, None
+        try:
+            rows = self.backend.server.rows(applied, self.time_s)
+        except Diverged as error:
+            self.halt("diverged", str(error))
+            return
+        self.backend.record([row | {"server_s": self._server_s} for row in rows])
+        self.samples += applied.samples
+        if applied.deliveries and self.cadence.due(applied.version, self.time_s):
+            self.backend.snapshot()
+
+    def keep(self, result: Any) -> None:
+        """Keep the result of the present version for evaluation."""
+        self.snapshots.add(self.backend.version, self.time_s, self.samples, result)
+
+    def wake(self, workers: Iterable[int] | None = None) -> None:
+        """Answer the open calls of some workers; by default of those that need not wait any longer."""
+        for worker in [k for k in self._waiting if not self.backend.waits(k)] if workers is None else list(workers):
+            if waiting := self._waiting.pop(worker, None):
+                waiting.set_result(None)
+
+    async def go_on(self, worker: int, sequence: int, incarnation: int, epoch: int) -> Start | None:
+        """Return where a worker continues that is new or done; see `Members.go_on`."""
+        return await self.members.go_on(worker, sequence, incarnation, epoch)
+
+    def lose(self, workers: list[int], incarnation: int, reason: str) -> bool:
+        """Give up an incarnation of lost workers; return whether they leave work undone. A retry changes nothing."""
+        self.read()
+        lost = self.members.lose(workers, incarnation, reason)
+        self.wake(lost)
+        return self.backend.lose(workers, lost)
+
+    def end_if_over(self) -> None:
+        """End training if the backend says that it is over."""
+        if self.ended is None and (ending := self.backend.over()):
+            self.read()  # else a divergence in the last update would not be reported
+            self.halt(*ending)
+
+    def end(self, status: str, reason: str | None) -> None:
+        """End training as soon as the mode can."""
+        self.read()
+        self.backend.wind_down((status, reason))
+
+    def halt(self, status: str, reason: str | None) -> None:
+        """End training at once: no further commit is applied, and every worker is told to stop."""
+        if self.ended is None:
+            self.ended = status, reason
+            self.backend.halted(self.ended)
+        self.wake(self._waiting)
+        self.members.end()
+
+    @property
+    def sound(self) -> bool:
+        """Whether training has neither diverged nor failed."""
+        return self.ended is None or self.ended[0] not in ("diverged", "failed")
+
+    def news(self, seen: int, events: int) -> Report:
+        """Return what follows the rows of commits and events that the driver has; again, until it confirms them."""
+        self.read()
+        del self.rows[: seen - self._confirmed]
+        self._confirmed = seen
+        # Copies, because Ray packs them in another thread while further commits are taken.
+        return Report(list(self.rows), self.members.events[events:], len(self.snapshots), self.ended)
+
+    def close(self) -> list[int]:
+        """Take a last snapshot, and return the updates of all snapshots."""
+        self.read()
+        if self.sound:
+            self.backend.finish()
+        if self.snapshots.last < self.backend.version:
+            self.backend.snapshot()
+        return self.snapshots.updates
+
+    def describe(self) -> dict[str, Any]:
+        """Return what `run.json` says about the server; `exchanges` counts retries too."""
+        return {"exchanges": self.exchanges, "server_memory_bytes": peak_memory(), **self.backend.describe()}
+
+    def final(self, index: int = -1) -> Any:
+        """Return what is kept of a snapshot, by default the last one; earlier ones can still be evaluated."""
+        return self.backend.final(self.snapshots.peek(index))
+
+    def snapshot(self, index: int) -> tuple[dict[str, Any], Params]:
+        """Return `update`, `time_s` and `samples` of a snapshot, and its center."""
+        return self.snapshots.get(index)

@@ -1,0 +1,114 @@
+"""A Ray actor that sets up its process before JAX is imported, then hosts an object.
+
+JAX reads its platform and thread count when it is imported. Ray's own way to set environment variables per actor starts
+a fresh process for each and takes seconds; this way uses a process that Ray has ready.
+"""
+
+import asyncio
+import importlib
+import inspect
+import os
+from collections.abc import Mapping
+from contextlib import suppress
+from operator import attrgetter
+from typing import Any
+
+from distopt import garbage, process
+
+
+class Host:
+    """Hosts an object made from `target` (`module:name`) and passes calls on to it.
+
+    Calls are coroutines of one thread: a plain method blocks the actor until it returns; a coroutine may wait while
+    other calls are served.
+    """
+
+    def __init__(self, environment: Mapping[str, str], target: str, packed: list[Any]) -> None:
+        """Make the object.
+
+        Args:
+            environment: variables of the process.
+            target: what makes it.
+            packed: the arguments for that, see `packed`. Ray leaves references in lists alone, and to unpack the
+                arguments may import JAX.
+        """
+        os.environ.update(environment)
+        process.set_up()
+        module, _, name = target.partition(":")
+        arguments = [_unpacked(each) for each in _unpacked(packed[0])]
+        self._guest = getattr(importlib.import_module(module), name)(*arguments)
+        self._entrance: Any = None
+        garbage.look_as_usual()
+
+    async def call(self, method: str, *arguments: Any) -> Any:
+        """Call a method of the hosted object, or with a dotted name one of its parts."""
+        result = attrgetter(method)(self._guest)(*arguments)
+        return await result if inspect.isawaitable(result) else result
+
+    async def entrance(self, node: str) -> Any:
+        """Return where the processes of a node reach `call` directly, a `direct.Address`; None: only over Ray."""
+        import ray
+
+        from distopt.launchers.ray.transport.direct import Entrance
+
+        if node != ray.get_runtime_context().get_node_id():
+            return None
+        with suppress(OSError):
+            self._entrance = self._entrance or Entrance(self.call, asyncio.get_running_loop())
+        return self._entrance and self._entrance.address
+
+
+def packed(ray: Any, *arguments: Any) -> list[Any]:
+    """Return arguments as `Host` takes them."""
+    return [ray.put(arguments)]
+
+
+def _unpacked(argument: Any) -> Any:
+    """Return what a reference stands for, anything else as it is."""
+    import ray
+
+    return ray.get(argument) if isinstance(argument, ray.ObjectRef) else argument
+
+
+class ServerHost(Host):
+    """Hosts the parameter server: the name is what `ps`, `ray status` and Ray's messages show."""
+
+
+class RegionHost(Host):
+    """Hosts the server of a region of workers."""
+
+
+class RegistryHost(Host):
+    """Hosts the registry of workers that exchange without a server."""
+
+
+class CoordinatorHost(Host):
+    """Hosts the coordinator of workers that add up their commits among themselves."""
+
+
+class WorkerHost(Host):
+    """Hosts a group of workers."""
+
+
+class EvaluatorHost(Host):
+    """Hosts a group without workers, which only evaluates."""
+
+
+def environment(cpus: float, gpus: float, devices: int = 1) -> dict[str, str]:
+    """Return the environment variables of an actor: JAX's platform and threads, and the parts of its CPU.
+
+    Of a GPU that several actors share, each takes at most 90 % of its share; the rest is for what CUDA keeps for each
+    process. JAX refuses to start if the older name of that limit has a value too. Beside a GPU JAX has all cores, as it
+    only compiles with them.
+    """
+    threads = str(max(1, int(cpus)))
+    variables = {"JAX_PLATFORMS": "cuda" if gpus else "cpu", "PJRT_NPROC": str(os.cpu_count()) if gpus else threads}
+    variables |= {"RAY_WARN_BLOCKING_GET_INSIDE_ASYNC": "0"}  # an actor gets its arguments before it serves calls
+    variables |= dict.fromkeys(("OMP_NUM_THREADS", "OPENBLAS_NUM_THREADS", "MKL_NUM_THREADS"), threads)
+    if gpus:  # as in the driver's process
+        variables["XLA_PYTHON_CLIENT_PREALLOCATE"] = os.environ.get("XLA_PYTHON_CLIENT_PREALLOCATE", "false")
+    if 0 < gpus < 1:
+        variables |= {"XLA_CLIENT_MEM_FRACTION": f"{0.9 * gpus:.3f}", "XLA_PYTHON_CLIENT_MEM_FRACTION": ""}
+    if devices > 1 and not gpus:
+        variables["JAX_NUM_CPU_DEVICES"] = str(devices)
+    return variables

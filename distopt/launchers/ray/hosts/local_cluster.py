@@ -1,0 +1,113 @@
+"""A Ray cluster on this machine: on loopback, authenticated, without outbound requests, shielded from stop signals.
+
+Ray has no option for the last two, so parts of its start are replaced. With a version of Ray that lacks one of these
+parts the cluster does not start at all, rather than start unprotected.
+"""
+
+import os
+import secrets
+import signal
+import tempfile
+import warnings
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
+from functools import partial
+from typing import Any
+from unittest.mock import patch
+
+import psutil
+
+from distopt.errors import DistoptError
+from distopt.launchers.ray.hosts import session
+from distopt.signals import STOP_SIGNALS
+
+SOCKET = "/ray/session_2026-01-01_00-00-00_000000_4194304/sockets/plasma_store.1"
+LONGEST_SOCKET = 107  # bytes of the name of a Unix socket
+FORCED = {"RAY_AUTH_MODE": "token", "RAY_ENABLE_WINDOWS_OR_OSX_CLUSTER": "0"}  # the second: loopback only
+
+
+@contextmanager
+def started(cpus: int, memory: int | None = None, log: bool = False) -> Iterator[Any]:
+    """Run a cluster for the duration of a block; yield the module `ray`.
+
+    Its token is `RAY_AUTH_TOKEN`, or a random one that exists only in the environment of its processes. A token file
+    would switch on authentication for every later `ray start --head`, but not for the nodes that join it.
+
+    Args:
+        cpus: that it offers.
+        memory: bytes of its object store; None: Ray's default.
+        log: whether to show what actors print.
+
+    Raises:
+        DistoptError: it does not start.
+    """
+    options = {"num_cpus": cpus, "object_store_memory": memory, "log_to_driver": log, **_short_folder()}
+    # JAX warns of forks, because it has threads. Ray starts another program in each at once.
+    warnings.filterwarnings("ignore", r"os\.fork\(\) was called", RuntimeWarning)
+    with session.configured({"RAY_AUTH_TOKEN": secrets.token_hex(32), "RAY_worker_niceness": "0"}, FORCED) as ray:
+        try:
+            _start(ray, options)
+        except Exception as error:  # a node that does not come up in time raises a plain Exception
+            words = (str(error).strip() or type(error).__name__).splitlines()[0]
+            raise DistoptError(f"launcher: Ray does not start ({words}); launcher=sim needs no Ray") from None
+        try:
+            yield ray
+        finally:
+            ray.shutdown()
+
+
+def _start(ray: Any, options: dict[str, Any]) -> None:
+    """Start Ray without its API server and its detection of TPUs: both query cloud metadata services.
+
+    Without the dashboard the API server only collects usage statistics, and it queries before it reads their switch.
+    """
+    services = ray._private.services
+    with (
+        patch("ray._private.node.Node.start_api_server"),
+        patch("ray._private.ray_constants.ENABLE_RAY_CLUSTER", False),
+        patch.object(services, "start_ray_process", partial(_shielded, services.start_ray_process)),
+    ):
+        session.init(ray, address="local", include_dashboard=False, resources={"TPU": 0}, **options)
+
+
+def _shielded(spawn: Callable[..., Any], command: list[str], process_type: str, **options: Any) -> Any:
+    """Start a daemon of Ray with the stop signals blocked; its workers inherit the mask.
+
+    `timeout`, a closed terminal and Slurm signal every process of a job, and the driver still needs the actors to save
+    the model. The daemons die with the driver in any case.
+    """
+    if process_type == "reaper":  # it ensures that on macOS, and depends on its own SIGTERM
+        return spawn(command, process_type, **options)
+    mask = signal.pthread_sigmask(signal.SIG_BLOCK, STOP_SIGNALS)
+    try:
+        daemon = spawn(command, process_type, **options)
+    finally:
+        signal.pthread_sigmask(signal.SIG_SETMASK, mask)
+    daemon.process.terminate = partial(_kill_tree, daemon.process.pid)  # `ray.shutdown` would wait for SIGTERM in vain
+    return daemon
+
+
+def _kill_tree(pid: int) -> None:
+    with suppress(psutil.NoSuchProcess):
+        root = psutil.Process(pid)
+        for process in (root, *root.children(recursive=True)):
+            with suppress(psutil.NoSuchProcess):
+                process.kill()
+
+
+def _short_folder() -> dict[str, str]:
+    """Return where Ray shall put its files, if the names of its sockets would be too long where it puts them itself.
+
+    Raises:
+        DistoptError: there is no folder with a short name.
+    """
+    usual = os.environ.get("RAY_TMPDIR") or tempfile.gettempdir()
+    if len(os.fsencode(f"{usual}{SOCKET}")) <= LONGEST_SOCKET:
+        return {}
+    short = next((folder for folder in ("/tmp", "/var/tmp") if os.access(folder, os.W_OK | os.X_OK)), None)
+    if short is None:
+        raise DistoptError(
+            f"TMPDIR={usual}: the names of Ray's sockets there have more than {LONGEST_SOCKET} bytes; set "
+            "RAY_TMPDIR to a folder with a short name"
+        )
+    return {"_temp_dir": f"{short}/ray"}

@@ -1,0 +1,94 @@
+"""The nodes that actors run on: joining an existing cluster. `local_cluster.py` starts one on this machine."""
+
+import os
+import socket
+import traceback
+from collections.abc import Iterator, Mapping, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
+from typing import Any
+
+from distopt.errors import ConfigError, DistoptError
+from distopt.launchers.ray.hosts import session
+
+ANSWER_S = 5
+HELLO = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + bytes([0, 0, 0, 4, 0, 0, 0, 0, 0])  # of HTTP/2, with empty settings
+HEAD, SETTINGS = 9, 4  # bytes before what a frame holds, and the type of the frame that answers
+
+
+def call(address: str) -> None:
+    """Raise ConfigError if nobody listens at `HOST:PORT`; Ray would try for minutes. Other forms are left to Ray."""
+    host, _, port = address.rpartition(":")
+    if not port.isdigit() or "/" in host:
+        return
+    if why := _silent(host.strip("[]"), int(port)):
+        raise ConfigError(
+            f"launcher.address={address}: nobody answers there ({why}); give the address that `ray start --head` "
+            "printed, or null for a cluster of this machine"
+        )
+
+
+def reach(nodes: Sequence[Mapping[str, Any]]) -> None:
+    """Raise DistoptError if a line to a node is down; Ray would notice after half a minute, and wait for it meanwhile.
+
+    Args:
+        nodes: as `ray.nodes()` tells them.
+    """
+    places = [(node["NodeManagerAddress"], int(node["NodeManagerPort"])) for node in nodes if node["Alive"]]
+    with ThreadPoolExecutor(min(len(places), 64)) as pool:
+        answers = list(pool.map(_silent, *zip(*places, strict=True)))
+    if silent := [f"node {host} ({why})" for (host, _), why in zip(places, answers, strict=True) if why]:
+        raise DistoptError(
+            f"launcher.address: no answer from the cluster's {', '.join(silent)}; fix the network, or stop the node"
+        )
+
+
+def _silent(host: str, port: int) -> str | None:
+    """Return why nobody can be spoken to at an address as Ray's processes can; None: somebody can.
+
+    These speak gRPC. Ray would wait for minutes for the answer of something else, such as its own dashboard.
+    """
+    try:
+        with socket.create_connection((host, port), ANSWER_S) as connection:
+            if os.environ.get("RAY_USE_TLS", "0") != "0":
+                return None
+            connection.sendall(HELLO)
+            answer = connection.recv(HEAD, socket.MSG_WAITALL)
+    except (OSError, OverflowError) as error:
+        return getattr(error, "strerror", None) or str(error)
+    return None if len(answer) == HEAD and answer[3] == SETTINGS else "what listens is not Ray"
+
+
+@contextmanager
+def joined(address: str, log: bool = False) -> Iterator[Any]:
+    """Connect to a cluster for the duration of a block; yield the module `ray`.
+
+    Args:
+        address: `HOST:PORT`, or `auto` on a machine of the cluster.
+        log: whether to show what actors print.
+
+    Raises:
+        DistoptError: no cluster answers there, it rejects the token, or one of its nodes does not answer.
+    """
+    retries = {"RAY_NUM_REDIS_GET_RETRIES": str(ANSWER_S)}  # seconds, if something else answers there
+    with session.configured(defaults=retries) as ray:
+        try:
+            session.init(ray, address=address, log_to_driver=log)
+        except (ConnectionError, RuntimeError, ValueError, ray.exceptions.AuthenticationError) as error:
+            raise DistoptError(f"launcher.address={address}: {_refusal(ray, error)}") from None
+        try:
+            if "://" not in address:  # a driver outside the cluster speaks to its head alone
+                reach(ray.nodes())
+            yield ray
+        finally:
+            ray.shutdown()
+
+
+def _refusal(ray: Any, error: BaseException) -> str:
+    """Return why a connection failed; Ray wraps authentication errors in a ConnectionError."""
+    if ray.exceptions.AuthenticationError.__name__ not in "".join(traceback.format_exception(error)):
+        return f"no Ray cluster answers ({error})"
+    return (
+        "token authentication failed; set RAY_AUTH_MODE=token, and give the cluster's token in RAY_AUTH_TOKEN or in "
+        "~/.ray/auth_token"
+    )

@@ -1,0 +1,17 @@
+"""The exchange modes, a folder each: a `Mode` for the driver, a `Backend` for its actors, a `Client` for workers."""
+
+from distopt.launchers.ray.control.mode import Mode
+from distopt.launchers.ray.modes.allreduce import AllReduce
+from distopt.launchers.ray.modes.gossip import Gossip
+from distopt.launchers.ray.modes.regions import Regional
+from distopt.launchers.ray.modes.server import SingleServer
+from distopt.launchers.ray.modes.shards import Sharded
+from distopt.modes import ModeName
+
+MODES: dict[ModeName, type[Mode]] = {
+    "server": SingleServer,
+    "shards": Sharded,
+    "allreduce": AllReduce,
+    "regions": Regional,
+    "gossip": Gossip,
+}

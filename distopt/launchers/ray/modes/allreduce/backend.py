@@ -1,0 +1,159 @@
+"""The coordinator of workers that add up their commits among themselves. No message passes through it.
+
+All workers enter an update together, or none does. So each of them first tells the coordinator of its commit, and is
+answered once the update is complete. An update counts, and its rows are told, once a worker has made it.
+"""
+
+import asyncio
+from typing import Any, NamedTuple
+
+import jax
+import numpy as np
+
+from distopt.launchers.ray.control.backend import Backend, Ending
+from distopt.launchers.ray.control.controller import Controller
+from distopt.records import Row
+from distopt.rules import Evaluated, Params, ServerRule, Update
+from distopt.training.messages import Applied, Delivery
+from distopt.training.server import Server
+from distopt.training.shapes import Shapes
+from distopt.training.update import Folded
+
+
+class Due(NamedTuple):
+    """An update that all workers now make together."""
+
+    update: int
+    workers: tuple[int, ...]  # whose commits it takes, ordered
+    steps: tuple[int, ...]  # of their windows
+    evaluated: bool = False
+
+
+class Made(NamedTuple):
+    """The last update that a worker has made."""
+
+    update: int
+    metrics: dict[str, float]  # of the rule
+
+
+class Permit(NamedTuple):
+    """The answer to a worker."""
+
+    stop: bool
+    due: Due | None = None
+
+
+def _count(center: Params, state: Any, norms: list[float], *whence: Any) -> Folded:
+    """Return an update that changes nothing, of commits of which only the norms are known."""
+    told: Any = np.array(norms)
+    return Folded(Update(center, state), told)
+
+
+class Coordinator(Backend):
+    """Counts commits, and keeps what workers send for evaluation."""
+
+    control: Controller
+
+    def __init__(self, control: Controller) -> None:
+        super().__init__(control)
+        self._found, self._changed = asyncio.Event(), asyncio.Event()
+        self._due = Due(0, (), ())
+        self._made = 0  # the last update that a worker has made
+        self._unmade: list[Row] = []  # rows of the update after it
+        self._reached: dict[int, tuple[float, int]] = {}  # by update: seconds on the clock, and samples
+
+    async def rendezvous(self, address: str | None) -> tuple[str, int]:
+        """Return where the workers' processes meet, once the first of them has said so, and how many there are."""
+        if address is not None:
+            self._meeting = address
+            self._found.set()
+        await self._found.wait()
+        return self._meeting, self.control.workers
+
+    def prepare(self, layout: Shapes, kept: Any) -> None:
+        """Make a server that only counts."""
+        rule = ServerRule(lambda *_: (), lambda *_: Update((), ()))
+        counting = self.control.rules._replace(server=rule, result=None, carried=None, average=None)
+        self.server = Server(counting, (), self.control.workers, _count)
+
+    def start(self, center: Params) -> None:
+        """Keep what is evaluated of the initial center."""
+        rules = self.control.rules
+        self.control.keep(rules.evaluated(center, rules.server.init(center, self.control.workers)))
+
+    def snapshot(self) -> None:
+        """Keep nothing now: a worker sends what is to be evaluated of an update."""
+
+    async def exchange(self, head: Delivery, made: Made) -> Permit:
+        """Take a commit whose message is its norm, wait for the others, and return the update that all now make."""
+        if not self.control.accepts(head):
+            return Permit(stop=True)
+        self._note(made)
+        if self.control.is_new(head):
+            await self.control.deliver(head)
+        return self._next(made)
+
+    async def attend(self, worker: int, made: Made, incarnation: int, epoch: int) -> Permit:
+        """Return the next update to a worker that is done, and takes part without a commit; none if there is none."""
+        if self.control.members.refused(worker, incarnation, epoch):
+            return Permit(stop=True)
+        self._note(made)
+        while self.control.ended is None and self._due.update == made.update:
+            self._changed.clear()
+            await self._changed.wait()
+        return self._next(made)
+
+    def _next(self, made: Made) -> Permit:
+        """Return the update after the last one that a worker has made, if all may enter it."""
+        ended = self.control.ended
+        due = self._due.update > made.update and not (ended and ended[0] == "failed")
+        return Permit(ended is not None, self._due if due else None)
+
+    def _note(self, made: Made) -> None:
+        """Let an update count that a worker has made."""
+        if made.update > self._made:
+            self.control.rows += [row | made.metrics for row in self._unmade]
+            self._made, self._unmade = made.update, []
+
+    def record(self, rows: list[Row]) -> None:
+        """Hold the rows of an update back until a worker has made it."""
+        self._unmade = rows
+
+    def published(self, applied: Applied) -> None:
+        """Let all workers make an update, unless a commit is not finite."""
+        control, version = self.control, applied.version
+        control.read()
+        if control.ended is None or control.ended[0] != "diverged":
+            who, steps = tuple(d.worker for d in applied.deliveries), tuple(d.steps for d in applied.deliveries)
+            self._due = Due(version, who, steps, control.cadence.due(version, control.time_s))
+            last = {k: reached for k, reached in self._reached.items() if k == version - 1}
+            self._reached = {**last, version: (control.time_s, control.samples)}
+        self._changed.set()
+
+    def over(self) -> Ending | None:
+        """Return `done` once every budget is used up."""
+        return None if self.server.active else ("done", None)
+
+    def halted(self, ending: Ending) -> None:
+        """Wake the workers that attend."""
+        self._changed.set()
+
+    def lacks(self, update: int) -> bool:
+        """Return whether nobody has sent what is kept of an update, or of a later one."""
+        return update > self.control.snapshots.last
+
+    def hand_in(self, update: int, center: Params | Evaluated) -> None:
+        """Take what is evaluated and kept of an update."""
+        if self.lacks(update):
+            own = jax.tree.map(np.array, center)  # not a view of Ray's store, which has little room
+            self.control.snapshots.add(update, *self._reached[update], own)
+
+    def break_off(self, update: int, reason: str) -> None:
+        """End training because a worker could not make an update with the others."""
+        self.control.halt("failed", None)
+        self.control.ended = "failed", f"update {update}: all-reduce failed: {reason}"
+
+    def lose(self, workers: list[int], lost: list[int]) -> bool:
+        """Return whether the others needed the lost workers; they may have noticed the loss before."""
+        ended = self.control.ended
+        return ended is None or ended[0] == "failed" or self._made < self._due.update

@@ -1,0 +1,48 @@
+"""Parts of an experiment from their settings: made once for equal settings, or anew for traced ones."""
+
+import json
+from collections.abc import Callable, Hashable, Mapping
+from typing import Any
+
+from distopt import models, optimizers, plugins
+
+
+def once(make: Callable[..., Any], *arguments: Any) -> Any:
+    """Call `make` once for equal arguments, so that equal experiments have the same functions and share programs.
+
+    An optimizer or model that was edited since, as in a notebook, is made again.
+    """
+    factory = None
+    if make is optimizers.from_config:
+        factory = optimizers.factory(arguments[0]["optimizer"]["name"])
+    elif make is models.build:
+        factory = plugins.find("models", arguments[0]["name"])
+    settings = [json.dumps(each, sort_keys=True) if isinstance(each, Mapping) else each for each in arguments]
+    key = make, factory, *settings
+    if key not in _built:
+        _built[key] = make(*arguments)
+    return _built[key]
+
+
+_built: dict[Hashable, Any] = {}
+
+
+def anew(make: Callable[..., Any], *arguments: Any) -> Any:
+    """Call `make`: settings that are arguments of a program must not outlive it."""
+    return make(*arguments)
+
+
+Build = Callable[..., Any]
+"""`once` or `anew`."""
+
+
+def rules_of(config: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the settings that decide the rules.
+
+    The window is none of them, as launchers read it; it only has to be longer than what fragments overlap.
+    """
+    named = ("optimizer", "compression", "fold", "attack", "fragments", "quorum", "diagnostics", "workers")
+    found = {key: config.get(key) for key in named}
+    if not (found["fragments"] or {}).get("overlap"):
+        found["optimizer"] = {**config["optimizer"], "window": 1}
+    return found

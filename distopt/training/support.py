@@ -1,0 +1,148 @@
+"""Which features each exchange mode supports: one table for refusals, for their test and for the manual."""
+
+from collections.abc import Callable, Mapping
+from typing import Any, NamedTuple
+
+from distopt import modes
+from distopt.errors import ConfigError
+from distopt.modes import ModeName
+from distopt.settings import flat
+
+
+class Feature(NamedTuple):
+    """Something that a configuration may ask for."""
+
+    example: str  # overrides that ask for it
+    off: Mapping[str, Any]  # by key, the value that does not
+    asks: Callable[[Any], bool] = lambda value: True  # which other values do
+
+
+class Refusal(NamedTuple):
+    """Why a mode lacks a feature."""
+
+    reason: str
+    simulated: bool = False  # whether simulation has it all the same
+
+
+FEATURES = {
+    "checkpoints": Feature("checkpoint.every=5", dict.fromkeys(("checkpoint.every", "checkpoint.seconds", "resume"))),
+    "replacement": Feature("launcher.on_worker_loss=replace", {"launcher.on_worker_loss": "fail"}, "replace".__eq__),
+    "shrinking": Feature("launcher.on_worker_loss=continue", {"launcher.on_worker_loss": "fail"}, "continue".__eq__),
+    "skipping": Feature("on_bad_commit=drop", {"on_bad_commit": "stop"}),
+    "compression": Feature("compression=int8", {"compression.name": "none"}),
+    "fragments": Feature("fragments.count=2", {"fragments.count": 1, "fragments.blend": 0}),
+    "overlap": Feature("fragments.overlap=1", {"fragments.overlap": 0}),
+    "quorum": Feature("quorum.size=3", {"quorum.size": None}),
+    "grace": Feature("quorum.size=3 quorum.grace=0.1", {"quorum.grace": 0}),
+    "robust": Feature("fold=median", {"fold.name": "mean"}),
+    "attack": Feature("attack=sign_flip attack.attackers=1", {"attack.name": "none"}),
+    "average": Feature("evaluate.average=ema", {"evaluate.average": None}),
+    "statistics": Feature("model.norm=batch model.statistics=average", {"model.statistics": "recompute"}),
+    "clock": Feature(
+        "schedule=cosine schedule.clock=updates", {"schedule.clock": None}, {"updates", "samples"}.__contains__
+    ),
+}
+SHARDED = {"launcher.servers": 1, "cluster.server.count": 1}
+ALL_REDUCED = {"launcher.exchange": "server", "cluster.network.collective": "server"}
+#: the settings that choose a mode, each with the value that leaves it
+CHOSEN_BY: dict[ModeName, Mapping[str, Any]] = {"shards": SHARDED, "allreduce": ALL_REDUCED}
+
+REFUSED: dict[ModeName, dict[str, Refusal]] = {
+    "server": {},
+    "shards": {
+        "checkpoints": Refusal("only a single server keeps checkpoints", simulated=True),
+        "replacement": Refusal("a follower may lack its shard of a lost worker's last commit", simulated=True),
+        "shrinking": Refusal("a follower may lack its shard of a lost worker's last commit", simulated=True),
+        "skipping": Refusal("each shard would judge a commit by itself", simulated=True),
+        "compression": Refusal("a code cannot be cut into shards", simulated=True),
+        "fragments": Refusal("a fragment cannot be cut into shards", simulated=True),
+        "overlap": Refusal("replies may be in flight", simulated=True),
+        "grace": Refusal("only a single server can wait for it", simulated=True),
+        "average": Refusal("shards keep nothing but the center", simulated=True),
+        "statistics": Refusal("shards keep nothing but the center", simulated=True),
+    },
+    "allreduce": {
+        "checkpoints": Refusal("no server keeps a state", simulated=True),
+        "replacement": Refusal("all-reduce cannot continue without a lost worker", simulated=True),
+        "shrinking": Refusal("a collective cannot continue without one of its processes", simulated=True),
+        "skipping": Refusal("a sum cannot leave a commit out", simulated=True),
+        "compression": Refusal("compressed commits cannot be all-reduced"),
+        "overlap": Refusal("replies may be in flight", simulated=True),
+        "quorum": Refusal("all-reduce needs a barrier over all workers"),
+        "robust": Refusal("robust aggregation needs each commit by itself, not their sum"),
+        "attack": Refusal("attacks are applied to single commits at the server"),
+        "statistics": Refusal("statistics of the model travel with commits, and are not all-reduced"),
+    },
+    "regions": {
+        "checkpoints": Refusal("only a single server keeps checkpoints", simulated=True),
+        "replacement": Refusal("only a single server replaces workers", simulated=True),
+        "shrinking": Refusal(
+            "a region may lose all its workers, and no other takes over their budgets", simulated=True
+        ),
+        "skipping": Refusal("only a single server skips commits", simulated=True),
+        "fragments": Refusal("a region merges the whole global center, not a fragment"),
+        "overlap": Refusal("regional servers overlap their own exchanges; those of workers are local"),
+        "quorum": Refusal("the optimizer sets the quorums of both levels"),
+        "robust": Refusal("its updates are of one group of workers each"),
+        "average": Refusal("its regions have centers of their own, and the global one moves with few updates"),
+        "statistics": Refusal("it has a server in each region, and none has the statistics of all"),
+        "clock": Refusal("it has regional servers and no global step count"),
+    },
+    "gossip": {
+        "checkpoints": Refusal("it has no server whose state could be kept", simulated=True),
+        "skipping": Refusal("it is decentralized, so no server can refuse a commit"),
+        "compression": Refusal("it is decentralized; optimizer=choco compresses with an encoder of its own"),
+        "fragments": Refusal("it is decentralized and has no center to receive fragments of"),
+        "overlap": Refusal("it is decentralized; optimizer=sgp overlaps with optimizer.overlap"),
+        "quorum": Refusal("it is decentralized, and a worker waits for its neighbours alone"),
+        "robust": Refusal("it is decentralized, and there is no server to aggregate"),
+        "attack": Refusal("it is decentralized, and attacks are applied at the server"),
+        "average": Refusal("it is decentralized and has no center to average"),
+        "statistics": Refusal("it is decentralized, and no server keeps them"),
+        "clock": Refusal("it is decentralized and has no global step count"),
+    },
+}
+#: the other way to exchange that a mode excludes on Ray; in simulation the cluster model checks that
+EXCLUDED: dict[ModeName, tuple[str, Mapping[str, Any]]] = {
+    "allreduce": ("all-reduce has no server", SHARDED),
+    "regions": ("each region has one server", SHARDED | ALL_REDUCED),
+    "gossip": ("decentralized training has no server and no barrier", SHARDED | ALL_REDUCED),
+}
+
+
+def require(config: Mapping[str, Any], mode: ModeName) -> None:
+    """Raise ConfigError for everything that a mode lacks, each with the nearest combinations that work."""
+    given, real, problems = flat(config), config["launcher"]["name"] == "ray", []
+    asked, leave = spelled(config, mode)
+    for name, refusal in REFUSED[mode].items():
+        feature = FEATURES[name]
+        if (real or not refusal.simulated) and (off := _changed(given, feature.off, feature.asks)):
+            ways = [_words(off), *filter(None, [leave, "launcher=sim" * refusal.simulated])]
+            problems.append(f"{_words(off, given)} {asked}: {refusal.reason}; set {', or '.join(ways)}")
+    reason, others = EXCLUDED.get(mode, ("", {}))
+    if real and (off := _changed(given, others)):
+        problems.append(f"{_words(off, given)} {asked}: {reason}; set {_words(off)}")
+    if len(counts := _changed(given, SHARDED)) > 1 and any(given[key] != modes.servers(config) for key in counts):
+        problems.append(f"{_words(counts, given)}: both are the number of shards; leave one out")
+    if problems:
+        raise ConfigError(problems)
+
+
+def spelled(config: Mapping[str, Any], mode: ModeName) -> tuple[str, str]:
+    """Return the overrides that have chosen a mode, and those that leave it; none if the optimizer decides."""
+    given = flat(config)
+    off = _changed(given, CHOSEN_BY.get(mode, {}))
+    return _words(off, given) or f"optimizer={config['optimizer']['name']}", _words(off)
+
+
+def _changed(
+    given: Mapping[str, Any], off: Mapping[str, Any], asks: Callable[[Any], bool] | None = None
+) -> dict[str, Any]:
+    """Return those of some keys that are not off, each with the value that is."""
+    return {k: v for k, v in off.items() if given.get(k, v) != v and (asks is None or asks(given[k]))}
+
+
+def _words(values: Mapping[str, Any], given: Mapping[str, Any] | None = None) -> str:
+    """Return overrides of some keys, with their own values or with the given ones."""
+    chosen = {key.removesuffix(".name"): (given or values)[key] for key in values}
+    return " ".join(f"{key}={'null' if value is None else value}" for key, value in chosen.items())

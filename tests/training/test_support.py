@@ -1,0 +1,73 @@
+"""The support table is what runs: every cell is built and checked, and every remedy that a refusal names works."""
+
+import pytest
+
+from distopt.config import compose, validate
+from distopt.errors import ConfigError
+from distopt.launchers.workload import cluster
+from distopt.runner.run import check
+from distopt.training.building import build
+from distopt.training.support import FEATURES, REFUSED
+
+MODES = {
+    "server": "optimizer=diloco",
+    "shards": "optimizer=diloco launcher.servers=2",
+    "allreduce": "optimizer=diloco launcher.exchange=allreduce",
+    "regions": "optimizer=halos",
+    "gossip": "optimizer=dpsgd",
+}
+COMMON = {"ray": "launcher.cpus_per_actor=0.25 launcher.address=null", "sim": ""}
+
+
+def checked(launcher, words):
+    given = f"launcher={launcher} {COMMON[launcher]} workers=4 optimizer.window=4 model.hidden=[8] {words}".split()
+    experiment = build(validate(compose(list({word.partition("=")[0]: word for word in given}.values()))))
+    check([experiment])
+    return experiment
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize("mode", MODES)
+@pytest.mark.parametrize("name", FEATURES)
+def test_a_cell_is_refused_with_its_reason_or_passes_all_checks(mode, name):
+    words, refusal = f"{MODES[mode]} {FEATURES[name].example}", REFUSED[mode].get(name)
+    if refusal is None:
+        assert checked("ray", words).mode == mode
+        return
+    with pytest.raises(ConfigError) as refused:
+        checked("ray", words)
+    (problem,) = [problem for problem in refused.value.problems if refusal.reason in problem]
+    if len(refused.value.problems) == 1:
+        for remedy in problem.rpartition("; set ")[2].split(", or "):
+            if remedy != "launcher=sim":
+                checked("ray", f"{words} {remedy}")
+    if not refusal.simulated:
+        with pytest.raises(ConfigError):
+            checked("sim", words)
+    elif "on_worker_loss" not in words:  # simulation has `cluster.failures` instead
+        assert checked("sim", words).mode == mode
+
+
+@pytest.mark.parametrize("launcher", COMMON)
+@pytest.mark.parametrize(
+    ("mode", "spellings"),
+    [
+        ("shards", ("launcher.servers=2", "cluster.server.count=2")),
+        ("allreduce", ("launcher.exchange=allreduce", "cluster.network.collective=ring")),
+    ],
+)
+def test_both_spellings_mean_the_same_in_both_launchers(launcher, mode, spellings):
+    one, other = (checked(launcher, f"optimizer=diloco {spelling}") for spelling in spellings)
+    assert one.mode == other.mode == mode
+    assert cluster(one) == cluster(other) != cluster(checked(launcher, "optimizer=diloco"))
+
+
+def test_two_numbers_of_shards_are_refused():
+    with pytest.raises(ConfigError, match=r"launcher.servers=2 cluster.server.count=3: both are the number of shards"):
+        checked("sim", "launcher.servers=2 cluster.server.count=3")
+
+
+def test_a_refusal_names_the_spelling_that_was_used():
+    told = "fold=median cluster.network.collective=tree: .*; set fold=mean, or cluster.network.collective=server"
+    with pytest.raises(ConfigError, match=told):
+        checked("ray", "optimizer=diloco cluster.network.collective=tree fold=median")

@@ -48,9 +48,12 @@ class Collective(NamedTuple):
     wide: Link = Link()
     local: Link = Link()
     group_size: int = 1
+    gathers: bool = False  # whether messages cannot be summed; they are then all-gathered, whatever the pattern
 
     def cost(self, workers: Sequence[int], size: int) -> Cost:
         """Return what it takes until each of these workers has the sum of their messages of `size` bytes."""
+        if self.gathers:
+            return gather(len(workers), size, self.wide)
         if self.pattern != "hierarchical":
             return PATTERNS[self.pattern](len(workers), size, self.wide)
         members = Counter(worker // self.group_size for worker in workers)
@@ -65,6 +68,11 @@ def ring(workers: int, size: float, link: Link) -> Cost:
     """Return the cost of a ring: each of the q-ths of the sum goes round once to be added up, and once to be told."""
     share = 2 * (workers - 1) / workers * size
     return Cost(link.seconds(2 * (workers - 1), share), [ceil(share)] * workers)
+
+
+def gather(workers: int, size: float, link: Link) -> Cost:
+    """Return the cost of an all-gather in a ring: every message goes round once, whole."""
+    return Cost(link.seconds(workers - 1, (workers - 1) * size), [ceil((workers - 1) * size)] * workers)
 
 
 def doubling(workers: int, size: int, link: Link) -> Cost:

@@ -27,17 +27,17 @@ def main(args: argparse.Namespace) -> int:
     """Print the prediction."""
     import json
 
-    from distopt import modes
-    from distopt.cluster import Cluster, predict
+    from distopt.cluster import predict
     from distopt.config import compose, recorded, validate
     from distopt.launchers.memory import memory
+    from distopt.launchers.workload import cluster as cluster_of
     from distopt.launchers.workload import experiment_from_config, workload
     from distopt.training import devices, statistics, suitability
     from distopt.windows import Judged
 
     config = validate(recorded(args.overrides) or compose(args.overrides, args.config_dir))
-    cluster = Cluster.from_settings(modes.cluster_settings(config))
     experiment = experiment_from_config(config, args.samples, args.parameters)
+    cluster = cluster_of(experiment)
     if config["launcher"].get("servers", 1) > 1:
         suitability.check(experiment)
     load = workload(experiment)

@@ -12,9 +12,10 @@ from distopt.compression.rules import Compressor
 from distopt.rules import DistributedOptimizer
 from distopt.settings import require_number
 
-__all__ = ["Compressor", "apply", "build", "compressed", "encodes", "warned", "within"]
+__all__ = ["Compressor", "apply", "build", "compressed", "encodes", "plain", "summable", "warned", "within"]
 
 
+WRAPPERS = ("ef21", "ef21_sgdm", "both")  # that contain other methods
 GROWING = "unbiased=true: errors would grow from exchange to exchange; set it to false"
 
 
@@ -43,13 +44,23 @@ def apply(optimizer: DistributedOptimizer, settings: Mapping[str, Any]) -> Distr
         return inner if replies is None else warned(with_replies(inner, replies), replies)
     if settings.get("unbiased") and optimizer.worker.sends in ("elastic", "difference"):
         raise ValueError(GROWING)  # what a message leaves out stays in the distance that the next one encodes
+    return compressed(optimizer, *plain(settings))
+
+
+def plain(settings: Mapping[str, Any]) -> tuple[Compressor, float]:
+    """Return a method that wraps no other, and its share of error feedback; raises ValueError."""
     feedback: Any = settings.get("error_feedback")
     if not isinstance(feedback, bool):
         try:
             require_number("error_feedback", feedback, most=1)
         except ValueError:
             raise ValueError(f"error_feedback={feedback} must be true or false, or a share > 0 and <= 1") from None
-    return compressed(optimizer, build(settings), feedback)
+    return build(settings), feedback
+
+
+def summable(settings: Mapping[str, Any]) -> bool:
+    """Return whether settings, as for `apply`, give codes that all-reduce can sum."""
+    return settings["name"] not in ("none", *WRAPPERS) and build(settings).summable
 
 
 def encodes(settings: Mapping[str, Any]) -> bool:
@@ -81,9 +92,11 @@ def within(settings: Mapping[str, Any], key: str) -> Compressor:
         raise ValueError(f"{key}: {error}") from None
 
 
-def warned(optimizer: DistributedOptimizer, method: Compressor) -> DistributedOptimizer:
+def warned(optimizer: DistributedOptimizer, method: Compressor, feedback: float = True) -> DistributedOptimizer:
     """Return an optimizer that also warns of a method whose errors come back, as they do with error feedback."""
-    return optimizer._replace(warnings=lambda n, window: optimizer.warnings(n, window) + method.warnings(True))
+    return optimizer._replace(
+        warnings=lambda n, window: optimizer.warnings(n, window) + method.warnings(bool(feedback))
+    )
 
 
 def build(settings: Mapping[str, Any]) -> Compressor:

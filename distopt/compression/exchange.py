@@ -50,8 +50,7 @@ REFUSED = {
     "compression=none, or `WorkerRule.sends` in an optimizer of your own",
     "encoded": "its commits are compressed already",
     "encoded elastic": "its exchanges are compressed already",
-    "several": "its workers send multi-part messages, as with fragments, and none may be left out; set "
-    "compression=none, or fragments.count=1 and fragments.blend=0",
+    "several": "its workers send multi-part messages, and no part may be left out; set compression=none",
     "sums": "its line search needs exact sums of gradients and losses",
     "parameters": "its workers send parameters, which lossy compression would corrupt; choose an optimizer that sends "
     "updates (diloco with learning_rate=1 and momentum=0 is model averaging by updates)",

@@ -72,4 +72,4 @@ def randomk(*, share: float, count: int | None, unbiased: bool, seed: int) -> Co
             "compression.unbiased=false"
         ]
 
-    return Compressor(encode, decode, init, random=True, warnings=warnings)
+    return Compressor(encode, decode, init, random=True, warnings=warnings, summable=True)

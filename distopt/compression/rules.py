@@ -31,6 +31,7 @@ class Compressor(NamedTuple):
     init: Callable[[Params, jax.Array], Memory] = _no_memory  # like z, key → memory before the first z
     random: bool = False  # whether the keys are used
     warnings: Callable[[bool], list[str]] = _no_warnings  # error feedback → warnings
+    summable: bool = False  # whether the floats in the codes of workers' n-th commits add up to a code of their sum
 
 
 def biased(name: str) -> Callable[[bool], list[str]]:

@@ -152,7 +152,7 @@ def validate(config: DictConfig) -> dict[str, Any]:
     problems += datasets.check_settings(plain["dataset"])
     problems += cluster.check_settings(plain["cluster"])
     problems += _unlimited(plain)
-    problems += _refused(plain)
+    problems += _refused(plain, sound=not problems)
     if problems:
         raise ConfigError(problems)
     return plain
@@ -223,11 +223,21 @@ def _unlimited(plain: Mapping[str, Any]) -> list[str]:
     return []
 
 
-def _refused(plain: Mapping[str, Any]) -> list[str]:
-    """Return the problems that the factories of local method, schedule, optimizer and topology find."""
+def _refused(plain: Mapping[str, Any], *, sound: bool) -> list[str]:
+    """Return the problems that the factories of local method, schedule, optimizer and topology find.
+
+    If all values are `sound`, what the exchange mode lacks is refused first, with its reason from the support table.
+    """
     import optax
 
-    from distopt import local, optimizers, schedules
+    from distopt import local, modes, optimizers, schedules
+    from distopt.training import support
+
+    def rules() -> None:
+        if sound:
+            bare = optimizers.build(plain["optimizer"], optax.identity(), plain["workers"])
+            support.require(plain, modes.select(plain, peers=bool(bare.peers), regions=bool(bare.above)))
+        optimizers.topology_of(plain, optimizers.from_config(plain, optax.identity()))
 
     problems: list[str] = []
     if plain["steps"] is not None and plain["tokens"] is not None:
@@ -237,7 +247,7 @@ def _refused(plain: Mapping[str, Any]) -> list[str]:
         lambda: schedules.build(plain["schedule"]),
     ]
     if CHECKS["workers"].accepts(plain["workers"]):  # else that is told, and an optimizer may compute with it
-        factories.append(lambda: optimizers.topology_of(plain, optimizers.from_config(plain, optax.identity())))
+        factories.append(rules)
     for build in factories:
         try:
             build()

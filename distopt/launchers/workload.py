@@ -12,9 +12,9 @@ from distopt.errors import ConfigError
 from distopt.records import LOSS
 from distopt.rules import Params
 from distopt.tasks import Task
-from distopt.training.adding import apart
+from distopt.training.adding import apart, gathers
 from distopt.training.budget import UNLIMITED, divide, steps_of, whole_portions
-from distopt.training.building import mode_of, peered
+from distopt.training.building import peered
 from distopt.training.experiment import Experiment
 from distopt.training.shapes import shapes
 from distopt.training.trial import exchange
@@ -23,7 +23,8 @@ from distopt.trees import tree_bytes
 
 def cluster(experiment: Experiment) -> Cluster:
     """Return the cluster model of an experiment."""
-    return Cluster.from_settings(modes.cluster_settings(experiment.config))
+    found = Cluster.from_settings(modes.cluster_settings(experiment.config))
+    return found._replace(collective=found.collective and found.collective._replace(gathers=gathers(experiment)))
 
 
 def workload(experiment: Experiment) -> Workload:
@@ -85,7 +86,6 @@ def experiment_from_config(
     dealt = samples is None  # as in a run
     if data is not None and dealt:
         samples = data.samples
-    mode_of(config)
     tx = local.build(config["local"])
     optimizer = optimizers.from_config(config, tx)
     workers = min(config["workers"], optimizer.workers or config["workers"])

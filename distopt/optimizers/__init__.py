@@ -13,7 +13,7 @@ from distopt import compression, plugins, robust, topologies
 from distopt import local as methods
 from distopt.errors import ConfigError
 from distopt.optimizers.parts import diagnostics
-from distopt.optimizers.parts.fragments import fragmented
+from distopt.optimizers.parts.fragments import Encoder, fragmented
 from distopt.optimizers.parts.quorum import partial
 from distopt.rules import DistributedOptimizer, Result
 from distopt.settings import without_tune
@@ -94,16 +94,31 @@ def from_config(config: Mapping[str, Any], local: optax.GradientTransformation) 
     with _named("diagnostics", config):
         optimizer = diagnostics.observed(optimizer, config.get("diagnostics"))
     optimizer = _around(config, "attack", optimizer)
+    with _named(f"compression={config['compression']['name']}", config, " "):
+        encoder = _of_fragments(config)
     if config.get("fragments"):
         with _named("fragments", config):
-            optimizer = fragmented(optimizer, config["optimizer"]["window"], **config["fragments"])
+            optimizer = fragmented(optimizer, config["optimizer"]["window"], **config["fragments"], encoder=encoder)
     if _remembers(optimizer.local) and (config.get("local") or {}).get("on_pull") == "reset":
         raise ConfigError(
             f"local.on_pull=reset optimizer={config['optimizer']['name']}: the state of its inner optimizer is part "
             "of a worker's position; set local.on_pull=keep"
         )
     with _named(f"compression={config['compression']['name']}", config, " "):
+        if encoder:
+            return compression.warned(optimizer, *encoder)
         return compression.apply(optimizer, config["compression"])
+
+
+def _of_fragments(config: Mapping[str, Any]) -> Encoder | None:
+    """Return what compresses fragments; None without fragments or compression. Raises ValueError."""
+    fragments, name = config.get("fragments"), config["compression"]["name"]
+    if name == "none" or not fragments or (fragments["count"] == 1 and not fragments["blend"]):
+        return None
+    if name in (*compression.WRAPPERS, "powersgd"):
+        why = "a fragment is one flat array, and its reply is not compressed"
+        raise ValueError(f"{why}; choose int8, bf16 or topk, or set fragments.count=1 and fragments.blend=0")
+    return compression.plain(config["compression"])
 
 
 def _total(config: Mapping[str, Any], optimizer: DistributedOptimizer) -> int:

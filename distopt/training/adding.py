@@ -7,7 +7,7 @@ Then every worker can make the update by itself, and a robust fold can take the 
 from collections.abc import Mapping
 from typing import Any
 
-from distopt import local, optimizers
+from distopt import compression, local, optimizers
 from distopt.errors import ConfigError
 from distopt.files.untrusted import reason
 from distopt.rules import DistributedOptimizer, WhenFree
@@ -25,6 +25,8 @@ def apart(experiment: Experiment) -> str | None:
         return "its windows end when the server is free, and there is none; choose another optimizer"
     if q == 1:
         return None
+    if rules.carried or _encoded(rules):  # these wrappers pass the rule's messages on
+        rules = unwrapped(experiment.config)
     declared = rules.server.mean_only
     try:
         if declared is False or refutes_mean_only(rules, experiment.model.initial[0], q):
@@ -37,6 +39,17 @@ def apart(experiment: Experiment) -> str | None:
             told = "choose another optimizer, or declare it: `ServerRule.declare(mean_only=True)`"
             return f"its update cannot be tried with small parameters ({reason(error)}); {told}"
     return None
+
+
+def gathers(experiment: Experiment) -> bool:
+    """Return whether workers without a server all-gather their commits, as these are codes that cannot be summed."""
+    config = experiment.config
+    in_step = config["on_bad_commit"] != "restart"  # else a worker may have another mask than the others
+    return _encoded(experiment.optimizer) and not (in_step and compression.summable(config["compression"]))
+
+
+def _encoded(rules: DistributedOptimizer) -> bool:
+    return (rules.worker.sends or "").startswith("encoded")
 
 
 def unwrapped(config: Mapping[str, Any]) -> DistributedOptimizer:

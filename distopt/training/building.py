@@ -7,14 +7,14 @@ from typing import Any
 import jax
 import optax
 
-from distopt import local, models, modes, optimizers
+from distopt import local, models, optimizers
 from distopt.datasets import Dataset
 from distopt.errors import ConfigError
 from distopt.peering import Peering
 from distopt.rules import DistributedOptimizer, Meetings
 from distopt.tasks.distillation import distilled
 from distopt.tasks.smoothing import smoothed
-from distopt.training import statistics, support, teacher
+from distopt.training import statistics, teacher
 from distopt.training.averaging import with_average
 from distopt.training.budget import divide, whole_portions
 from distopt.training.experiment import Experiment
@@ -41,23 +41,13 @@ def build(config: Mapping[str, Any], dataset: Dataset | str | None = "load") -> 
     return _complete(draft)
 
 
-def mode_of(config: Mapping[str, Any]) -> modes.ModeName:
-    """Return the exchange mode of a configuration; raises ConfigError if it lacks a feature that is asked for."""
-    plain = once(optimizers.build, rules_of(config)["optimizer"], once(local.build, config["local"]), config["workers"])
-    mode = modes.select(config, peers=bool(plain.peers), regions=bool(plain.above))
-    support.require(config, mode)
-    return mode
-
-
 def _resolve(config: Mapping[str, Any], dataset: Dataset | str | None) -> Experiment:
     """Return the experiment with each group resolved by itself; its inner optimizer follows no schedule yet."""
     problems: list[str] = []
     tx = _attempt(problems, once, local.build, config["local"])
-    optimizer = None
-    if tx is None or _attempt(problems, mode_of, config):
-        optimizer = _attempt(problems, once, optimizers.from_config, rules_of(config), tx or optax.identity())
+    optimizer = _attempt(problems, once, optimizers.from_config, rules_of(config), tx or optax.identity())
     data = _attempt(problems, loaded, config) if isinstance(dataset, str) else dataset
-    if problems or optimizer is None:
+    if problems:
         raise ConfigError(problems)
     given = (data.shape, data.classes, data.kind, data.sparse) if data else (None, None)
     model = _attempt(problems, once, models.build, config["model"], *given)

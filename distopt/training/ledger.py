@@ -5,7 +5,7 @@ that keeps it, it is a server: workers tell it of their commits, it lets each go
 committed, and it orders what is recorded.
 """
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from typing import Any, NamedTuple
 
 import numpy as np
@@ -65,6 +65,18 @@ class Ledger(Server):
     def active(self) -> set[int]:
         """Return the workers whose budget is not used up."""
         return {worker for worker, end in enumerate(self.ends) if self.applied[worker] < end}
+
+    def save(self) -> tuple[dict[str, Any], dict[str, Any]]:
+        """Return no arrays, and the counts at a point where no commit is under way."""
+        gone = [[worker, *each] for worker, each in self.gone.items()]
+        return {}, {"admission": self.admission.save(), "applied": [*self.applied], "gone": gone}
+
+    def load(self, arrays: Mapping[str, Any], numbers: Mapping[str, Any]) -> None:
+        """Restore what `save` returned."""
+        self.admission.load(numbers["admission"])
+        self.applied, self.gone = [*numbers["applied"]], {worker: Gone(*each) for worker, *each in numbers["gone"]}
+        for worker, each in self.gone.items():
+            self.ends[worker] = each.last
 
     def turn(self, worker: int, sequence: int) -> Turn | None:
         """Return the answer to a worker's commit; None: it has to wait."""
@@ -227,6 +239,10 @@ class MeetingLedger(Ledger):
         self.pending.pop(worker, None)
         if self._meeting.pop(worker, None):
             self.turns.pop(worker)
+
+    def under_way(self, worker: int) -> bool:
+        """Return whether a worker's commit waits for its meeting, or is in it."""
+        return worker in self.pending or worker in self._meeting
 
     def met(self, worker: int, sequence: int) -> Applied | None:
         """Note that a meeting is over; None if it was noted before."""

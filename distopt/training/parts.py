@@ -13,7 +13,8 @@ import numpy as np
 
 from distopt import local
 from distopt.files.untrusted import reason
-from distopt.rules import Params, WhenFree
+from distopt.optimizers.parts.carried import Sent
+from distopt.rules import Evaluated, Params, WhenFree
 from distopt.training.experiment import Experiment
 from distopt.training.shapes import Shapes, shapes
 from distopt.training.verification import refutes_elementwise
@@ -34,7 +35,9 @@ def divide(like: Any, count: int) -> list[Part]:
 
 
 def cut(tree: Any, part: Part) -> tuple[Any, ...]:
-    """Return a part of a tree: views where its leaves are NumPy arrays."""
+    """Return a part of a tree: views where its leaves are NumPy arrays. Every shard gets a commit's statistics."""
+    if isinstance(tree, Sent):
+        return tree._replace(rule=cut(tree.rule, part))
     pieces, first = [], 0
     for leaf in jax.tree.leaves(tree):
         start, stop = max(part.start - first, 0), min(part.stop - first, leaf.size)
@@ -45,7 +48,10 @@ def cut(tree: Any, part: Part) -> tuple[Any, ...]:
 
 
 def join(pieces: Sequence[tuple[Any, ...]], like: Any) -> Any:
-    """Return the tree, on the host, of which `cut` made all its parts, in order."""
+    """Return the tree, on the host, of which `cut` made all its parts, in order; also of what is evaluated."""
+    if isinstance(first := pieces[0], Evaluated):
+        params, _, averages = zip(*pieces, strict=True)
+        return Evaluated(join(params, like), first.statistics, first.average and join(averages, like))
     rest, leaves = [np.asarray(piece) for part in pieces for piece in part], []
     shapes, structure = jax.tree.flatten(like)
     for leaf in shapes:
@@ -75,7 +81,8 @@ def inseparable(experiment: Experiment) -> str | None:
     if rules.result is not None:
         return "it evaluates more than the center"
     layout = shapes(experiment)
-    if not all(_alike(tree, layout.params) for tree in (layout.message, layout.reply)):
+    message = layout.message.rule if rules.carried else layout.message
+    if not all(_alike(tree, layout.params) for tree in (message, layout.reply)):
         return "its messages lack the structure of the parameters, so they cannot be sharded"
     declared = rules.server.elementwise
     if not declared and rules.worker.sends == "gradient" and (setting := local.coupling(experiment.config["local"])):

@@ -21,9 +21,10 @@ def _unshardable(experiment: Experiment) -> str | None:
     if modes.servers(experiment.config) > experiment.parameters:
         return f"the model has {experiment.parameters:,} parameters, and each server needs one; set"
     partial = any(1 < size < workers for size in synchrony.quorums(workers)) or synchrony.max_staleness is not None
-    if partial and experiment.config["launcher"].get("consistency") == "per_shard":
+    ordered = partial or synchrony.grace or synchrony.overlap or experiment.guarded
+    if ordered and experiment.config["launcher"].get("consistency") == "per_shard":
         why = "with launcher.consistency=per_shard each server would leave out commits of others"
-        return f"{why}; set launcher.consistency=snapshot, or"
+        return f"{why}, and quorums, overlap and skipped commits need one order; set launcher.consistency=snapshot, or"
     return (words := inseparable(experiment)) and f"{words}; set"
 
 

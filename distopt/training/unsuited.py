@@ -57,22 +57,21 @@ def _unserved(config: Mapping[str, Any], optimizer: DistributedOptimizer) -> lis
 
 def _unsettled(config: Mapping[str, Any], synchrony: Synchrony) -> list[str]:
     """Return a problem for each setting that needs workers between two exchanges, if fragments keep some in one."""
-    if synchrony.overlap:
-        given, why = f"fragments.overlap={synchrony.overlap}", "replies may be in flight"
-    elif synchrony.rejoins:
-        given, why = f"fragments.count={config['fragments']['count']}", "late workers wait for the next fragment"
+    on_loss = config["launcher"].get("on_worker_loss", "fail")
+    asked = {"on_bad_commit": config["on_bad_commit"]} if config["on_bad_commit"] != "stop" else {}
+    if synchrony.rejoins:
+        key, off, why = "count", 1, "late workers wait for the next fragment"
+        asked |= {"launcher.on_worker_loss": on_loss} if on_loss != "fail" else {}
+        asked |= {f"checkpoint.{name}": value for name, value in config["checkpoint"].items() if value is not None}
+    elif synchrony.overlap:
+        key, off, why = "overlap", 0, "replies may be in flight"
+        asked |= {"launcher.on_worker_loss": on_loss} if on_loss == "continue" else {}
     else:
         return []
-    needed: dict[str, tuple[Any, Any]] = {
-        "launcher.on_worker_loss": (config["launcher"].get("on_worker_loss", "fail"), "fail"),
-        **{f"checkpoint.{key}": (value, None) for key, value in config["checkpoint"].items()},
-        "resume": (config["resume"], None),
-        "on_bad_commit": (config["on_bad_commit"], "stop"),
-    }
+    given = f"fragments.{key}={config['fragments'][key]}"
     return [
-        f"{given} {key}={value}: {why}; set {given.partition('=')[0]}={int(not synchrony.overlap)}, or leave {key} out"
-        for key, (value, only) in needed.items()
-        if value != only
+        f"{given} {name}={value}: {why}; set fragments.{key}={off}, or leave {name} out"
+        for name, value in asked.items()
     ]
 
 

@@ -82,26 +82,27 @@ class Launched:
 
     def server(self) -> psutil.Process:
         """Return the process of the parameter server."""
-        return self._actors("ServerHost")[0]
+        return self.actors("ServerHost")[0]
 
     def regions(self) -> list[psutil.Process]:
         """Return the processes of the servers of regions."""
-        return self._actors("RegionHost")
+        return self.actors("RegionHost")
 
     def workers(self) -> list[psutil.Process]:
         """Return the processes of the worker actors."""
-        return self._actors("WorkerHost")
+        return self.actors("WorkerHost")
 
     def evaluators(self) -> list[psutil.Process]:
         """Return the processes of the actors that only evaluate."""
-        return self._actors("EvaluatorHost")
+        return self.actors("EvaluatorHost")
 
     def head(self) -> psutil.Process:
         """Return the process of Ray's control store, which every node and driver joins."""
         (store,) = [process for process in self.processes() if _title(process).split(" ")[0].endswith("gcs_server")]
         return store
 
-    def _actors(self, host: str) -> list[psutil.Process]:
+    def actors(self, host: str) -> list[psutil.Process]:
+        """Return the processes of the actors of a class of `Host`."""
         return [process for process in self.processes() if _title(process).startswith(f"ray::{host}")]
 
     def wait_for(self, happened: Callable[[], Any]) -> Any:

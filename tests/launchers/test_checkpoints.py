@@ -53,6 +53,8 @@ def train(overrides: Sequence[str], start: Checkpoint | None = None) -> Ended:
         slow(Batched, ["optimizer=downpour", "model=logistic", "stop.updates=null", "epochs=4"]),
         thorough(Single, ["optimizer=sgp", "optimizer.overlap=2", *BOOTH, *FAILING]),
         slow(Single, ["optimizer=adpsgd", *BOOTH, *FAILING]),
+        thorough(Single, ["optimizer=diloco", "fragments.count=2", "fragments.overlap=2", "compression=int8", *BOOTH]),
+        slow(Single, ["optimizer=downpour", "fragments.overlap=1", *BOOTH, *FAILING]),
         thorough(Single, ["optimizer=hierarchical", "optimizer.period=2", "cluster=wan", *BOOTH, *FAILING]),
         slow(Single, ["optimizer=halos", "optimizer.period=4", "cluster=wan", *BOOTH, *FAILING]),
         slow(Batched, ["optimizer=adpsgd", *BOOTH, *FAILING]),

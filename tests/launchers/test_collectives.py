@@ -51,7 +51,6 @@ def test_who_adds_up_changes_time_and_bytes_and_no_parameter(tmp_path: Path) -> 
     [
         (["optimizer=adag"], "not quorum=1; choose a synchronous optimizer"),
         (["optimizer=easgd"], "its replies differ from worker to worker"),
-        (["compression=int8"], "choose compression=none"),
     ],
 )
 def test_what_cannot_be_added_up_is_refused_before_training(tmp_path: Path, overrides: list[str], told: str) -> None:

@@ -111,7 +111,10 @@ def test_regions_that_do_not_wait_lose_no_time_between_them() -> None:
         (["optimizer.regions=0"], "regions=0 must be a whole number >= 1"),
         (["optimizer.period=0"], "period=0 must be a whole number >= 1"),
         (["evaluate.average=ema"], "evaluate.average=ema optimizer=halos: its regions have centers of their own"),
-        (["schedule=cosine", "schedule.clock=updates"], "schedule.clock=updates: optimizer=halos has regional servers"),
+        (
+            ["schedule=cosine", "schedule.clock=updates"],
+            "updates optimizer=halos: it has regional servers",
+        ),
         (["cluster.network.collective=ring"], "set cluster.network.collective=server"),
         (["cluster.server.count=2"], "set cluster.server.count=1"),
     ],

@@ -7,12 +7,15 @@ import numpy as np
 import pytest
 
 import distopt
+from distopt.compression.topk import topk
 from distopt.errors import ConfigError
 from distopt.optimizers.diloco import diloco
 from distopt.optimizers.parts.fragments import Cut, fragmented
 from distopt.optimizers.parts.quorum import partial
+from distopt.rules import Commits, Window
 from distopt.testing import train
 from distopt.training.warnings import warnings_of
+from distopt.trees import repeated
 from tests.small import experiment, path
 
 TREE = jax.tree.map(np.float32, {"a": np.arange(6).reshape(2, 3), "b": np.array(6), "c": np.arange(7, 12)})
@@ -95,7 +98,7 @@ def test_commits_that_join_an_update_are_of_one_fragment() -> None:
 @pytest.mark.parametrize("optimizer", ["aeasgd", "dpsgd", "synchronous"])
 def test_rules_that_do_not_send_updates_alone_are_refused(optimizer: str) -> None:
     settings = {"aeasgd": {"rho": 1.0, "elastic_learning_rate": 0.1}, "dpsgd": {"order": "atc"}}.get(optimizer)
-    with pytest.raises(ConfigError, match=f"fragments of optimizer={optimizer}: (its workers|it is decentralized)"):
+    with pytest.raises(ConfigError, match=f"fragments.* optimizer={optimizer}: (its workers|it is decentralized)"):
         experiment(optimizer, settings=settings, fragments=cut(2), workers=4)
 
 
@@ -164,8 +167,10 @@ def test_steps_hide_what_an_exchange_takes(tmp_path: Path) -> None:
     ("settings", "words"),
     [
         (["fragments.overlap=10"], "a window has 10 steps"),
-        (["fragments.overlap=2", "checkpoint.every=5"], "leave checkpoint.every out"),
-        (["fragments.count=2", "compression=int8"], "multi-part messages"),
+        (["fragments.overlap=2", "on_bad_commit=drop"], "leave on_bad_commit out"),
+        (["fragments.count=2", "quorum.size=2", "checkpoint.every=5"], "leave checkpoint.every out"),
+        (["fragments.count=2", "compression=powersgd"], "a fragment is one flat array"),
+        (["fragments.count=2", "compression=int8", "optimizer=averaging"], "only updates can be compressed"),
         (["fragments.count=2", "attack=noise", "attack.attackers=1"], "leave attack=noise out$"),
         (["fragments.count=2", "cluster.failures.mean_time_s=1"], "leave cluster.failures.mean_time_s out"),
         (["fragments.count=2", "on_bad_commit=restart"], "which fragment is due"),
@@ -175,3 +180,27 @@ def test_steps_hide_what_an_exchange_takes(tmp_path: Path) -> None:
 def test_what_does_not_go_with_fragments_is_refused(settings: list[str], words: str) -> None:
     with pytest.raises(ConfigError, match=words):
         distopt.run(["launcher=sim", "optimizer=diloco", "optimizer.window=10", *settings])
+
+
+def test_each_fragment_is_compressed_with_a_residual_of_its_own() -> None:
+    """Top-1 of two numbers: what a fragment's commit leaves out arrives at its next turn, and at no other's."""
+    rules = fragmented(diloco(learning_rate=1, momentum=0), 1, **cut(2), encoder=(topk(share=0.5, count=None), True))
+    center = np.zeros(4, np.float32)
+    params, own, state, centers = center, rules.worker.init(center), rules.server.init(center, 1), []
+    one = np.ones(1, np.int32)
+    for moved in ([3, 1, 0, 0], [0, 0, 2, 5], [0, 0, 0, 0], [0, 0, 0, 0]):
+        window = Window(params, params + np.array(moved, np.float32), np.int32(1))
+        message, own = rules.worker.commit(window, own)
+        update = rules.server.update(Commits(0 * one, 0 * one, repeated(message, 1), center[None], one), state, center)
+        center, state = update.center, update.state
+        params, own = rules.worker.adopt(jax.tree.map(lambda leaf: leaf[0], update.replies), window, own)
+        centers.append(center.tolist())
+    assert centers == [[3, 0, 0, 0], [3, 0, 0, 5], [3, 1, 0, 5], [3, 1, 2, 5]]
+
+
+@pytest.mark.thorough
+def test_quantized_fragments_send_a_quarter_and_train_as_well(tmp_path: Path) -> None:
+    task = ["launcher=sim", "optimizer=diloco", "optimizer.window=4", "fragments.count=2", f"output={tmp_path}"]
+    exact, quantized = (distopt.run([*task, f"compression={name}"]) for name in ("none", "int8"))
+    assert quantized.commits["bytes_up"].iloc[0] / exact.commits["bytes_up"].iloc[0] == pytest.approx(0.25, abs=0.01)
+    assert quantized.evals["loss"].iloc[-1] == pytest.approx(exact.evals["loss"].iloc[-1], rel=0.01)

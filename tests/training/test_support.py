@@ -40,7 +40,8 @@ def test_a_cell_is_refused_with_its_reason_or_passes_all_checks(mode, name):
     if len(refused.value.problems) == 1:
         for remedy in problem.rpartition("; set ")[2].split(", or "):
             if remedy != "launcher=sim":
-                checked("ray", f"{words} {remedy}")
+                kept = words.replace("attack.attackers=1", "") if remedy == "attack=none" else words
+                checked("ray", f"{kept} {remedy}")
     if not refusal.simulated:
         with pytest.raises(ConfigError):
             checked("sim", words)

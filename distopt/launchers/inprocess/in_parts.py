@@ -61,10 +61,20 @@ class InParts(Single):
     @property
     def result(self) -> Params:
         """Return the center, each part after those of the first server's commits that its own order allows by now."""
+        self._catch_up()
+        return jax.device_put(join([each.result for each in (self._first, *self._others)], self._replica.params))
+
+    def _catch_up(self) -> None:
         for i, order in enumerate(self._orders):
             while order and order[0][1] <= self._first.applied[order[0][0]]:
                 self._advance(i)
-        return jax.device_put(join([each.center for each in (self._first, *self._others)], self._replica.params))
+
+    def _pull(self, worker: int) -> Params:
+        """Let a worker pull at a checkpoint, where all servers have applied the same commits."""
+        self._catch_up()
+        if worker in self._open:
+            self._flights[worker] = self._open.pop(worker)[1]
+        return jax.device_put(join([each.pull(worker) for each in (self._first, *self._others)], self._replica.params))
 
     def finish(self) -> None:
         """Apply what the rule still keeps."""

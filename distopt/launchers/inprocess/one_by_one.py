@@ -103,6 +103,7 @@ class Single:
         flying = ahead.keys() | self._flights.keys()  # their positions were donated
         begun = {k: position for k, position in enumerate(self._positions) if position and k not in flying}
         workers = {"begun": begun, "fetched": self._fetched, "ahead": ahead, "flights": self._flights}
+        workers |= {"late": self.windows.late} if self.windows.late else {}
         return workers | {"server": server}, {
             "server": numbers,
             "workers": {name: list(each) for name, each in workers.items()},
@@ -118,6 +119,7 @@ class Single:
         flight = jax.eval_shape(self._replica.fly, begin, Itinerary(self._experiment, 0).next())
         made = jax.eval_shape(self._replica.commit, flight, begin.params) if self._rule.pull else flight
         likes = {"begun": begin, "fetched": begin.params, "ahead": flight, "flights": made}
+        likes["late"] = shapes(self._experiment).reply
         like = {name: dict.fromkeys(workers, likes[name]) for name, workers in numbers["workers"].items()}
         tree = unpack(like | {"server": self._server.save()[0]}, arrays)
         self._server.load(tree["server"], numbers["server"])
@@ -126,6 +128,7 @@ class Single:
             self._positions[worker] = own(position)
         self._fetched, self._flights = tree["fetched"], own(tree["flights"])
         self.windows.load(own(tree["ahead"]), numbers)
+        self.windows.late = tree.get("late", {})
         self.samples, self._sequence = numbers["samples"], list(numbers["sequence"])
         self._kept = set(numbers["kept"])
 
@@ -212,13 +215,16 @@ class Single:
         """
         if self._in_rounds:
             return self._positions[worker] or self._replica.begin()
-        center, position = self._server.pull(worker), self._positions[worker]
+        center, position = self._pull(worker), self._positions[worker]
         if worker not in self._kept:
             return self._replica.begin(center)
         if flight := self._flights.pop(worker, None):
             return self._replica.begin(center, flight.kept)
         assert position, "it has returned before, with no commit since"
         return self._replica.begin(center, Kept(*position[1:]))
+
+    def _pull(self, worker: int) -> Params:
+        return self._server.pull(worker)
 
     def finish(self) -> None:
         """Apply what the rule still keeps."""

@@ -2,14 +2,14 @@
 
 import math
 import time
-from collections.abc import Collection, Generator
+from collections.abc import Callable, Collection, Generator
 from contextlib import suppress
 from typing import Any
 
 from distopt.errors import DistoptError
 from distopt.launchers.ray.actors import Actors
 from distopt.launchers.ray.control import local_state
-from distopt.launchers.ray.control.controller import Report
+from distopt.launchers.ray.control.checkpointer import split
 from distopt.launchers.ray.evaluation import Evaluation
 from distopt.launchers.ray.hosts.calls import POLL_S, Calls, Lost, call_all
 from distopt.launchers.ray.hosts.layout import layout, unlike
@@ -18,7 +18,7 @@ from distopt.launchers.ray.hosts.placement import Placement, require_room
 from distopt.launchers.ray.hosts.versions import difference, installed
 from distopt.launchers.ray.modes import MODES
 from distopt.launchers.ray.transport.channel import Endpoint
-from distopt.records import Interrupted, News, Watch
+from distopt.records import Checkpoint, Interrupted, News, Watch
 from distopt.runs.checkpoints import Due, wanted
 from distopt.training.experiment import Experiment
 from distopt.training.shapes import shapes
@@ -28,6 +28,7 @@ from distopt.windows import Planned
 
 SETTLE_S = 10.0  # after the end, for what is still under way
 REPLACEMENTS = 3  # of a worker in a row without a commit: after these, the next one would most likely die too
+CHECKPOINT_S = 60.0  # between checkpoints where replacing a worker needs them, and none are asked for
 SIGNALLED = "interrupted", "stopped by a signal"
 
 
@@ -50,6 +51,11 @@ class Driver:
         self._workers: list[Any] = []
         self._mode = MODES[experiment.mode](experiment, calls.ask)
         self.lost = False  # whether a server is gone
+        self.restarts = False  # whether all actors are to restart, which replaces a lost worker
+        self._checkpoints = experiment.config["checkpoint"]
+        if self._on_loss == "replace" and self._mode.restarts and not wanted(experiment.config):
+            self._checkpoints = {"every": None, "seconds": CHECKPOINT_S}
+        self._saves = wanted({"checkpoint": self._checkpoints})
         self._evaluation: Any = None
         self.warnings: list[str] = []  # of what shows only once the actors are there
         self._rows = self._events = self._version = 0
@@ -64,12 +70,14 @@ class Driver:
             DistoptError: an actor did not come up in time.
             Stopped: the user interrupted.
         """
-        self._due = Due(self._experiment.config["checkpoint"], self.checkpoint.update if self.checkpoint else 0)
+        self._due = Due(self._checkpoints, self.checkpoint.update if self.checkpoint else 0)
         nodes = self._create()
         self._watch.enter("compile")
         center = self._prepare(nodes)
         self._watch.enter("train")  # the server's clock starts with this call: no commit may be later than training
-        self._wait(call_all(self._mode.actors, "start", center, self._experiment.cadence(), self.checkpoint))
+        servers, cadence = self._mode.actors, self._experiment.cadence()
+        saved = split(self.checkpoint) if self.checkpoint else [None] * len(servers)
+        self._wait([each.call.remote("start", center, cadence, own) for each, own in zip(servers, saved, strict=True)])
         if self.checkpoint and self.checkpoint.numbers["evaluated"] == self.checkpoint.update:
             # The server's first snapshot was evaluated before the checkpoint.
             self._evaluation.done, self._evaluation.last = 1, self.checkpoint.update
@@ -93,7 +101,7 @@ class Driver:
         self._mode.actors = [self._actors.server(spec, self._epoch) for spec in specs]
         self._workers = [self._actors.worker(hosted) for hosted in self.layout.hosted]
         targets = Targets(experiment)
-        meanwhile = bool(targets) or wanted(experiment.config)  # needed during training
+        meanwhile = bool(targets) or self._saves  # needed during training
         self._evaluation = Evaluation(self._ray, self._actors, self._mode, targets, meanwhile, self._timeout)
         opened = self._wait(call_all(self._mode.actors, "open"), "the server to start on the driver's node")
         where = self._wait(call_all(self._workers, "ping"))
@@ -143,54 +151,70 @@ class Driver:
         least = min(step_s.values())
         return tuple(least / step_s[worker] for worker in sorted(step_s))
 
-    def train(self) -> Generator[News, None, tuple[str, str | None]]:
-        """Collect records until every worker has stopped; return status and reason."""
+    def train(self, may_restart: Callable[[], bool]) -> Generator[News, None, tuple[str, str | None]]:
+        """Collect records until every worker has stopped, or all are to restart; return status and reason."""
         failure, patience = None, math.inf
         try:
             while self._attendance.groups:
                 for group, reason, own in self._attendance.look(POLL_S):
                     if problem := self._lose(group, reason, own):
+                        replaces = self._on_loss == "replace" and self._mode.restarts and not (own or failure)
+                        if replaces and may_restart() and not self._interrupted():
+                            self.restarts = True
+                            return "failed", problem
                         failure = failure or problem
                         self._mode.first("end", "failed", failure)
                         patience = min(patience, time.monotonic() + SETTLE_S)
                 if self._mode.deadlocks and time.monotonic() > patience:
                     self._attendance.dismiss()  # they may wait for each other: some have noticed the loss, others not
-                if self._interrupted():
+                if self._interrupted() and self._saves and not failure:
+                    self._mode.first("checkpoints.request", SIGNALLED)
+                elif self._interrupted():
                     self._mode.first("end", *SIGNALLED)
-                yield self._news()
-                if self._due(self._version, stopping=self._ended == SIGNALLED):
-                    yield self._take_checkpoint()
+                yield from self._news()
+                if self._due(self._version) and not failure:
+                    self._mode.first("checkpoints.request")
+                    yield from self._news()  # a single server has it at once
             until, settled = time.monotonic() + SETTLE_S, False
             while not settled:  # servers may exchange a little longer than workers
                 settled = self._mode.settled() or bool(failure) or time.monotonic() > until
-                yield self._news()
+                yield from self._news()
                 time.sleep(0 if settled else POLL_S)
         except Lost as error:
             self.lost = True  # this is the cause, whatever failures workers reported
             return "failed", f"the parameter server failed: {error}"
         return ("failed", failure) if failure else (self._ended or ("done", None))
 
-    def _take_checkpoint(self) -> News:
-        told, checkpoint = self._mode.first("checkpoint", self._rows, self._events)
-        news, self._checkpointed = self._news(told), told.snapshots
-        more = {
-            "evaluated": self._evaluation.last,
-            "seconds": self._watch.spent(),
-            "speeds": list(self._experiment.speeds),
-        }
-        self.checkpoint = checkpoint._replace(numbers=checkpoint.numbers | more)
-        self._due.taken(checkpoint.update)
-        return news._replace(checkpoint=self.checkpoint)
-
-    def _news(self, report: Report | None = None) -> News:
-        report = report or self._mode.news(self._rows, self._events)
+    def _news(self) -> Generator[News, None, None]:
+        """Yield what the servers have recorded; the rows before a checkpoint come with it."""
+        report = self._mode.news(self._rows, self._events, self.checkpoint.update if self.checkpoint else 0)
         self._version, self._ended = report.commits[-1]["update"] if report.commits else self._version, report.ended
         self._rows += len(report.commits)
         self._events += len(report.events)
         for row in report.commits:
             self._replacements.pop(row["worker"], None)
         report = self._mode.complete(report)
-        return News(report.commits, self._evaluation.follow(report.snapshots, self._interrupted), events=report.events)
+        news = News(report.commits, self._evaluation.follow(report.snapshots, self._interrupted), events=report.events)
+        if report.checkpoint is None:
+            yield news
+            return
+        yield news._replace(checkpoint=self._keep(report.checkpoint, report.snapshots))
+        yield from self._news()
+
+    def _keep(self, checkpoint: Checkpoint, snapshots: int) -> Checkpoint:
+        """Return a checkpoint with what the driver adds to it."""
+        speeds = list(self._experiment.speeds)
+        more = {"evaluated": self._evaluation.last, "seconds": self._watch.spent(), "speeds": speeds}
+        self.checkpoint, self._checkpointed = checkpoint._replace(numbers={**checkpoint.numbers, **more}), snapshots
+        self._due.taken(checkpoint.update)
+        return self.checkpoint
+
+    def check_servers(self) -> None:
+        """Note in `lost` whether a server is gone."""
+        try:
+            self._mode.check()
+        except Lost:
+            self.lost = True
 
     def _lose(self, group: Group, reason: str, own: bool) -> str | None:
         """Apply `launcher.on_worker_loss` to a lost group; return why the run cannot continue, or None."""
@@ -198,7 +222,7 @@ class Driver:
         leaves_work = self._mode.lose(group.hosted, group.incarnation, reason)
         if not (own or leaves_work):
             return None
-        if own or self._on_loss == "fail":
+        if own or self._on_loss == "fail" or self._mode.restarts:
             return f"{group.name} failed: {reason}"
         if self._on_loss == "replace":
             return self._replace(group, reason)
@@ -225,7 +249,8 @@ class Driver:
         """
         for news in () if self.lost else self._evaluation.finish(self._workers):
             yield news
-            if self.checkpoint and self._evaluation.done == self._checkpointed:
+            last = self.checkpoint and self.checkpoint.update == self._version
+            if self.checkpoint and last and self._evaluation.done == self._checkpointed:
                 # It was saved ahead of these evaluations, which a resume would otherwise undo.
                 numbers = {**self.checkpoint.numbers, "evaluated": self._evaluation.last}
                 yield News([], [], checkpoint=self.checkpoint._replace(numbers=numbers))

@@ -49,7 +49,7 @@ class Evaluation:
             except Stopped:
                 break
             except Lost as error:
-                self._mode.first("open")  # raises Lost if the server is gone
+                self._mode.check()
                 self._replace(error)
                 continue
             self._lost = 0

@@ -6,7 +6,7 @@ checkpoints, `stop.accuracy`, `stop.loss` or `stop.target` need evaluations duri
 """
 
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Generator, Sequence
 from contextlib import AbstractContextManager
 from typing import Any
 
@@ -17,7 +17,7 @@ from distopt.launchers.ray.driver import Driver
 from distopt.launchers.ray.hosts import local_cluster, nodes
 from distopt.launchers.ray.hosts.calls import Lost, Stopped
 from distopt.launchers.ray.hosts.layout import Layout, layout
-from distopt.records import Interrupted, Launch, News, Outcome, Watch
+from distopt.records import FINISHED, Interrupted, Launch, News, Outcome, Watch
 from distopt.runs.provenance import cores
 from distopt.training import devices, suitability
 from distopt.training.experiment import Experiment
@@ -66,45 +66,58 @@ def launch(experiments: Sequence[Experiment], watch: Watch, interrupted: Interru
 
 
 def _train(ray: Any, experiment: Experiment, watch: Watch, interrupted: Interrupted) -> Launch:
+    """Train, and restart all actors from the last checkpoint for as long as a loss asks for it."""
     restored: Counter[int] = Counter()  # number of restores from each checkpoint, by its update
     epoch = experiment.start.numbers["epoch"] + 1 if experiment.start else 0
-    driver = Driver(ray, experiment, watch, interrupted, epoch)
-    try:
-        while True:
-            try:
-                driver.start()
-            except Stopped:
-                when = "while the server was restored" if restored else "before training began"
-                yield News([], [], outcome=Outcome("interrupted", when, None, {}))
-                return
-            if driver.warnings:
-                yield News([], [], warnings=driver.warnings)
-            status, reason = yield from driver.train()
-            start = driver.checkpoint
-            if not driver.lost or start is None or not _can_restore(experiment, restored[start.update]):
-                break
-            restored[start.update] += 1
-            yield News([], [], undone=reason)
-            driver.dismiss()
-            watch.back(start.numbers["seconds"])
-            epoch += 1
-            driver = Driver(ray, experiment._replace(start=start), watch, interrupted, epoch)
-        watch.enter("evaluate")
-        center = driver.center()
-        yield News([], [], center=center)
-        details = driver.details()
+    while True:
+        driver = Driver(ray, experiment, watch, interrupted, epoch)
         try:
-            yield from driver.evaluate()
-        except Lost as error:
-            status, reason = "failed", reason if status == "failed" else str(error)
-        yield News([], [], outcome=Outcome(status, reason, center, details))
-    finally:
-        driver.dismiss()
+            outcome = yield from _attempt(driver, experiment, watch, restored)
+        finally:
+            driver.dismiss()
+        if not driver.restarts:
+            yield News([], [], outcome=outcome)
+            return
+        start = driver.checkpoint
+        restored[start.update if start else 0] += 1
+        yield News([], [], undone=outcome.reason)
+        if start:
+            watch.back(start.numbers["seconds"])
+            experiment, epoch = experiment._replace(start=start), epoch + 1
 
 
-def _can_restore(experiment: Experiment, times: int) -> bool:
-    """Return whether to restore a lost server from a checkpoint that served `times` restores before."""
-    return experiment.config["launcher"]["on_server_loss"] == "restore" and times < RESTORED
+def _attempt(
+    driver: Driver, experiment: Experiment, watch: Watch, restored: Counter[int]
+) -> Generator[News, None, Outcome]:
+    """Train and evaluate with one set of actors; `driver.restarts` then says whether another is to follow."""
+
+    def may_restart() -> bool:
+        return restored[driver.checkpoint.update if driver.checkpoint else 0] < RESTORED
+
+    try:
+        driver.start()
+    except Stopped:
+        return Outcome(
+            "interrupted", "while the server was restored" if restored else "before training began", None, {}
+        )
+    if driver.warnings:
+        yield News([], [], warnings=driver.warnings)
+    status, reason = yield from driver.train(may_restart)
+    if driver.restarts:
+        return Outcome(status, reason, None, {})
+    watch.enter("evaluate")
+    center, sound = driver.center(), driver.lost or status in FINISHED
+    yield News([], [], center=center)
+    details = driver.details()
+    try:
+        yield from driver.evaluate()
+    except Lost as error:
+        driver.check_servers()
+        cause = f"the parameter server failed: {error}" if driver.lost else str(error)
+        status, reason = "failed", reason if status == "failed" else cause
+    if driver.lost and sound and driver.checkpoint and experiment.config["launcher"]["on_server_loss"] == "restore":
+        driver.restarts = may_restart()
+    return Outcome(status, reason, center, details)
 
 
 def _cluster(experiment: Experiment) -> AbstractContextManager[Any]:

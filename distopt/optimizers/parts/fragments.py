@@ -27,6 +27,7 @@ from typing import Any, NamedTuple
 import jax
 import jax.numpy as jnp
 
+from distopt.compression.rules import Compressor
 from distopt.rules import (
     ALL,
     Commits,
@@ -41,6 +42,8 @@ from distopt.rules import (
     WorkerRule,
 )
 from distopt.settings import one_of, require, require_number, require_whole
+
+Encoder = tuple[Compressor, float]  # a method of compression, and the share of error feedback
 
 
 class Fragment(NamedTuple):
@@ -58,6 +61,7 @@ class Worker(NamedTuple):
     turn: jax.Array  # i, which names the fragment that it sends next; int32, shape ()
     base: jax.Array  # θ̃ as the worker last received each fragment, shape (P, size)
     steps: jax.Array  # since then, up to its last commit; int32, shape (P,)
+    coding: Any = ()  # with compression, by fragment: the residual of error feedback, and the method's memory
 
 
 class Cut:
@@ -94,7 +98,14 @@ class Cut:
 
 
 def fragmented(
-    optimizer: DistributedOptimizer, window: int, *, count: int, pattern: str, blend: float, overlap: int
+    optimizer: DistributedOptimizer,
+    window: int,
+    *,
+    count: int,
+    pattern: str,
+    blend: float,
+    overlap: int,
+    encoder: Encoder | None = None,
 ) -> DistributedOptimizer:
     """Return the optimizer whose workers exchange a fragment at a time, and may take steps meanwhile.
 
@@ -107,6 +118,7 @@ def fragmented(
         pattern: `sequential` or `strided`.
         blend: 0 ≤ α ≤ 1, the share of its own value that a worker keeps.
         overlap: 0 ≤ V < λ, the local steps that a worker takes before it adopts a reply.
+        encoder: compresses each fragment as one array, if P > 1 or α > 0.
 
     Raises:
         ValueError: settings out of range, or an optimizer that does not suit.
@@ -139,24 +151,42 @@ def fragmented(
     def cut(params: Params) -> Cut:
         return Cut(params, count, strided=pattern == "strided")
 
-    sender, receiver = _sender(optimizer.worker, cut, count, blend, overlap), _receiver(optimizer.server, cut)
+    if encoder and (optimizer.worker.sends != "delta" or synchrony.rejoins):
+        why = "only updates can be compressed, and none may be dropped as late"
+        raise ValueError(f"{why}; set compression=none, or choose diloco without quorum.size")
+    sender = _sender(optimizer.worker, cut, count, blend, overlap, encoder)
+    receiver = _receiver(optimizer.server, cut, encoder and encoder[0])
     return optimizer._replace(worker=sender, server=receiver, synchrony=synchrony)
 
 
-def _sender(worker: WorkerRule, cut: Callable[[Params], Cut], count: int, blend: float, overlap: int) -> WorkerRule:
+def _sender(
+    worker: WorkerRule, cut: Callable[[Params], Cut], count: int, blend: float, overlap: int, encoder: Encoder | None
+) -> WorkerRule:
     """Return the rule of workers that send and adopt one fragment at a time."""
 
     def begin(params: Params) -> Worker:
-        none = jnp.zeros((), jnp.int32)
-        return Worker(worker.init(params), none, cut(params).apart(params), jnp.zeros(count, jnp.int32))
+        none, base = jnp.zeros((), jnp.int32), cut(params).apart(params)
+        coding: Any = ()
+        if encoder:
+            coding = jnp.zeros_like(base), jax.vmap(encoder[0].init, in_axes=(0, None))(base, jax.random.key(0))
+        return Worker(worker.init(params), none, base, jnp.zeros(count, jnp.int32), coding)
+
+    def encode(values: jax.Array, coding: Any, p: jax.Array, key: Any) -> tuple[Any, Any]:
+        if encoder is None:
+            return values, coding
+        (method, share), (error, memory) = encoder, jax.tree.map(lambda leaf: leaf[p], coding)
+        z = values + share * error if share else values
+        code, memory = method.encode(z, memory, key)
+        after = z - method.decode(code, z), memory
+        return code, jax.tree.map(lambda leaf, value: leaf.at[p].set(value), coding, after)
 
     def commit(window: Window, state: Worker) -> tuple[Message, Worker]:
         layout, steps = cut(window.end), state.steps + window.steps
         p = state.turn % count
         since = window._replace(start=layout.whole(state.base), steps=steps[p])
         message, rule = worker.commit(since, state.rule)
-        sent = Fragment(p, layout.apart(message)[p], steps[p])
-        return sent, Worker(rule, state.turn + 1, state.base, steps)
+        values, coding = encode(layout.apart(message)[p], state.coding, p, window.key)
+        return Fragment(p, values, steps[p]), Worker(rule, state.turn + 1, state.base, steps, coding)
 
     def adopt(reply: Reply, window: Window, state: Worker) -> tuple[Params, Worker]:
         layout = cut(window.end)
@@ -164,21 +194,22 @@ def _sender(worker: WorkerRule, cut: Callable[[Params], Cut], count: int, blend:
         values = blend * own[p] + (1 - blend) * reply.values if blend else reply.values
         steps = state.steps + window.steps if overlap else state.steps  # the window is under way, and goes on from 0
         base = state.base.at[p].set(reply.values)
-        return layout.whole(own.at[p].set(values)), Worker(state.rule, p + 1, base, steps.at[p].set(0))
+        return layout.whole(own.at[p].set(values)), Worker(state.rule, p + 1, base, steps.at[p].set(0), state.coding)
 
     def rejoin(center: Params, state: Worker) -> Worker:
         again = begin(center)
-        return again._replace(rule=worker.rejoin(center, state.rule), turn=state.turn)
+        return again._replace(rule=worker.rejoin(center, state.rule), turn=state.turn, coding=state.coding)
 
     inside = worker.steps.within(lambda state: state.rule)
     if correct := inside.correct:  # it looks back at the center, which a window no longer begins at
         inside = inside._replace(
             correct=lambda g, params, start, state: correct(g, params, cut(start).whole(state.base), state)
         )
-    return worker._replace(commit=commit, adopt=adopt, init=begin, rejoin=rejoin, steps=inside, sends="several")
+    sender = worker._replace(commit=commit, adopt=adopt, init=begin, rejoin=rejoin, steps=inside)
+    return sender._replace(sends="encoded" if encoder else "several")
 
 
-def _receiver(server: ServerRule, cut: Callable[[Params], Cut]) -> ServerRule:
+def _receiver(server: ServerRule, cut: Callable[[Params], Cut], method: Compressor | None) -> ServerRule:
     """Return the rule of a server that updates one fragment at a time, each with a state of its own."""
 
     def init(center: Params, workers: int) -> State:
@@ -187,6 +218,8 @@ def _receiver(server: ServerRule, cut: Callable[[Params], Cut]) -> ServerRule:
     def update(commits: Commits, state: State, center: Params) -> Update:
         layout, sent = cut(center), commits.message
         p, fragments = sent.number[0], layout.apart(center)
+        if method:
+            sent = sent._replace(values=jax.vmap(lambda code: method.decode(code, fragments[0]))(sent.values))
         pulled = jax.vmap(layout.apart)(commits.pulled)[:, p]
         told = commits._replace(message=sent.values, pulled=pulled, steps=sent.steps)
         made = server.update(told, jax.tree.map(lambda leaf: leaf[p], state), fragments[p])

@@ -124,9 +124,7 @@ def test_a_lost_worker_ends_the_run_which_says_why(
     [
         (("optimizer=adag",), "all-reduce needs a barrier over all workers"),
         (("optimizer=easgd",), "its replies differ from worker to worker"),
-        (("optimizer=diloco", "checkpoint.every=5"), "no server keeps a state"),
-        (("optimizer=diloco", "on_bad_commit=drop"), "a sum cannot leave a commit out"),
-        (("optimizer=diloco", "launcher.on_worker_loss=replace"), "set launcher.on_worker_loss=fail"),
+        (("optimizer=diloco", "launcher.on_worker_loss=continue"), "set launcher.on_worker_loss=fail"),
         (("optimizer=diloco", "launcher.workers_per_actor=2"), "all-reduce needs a process per worker"),
         (("optimizer=diloco", "launcher.gpus_per_actor=0.5"), "NCCL needs a GPU for each process"),
     ],

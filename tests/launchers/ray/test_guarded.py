@@ -63,3 +63,21 @@ def test_real_workers_start_over_and_the_replay_is_identical(tmp_path: Path) -> 
     replayed = command("replay", str(tmp_path / "run"), cwd=tmp_path)
     assert replayed.returncode == 0, replayed.stdout + replayed.stderr
     assert results.load(tmp_path / "run").info["launcher"] == "ray"
+
+
+@pytest.mark.ray
+@pytest.mark.parametrize(
+    "settings",
+    [
+        "optimizer=downpour launcher.servers=2 on_bad_commit=restart",
+        slow("optimizer=diloco launcher.exchange=allreduce workers=2 on_bad_commit=drop"),  # two sum exactly
+        slow("optimizer=hierarchical optimizer.period=2 on_bad_commit=drop"),
+    ],
+)
+def test_other_modes_skip_the_same_commits_as_their_replay(tmp_path: Path, settings: str) -> None:
+    run = distopt.run([*EXPLOSIVE, *settings.split(), "launcher=ray", f"output={tmp_path}"])
+    refused = run.commits["refused"] == 1
+    assert 0 < refused.mean() < 1
+    assert (refused == ~(np.isfinite(run.commits["loss"]) & np.isfinite(run.commits["commit_norm"]))).all()
+    replayed = command("replay", str(run.folder), cwd=tmp_path)
+    assert replayed.returncode == 0, replayed.stdout + replayed.stderr

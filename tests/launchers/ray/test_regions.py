@@ -88,7 +88,7 @@ async def trained(experiment: Experiment) -> tuple[list[Row], list[Row], Any]:
     await working
     await above.guest.backend.settle()
     await above.guest.backend.poll()
-    rows, events, _, ended = above.guest.news(0, 0)
+    rows, events, _, ended, _ = above.guest.news(0, 0)
     assert ended is None
     await above.guest.backend.collect()
     above.guest.close()
@@ -163,7 +163,6 @@ def test_each_server_is_on_the_node_of_its_region(tmp_path: Path) -> None:
     [
         (["launcher.servers=2"], "each region has one server; set launcher.servers=1"),
         (["launcher.on_worker_loss=continue"], "set launcher.on_worker_loss=fail"),
-        (["checkpoint.every=10"], "only a single server keeps checkpoints"),
     ],
 )
 def test_what_needs_a_single_server_is_refused_before_training(settings: list[str], words: str) -> None:

@@ -56,8 +56,8 @@ def test_each_server_may_have_an_order_of_its_own_which_is_recorded_and_repeated
             "all parameters at once, as for a norm; set launcher.servers=1",
         ),
         (["optimizer=dpsgd"], "decentralized training has no server"),
-        (["launcher.on_worker_loss=replace"], "set launcher.on_worker_loss=fail"),
-        (["checkpoint.every=10"], "only a single server keeps checkpoints"),
+        (["launcher.on_worker_loss=continue"], "set launcher.on_worker_loss=fail"),
+        (["launcher.consistency=per_shard", "on_bad_commit=drop"], "set launcher.consistency=snapshot"),
         (["model=logistic", "launcher.servers=1000"], "the model has 650 parameters"),
     ],
 )

@@ -3,7 +3,7 @@
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from distopt.records import Row
+from distopt.records import Checkpoint, Row
 from distopt.rules import Params
 from distopt.training.messages import Applied, Delivery
 from distopt.training.server import Server
@@ -89,6 +89,30 @@ class Backend:
     def describe(self) -> dict[str, Any]:
         """Return what `run.json` says about the mode."""
         return {}
+
+    async def quiesce(self) -> Sequence[Checkpoint]:
+        """Pause at a consistent cut, and return the states of the other server-side actors there."""
+        self.control.checkpoints.pause()
+        return ()
+
+    def holds(self, head: Delivery) -> bool:
+        """Return whether a new commit lies beyond the cut."""
+        return True
+
+    def resume(self) -> None:
+        """Continue after a checkpoint, which may have been given up."""
+
+    def kept_with(self) -> Sequence[int]:
+        """Return for each worker the number of the commit whose local state belongs to the cut."""
+        return self.server.applied
+
+    def restart(self) -> None:
+        """Decide where workers continue after `load`."""
+        self.control.members.restart(range(self.control.workers))
+
+    def like(self, numbers: Mapping[str, Any]) -> dict[str, Any]:
+        """Return the shapes of the arrays that were saved with these numbers."""
+        return self.save()[0]
 
     def save(self) -> tuple[dict[str, Any], dict[str, Any]]:
         """Return a tree of arrays, and numbers for JSON. Workers restart from the center: their pulls are left out."""

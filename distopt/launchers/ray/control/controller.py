@@ -9,12 +9,12 @@ import numpy as np
 
 from distopt import process
 from distopt.launchers.ray.control.backend import Backend, Ending
+from distopt.launchers.ray.control.checkpointer import Checkpointer
 from distopt.launchers.ray.control.local_state import LocalStates
 from distopt.launchers.ray.control.membership import Members, Start
 from distopt.launchers.ray.control.snapshots import Snapshots
 from distopt.records import Checkpoint, Row
 from distopt.rules import Params
-from distopt.runs.checkpoints import pack, unpack
 from distopt.runs.provenance import peak_memory
 from distopt.training.cadence import Cadence
 from distopt.training.messages import Applied, Delivery, Diverged, Misfit
@@ -29,6 +29,7 @@ class Report(NamedTuple):
     events: list[Row]
     snapshots: int  # in all
     ended: Ending | None
+    checkpoint: Checkpoint | None = None  # of the state after exactly these rows
 
 
 class Controller:
@@ -49,9 +50,11 @@ class Controller:
         self.samples = self.exchanges = 0
         self.time_s = 0.0  # of the last update
         self.snapshots = Snapshots()
-        self._epoch, self._confirmed = epoch, 0  # rows the driver has
+        self.epoch = epoch
+        self._confirmed = 0  # rows the driver has
         self._waiting: dict[int, asyncio.Future[None]] = {}
         self._unread: Applied | None = None  # answered, but its rows are not read yet
+        self.checkpoints = Checkpointer(self)
         self.backend = backend(self)
 
     def open(self) -> str:
@@ -71,43 +74,39 @@ class Controller:
         """Take the initial center, or a checkpoint, and start the clock."""
         self.cadence, backend = cadence, self.backend
         backend.start(center)
-        given = self.budget, self.config["optimizer"]["window"], self._epoch, self.clock, self.local_states.get
+        given = (
+            self.budget,
+            self.config["optimizer"]["window"],
+            self.epoch,
+            self.clock,
+            self.local_states.get,
+            backend.waits,
+        )
         self.members = Members(backend.server, *given)
         if saved:
-            self._restore(saved)
-        backend.snapshot()
+            self.checkpoints.restore(saved)
         self._began = time.perf_counter() - self.time_s
+        if saved:
+            backend.restart()
+        backend.snapshot()
 
     def clock(self) -> float:
         """Return the seconds since training began."""
         return time.perf_counter() - self._began
 
-    def _restore(self, saved: Checkpoint) -> None:
-        numbers, backend = saved.numbers, self.backend
-        arrays = unpack(backend.save()[0] | {"kept": self.local_states.like(numbers["kept"])}, saved.arrays)
-        backend.load(arrays, numbers)
-        self.local_states.load(arrays["kept"], backend.server.applied)
-        self.members.load(numbers["members"])
-        self.time_s, self.samples, self.exchanges = saved.time_s, numbers["samples"], numbers["exchanges"]
-        self.cadence.resume(saved.update, saved.time_s, saved.update)
+    async def accepts(self, head: Delivery, kept: np.ndarray | None = None) -> bool:
+        """Return whether a commit's sender is current, and keep the local state that came with a new commit.
 
-    def checkpoint(self, seen: int, events: int) -> tuple[Report, Checkpoint]:
-        """Return what `news` returns, and a checkpoint of the state after it; training waits only for a copy."""
-        report, (arrays, numbers) = self.news(seen, events), self.backend.save()
-        kept = self.local_states.save(self.backend.server.applied)
-        copied = {name: np.array(array) for name, array in pack(arrays | {"kept": kept}).items()}
-        numbers |= {"members": self.members.save(), "samples": self.samples, "epoch": self._epoch}
-        numbers |= {"exchanges": self.exchanges, "kept": list(kept)}
-        return report, Checkpoint(self.backend.version, self.time_s, copied, numbers)
-
-    def accepts(self, head: Delivery, kept: np.ndarray | None = None) -> bool:
-        """Return whether a commit's sender is current; if the commit is new, keep the local state that came with it."""
+        While a checkpoint is taken, a new commit waits here.
+        """
         self.exchanges += 1
-        if self.members.refused(head.worker, head.incarnation, head.epoch):
-            return False
-        if kept is not None and self.is_new(head):
-            self.local_states.put(head.worker, head.sequence, kept)
-        return True
+        while not self.members.refused(head.worker, head.incarnation, head.epoch):
+            if kept is not None and self.is_new(head):
+                self.local_states.put(head.worker, head.sequence, kept)
+            if not (self.checkpoints.paused and self.is_new(head) and self.backend.holds(head)):
+                return True
+            await self.checkpoints.resumed()
+        return False
 
     def is_new(self, head: Delivery) -> bool:
         """Return whether a commit was neither applied nor dropped; a retry of one that was changes nothing."""
@@ -181,6 +180,7 @@ class Controller:
         self.read()
         lost = self.members.lose(workers, incarnation, reason)
         self.wake(lost)
+        self.checkpoints.cancel()  # it may wait for these workers; the driver asks again
         return self.backend.lose(workers, lost)
 
     def end_if_over(self) -> None:
@@ -199,6 +199,8 @@ class Controller:
         if self.ended is None:
             self.ended = status, reason
             self.backend.halted(self.ended)
+        self.checkpoints.cancel()
+        self.checkpoints.resume()
         self.wake(self._waiting)
         self.members.end()
 
@@ -207,13 +209,27 @@ class Controller:
         """Whether training has neither diverged nor failed."""
         return self.ended is None or self.ended[0] not in ("diverged", "failed")
 
-    def news(self, seen: int, events: int) -> Report:
-        """Return what follows the rows of commits and events that the driver has; again, until it confirms them."""
+    def news(self, seen: int, events: int, checkpointed: int = -1) -> Report:
+        """Return what follows the rows that the driver has, and again until it confirms them.
+
+        Args:
+            seen: rows of commits that the driver has.
+            events: rows of events that it has.
+            checkpointed: the update of its last checkpoint. A later one ends the report.
+        """
         self.read()
         del self.rows[: seen - self._confirmed]
         self._confirmed = seen
+        if cut := self.checkpoints.after(checkpointed):
+            rows, happened = self.rows[: cut.rows - seen], self.members.events[events : cut.events]
+            return Report(rows, happened, cut.snapshots, None, cut.checkpoint)
         # Copies, because Ray packs them in another thread while further commits are taken.
         return Report(list(self.rows), self.members.events[events:], len(self.snapshots), self.ended)
+
+    @property
+    def recorded(self) -> int:
+        """The number of rows of commits so far."""
+        return self._confirmed + len(self.rows)
 
     def close(self) -> list[int]:
         """Take a last snapshot, and return the updates of all snapshots."""

@@ -20,9 +20,8 @@ def layout(experiment: Experiment) -> Kept | Position | tuple[()]:
     rounds the parameters are kept as well, as they were before its last window.
     """
     config, on_loss = experiment.config, experiment.config["launcher"]["on_worker_loss"]
-    if on_loss == "fail" and not (wanted(config) or config["resume"]):
-        return ()
-    if on_loss == "continue" and experiment.peering:
+    unused = on_loss == "fail" or (on_loss == "continue" and experiment.peering)
+    if unused and not (wanted(config) or config["resume"]):
         return ()
 
     def initial() -> Kept | Position:

@@ -2,7 +2,7 @@
 
 import asyncio
 from collections import deque
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any, NamedTuple
 
 import jax
@@ -51,6 +51,7 @@ class Members:
         epoch: int,
         clock: Callable[[], float],
         kept: Callable[[int, int], np.ndarray | None] = lambda worker, sequence: None,
+        waits: Callable[[int], bool] | None = None,
     ) -> None:
         self.places = [Place(worker, 0, int(steps)) for worker, steps in enumerate(budget)]
         self.incarnation = [0] * len(budget)
@@ -61,7 +62,9 @@ class Members:
         self._epoch = epoch
         self._clock = clock
         self._kept = kept
+        self._waits = waits or server.waits
         self._over = False
+        self._restarting: set[int] = set()  # workers that have not got their start after a restore
         self._idle: dict[int, asyncio.Future[None]] = {}  # workers without work, which wait for work of lost ones
         self._answers: dict[int, tuple[tuple[int, int], Start]] = {}  # the last question of each worker, and its answer
 
@@ -109,6 +112,19 @@ class Members:
             self.places[delivery.worker] = place
             if delivery.last:
                 self._take_over(delivery.worker)
+        self.offer()
+
+    def restart(self, workers: Iterable[int]) -> None:
+        """Let workers pull the center as soon as they may, not when they ask: all shards then give the same version."""
+        self._restarting = set(workers)
+        self.offer()
+
+    def offer(self) -> None:
+        """Give restarting workers that need not wait their start, and wake all that wait for one."""
+        for worker in sorted(self._restarting):
+            if start := self._find(worker, new=True):
+                self._answers[worker] = (self.incarnation[worker], -1), start
+                self._restarting.discard(worker)
         self._wake()
 
     async def go_on(self, worker: int, sequence: int, incarnation: int, epoch: int) -> Start | None:
@@ -138,7 +154,7 @@ class Members:
         sequence = self._server.applied[worker]
         if not (new or waited):
             return Start(sequence, self.places[worker])
-        if self._server.waits(worker) if new else not self._take_over(worker):
+        if self._waits(worker) if new else not self._take_over(worker):
             return None
         if new and self.incarnation[worker]:
             kind, reason = "replaced", ""
@@ -170,6 +186,7 @@ class Members:
             self.note(worker, "lost", reason, min(self._window, self.places[worker].steps))
             self.incarnation[worker] += 1
             self._idle.pop(worker, None)
+            self._restarting.discard(worker)
             self._server.forget(worker)
         return lost
 

@@ -30,6 +30,7 @@ class Mode:
     client: type[Client]
     host: type[Host] = ServerHost
     deadlocks = False  # whether the others may wait for each other for ever after a worker's loss
+    restarts = False  # whether a worker is replaced by restarting all actors from the last checkpoint
 
     def __init__(self, experiment: Experiment, ask: Callable[..., Any]) -> None:
         self.experiment, self.ask = experiment, ask
@@ -43,9 +44,14 @@ class Mode:
         """Call the first actor."""
         return self.ask(self.actors[0], method, *arguments)
 
-    def news(self, seen: int, events: int) -> Report:
+    def check(self) -> None:
+        """Raise `Lost` if an actor is gone."""
+        for actor in self.actors:
+            self.ask(actor, "open")
+
+    def news(self, seen: int, events: int, checkpointed: int) -> Report:
         """Return what is new; see `Controller.news`."""
-        return self.first("news", seen, events)
+        return self.first("news", seen, events, checkpointed)
 
     def complete(self, report: Report) -> Report:
         """Return a report of the first actor with what the others add to it."""

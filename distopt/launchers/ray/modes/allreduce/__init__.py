@@ -9,4 +9,5 @@ from distopt.launchers.ray.modes.allreduce.client import AllReduceClient
 class AllReduce(Mode):
     """A coordinator admits the workers to each collective."""
 
-    backend, client, host, deadlocks = Coordinator, AllReduceClient, CoordinatorHost, True
+    backend, client, host = Coordinator, AllReduceClient, CoordinatorHost
+    deadlocks = restarts = True  # JAX cannot add a process to a group

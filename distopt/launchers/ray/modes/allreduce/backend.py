@@ -5,14 +5,16 @@ answered once the update is complete. An update counts, and its rows are told, o
 """
 
 import asyncio
+from collections.abc import Mapping, Sequence
 from typing import Any, NamedTuple
 
 import jax
+import jax.numpy as jnp
 import numpy as np
 
 from distopt.launchers.ray.control.backend import Backend, Ending
 from distopt.launchers.ray.control.controller import Controller
-from distopt.records import Row
+from distopt.records import Checkpoint, Row
 from distopt.rules import Evaluated, Params, ServerRule, Update
 from distopt.training.messages import Applied, Delivery
 from distopt.training.server import Server
@@ -27,6 +29,8 @@ class Due(NamedTuple):
     workers: tuple[int, ...]  # whose commits it takes, ordered
     steps: tuple[int, ...]  # of their windows
     evaluated: bool = False
+    saved: bool = False  # whether all send their states after it, for a checkpoint
+    refused: tuple[int, ...] = ()  # whose commits are left out
 
 
 class Made(NamedTuple):
@@ -61,6 +65,8 @@ class Coordinator(Backend):
         self._made = 0  # the last update that a worker has made
         self._unmade: list[Row] = []  # rows of the update after it
         self._reached: dict[int, tuple[float, int]] = {}  # by update: seconds on the clock, and samples
+        self._saving = False  # whether the next update is to be saved
+        self._awaited: set[int] | None = None  # workers whose state after it is missing
 
     async def rendezvous(self, address: str | None) -> tuple[str, int]:
         """Return where the workers' processes meet, once the first of them has said so, and how many there are."""
@@ -74,19 +80,21 @@ class Coordinator(Backend):
         """Make a server that only counts."""
         rule = ServerRule(lambda *_: (), lambda *_: Update((), ()))
         counting = self.control.rules._replace(server=rule, result=None, carried=None, average=None)
-        self.server = Server(counting, (), self.control.workers, _count)
+        guarded = self.control.config["on_bad_commit"] != "stop"
+        self.server = Server(counting, np.zeros(1), self.control.workers, _count, guarded=guarded)
 
     def start(self, center: Params) -> None:
-        """Keep what is evaluated of the initial center."""
-        rules = self.control.rules
-        self.control.keep(rules.evaluated(center, rules.server.init(center, self.control.workers)))
+        """Take the initial center."""
+        self._saved = {"center": center, "state": self.control.rules.server.init(center, self.control.workers)}
 
     def snapshot(self) -> None:
-        """Keep nothing now: a worker sends what is to be evaluated of an update."""
+        """Keep the center that training starts from; a worker sends the later ones."""
+        if not self.control.snapshots:
+            self.control.keep(self.control.rules.evaluated(**self._saved))
 
     async def exchange(self, head: Delivery, made: Made) -> Permit:
         """Take a commit whose message is its norm, wait for the others, and return the update that all now make."""
-        if not self.control.accepts(head):
+        if not await self.control.accepts(head):
             return Permit(stop=True)
         self._note(made)
         if self.control.is_new(head):
@@ -117,15 +125,19 @@ class Coordinator(Backend):
 
     def record(self, rows: list[Row]) -> None:
         """Hold the rows of an update back until a worker has made it."""
-        self._unmade = rows
+        self._unmade = [row | {"bytes_down": row["bytes_up"]} for row in rows]  # also if it was refused
 
     def published(self, applied: Applied) -> None:
         """Let all workers make an update, unless a commit is not finite."""
         control, version = self.control, applied.version
         control.read()
         if control.ended is None or control.ended[0] != "diverged":
-            who, steps = tuple(d.worker for d in applied.deliveries), tuple(d.steps for d in applied.deliveries)
-            self._due = Due(version, who, steps, control.cadence.due(version, control.time_s))
+            kept = [d for d in applied.deliveries if d.worker not in applied.refused]
+            if saved := self._saving and control.ended is None:
+                self._saving, self._awaited = False, {0, *(d.worker for d in applied.deliveries)}
+                control.checkpoints.pause()
+            taken = tuple(d.worker for d in kept), tuple(d.steps for d in kept)
+            self._due = Due(version, *taken, control.cadence.due(version, control.time_s), saved, applied.refused)
             last = {k: reached for k, reached in self._reached.items() if k == version - 1}
             self._reached = {**last, version: (control.time_s, control.samples)}
         self._changed.set()
@@ -157,3 +169,38 @@ class Coordinator(Backend):
         """Return whether the others needed the lost workers; they may have noticed the loss before."""
         ended = self.control.ended
         return ended is None or ended[0] == "failed" or self._made < self._due.update
+
+    async def quiesce(self) -> Sequence[Checkpoint]:
+        """Pause after the next update, and wait for the workers' states."""
+        self._saving, self._awaited = True, None
+        await self.control.checkpoints.until(lambda: self._awaited == set())
+        return ()
+
+    def resume(self) -> None:
+        """Ask for no more states."""
+        self._saving, self._awaited = False, None
+
+    def save_state(self, worker: int, made: Made, kept: np.ndarray | None, replicated: dict[str, Any] | None) -> None:
+        """Take a worker's local state after an update, and from worker 0 the center and the rule's state."""
+        self._note(made)
+        if self._awaited and worker in self._awaited and made.update == self._due.update:
+            self._awaited.discard(worker)
+            self.control.local_states.drop(worker)
+            if kept is not None:
+                self.control.local_states.put(worker, self.server.applied[worker], np.array(kept))
+            self._saved = jax.tree.map(jnp.array, replicated) if replicated else self._saved
+
+    def restored(self) -> tuple[int, dict[str, Any]]:
+        """Return the update of the checkpoint that training starts from, with its center and the rule's state."""
+        return self._restored
+
+    def save(self) -> tuple[dict[str, Any], dict[str, Any]]:
+        """Return what all workers have, and the counts."""
+        return {**self._saved}, super().save()[1]
+
+    def load(self, arrays: Mapping[str, Any], numbers: Mapping[str, Any]) -> None:
+        """Restore what `save` returned."""
+        super().load({"center": self.server.center, "state": ()}, numbers)
+        self._saved = {name: arrays[name] for name in self._saved}
+        self._made, self._due = self.version, Due(self.version, (), ())
+        self._restored = self.version, jax.tree.map(np.asarray, self._saved)

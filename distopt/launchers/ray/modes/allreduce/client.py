@@ -5,7 +5,8 @@ too. A worker that has used up its budget stays, and adds nothing.
 """
 
 import math
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
+from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from typing import Any
 
@@ -13,15 +14,17 @@ import jax
 import jax.numpy as jnp
 import numpy as np
 
-from distopt.cluster.collectives import ring
+from distopt.cluster.collectives import gather, ring
 from distopt.cluster.links import Link as Line
-from distopt.launchers.ray.control.client import Client, Ended
-from distopt.launchers.ray.modes.allreduce.backend import Due, Made
-from distopt.launchers.ray.transport.collective import AXIS, Group, place
-from distopt.rules import Commits, DistributedOptimizer, Message, Params, Reply, State
+from distopt.launchers.ray.control.client import Client, Ended, PendingReply
+from distopt.launchers.ray.control.membership import Start
+from distopt.launchers.ray.modes.allreduce.backend import Due, Made, Permit
+from distopt.launchers.ray.modes.allreduce.programs import apply_update, gathered_leaves, own_commit, total
+from distopt.launchers.ray.transport.collective import Group, place
+from distopt.rules import Message, Params, Reply
+from distopt.training.adding import gathers
 from distopt.training.batches import Itinerary
 from distopt.training.messages import Delivery
-from distopt.training.update import fold
 from distopt.training.worker import Flight, Position
 from distopt.trees import tree_bytes
 
@@ -42,20 +45,25 @@ class AllReduceClient(Client):
         address, size = ray.get(server.call.remote("backend.rendezvous", address))
         return Group(address, worker, size, timeout=seconds, silence=LATER * seconds)
 
-    def _begin(self) -> None:
-        """Take the initial center."""
-        params, self._made = self._replica.params, Made(0, {})
-        state = jax.tree.map(jnp.array, self._rules.server.init(params, self._experiment.workers))  # gets donated
-        self._center, self._state = jax.device_put((params, state), jax.local_devices()[0])  # as all sums are
+    def _begin(self, update: int = 0, saved: Mapping[str, Any] | None = None) -> None:
+        """Take the initial center, or that of a checkpoint with the rule's state."""
+        params = saved["center"] if saved else self._replica.params
+        state = saved["state"] if saved else self._rules.server.init(params, self._experiment.workers)
+        own = jax.tree.map(jnp.array, (params, state))  # the state gets donated
+        self._center, self._state = jax.device_put(own, jax.local_devices()[0])  # as all sums are
+        self._made = Made(update, {})
 
     def connect(self, servers: Sequence[Any], incarnation: int, epoch: int) -> None:
         """Connect to the coordinator, and compile what updates need."""
         super().connect(servers, incarnation, epoch)
         (self._worker,), self._rules, self._link = self._workers, self._experiment.optimizer, self._channels[0].link
-        self._sent = ring(self._group.size, tree_bytes(self._layout.message), Line()).bytes[0]
-        self._add_up = self._group.program(total)
-        self._own = jax.jit(partial(_own, self._rules))
-        self._update = jax.jit(partial(_update, self._rules), donate_argnums=1)
+        message, every = self._layout.message, gathers(self._experiment)
+        self._sent = (gather if every else ring)(self._group.size, tree_bytes(message), Line()).bytes[0]
+        gathered = gathered_leaves(message, every=every)
+        self._add_up = self._group.program(partial(total, gathered=gathered))
+        self._own = jax.jit(partial(own_commit, self._rules))
+        self._update = jax.jit(partial(apply_update, self._rules, gathered), donate_argnums=1)
+        self._pool = ThreadPoolExecutor(1, thread_name_prefix="sending")
         self._begin()
         flight = self._replica.fly(self._replica.begin(), Itinerary(self._experiment, self._worker).next())
         jax.block_until_ready(self._own(self._center, self._state, flight.message))
@@ -64,92 +72,77 @@ class AllReduceClient(Client):
         jax.block_until_ready(self._replica.land(reply, flight))
         self._begin()
 
+    def go_on(self, worker: int, sequence: int) -> Start | None:
+        """Return where the worker continues after a checkpoint, and take its center and the rule's state."""
+        if (start := super().go_on(worker, sequence)) is None:
+            return None
+        self._begin(*self._link("backend.restored"))
+        return start._replace(center=self._center)
+
     def exchange(self, head: Delivery, flight: Flight, opened: Any) -> tuple[Position, bool]:
         """Tell the coordinator of a commit; once all have one, make the update with them."""
-        norm, columns = jax.device_get(self._own(self._center, self._state, flight.message))
+        if self._synchrony.overlap:
+            kept = self.kept.pack(flight.kept) if self.kept.payload_bytes else None  # the next steps overwrite it
+            self.pending[head.worker] = PendingReply(
+                self._pool.submit(self._commit, head, flight.message, lambda: kept)
+            )
+            return self._replica.stay(flight), False
+        permit, reply = self._commit(head, flight.message, lambda: self.kept.pack(flight.kept))
+        if permit.due and head.worker in permit.due.refused:
+            return self._replica.start_over(self._center, flight), permit.stop
+        return self._replica.land(reply, flight), permit.stop
+
+    def _commit(self, head: Delivery, message: Message, kept: Callable[[], Any]) -> tuple[Permit, Reply]:
+        """Take part in the update of a commit; raises Ended if there is none."""
+        norm, columns = jax.device_get(self._own(self._center, self._state, message))
         told = {**head.columns, **{name: value[0] for name, value in columns.items()}}
         head = head._replace(message=float(norm), columns=told, bytes_up=self._sent, bytes_down=self._sent)
-        ack = self._link("backend.exchange", head, self._made)
-        if ack.due is None:
-            self.finish(head.worker, head.sequence, self._center)
+        permit = self._link("backend.exchange", head, self._made)
+        if permit.due is None:
+            self._attend()
             raise Ended
-        return self._replica.land(self._make(ack.due, flight.message), flight), ack.stop
+        fresh = head.worker in permit.due.refused and self._experiment.config["on_bad_commit"] == "restart"
+        return permit, self._make(permit.due, message, None if fresh else kept)
 
     def finish(self, worker: int, sequence: int, params: Params) -> None:
-        """Take part in the updates of those that are not done yet, then hand in the last center if nobody has."""
+        """Wait for the last exchange, and take part in the updates of those that are not done yet."""
+        super().finish(worker, sequence, params)
+        self._attend()
+
+    def _attend(self) -> None:
+        """Take part in updates without a commit, then send the last center if nobody has."""
         nothing = jax.tree.map(lambda m: jnp.zeros(m.shape, m.dtype), self._layout.message)
-        while (due := self._link("backend.attend", worker, self._made, *self._sender).due) is not None:
+        while (due := self._link("backend.attend", self._worker, self._made, *self._sender).due) is not None:
             self._make(due, nothing)
         if self._link("backend.lacks", self._made.update):
             self._hand_in()
 
-    def _make(self, due: Due, message: Message) -> Reply:
-        """Make an update together with the others; return the reply.
-
-        Raises:
-            Ended: somebody left meanwhile.
-        """
-        counts = np.float32(self._worker in due.workers)
-        try:
-            summed = jax.block_until_ready(self._add_up((message, counts)))
-        except jax.errors.JaxRuntimeError as error:
-            self._link("backend.break_off", due.update, str(error).splitlines()[0])
-            self.finish(self._worker, 0, self._center)
-            raise Ended from None
-        who, steps = np.array(due.workers, np.int32), np.array(due.steps, np.int32)
-        self._center, self._state, reply, metrics = self._update(self._center, self._state, summed, who, steps)
-        jax.block_until_ready(self._center)  # the exchange takes until then, as with a server
+    def _make(self, due: Due, message: Message, kept: Callable[[], Any] | None = None) -> Reply:
+        """Make an update together with the others, and return the reply; raises Ended if somebody left meanwhile."""
+        reply, metrics = self._apply(due, message) if due.workers else (None, {})
         self._made = Made(due.update, {name: float(value) for name, value in metrics.items()})
         if self._worker == 0 and due.evaluated:
             self._hand_in()
+        if due.saved:
+            replicated = None if self._worker else jax.device_get({"center": self._center, "state": self._state})
+            self._link("backend.save_state", self._worker, self._made, kept() if kept else None, replicated)
         return reply
+
+    def _apply(self, due: Due, message: Message) -> tuple[Reply, Mapping[str, Any]]:
+        counts = self._worker in due.workers
+        try:
+            summed = jax.block_until_ready(self._add_up((message, np.float32(counts))))
+        except jax.errors.JaxRuntimeError as error:
+            self._link("backend.break_off", due.update, str(error).splitlines()[0])
+            self._attend()
+            raise Ended from None
+        who, steps = np.array(due.workers, np.int32), np.array(due.steps, np.int32)
+        place = np.int32(due.workers.index(self._worker) if counts and gathers(self._experiment) else 0)
+        self._center, self._state, *made = self._update(self._center, self._state, summed, who, steps, place)
+        jax.block_until_ready(self._center)  # the exchange takes until then, as with a server
+        return made[0], made[1]
 
     def _hand_in(self) -> None:
         """Hand in what is evaluated and kept of the last update."""
         evaluated = self._rules.evaluated(self._center, self._state)
         self._link("backend.hand_in", self._made.update, jax.tree.map(np.asarray, evaluated))
-
-
-def total(told: tuple[Message, jax.Array]) -> Message:
-    """Return the sum of the messages of all processes, each of which enters it with its own.
-
-    Args:
-        told: the message, and whether it counts, 1 or 0. Only floats are added up: other leaves, such as counts or the
-            number of a part, are small, and come from every process, along a new leading axis.
-    """
-    message, counts = told
-
-    def add(leaf: jax.Array) -> jax.Array:
-        if not jnp.issubdtype(leaf.dtype, jnp.floating):
-            return jax.lax.all_gather(leaf, AXIS)
-        return jax.lax.psum(jnp.where(counts > 0, leaf, jnp.zeros_like(leaf)), AXIS)
-
-    return jax.tree.map(add, message)
-
-
-def _own(rules: DistributedOptimizer, center: Params, state: State, message: Message) -> tuple[jax.Array, Any]:
-    """Return the norm of a worker's own commit, and the rule's metrics of single commits; pure."""
-    commits = jax.tree.map(lambda leaf: jnp.asarray(leaf)[None], message)
-    zero, one = jnp.zeros(1, jnp.int32), jnp.ones(1, jnp.int32)
-    folded = fold(rules, center, state, Commits(zero, zero, commits, None, one))
-    return folded.norm[0], {name: value for name, value in folded.update.metrics.items() if value.ndim}
-
-
-def _update(
-    rules: DistributedOptimizer, center: Params, state: State, summed: Message, who: jax.Array, steps: jax.Array
-) -> tuple[Params, State, Reply, dict[str, jax.Array]]:
-    """Return center, state, reply and metrics after an update by commits of which only the sum is known; pure.
-
-    The rule needs no more than their mean, so the first commit may be all of the sum, and the others nothing.
-    """
-    q = len(who)
-
-    def stack(leaf: jax.Array) -> jax.Array:
-        if not jnp.issubdtype(leaf.dtype, jnp.floating):
-            return leaf[who]
-        return jnp.pad(leaf[None], ((0, q - 1), *[(0, 0)] * leaf.ndim))
-
-    commits = Commits(who, jnp.zeros(q, jnp.int32), jax.tree.map(stack, summed), None, steps)
-    update = fold(rules, center, state, commits).update
-    reply = update.center if update.replies is None else jax.tree.map(lambda leaf: leaf[0], update.replies)
-    return update.center, update.state, reply, {name: m for name, m in update.metrics.items() if not m.ndim}

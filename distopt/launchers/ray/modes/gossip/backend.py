@@ -2,7 +2,7 @@
 
 import time
 from collections.abc import Iterable, Mapping, Sequence
-from typing import Any, NamedTuple
+from typing import Any, NamedTuple, cast
 
 import jax
 import jax.numpy as jnp
@@ -11,14 +11,16 @@ import numpy as np
 from distopt.launchers.ray.control.backend import Backend, Ending
 from distopt.launchers.ray.control.controller import Controller
 from distopt.launchers.ray.control.membership import Place, Start
-from distopt.launchers.ray.modes.gossip.peers import Home, Places, whereabouts
-from distopt.launchers.ray.transport.shared_memory import DOWN, KEPT, Slots, Wire
+from distopt.launchers.ray.modes.gossip.peers import Home, Places, outlives, whereabouts
+from distopt.launchers.ray.transport.shared_memory import DOWN, KEPT, UP, Slots, Wire
+from distopt.records import Checkpoint
 from distopt.rules import Params
 from distopt.training.building import peered
 from distopt.training.ledger import Turn, ledger
 from distopt.training.messages import Applied, Delivery
 from distopt.training.replicas import mean_replica
 from distopt.training.shapes import Shapes
+from distopt.training.worker import Position
 from distopt.windows import count
 
 
@@ -63,6 +65,7 @@ class Registry(Backend):
         self._starts: dict[tuple[int, int], Start] = {}  # by worker and incarnation, where it went on
         self._away: set[int] = set()  # lost workers that nobody has replaced yet
         self._vanished: set[int] = set()  # those that left before they handed in what they had after their last commit
+        self._resumed: dict[int, Start] = {}  # by worker, where it is at the checkpoint that was restored
         for worker in range(self.control.workers) if self._meets else ():
             self._whole.write(center, self._slots.get(DOWN, worker, 0))
 
@@ -79,7 +82,7 @@ class Registry(Backend):
         """
         control, worker = self.control, head.worker
         kept = self._slots.get(KEPT, worker, head.sequence) if kept is None else kept
-        if not control.accepts(head, kept) or head.sequence > self._ledger.ends[worker]:  # the others stop before
+        if not await control.accepts(head, kept) or head.sequence > self._ledger.ends[worker]:  # the others stop before
             return Permit(stop=True)
         if self._ledger.turn(worker, head.sequence) is None:
             await control.deliver(head)
@@ -87,7 +90,7 @@ class Registry(Backend):
             return Permit(stop=True)
         if self._meets:
             return Permit(stop=False, turn=turn)
-        where = whereabouts(self._homes, worker, turn.workers, outlive=self._loss != "fail")
+        where = whereabouts(self._homes, worker, turn.workers, outlive=outlives(control.config, self._ledger.peering))
         evaluated = control.cadence.due(turn.sequence, control.clock())
         return Permit(turn.sequence >= self._ledger.ends[worker], turn, where, evaluated)
 
@@ -167,7 +170,7 @@ class Registry(Backend):
     def snapshot(self) -> None:
         """Keep the values after a meeting, or the replicas after a round once all are there."""
         if self._meets:
-            values = [self._whole.read(self.message(k, place)) for k, place in enumerate(self._ledger.places)]
+            values = map(self._value, range(self.control.workers))
             self.control.keep(jax.tree.map(lambda *leaves: jnp.stack(leaves), *values))
         else:
             self._due[self.version] = self.control.time_s, self.control.samples
@@ -226,22 +229,91 @@ class Registry(Backend):
         """Return where a worker continues whose process was replaced; None: it stops. Asked again, the same."""
         if self.control.ended is not None or sequence >= 0 or self.control.members.refused(worker, incarnation, epoch):
             return None
-        if worker in self._ledger.gone:
+        if worker in self._ledger.gone or self._has_last(worker):
             return None
         if (worker, incarnation) not in self._starts:
-            self._starts[worker, incarnation] = self._start_again(worker)
+            self._starts[worker, incarnation] = self._start_again(worker, replaced=incarnation > 0)
             self._away.discard(worker)
         return self._starts[worker, incarnation]
 
-    def _start_again(self, worker: int) -> Start:
-        counted = self.server.applied[worker]
-        kept = self.control.local_states.get(worker, counted) if counted else None
-        again = 0 if self._meets or not counted else 1  # a round's window is taken again: its message is the same
-        self.control.members.note(worker, "replaced", kept=kept is not None)
-        center = self._whole.read(self.message(worker, self._ledger.places[worker])) if self._meets else None
+    def _start_again(self, worker: int, *, replaced: bool) -> Start:
+        counted, members = self.server.applied[worker], self.control.members
+        if (start := self._resumed.get(worker)) is None or start.sequence != counted:
+            kept = self.control.local_states.get(worker, counted) if counted else None
+            again = 0 if self._meets or not counted else 1  # a round's window is taken again: its message is the same
+            start = self._at(worker, counted - again, kept)
+        if replaced:
+            members.note(worker, "replaced", kept=start.kept is not None)
+        elif self._meets:  # in rounds a restored worker is exactly where it was
+            members.note(worker, "returned", "its server was restored", kept=start.kept is not None)
+        return start
+
+    def _at(self, worker: int, sequence: int, kept: np.ndarray | None) -> Start:
         budget = int(self.control.budget[worker])
-        first = min((counted - again) * self._window, budget)
-        return Start(counted - again, Place(worker, first, budget), center, kept)
+        center = self._value(worker) if self._meets else None
+        return Start(sequence, Place(worker, min(sequence * self._window, budget), budget), center, kept)
+
+    def _value(self, worker: int) -> Params:
+        return self._whole.read(self.message(worker, self._ledger.places[worker]))
+
+    async def quiesce(self) -> Sequence[Checkpoint]:
+        """Let the meetings under way end, or all workers reach the furthest round and send where they are after it."""
+        self._cut, control = max(self.server.applied), self.control
+        control.checkpoints.pause()
+
+        def reached(worker: int) -> bool:
+            if self._meets:
+                return not self._ledger.under_way(worker)
+            if self._ledger.ends[worker] > self._cut:
+                return control.local_states.get(worker, self._cut + 1) is not None
+            return worker in self._ledger.gone or self._has_last(worker)
+
+        await control.checkpoints.until(lambda: all(map(reached, range(control.workers))))
+        return ()
+
+    def holds(self, head: Delivery) -> bool:
+        """Return whether a commit is of a later round, or of a meeting that is not under way."""
+        return not self._ledger.under_way(head.worker) if self._meets else head.sequence > self._cut
+
+    def kept_with(self) -> Sequence[int]:
+        """Return the commits that brought the workers' states: in rounds it comes with the next one."""
+        return [applied + (not self._meets) for applied in self.server.applied]
+
+    def like(self, numbers: Mapping[str, Any]) -> dict[str, Any]:
+        """Return the shapes of what `save` returned."""
+        return self.save()[0] | {"replicas": dict.fromkeys(numbers["replicas"], self.server.center)}
+
+    def save(self) -> tuple[dict[str, Any], dict[str, Any]]:
+        """Return the parameters that no worker's state holds, and the messages that are heard in later rounds."""
+        everyone, ends = range(self.control.workers), self._ledger.ends
+        if self._meets:
+            replicas = {str(k): self._value(k) for k in everyone}
+        else:
+            replicas = {str(k): self._replicas[k][ends[k]] for k in everyone if self._has_last(k)}
+        mail = [self._slots.get(UP, k, 0) for k in everyone if self._ledger.peering.lag]
+        numbers = {"server": self.server.save()[1], "replicas": [*replicas], "vanished": sorted(self._vanished)}
+        return {"replicas": replicas, "mail": mail}, numbers
+
+    def load(self, arrays: Mapping[str, Any], numbers: Mapping[str, Any]) -> None:
+        """Restore what `save` returned."""
+        self.server.load({}, numbers["server"])
+        self._vanished = set(numbers["vanished"])
+        for worker, messages in enumerate(arrays["mail"]):
+            self._slots.get(UP, worker, 0)[:] = messages
+        for worker, params in ((int(name), params) for name, params in arrays["replicas"].items()):
+            if self._meets:
+                self._whole.write(params, self._slots.get(DOWN, worker, 0))
+            else:
+                self._replicas[worker] = {self._ledger.ends[worker]: params}
+                self._ledger.done.add(worker)
+
+    def restart(self) -> None:
+        """Let workers in rounds continue from their saved positions."""
+        states, number = self.control.local_states, self.version
+        for name, position in ({} if self._meets else states.save(self.kept_with())).items():
+            worker, saved = int(name), cast(Position, position)
+            self._replicas[worker] = {number: saved.params}
+            self._resumed[worker] = self._at(worker, number, states.get(worker, number + 1))
 
     def describe(self) -> dict[str, Any]:
         """Return what `run.json` says: the topology."""

@@ -10,7 +10,7 @@ import numpy as np
 from distopt.errors import DistoptError
 from distopt.launchers.ray.control.client import Client, Ended
 from distopt.launchers.ray.control.membership import Start
-from distopt.launchers.ray.modes.gossip.peers import Places
+from distopt.launchers.ray.modes.gossip.peers import Places, outlives
 from distopt.launchers.ray.transport.channel import Endpoint
 from distopt.launchers.ray.transport.link import Link
 from distopt.launchers.ray.transport.shared_memory import KEPT
@@ -39,7 +39,7 @@ class GossipClient(Client):
         assert rules, "else there is a server"
         assert experiment.peering
         self._peering, self._places = experiment.peering, Places(experiment.peering, layout)
-        self._outlives = self._peering.meetings or experiment.config["launcher"]["on_worker_loss"] != "fail"
+        self._outlives = outlives(experiment.config, self._peering)
         self._mail: dict[tuple[int, int], np.ndarray] = {}  # by worker and place, what need not outlive this process
         self._reply = _mixing(rules, layout) if isinstance(rules, Rounds) else jax.jit(rules.meet)
         decode = rules.decode if isinstance(rules, Rounds) else None

@@ -7,6 +7,7 @@ import numpy as np
 
 from distopt.launchers.ray.transport.shared_memory import DOWN, UP, Slots, Wire
 from distopt.peering import Peering
+from distopt.runs.checkpoints import wanted
 from distopt.training.ledger import PLACES
 from distopt.training.shapes import Shapes
 
@@ -17,6 +18,12 @@ class Home(NamedTuple):
     group: int  # the first worker of its process
     actor: Any
     opens: bool  # whether its process can open the shared memory of the run, which is on one node
+
+
+def outlives(config: Mapping[str, Any], peering: Peering) -> bool:
+    """Return whether messages must lie at the registry: to outlive their sender, or to be part of a checkpoint."""
+    saved = peering.lag > 0 and (wanted(config) or bool(config["resume"]))
+    return peering.meetings or saved or config["launcher"]["on_worker_loss"] != "fail"
 
 
 def whereabouts(homes: Mapping[int, Home], worker: int, others: Sequence[int], *, outlive: bool) -> dict[int, Any]:

@@ -38,10 +38,10 @@ class Regional(Mode):
         own = [ServerSpec(partial(RegionServer, i - 1), workers[first], RegionHost) for i, (first, *_) in regions]
         return [ServerSpec(GlobalServer, here), *own]
 
-    def news(self, seen: int, events: int) -> Report:
+    def news(self, seen: int, events: int, checkpointed: int) -> Report:
         """Return what is new in all regions."""
         self.first("backend.poll")
-        return super().news(seen, events)
+        return super().news(seen, events, checkpointed)
 
     def lose(self, workers: list[int], incarnation: int, reason: str) -> bool:
         """Give up lost workers in their regions; return whether they leave work undone."""

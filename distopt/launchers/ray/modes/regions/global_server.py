@@ -6,7 +6,7 @@ is made of, and those made with a reply come after the commits that the reply is
 """
 
 import asyncio
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from itertools import groupby
 from typing import Any
 
@@ -17,7 +17,7 @@ import numpy as np
 from distopt.launchers.ray.control.backend import Backend, Ending
 from distopt.launchers.ray.control.controller import Controller
 from distopt.launchers.ray.transport.link import ask
-from distopt.records import FINISHED, Event, Row
+from distopt.records import FINISHED, Checkpoint, Event, Row
 from distopt.rules import Params
 from distopt.training.messages import Delivery
 from distopt.training.regions import late
@@ -42,10 +42,11 @@ class GlobalServer(Backend):
         assert above, "else all workers have the same server"
         center = jax.tree.map(lambda p: jnp.zeros(p.shape, p.dtype), layout.params)
         self.server = Server(above.rules, center, regions)
-        self.server.warm_up(trial_commit(above.rules, center)[0])
+        self._message, _ = trial_commit(above.rules, center)
+        self.server.warm_up(self._message)
         self._asking = [asyncio.Lock() for _ in range(regions)]
         self._seen = [(0, 0)] * regions  # rows of commits and of events that a region has sent
-        self._tasks: dict[Any, asyncio.Future[Any]] = {}  # the last reply to each region, and the call that ends them
+        self._tasks: dict[Any, asyncio.Future[Any]] = {}  # the last reply to each region, and calls of all
         self._version = self._known = 0  # known: the version of this server at the last update of a region
         self._collected = False
 
@@ -73,7 +74,7 @@ class GlobalServer(Backend):
     async def look(self, region: int) -> None:
         """Append what has happened in a region since it was last asked to all that is known."""
         async with self._asking[region]:
-            rows, events, _, ended = await self._ask(region, "backend.news", *self._seen[region])
+            rows, events, _, ended, _ = await self._ask(region, "backend.news", *self._seen[region])
             commits, others = self._seen[region]
             self._seen[region] = commits + len(rows), others + len(events)
             for (_, between), told in groupby(sorted([*rows, *events], key=_when), _when):
@@ -115,7 +116,42 @@ class GlobalServer(Backend):
     async def settle(self) -> None:
         """Wait until no message between servers is under way."""
         await self._all("backend.settle")
-        await asyncio.gather(*self._tasks.values())
+        await asyncio.shield(asyncio.gather(*self._tasks.values()))
+
+    async def quiesce(self) -> Sequence[Checkpoint]:
+        """Pause all regions, let the messages between servers arrive, and return the regions' states."""
+        await self.settle()  # also the end of the last pause
+        await self._all("checkpoints.pause")
+        await self.settle()
+        states = await self._all("checkpoints.state")
+        await self.poll()
+        return states
+
+    def resume(self) -> None:
+        """Let the regions continue; the end of training does that by itself."""
+        if self.control.ended is None:
+            self._tasks["resume"] = asyncio.ensure_future(self._all("checkpoints.resume"))
+
+    def restart(self) -> None:
+        """Do nothing: workers ask their regions."""
+
+    def like(self, numbers: Mapping[str, Any]) -> dict[str, Any]:
+        """Return the shapes of what `save` returned."""
+        return self.server.save()[0] | {"pending": [self._message for _ in numbers["pending"]]}
+
+    def save(self) -> tuple[dict[str, Any], dict[str, Any]]:
+        """Return the server, and the commits that wait for their quorum."""
+        (arrays, server), pending = self.server.save(), self.server.pending.values()
+        heads = [[each.worker, each.sequence, each.steps, each.last] for each in pending]
+        numbers = {"server": server, "pending": heads, "version": self._version, "known": self._known}
+        return arrays | {"pending": [each.message for each in pending]}, numbers
+
+    def load(self, arrays: Mapping[str, Any], numbers: Mapping[str, Any]) -> None:
+        """Restore what `save` returned."""
+        self.server.load(arrays, numbers["server"])
+        self._version, self._known = numbers["version"], numbers["known"]
+        for (region, sequence, steps, last), message in zip(numbers["pending"], arrays["pending"], strict=True):
+            self.server.deliver(Delivery(region, sequence, message, steps, 0, {}, 0.0, 0.0, 0, last))
 
     async def collect(self) -> None:
         """Take, when training is over, what the regions have not sent; a retry changes nothing."""

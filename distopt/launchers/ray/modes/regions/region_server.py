@@ -1,7 +1,7 @@
 """The server of a region: a parameter server for the workers there, and a worker of the global server."""
 
 import asyncio
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from typing import Any
 
 import jax
@@ -14,7 +14,7 @@ from distopt.launchers.ray.transport.link import ask
 from distopt.records import Event
 from distopt.rules import Params, Reply
 from distopt.training.messages import Applied, Delivery
-from distopt.training.regions import Programs, Region, members_of
+from distopt.training.regions import SAVED, Programs, Region, members_of
 from distopt.training.trips import Trips
 
 
@@ -79,6 +79,7 @@ class RegionServer(ParameterServer):
         self._lay(self.region.merge(jax.tree.map(jnp.array, reply)))
         control.members.events.append(Event(self.version, control.clock(), -1, "merged", owner=self._number).row())
         control.wake()
+        control.members.offer()
 
     def news(self, seen: int, events: int) -> Report:
         """Return what is new; see `Controller.news`. Raises what went wrong with the last commit."""
@@ -90,6 +91,23 @@ class RegionServer(ParameterServer):
         """Wait until the last commit has reached the global server."""
         if self._sending:
             await self._sending
+
+    def save(self) -> tuple[dict[str, Any], dict[str, Any]]:
+        """Return the server, and the state of its exchanges with the global one."""
+        own = ({field: getattr(self.region, field) for field in fields.values()} for fields in SAVED)
+        arrays, numbers = (whole | {"region": part} for whole, part in zip(super().save(), own, strict=True))
+        return arrays, numbers | {
+            "held": [*self.region.held],
+            "trips": self.region.trips.save(),
+            "merged": self._merged,
+        }
+
+    def load(self, arrays: Mapping[str, Any], numbers: Mapping[str, Any]) -> None:
+        """Restore what `save` returned."""
+        super().load(arrays, numbers)
+        vars(self.region).update(arrays["region"], **numbers["region"], held=[*numbers["held"]])
+        self.region.trips.load(numbers["trips"])
+        self._merged = numbers["merged"]
 
     def rest(self) -> Delivery:
         """Return, when training is over, a commit of what the global server has not got."""

@@ -94,7 +94,7 @@ class ParameterServer(Backend):
             kept: the worker's local state, by value; None: it is in the slot.
         """
         control, server, worker = self.control, self.server, head.worker
-        if not control.accepts(head, self._slots.get(KEPT, worker, head.sequence) if kept is None else kept):
+        if not await control.accepts(head, self._slots.get(KEPT, worker, head.sequence) if kept is None else kept):
             return Ack(stop=True)
         self._slots.busy[worker] = 1
         if control.is_new(head) or self.waits(worker):
@@ -127,11 +127,21 @@ class ParameterServer(Backend):
             asyncio.get_running_loop().call_later(self._synchrony.grace, self._close, self.server.version)
 
     def _close(self, version: int) -> None:
-        """Make the update after a version, unless it was made when the last worker came."""
+        """End the grace time of the update after a version, unless that was made when the last worker came."""
         self.control.read()
+        if self.control.checkpoints.paused:
+            self._allow_grace()
+        elif self.control.ended is None and self.server.version == version and self.server.admission.due:
+            self._make_due()
+
+    def _make_due(self) -> None:
         began = time.perf_counter()
-        if self.control.ended is None and self.server.version == version and (applied := self.server.close()):
+        if applied := self.server.close():
             self.control.publish(applied, began)
+
+    def restart(self) -> None:
+        """Let this server's workers continue from its center."""
+        self.control.members.restart(self.members or range(self.control.workers))
 
     def free(self) -> bool:
         """Return whether no commit waits for an answer."""

@@ -21,6 +21,7 @@ class Sharded(Mode):
     """Joins what the shards record and keep."""
 
     client = ShardClient
+    restarts = True  # a follower may lack its shard of a lost worker's last commit
 
     def servers(self, here: str, workers: Sequence[str], nodes: Sequence[str]) -> list[ServerSpec]:
         """Return the leader on the driver's node, and the followers on all nodes in turn."""

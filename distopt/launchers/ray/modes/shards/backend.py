@@ -18,9 +18,11 @@ import numpy as np
 from distopt import modes
 from distopt.launchers.ray.control.backend import Ending
 from distopt.launchers.ray.control.controller import Controller
+from distopt.launchers.ray.control.local_state import LocalStates
 from distopt.launchers.ray.modes.server.backend import Ack, ParameterServer
 from distopt.launchers.ray.modes.shards.order import Order
-from distopt.launchers.ray.transport.link import Link
+from distopt.launchers.ray.transport.link import Link, ask
+from distopt.records import Checkpoint
 from distopt.rules import Params
 from distopt.training.cadence import Cadence
 from distopt.training.messages import Applied, Delivery
@@ -28,6 +30,7 @@ from distopt.training.parts import cut, divide, part_of
 from distopt.training.shapes import Shapes
 
 AT_ONCE = 64  # calls of followers under way; one on the same node takes a fraction of a millisecond
+GRACE = -1  # in place of a worker in the order: the grace time of an update has ended
 
 
 class Shard(ParameterServer):
@@ -58,6 +61,7 @@ class LeaderShard(Shard):
 
     def meet(self, servers: Sequence[Any]) -> None:
         """Take the actors of all shards."""
+        self._actors = servers[1:]
         self._followers, self._taken = [Link(other).open() for other in servers[1:]], 0
         self._pool = ThreadPoolExecutor(AT_ONCE, thread_name_prefix="telling")
         self._calls: set[asyncio.Future[Any]] = set()  # under way
@@ -69,12 +73,25 @@ class LeaderShard(Shard):
 
     def take(self, delivery: Delivery) -> Applied | None:
         """Take a new commit, and tell the followers its place in the order."""
+        self._append(delivery.worker, delivery.sequence)
+        return super().take(delivery)
+
+    def _make_due(self) -> None:
+        self._append(GRACE, self.server.version + 1)
+        super()._make_due()
+
+    async def quiesce(self) -> Sequence[Checkpoint]:
+        """Pause, and return the followers' states after the same commits."""
+        self.control.checkpoints.pause()
+        return await asyncio.gather(*[ask(actor, "backend.state_after", self._taken) for actor in self._actors])
+
+    def _append(self, worker: int, sequence: int) -> None:
+        """Append to the order."""
         self._taken += 1
         cadence = self.control.cadence
         cadence.due(self.server.version + 1, self.control.clock())  # decided now: others may make the update first
         evaluated = cadence.latest(self.control.workers + 1)  # calls overtake each other, by one per worker at most
-        self._tell("tell", self._taken, delivery.worker, delivery.sequence, evaluated)
-        return super().take(delivery)
+        self._tell("tell", self._taken, worker, sequence, evaluated)
 
     def _tell(self, method: str, *arguments: Any) -> None:
         """Call all followers until it has arrived; training goes on meanwhile."""
@@ -97,6 +114,11 @@ class LeaderShard(Shard):
 class FollowerShard(Shard):
     """A server that applies what the leader has taken."""
 
+    def prepare(self, layout: Shapes, kept: Any) -> str:
+        """Prepare without room for local states, which the leader keeps."""
+        self.control.local_states = LocalStates((), self.control.workers)
+        return super().prepare(layout, ())
+
     def start(self, center: Params) -> None:
         """Start without stop criteria and evaluations of its own."""
         super().start(center)
@@ -107,6 +129,17 @@ class FollowerShard(Shard):
         """Note the number of a commit in the leader's order, and which updates the leader evaluates."""
         self.control.cadence.mark(evaluated)
         await self._order.tell(number, worker, sequence)
+        if worker == GRACE and await self._order.turn(worker, sequence):
+            self._close(sequence - 1)
+            self.control.end_if_over()
+
+    def _allow_grace(self) -> None:
+        """Set no timer: the leader's order says when a grace time ends."""
+
+    async def state_after(self, number: int) -> Checkpoint:
+        """Return this shard's state after a number of the leader's order, at which the leader has paused."""
+        await self.control.checkpoints.until(lambda: self._order.taken >= number or self._order.complete)
+        return self.control.checkpoints.state()
 
     async def finish_after(self, last: int | None, ending: Ending) -> None:
         """End training after a commit of the leader's order; None: at once."""

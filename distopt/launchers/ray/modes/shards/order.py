@@ -16,7 +16,7 @@ class Order:
         self._strict = strict
         self._numbers: dict[tuple[int, int], int] = {}  # by worker and sequence number, until it had its turn
         self._had: dict[int, int] = {}  # by worker, the sequence number of the last commit that had its turn
-        self._taken = 0
+        self.taken = 0
         self._last: int | None = None  # the number of the last commit, once training has ended
         self._changed = asyncio.Condition()
 
@@ -27,7 +27,7 @@ class Order:
 
     async def end(self, last: int | None) -> None:
         """Note that no commit comes after a number; None: after those that had their turn."""
-        self._last = self._taken if last is None else last
+        self._last = self.taken if last is None else last
         await self._wake()
 
     async def turn(self, worker: int, sequence: int) -> bool:
@@ -43,14 +43,14 @@ class Order:
                 return False
             del self._numbers[worker, sequence]
             self._had[worker] = sequence
-            self._taken += 1
+            self.taken += 1
             self._changed.notify_all()
             return True
 
     @property
     def complete(self) -> bool:
         """Return whether training has ended and all its commits had their turn."""
-        return self._last is not None and self._taken >= self._last
+        return self._last is not None and self.taken >= self._last
 
     def _due(self, worker: int, sequence: int) -> bool:
         if self._had.get(worker, 0) >= sequence:
@@ -58,7 +58,7 @@ class Order:
         number = self._numbers.get((worker, sequence))
         if number is None or (self._last is not None and number > self._last):
             return False
-        return not self._strict or number == self._taken + 1
+        return not self._strict or number == self.taken + 1
 
     async def _wake(self) -> None:
         async with self._changed:

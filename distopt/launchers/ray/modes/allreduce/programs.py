@@ -1,0 +1,68 @@
+"""The pure functions of all-reduce: the collective, and the update that every worker makes of its result."""
+
+from typing import Any
+
+import jax
+import jax.numpy as jnp
+
+from distopt.launchers.ray.transport.collective import AXIS
+from distopt.optimizers.parts.carried import Sent
+from distopt.rules import Commits, DistributedOptimizer, Message, Params, Reply, State
+from distopt.training.update import fold
+
+
+def gathered_leaves(message: Message, *, every: bool) -> Any:
+    """Return for each leaf of a message whether it is all-gathered: `every` one, or statistics and what is no float."""
+    if isinstance(message, Sent):
+        return Sent(gathered_leaves(message.rule, every=every), *gathered_leaves(tuple(message[1:]), every=True))
+    return jax.tree.map(lambda leaf: every or not jnp.issubdtype(leaf.dtype, jnp.floating), message)
+
+
+def total(told: tuple[Message, jax.Array], gathered: Any) -> Message:
+    """Return the sum of the messages of all processes; gathered leaves come from each, along a new leading axis.
+
+    Args:
+        told: this process's message, and whether it counts, 1 or 0.
+        gathered: see `gathered_leaves`.
+    """
+    message, counts = told
+
+    def add(leaf: jax.Array, whole: bool) -> jax.Array:
+        if whole:
+            return jax.lax.all_gather(leaf, AXIS)
+        return jax.lax.psum(jnp.where(counts > 0, leaf, jnp.zeros_like(leaf)), AXIS)
+
+    return jax.tree.map(add, message, gathered)
+
+
+def own_commit(rules: DistributedOptimizer, center: Params, state: State, message: Message) -> tuple[jax.Array, Any]:
+    """Return the norm of a worker's own commit, and the rule's metrics of single commits."""
+    commits = jax.tree.map(lambda leaf: jnp.asarray(leaf)[None], message)
+    zero, one = jnp.zeros(1, jnp.int32), jnp.ones(1, jnp.int32)
+    folded = fold(rules, center, state, Commits(zero, zero, commits, None, one))
+    return folded.norm[0], {name: value for name, value in folded.update.metrics.items() if value.ndim}
+
+
+def apply_update(
+    rules: DistributedOptimizer,
+    gathered: Any,
+    center: Params,
+    state: State,
+    summed: Message,
+    who: jax.Array,
+    steps: jax.Array,
+    place: jax.Array,
+) -> tuple[Params, State, Reply, dict[str, jax.Array]]:
+    """Return center, state, the reply at a place among the committers, and metrics, given what `total` returned.
+
+    The rule needs no more than the mean of summed leaves, so the first commit may be all of the sum, and the others 0.
+    """
+    q = len(who)
+
+    def stack(leaf: jax.Array, whole: bool) -> jax.Array:
+        return leaf[who] if whole else jnp.pad(leaf[None], ((0, q - 1), *[(0, 0)] * leaf.ndim))
+
+    commits = Commits(who, jnp.zeros(q, jnp.int32), jax.tree.map(stack, summed, gathered), None, steps)
+    update = fold(rules, center, state, commits).update
+    reply = update.center if update.replies is None else jax.tree.map(lambda leaf: leaf[place], update.replies)
+    return update.center, update.state, reply, {name: m for name, m in update.metrics.items() if not m.ndim}

@@ -1,0 +1,60 @@
+"""Features in the modes with several servers or none, on real processes: each run equals its replay by one server."""
+
+import numpy as np
+import pytest
+
+import distopt
+from scripts.tools.processes import distopt as command
+from tests.launchers.records import assert_complete
+from tests.marks import slow
+
+pytestmark = [pytest.mark.ray, pytest.mark.thorough]
+
+TASK = (
+    "launcher=ray workers=3 launcher.cpus_per_actor=0.5 epochs=6 model.hidden=[16] optimizer.window=4 evaluate.points=3"
+)
+SHARDS, REDUCED = "optimizer=diloco launcher.servers=2", "optimizer=diloco launcher.exchange=allreduce"
+# SGD, as Adam amplifies the rounding of sums where batch normalisation makes a gradient 0
+KEPT = "evaluate.average=ema evaluate.decay=0.9 model.norm=batch model.statistics=average local=sgd"
+
+
+def replayed(tmp_path, settings):
+    run = distopt.run([*TASK.split(), *settings.split(), f"output={tmp_path}"])
+    assert run.status == "done", run.info["reason"]
+    assert_complete(run.commits, workers=run.config["workers"])
+    told = command("replay", str(run.folder), cwd=tmp_path)
+    assert told.returncode == 0, told.stdout + told.stderr
+    return run
+
+
+@pytest.mark.parametrize(
+    "settings",
+    [
+        f"{SHARDS} {KEPT} fragments.overlap=2",
+        f"{REDUCED} {KEPT} fragments.overlap=2",
+        slow(f"optimizer=downpour launcher.servers=2 launcher.consistency=per_shard {KEPT}"),
+    ],
+)
+def test_averages_and_statistics_are_kept(tmp_path, settings):
+    run = replayed(tmp_path, settings)
+    with np.load(run.folder / "model.npz") as model:
+        assert {name.partition("/")[0] for name in model.files} >= {"average", "state"}
+    assert run.evals["average_loss"].iloc[-1] < run.evals["average_loss"].iloc[0]
+
+
+def test_shards_close_an_update_at_the_leaders_grace_time(tmp_path):
+    run = replayed(tmp_path, f"{SHARDS} quorum.size=1 quorum.grace=0.0005")
+    assert run.commits.groupby("update").size().iloc[:-3].min() < 3
+
+
+@pytest.mark.parametrize(
+    ("compression", "share"),
+    [("randomk", 4 / 3), slow("bf16", 4 / 3), slow("int8", 2), slow("both", 2), slow("ef21", 2)],
+)
+def test_codes_are_summed_or_gathered_with_the_traffic_that_simulation_predicts(tmp_path, compression, share):
+    run = replayed(tmp_path / "real", f"{REDUCED} compression={compression}")
+    words = [word for word in TASK.split() if "launcher" not in word] + [f"compression={compression}", "launcher=sim"]
+    served = distopt.run([*words, "optimizer=diloco", f"output={tmp_path}"])
+    simulated = distopt.run([*words, *REDUCED.split(), f"output={tmp_path}"])
+    sent = run.commits["bytes_up"].iloc[0]
+    assert sent == simulated.commits["bytes_up"].iloc[0] == np.ceil(share * served.commits["bytes_up"].iloc[0])

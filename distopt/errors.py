@@ -40,4 +40,5 @@ def out_of_memory(error: BaseException) -> str | None:
     words = (str(error).strip() or type(error).__name__).splitlines()[0]
     if not isinstance(error, MemoryError) and "RESOURCE_EXHAUSTED" not in words:
         return None
-    return f"out of memory ({words.partition('RESOURCE_EXHAUSTED: ')[2] or words}); take fewer samples, workers or runs"
+    way = "take fewer samples, workers or runs, or in simulation a lower launcher.width"
+    return f"out of memory ({words.partition('RESOURCE_EXHAUSTED: ')[2] or words}); {way}"

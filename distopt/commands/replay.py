@@ -122,6 +122,10 @@ def _compare(recorded: "Run", replayed: "Run", pairs: "list[tuple[np.ndarray, np
         return 0
     if devices[0] != devices[1]:
         told += f"; the run was on {' and '.join(sorted(devices[0]))}, its replay on {' and '.join(sorted(devices[1]))}"
+    exact = recorded.config.get("matmul_precision") in ("highest", "float32")
+    if most is None and (devices[0] | devices[1]) - {"cpu"} and not exact:
+        print(f"inconclusive: {told}{note}; TF32 rounding alone can do that, so repeat with matmul_precision=highest")
+        return 1
     print(f"different: {told}{note}")
     return 1
 

@@ -10,6 +10,7 @@ from distopt.errors import ConfigError, unwritten
 
 if TYPE_CHECKING:
     from distopt.config import Combination
+    from distopt.runner.plugin import Plugin
     from distopt.runner.sweep import End
     from distopt.runs.results import Run
 
@@ -50,9 +51,16 @@ def main(arguments: list[str]) -> int:
     own = [word for word in given.overrides if word.startswith("processes=")]  # no setting of runs
     processes = settings.read(own)[0].processes if own else None
     words = [word for word in given.overrides if word not in own]
-    runs = combine(words, given.config_dir, given.config_name, multirun=given.multirun)
+    runs = combine(words, given.config_dir, given.config_name, multirun=given.multirun, launchers=True)
     if len(runs) > 1 or given.multirun:
-        return _run_several(runs, arguments, processes)
+        from distopt.config.combinations import plugin_words
+        from distopt.runner.plugin import Plugin
+
+        chosen = plugin_words(words, given.config_dir, given.config_name)
+        if chosen is not None and own:
+            raise ConfigError(f"{own[-1]}: hydra/launcher decides how many runs are made at a time; leave it out")
+        plugin = None if chosen is None else Plugin(chosen, given.config_dir, given.config_name)
+        return _run_several(runs, arguments, processes, plugin)
     if own:
         raise ConfigError(f"{own[-1]}: is for several runs, and this is one; leave it out")
     from distopt.runner import run as runner
@@ -83,7 +91,9 @@ def _inform(arguments: list[str]) -> int:
     return 0
 
 
-def _run_several(runs: Sequence["Combination"], arguments: list[str], processes: int | None) -> int:
+def _run_several(
+    runs: Sequence["Combination"], arguments: list[str], processes: int | None, plugin: "Plugin | None"
+) -> int:
     """Carry out a sweep and print its table, and after an interruption the command to go on."""
     from distopt.report import ends
     from distopt.runner.display import Terminal
@@ -95,7 +105,7 @@ def _run_several(runs: Sequence["Combination"], arguments: list[str], processes:
         elif end.before:
             print(f"{end.label}: finished before, not repeated\nresults: {end.folder}", flush=True)
 
-    carried_out = Sweep(Terminal(), show, processes=processes).run(
+    carried_out = Sweep(Terminal(), show, processes=processes, plugin=plugin.launch if plugin else None).run(
         list(zip(labels(runs), (run.config for run in runs), strict=True))
     )
     code = max(EXIT_CODES.get(end.status, 1) for end in carried_out)

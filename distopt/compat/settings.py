@@ -13,6 +13,7 @@ TOP: dict[str, Any] = {
     "attack": {"name": "none"},
     "label_smoothing": 0.0,
     "held_out": None,
+    "matmul_precision": None,
     "steps": None,
     "tokens": None,
     "teacher": None,

@@ -28,6 +28,7 @@ if TYPE_CHECKING:
 
 MOST_RUNS = 10_000  # per sweep; composing this many takes minutes, their folders and tables take hours
 PLUGINS = {"launcher": "BasicLauncher", "sweeper": "BasicSweeper"}
+INSTEAD = {"launcher": "only `distopt run -m` uses it", "sweeper": "`distopt tune` searches, and -m sweeps a grid"}
 
 
 class Combination(NamedTuple):
@@ -38,7 +39,12 @@ class Combination(NamedTuple):
 
 
 def combine(
-    overrides: Sequence[str], folder: str | None = None, name: str = "config", *, multirun: bool = True
+    overrides: Sequence[str],
+    folder: str | None = None,
+    name: str = "config",
+    *,
+    multirun: bool = True,
+    launchers: bool = False,
 ) -> list[Combination]:
     """Return the configurations that overrides describe; the last override varies fastest.
 
@@ -48,6 +54,7 @@ def combine(
         folder: the user's own configuration files.
         name: the primary configuration.
         multirun: allow several values; `hydra.mode=MULTIRUN` in the configuration also does.
+        launchers: the caller uses `hydra/launcher`, see `plugin_words`.
 
     Raises:
         ConfigError: unknown names in any combination, no run or more than `MOST_RUNS`, several of one name, or a sweep
@@ -67,9 +74,9 @@ def combine(
     if not multirun and str(hydra.mode) != "RunMode.MULTIRUN":
         check_single(overrides)
         return _named(_per_seed(Combination(tuple(overrides), compose_unchecked(overrides, folder, name))))
-    for plugin, only in PLUGINS.items():
-        if not str(hydra[plugin].get("_target_", only)).endswith(only):
-            raise ConfigError(f"hydra/{plugin}: distopt runs sweeps itself; leave it out")
+    for plugin in PLUGINS:
+        if not (launchers and plugin == "launcher") and not _is_basic(hydra, plugin):
+            raise ConfigError(f"hydra/{plugin}: {INSTEAD[plugin]}; leave it out")
     params = parse([f"{key}={value}" for key, value in (hydra.sweeper.get("params") or {}).items()])
     values = {override.get_key_element(): _values(override) for override in [*params, *parsed]}
     if empty := [key for key, each in values.items() if not each]:
@@ -83,6 +90,17 @@ def combine(
         runs += _per_seed(Combination(each, compose_unchecked(each, folder, name)))
         _limit(len(runs))
     return _named(runs)
+
+
+def plugin_words(overrides: Sequence[str], folder: str | None = None, name: str = "config") -> tuple[str, ...] | None:
+    """Return the overrides with which Hydra composes a launcher plugin; None if none is selected."""
+    parsed = parse(canonical(words(overrides), folder))
+    chosen = tuple(o.input_line for o in parsed if not o.is_sweep_override() and chooses(o))
+    return None if _is_basic(base(chosen, folder, name)[0], "launcher") else chosen
+
+
+def _is_basic(hydra: DictConfig, plugin: str) -> bool:
+    return str(hydra[plugin].get("_target_", PLUGINS[plugin])).endswith(PLUGINS[plugin])
 
 
 def _named(runs: list[Combination]) -> list[Combination]:

@@ -48,6 +48,7 @@ ABSENT = (
     ("stop.hold", None),
     ("stop.deadline", None),
     ("held_out", None),
+    ("matmul_precision", None),
     ("local.eps_in_sqrt", True),
     ("optimizer.server.bias_correction", "none"),
 )

@@ -8,6 +8,7 @@ import pickle
 import re
 import shlex
 from collections.abc import Iterable, Iterator, Sequence
+from contextlib import contextmanager
 from functools import lru_cache
 from importlib import resources
 from pathlib import Path
@@ -135,8 +136,10 @@ def _packaged(chosen: tuple[str, ...], name: str) -> tuple[DictConfig, DictConfi
     return _load(chosen, None, name)
 
 
-def _load(chosen: tuple[str, ...], folder: str | None, name: str) -> tuple[DictConfig, DictConfig]:
-    from hydra import compose, initialize_config_module
+@contextmanager
+def composing(chosen: Sequence[str], folder: str | None) -> Iterator[list[str]]:
+    """Let Hydra read the packaged files and a folder; yield the overrides for it. Its errors become ConfigError."""
+    from hydra import initialize_config_module
     from hydra.core.global_hydra import GlobalHydra
     from hydra.errors import HydraException
 
@@ -147,11 +150,21 @@ def _load(chosen: tuple[str, ...], folder: str | None, name: str) -> tuple[DictC
     GlobalHydra.instance().clear()
     try:
         with initialize_config_module("distopt.conf", version_base="1.3"):
-            composed = compose(name, overrides=overrides, return_hydra_config=True)
-    except (HydraException, *BROKEN) as error:
+            yield overrides
+    except HydraException as error:
         raise ConfigError(_told(error)) from None
     finally:
         GlobalHydra.instance().hydra = callers
+
+
+def _load(chosen: tuple[str, ...], folder: str | None, name: str) -> tuple[DictConfig, DictConfig]:
+    from hydra import compose
+
+    try:
+        with composing(chosen, folder) as overrides:
+            composed = compose(name, overrides=overrides, return_hydra_config=True)
+    except BROKEN as error:
+        raise ConfigError(_told(error)) from None
     hydra = copy.deepcopy(composed).hydra  # which may refer to the others
     with open_dict(hydra):
         hydra.tune = {group: _taken(composed.get(group)) for group in TUNED}

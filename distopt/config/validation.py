@@ -97,6 +97,7 @@ CHECKS: Mapping[str, Check] = {
     "local.eps_in_sqrt": FLAG,
     "local.initial_accumulator_value": number(0),
     "local.on_pull": one_of("keep", "reset"),
+    "matmul_precision": or_null(one_of("default", "high", "highest", "bfloat16", "tensorfloat32", "float32")),
     "launcher.workers_per_actor": or_null(whole(1)),
     "launcher.gpus_per_actor": or_null(number(0)),
     "launcher.cpus_per_actor": POSITIVE,

@@ -7,8 +7,7 @@ from typing import NamedTuple
 
 import psutil
 
-CGROUPS = Path("/sys/fs/cgroup")
-OWN = Path("/proc/self/cgroup")
+from distopt.files.cgroups import CGROUPS, OWN, folders
 
 
 class _Files(NamedTuple):
@@ -34,19 +33,9 @@ def free(root: Path = CGROUPS, own: Path = OWN) -> int:
 
 def _groups(root: Path, own: Path) -> Iterator[int]:
     """Yield the bytes left by the limit of each control group of this process, innermost first."""
-    try:
-        lines = own.read_text().splitlines()
-    except OSError:  # not Linux
-        return
-    for line in lines:
-        _, controllers, name = line.split(":", 2)
-        if controllers and "memory" not in controllers.split(","):
-            continue
-        top, files = (root / "memory", V1) if controllers else (root, V2)
-        inner = top / name.lstrip("/")  # in a container this is often the host's path, and only `top` exists
-        for folder in (inner, *inner.parents):
-            if folder.is_relative_to(top) and (left := _left(folder, files)) is not None:
-                yield left
+    for folder, old in folders("memory", root, own):
+        if (left := _left(folder, V1 if old else V2)) is not None:
+            yield left
 
 
 def _left(folder: Path, files: _Files) -> int | None:

@@ -17,7 +17,7 @@ from distopt.runs.checkpoints import wanted
 from distopt.training import devices
 from distopt.training.building import taught
 from distopt.training.experiment import Experiment
-from distopt.training.flops import step_flops
+from distopt.training.flops import step_bytes, step_flops
 from distopt.training.program_cache import family
 from distopt.training.shapes import shapes
 from distopt.training.warnings import uneven
@@ -29,7 +29,7 @@ CLOCK = "virtual"
 TOGETHER = True
 WORTHWHILE = 4  # windows in a batch; narrower ones cost more in copies of rows than they gain
 CACHE_BYTES = 2**20  # replicas of one batch should fit in a core's cache: beyond it a batch is slower than a loop
-GPU_BYTES = 2**30  # of one batch on a GPU, which a single window does not fill
+GPU_BYTES = 2**32  # of one batch on a GPU, activations included; a larger one would fill it no better
 MOST = 32  # runs that train together: more would only make everybody wait for the last one
 ROOM_BYTES = 2**28  # parameters and local state of all replicas that train together
 CHEAP_FLOPS = 10**7  # of a window up to which calls from Python and copies of rows cost more than its steps
@@ -151,6 +151,10 @@ def width(experiments: Sequence[Experiment]) -> int:
         return 1
     if settings["width"]:
         return settings["width"]
-    most = CACHE_BYTES if jax.default_backend() == "cpu" else GPU_BYTES
-    fits = max(1, most // max(1, replica_bytes(experiments[0])))
+    if jax.default_backend() == "cpu":
+        fits = CACHE_BYTES // max(1, replica_bytes(experiments[0]))
+    else:
+        limit = (jax.local_devices()[0].memory_stats() or {}).get("bytes_limit", 2 * GPU_BYTES)
+        fits = min(GPU_BYTES, limit // 2) // (replica_bytes(experiments[0]) + step_bytes(experiments[0]) or 1)
+    fits = max(1, fits)
     return min(power_of_four(min(fits, STRETCH)), width_for(experiments[0].workers * len(experiments)))

@@ -46,6 +46,7 @@ def summary(run: Run, *, figures: bool = True) -> str:
             finals = [_final(metric, numbers.get(f"{split}_{metric.name}_final")) for metric in reversed(run.metrics)]
             rows[split] = f"{', '.join(finals)} (of the {run.evaluated})"
     rows["budget"] = still_improving(run)
+    rows["devices"] = _devices(run)
     rows["parameters"] = f"{info['parameters']:,}" if info.get("parameters") else None
     if flops := info.get("step_flops"):
         share = run.product_share
@@ -77,6 +78,14 @@ def _numbers(end: "End") -> dict[str, Any]:
     finals = {match[1]: value for name, value in found.items() if (match := FINAL.fullmatch(name))}
     last = {"loss": finals.pop("loss")} if "loss" in finals else {}  # the primary metric comes first
     return finals | last | {name: found.get(name) for name in COLUMNS} | {"folder": folder}
+
+
+def _devices(run: Run) -> str | None:
+    """Return what a run computed on: the actors by their kind of device, or this process's device."""
+    actors = run.info.get("actors") or []
+    kinds = Counter(str(actor.get("device")) for actor in actors)
+    each = [f"{count} actor{'s' * (count > 1)} on {kind}" for kind, count in kinds.items()]
+    return ", ".join(each) or run.info.get("device")
 
 
 def _printable(text: str) -> list[str]:

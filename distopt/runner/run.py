@@ -75,7 +75,7 @@ def run_together(
     console = console or Console(quiet=True)
     plain = [configuration.located(configuration.validate(config)) for config in configs]
     interrupt = interrupt or Interrupt(listens=False)
-    with ExitStack() as locks:
+    with devices.multiplying(plain[0]), ExitStack() as locks:
         cuts = [pick_up(each, locks) if each["resume"] else None for each in plain]
         built, records = _prepare(plain, cuts, console, set() if said is None else said)
         with interrupt:

@@ -55,6 +55,7 @@ class Sweep:
         *,
         processes: int | None = 1,
         together: int | None = None,
+        plugin: Callable[[Sequence[Job]], list[Made]] | None = None,
     ) -> None:
         """Prepare a sweep.
 
@@ -65,9 +66,10 @@ class Sweep:
                 It always makes those on the wall clock. None: one for each core if there are more than `FEW` small
                 runs to make, else 1.
             together: most runs that train together; None: as many as can.
+            plugin: makes runs elsewhere, one job each, in place of this machine's processes.
         """
         self._console = console or Console(quiet=True)
-        self._ended = ended
+        self._ended, self._plugin = ended, plugin
         self._wanted, self._processes, self._together = processes, processes or 1, together
         self._seconds: list[float] = []  # wall seconds of the runs made so far
         self._interrupted = False
@@ -104,7 +106,7 @@ class Sweep:
                 self._say(f"{job.label}: {past.folder.name} was computed by other code, and is repeated")
         twins = twins_of({i: job for i, job in jobs.items() if i not in ends})
         pending = {i: self._resumed(jobs[i], history) for i in jobs if i not in ends and i not in twins}
-        if self._wanted is None:
+        if self._wanted is None and not self._plugin:
             many = len(pending) > FEW and runner.is_small(next(iter(pending.values())).config)
             self._processes = provenance.cores() if many else 1
         self._say(_plan(len(jobs), [job.workload for job in pending.values()], history, self._at_once(pending)))
@@ -176,6 +178,12 @@ class Sweep:
         self, pending: Mapping[int, Job], left: Mapping[int, Job], history: History
     ) -> Iterator[tuple[list[int], Made]]:
         """Yield the results of runs that are made together; those that other processes make come first."""
+        if self._plugin:
+            self._say(f"launching {len(pending)} jobs")
+            for i, made in zip(pending, self._plugin([*pending.values()]), strict=True):
+                self._interrupted |= made.interrupted
+                yield [i], made
+            return
         groups = [
             portion for groups in alike(together(pending), pending) for portion in self._portions(groups, pending)
         ]

@@ -2,6 +2,7 @@
 
 import hashlib
 import inspect
+import math
 import os
 import platform
 import resource
@@ -18,6 +19,7 @@ from typing import Any
 import psutil
 
 from distopt import plugins
+from distopt.files.cgroups import cpu_quota
 
 PACKAGES = ("distopt", "jax", "jaxlib", "flax", "optax", "equinox", "numpy", "ray")
 NUMERICAL = ("distopt", "jax", "jaxlib", "flax", "optax", "numpy")  # a new version may change the last bits
@@ -114,8 +116,12 @@ def peak_memory() -> int:
 
 
 def cores() -> int:
-    """Return the number of cores this process may run on."""
-    return len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else os.cpu_count() or 1
+    """Return the number of cores this process may run on, within a container's CPU quota, rounded up."""
+    allowed = len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else os.cpu_count() or 1
+    return math.ceil(min(allowed, _quota()))
+
+
+_quota = cache(cpu_quota)
 
 
 @cache

@@ -1,4 +1,7 @@
-"""MLflow: the SQLite file `mlflow.db`; view it with `mlflow ui --backend-store-uri sqlite:///PATH/mlflow.db`."""
+"""MLflow: the SQLite file `mlflow.db`, unless $MLFLOW_TRACKING_URI names another store.
+
+View it with `mlflow ui --backend-store-uri sqlite:///PATH/mlflow.db`.
+"""
 
 import logging
 import os
@@ -65,9 +68,10 @@ def _open(place: Path) -> tuple[MlflowClient, str]:
     while not (claim := Claim(place / "mlflow.lock")).taken:
         time.sleep(0.1)
     try:
-        client = MlflowClient(f"sqlite:///{place / 'mlflow.db'}")
+        given = os.environ.get("MLFLOW_TRACKING_URI")
+        client = MlflowClient(given or f"sqlite:///{place / 'mlflow.db'}")
         found = client.get_experiment_by_name(EXPERIMENT)
-        artifacts = (place / "mlflow-artifacts").as_uri()
+        artifacts = None if given else (place / "mlflow-artifacts").as_uri()
         return client, found.experiment_id if found else client.create_experiment(EXPERIMENT, artifacts)
     finally:
         claim.release()

@@ -35,6 +35,8 @@ def start(config: Mapping[str, Any], info: Mapping[str, Any], folder: Path, plac
     """Open an event file; if `place` is not the run's folder, in a subfolder with the run's name."""
     target = place / "tensorboard" / ("" if place == folder else folder.name)
     writer = SummaryWriter(str(target), flush_secs=1)  # a resumed run does not repeat what was lost in memory
+    if not config.get("resume"):  # TensorBoard's Python loader ignores a run's first START, so `undo` must not be it
+        writer.file_writer.add_event(Event(step=0, session_log=SessionLog(status=SessionLog.START)))
     writer.add_text("config", _block(yaml.safe_dump(dict(config), sort_keys=False)))
     writer.add_text("run", _block(json.dumps(dict(info), indent=1)))
     return TensorBoard(writer)

@@ -37,7 +37,7 @@ def start(config: Mapping[str, Any], info: Mapping[str, Any], folder: Path, plac
         silent=True, console="off", disable_git=True, save_code=False, x_disable_meta=True, x_disable_stats=True
     )
     run = wandb.init(
-        project="distopt",
+        project=os.environ.get("WANDB_PROJECT") or "distopt",
         name=folder.name,
         dir=str(place),
         config={**config, "fingerprint": info["fingerprint"]},

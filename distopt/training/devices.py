@@ -8,8 +8,8 @@ Which axis is split is a function of an array's shape alone. So whatever has the
 gradient, its moments or a commit, is split as the parameter is.
 """
 
-from collections.abc import Callable, Mapping
-from contextlib import suppress
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import contextmanager, suppress
 from typing import Any, NamedTuple
 
 import jax
@@ -103,6 +103,17 @@ def ask(config: Mapping[str, Any]) -> None:
     with suppress(RuntimeError):
         if wanted > max(1, jax.config.jax_num_cpu_devices):  # type: ignore[attr-defined]
             jax.config.update("jax_num_cpu_devices", wanted)
+
+
+@contextmanager
+def multiplying(config: Mapping[str, Any]) -> Iterator[None]:
+    """Let all threads of this process use `matmul_precision`, if it is set; JAX's own context holds for one thread."""
+    before = jax.config.jax_default_matmul_precision  # type: ignore[attr-defined]
+    jax.config.update("jax_default_matmul_precision", config["matmul_precision"] or before)
+    try:
+        yield
+    finally:
+        jax.config.update("jax_default_matmul_precision", before)
 
 
 def told() -> dict[str, Any]:

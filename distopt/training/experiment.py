@@ -89,7 +89,7 @@ class Experiment(NamedTuple):
         """Return the sizes on which compiled programs depend."""
         data = jax.tree.leaves((self.dataset.train, self.dataset.validation)) if self.dataset else ()
         shapes = tuple((array.shape, array.dtype) for array in data)
-        return self.workers, self.batch_size, self.devices, self.sharding, shapes
+        return self.workers, self.batch_size, self.devices, self.sharding, shapes, self.config.get("matmul_precision")
 
     @property
     def rows(self) -> int:

@@ -26,17 +26,26 @@ def step_flops(experiment: Experiment) -> int:
     without matrix products has 0.
     """
     name = f"flops of a batch of {experiment.batch_size}"
-    return int(shared(experiment, name, lambda: (_traced(experiment),), on=experiment.model)[0])
+    return int(shared(experiment, name, lambda: (_count(_gradient(experiment).jaxpr.jaxpr),), on=experiment.model)[0])
 
 
-def _traced(experiment: Experiment) -> int:
+def step_bytes(experiment: Experiment) -> int:
+    """Return the memory that the gradient of one batch needs, activations included, by XLA's analysis."""
+
+    def analyse() -> tuple[int]:
+        found = _gradient(experiment).lower().compile().memory_analysis()
+        return (found.temp_size_in_bytes + found.output_size_in_bytes,)
+
+    return int(shared(experiment, f"bytes of a batch of {experiment.batch_size}", analyse, on=experiment.model)[0])
+
+
+def _gradient(experiment: Experiment) -> Any:
     task = experiment.model
 
     # No array is made: nothing may compute before the launcher has begun.
     key = jax.eval_shape(lambda: jax.random.key(0))
     like = *task.initial, batch_shapes(experiment.dataset, experiment.batch_size), key
-    gradient = jax.value_and_grad(task.loss, has_aux=True)
-    return _count(jax.make_jaxpr(gradient)(*like).jaxpr)
+    return jax.jit(jax.value_and_grad(task.loss, has_aux=True)).trace(*like)
 
 
 def _count(jaxpr: Any) -> int:

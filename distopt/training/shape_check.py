@@ -44,7 +44,7 @@ def _model(experiment: Experiment) -> None:
         return params, state, after, outputs, task.loss(params, state, batch, None)[1][1]
 
     try:
-        params, state, after, outputs, sums = jax.eval_shape(trial, rows, jax.random.key(0))
+        params, state, after, outputs, sums = jax.eval_shape(lambda batch: trial(batch, jax.random.key(0)), rows)
     except Exception as error:  # models from other packages may raise anything
         raise ConfigError(f"model={name}: it cannot be traced ({reason(error)})") from error
     for path, leaf in jax.tree.leaves_with_path(params):

@@ -23,7 +23,7 @@ class Account(NamedTuple):
     applied: int  # rows of the table `commits`
     duplicated: int  # commits applied more than once
     lost: int  # commits missing before a later one, plus local steps of the budget that no worker took
-    identical: bool  # the replay's center has the same bits as the run's
+    identical: bool  # the replay's center has the same bits as the run's; of all-reduce, within its tolerance
     accuracy: float  # of the final center on the validation data
     expected: tuple[float, float] | None  # 95 % prediction interval from undisturbed runs
     away_s: tuple[float, ...]  # from the last commit of a lost worker to the first of its replacement
@@ -97,7 +97,7 @@ def frame(accounts: Sequence[Account]) -> pd.DataFrame:
         signals = sum(number for kind, number in a.faults.items() if not kind.startswith("call"))
         row = {"run": a.name, "on loss": a.on_worker_loss, "processes": signals}
         row |= {"calls": sum(a.faults.values()) - signals, "received": a.calls, "applied": a.applied}
-        row |= {"duplicated": a.duplicated, "lost": a.lost, "replay": "identical" if a.identical else "different"}
+        row |= {"duplicated": a.duplicated, "lost": a.lost, "replay": "same" if a.identical else "different"}
         row |= {"accuracy": a.accuracy, "low": a.expected[0] if a.expected else None}
         row |= {"high": a.expected[1] if a.expected else None}
         row |= {"away_s": float(np.median(a.away_s)) if a.away_s else None}

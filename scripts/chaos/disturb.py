@@ -1,27 +1,34 @@
 """A run whose processes are killed and stopped at moments drawn from a seed, and whose calls get lost."""
 
+import os
 import random
 import signal
 import time
 from collections.abc import Sequence
+from contextlib import ExitStack
 from pathlib import Path
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 import psutil
 import pyarrow as pa
 
+from distopt.runs import checkpoints
 from scripts.chaos.node import Node
+from scripts.tools.network import Network
 from scripts.tools.processes import ACCESS, Launched
 
 STOP_S = (0.2, 1.0)  # shortest and longest stop of a process
 CALLS = 0.02  # probability of each kind of fault of a call
+CUT_S = 3.0
 NAME = "run"
+SERVERS = ("ServerHost", "RegionHost", "CoordinatorHost", "RegistryHost")
+RESTORING = ("server killed", "driver killed")  # faults that need a checkpoint
 
 
 class Fault(NamedTuple):
     """A fault in the processes of a run."""
 
-    kind: str  # "worker killed", "worker stopped", "worker silenced", "server killed" or "node removed"
+    kind: str  # worker killed, stopped or silenced; server killed; driver killed; node removed; link cut
     after: float  # happens once this share of the run's commits is recorded
 
 
@@ -40,6 +47,7 @@ def disturbed(
     faults: Sequence[Fault],
     commits: int,
     node: Node | None = None,
+    network: Network | None = None,
 ) -> tuple[Path, list[str]]:
     """Train in `folder` and cause the planned faults.
 
@@ -50,6 +58,7 @@ def disturbed(
         faults: the faults in processes.
         commits: the expected number of commits.
         node: the second node of the cluster that the run joins, if it is to be removed.
+        network: the hosts of that cluster, if a link is to be cut; the driver is on the first.
 
     Returns:
         the run's folder, and the kinds of the faults that happened before the run ended.
@@ -59,14 +68,23 @@ def disturbed(
     command = ["run", f"name={NAME}", f"launcher.chaos={chaos}", *overrides]
     run = folder / "results" / NAME
     rng = random.Random(seed)
-    done = []
-    with Launched(*command, cwd=folder, **(ACCESS if node else {})) as launched:
+    done: list[str] = []
+    where: dict[str, Any] = {"before": network.on(1), **network.environment} if network else {**ACCESS} if node else {}
+    with ExitStack() as stack:
+        launched, progress = stack.enter_context(Launched(*command, cwd=folder, **where)), -1
         for fault in faults:
-            while launched.process.poll() is None and recorded(run) < fault.after * commits:
+            while launched.process.poll() is None and not _due(run, fault, commits, progress):
                 launched.processes()
                 time.sleep(0.05)
-            if _hit(launched, rng, fault.kind, node):
-                done.append(fault.kind)
+            if not _hit(launched, rng, fault.kind, node, network):
+                continue
+            done.append(fault.kind)
+            if fault.kind == "driver killed":
+                launched.end()
+                launched = stack.enter_context(Launched(*command, cwd=folder, **where))
+            if checkpoints.exists(run):  # all actors may restart: the next fault waits until they train again
+                time.sleep(1)
+                progress = max(recorded(run), progress)
         code = launched.end()
         left = launched.left_over()
     if code or left:
@@ -74,13 +92,32 @@ def disturbed(
     return run, done
 
 
-def _hit(launched: Launched, rng: random.Random, kind: str, node: Node | None) -> bool:
-    """Cause a fault in a node, the server or a worker actor; return whether there was one to hit."""
+def _due(run: Path, fault: Fault, commits: int, progress: int) -> bool:
+    """Return whether a run has got to a fault's moment, and beyond a number of commits."""
+    count = recorded(run)
+    restorable = fault.kind not in RESTORING or checkpoints.exists(run)
+    return count >= fault.after * commits and count > progress and restorable
+
+
+def _hit(launched: Launched, rng: random.Random, kind: str, node: Node | None, network: Network | None) -> bool:
+    """Cause a fault; return whether there was something to hit."""
+    if launched.process.poll() is not None:
+        return False
     if kind == "node removed":
         assert node is not None
         return node.remove() > 0
+    if kind == "link cut":
+        assert network is not None
+        network.cut(host := rng.choice((2, 3)))
+        time.sleep(CUT_S)
+        network.heal(host)
+        return True
+    if kind == "driver killed":
+        os.killpg(launched.process.pid, signal.SIGKILL)
+        return True
     try:
-        victim = launched.server() if kind == "server killed" else rng.choice(launched.workers())
+        hosts = SERVERS if kind == "server killed" else ("WorkerHost",)
+        victim = rng.choice([process for host in hosts for process in launched.actors(host)])
         if kind in ("worker killed", "server killed"):
             victim.kill()
             return True

@@ -1,4 +1,4 @@
-"""The disturbed runs: one for every optimizer, and some with other losses."""
+"""The disturbed runs: one for every optimizer, and some for every exchange mode."""
 
 import random
 import shutil
@@ -15,16 +15,32 @@ from distopt.runner import run as runner
 from distopt.training import building
 from distopt.training.experiment import Experiment
 from scripts.chaos.account import Account, account, interval
-from scripts.chaos.disturb import Fault, disturbed, plan
+from scripts.chaos.disturb import RESTORING, Fault, disturbed, plan
 from scripts.chaos.node import Node
+from scripts.tools.network import Network, unavailable
 from scripts.tools.processes import Cluster
 
 TASK = ["workers=4", "model.hidden=[128,128]", "batch_size=128", "epochs=300", "evaluate.points=1"]
 ACTORS = ["launcher=ray", "launcher.workers_per_actor=2"]
 UNDISTURBED = ["launcher=sim", "cluster=heterogeneous"]
 SEEDS = 5
-CHECKPOINTS = 25  # updates between checkpoints in runs whose server is killed
-REGIONAL = {"halos", "hierarchical"}  # have servers of regions, and end if a worker is lost
+CHECKPOINTS = 12  # of runs in which servers or the driver are killed
+#: an optimizer and further settings for each exchange mode, and for variants with a recovery of their own
+MODES = {
+    "server": ("adag",),
+    "shards": ("dynsgd", "launcher.servers=2"),
+    "allreduce": ("diloco", "launcher.exchange=allreduce", "workers=2", "launcher.workers_per_actor=1"),
+    "regions": ("hierarchical",),
+    "gossip": ("dpsgd",),
+}
+VARIANTS = {
+    "per_shard": ("agn", "launcher.servers=2", "launcher.consistency=per_shard"),
+    "streaming": ("diloco", "fragments.count=2", "fragments.overlap=2", "fragments.blend=0.5", "compression=int8"),
+    "allgather": (*MODES["allreduce"], "fragments.overlap=2", "compression=int8"),
+    "asynchronous regions": ("halos",),
+    "meetings": ("adpsgd",),
+}
+LONGER = "epochs=900"  # so that there is time for several restarts
 PATIENCE_S = 300  # a busy machine must not be taken for a silent one
 
 
@@ -38,50 +54,65 @@ class Scene(NamedTuple):
     seed: int  # of lost calls and of the processes that are hit
     timeout: float = PATIENCE_S
     second_node: bool = False
+    settings: Sequence[str] = ()  # more overrides
 
 
 def scenes(seed: int) -> list[Scene]:
     """Return all scenes."""
     files = resources.files("distopt.conf").joinpath("optimizer").iterdir()
-    names = sorted({Path(path.name).stem for path in files} - REGIONAL)
+    names = sorted({Path(path.name).stem for path in files})
+    kills = [Fault("worker killed", 0.1), Fault("server killed", 0.3), Fault("driver killed", 0.5)]
+    cuts = [Fault("link cut", 0.15), Fault("link cut", 0.5)]
     return [
         *(_common(name, i, seed * 1000 + i) for i, name in enumerate(names)),
         Scene("adag/silence", "adag", "continue", [Fault("worker silenced", 0.2)], seed, timeout=60),
-        Scene("adag/server", "adag", "replace", [Fault("server killed", 0.2), Fault("server killed", 0.5)], seed),
+        *(_of_mode(f"{name}/kills", words, kills, seed) for name, words in (MODES | VARIANTS).items()),
+        *(_of_mode(f"{name}/links", words, cuts, seed) for name, words in MODES.items() if not unavailable()),
         Scene("adag/nodes", "adag", "replace", [Fault("node removed", 0.2)], seed, second_node=True),
     ]
+
+
+def _of_mode(name: str, words: Sequence[str], faults: Sequence[Fault], seed: int) -> Scene:
+    longer = [LONGER] if faults[0].kind != "link cut" else []
+    return Scene(name.replace(" ", "_"), words[0], "replace", faults, seed, settings=(*words[1:], *longer))
 
 
 def _common(optimizer: str, number: int, seed: int) -> Scene:
     """Kill and stop workers; every other run replaces them.
 
-    So do `sequential`, which has no other worker, and optimizers whose workers exchange with neighbours: nobody takes
-    over their budgets, and half of the workers may not reach each other.
+    So do `sequential`, which has no other worker, hierarchical optimizers, and decentralized ones: nobody takes over
+    their budgets, and half of the workers may not reach each other.
     """
-    alone = optimizer == "sequential" or configuration.compose([f"optimizer={optimizer}"]).topology.name != "none"
+    config = configuration.compose([f"optimizer={optimizer}"])
+    alone = optimizer == "sequential" or config.topology.name != "none" or "regions" in config.optimizer
     loss = "continue" if number % 2 == 0 and not alone else "replace"
-    faults = plan(random.Random(seed), kills=1 if loss == "continue" else 2, stops=4)
+    faults = plan(random.Random(seed), kills=1, stops=2)
     return Scene(optimizer, optimizer, loss, faults, seed)
 
 
 def play(scene: Scene) -> Account:
     """Train undisturbed in virtual time, then disturbed on real processes; return the account."""
-    task = [f"optimizer={scene.optimizer}", *TASK]
+    own = [word for word in scene.settings if word.startswith("launcher.")]
+    task = [f"optimizer={scene.optimizer}", *TASK, *(word for word in scene.settings if word not in own)]
     experiment = building.build(configuration.validate(configuration.compose(task)))
-    overrides = [*task, *ACTORS, f"launcher.on_worker_loss={scene.loss}", f"launcher.timeout={scene.timeout}"]
-    if any(fault.kind == "server killed" for fault in scene.faults):
-        overrides.append(f"checkpoint.every={CHECKPOINTS}")
+    overrides = [*task, *ACTORS, *own, f"launcher.on_worker_loss={scene.loss}", f"launcher.timeout={scene.timeout}"]
+    kinds = {fault.kind for fault in scene.faults}
+    if kinds.intersection(RESTORING):
+        overrides.append(f"checkpoint.every={max(1, (experiment.expected_updates or 0) // CHECKPOINTS)}")
     folder = Path(mkdtemp(prefix="distopt-chaos-"))
     try:
         expected = undisturbed(experiment, task, folder / "undisturbed")
         with ExitStack() as stack:
-            node = None
+            node = network = None
+            if "link cut" in kinds:  # the driver's host has no cores, so that every exchange crosses a link
+                network = stack.enter_context(Network(0, 1, 1))
+                overrides += [f"launcher.address={network.address}", "launcher.placement=SPREAD"]
             if scene.second_node:
                 address = stack.enter_context(Cluster(folder))
                 node = stack.enter_context(Node(folder, address))
                 overrides += [f"launcher.address={address}", "launcher.placement=SPREAD"]
             commits = sum(experiment.windows)
-            run, done = disturbed(folder / "disturbed", overrides, scene.seed, scene.faults, commits, node)
+            run, done = disturbed(folder / "disturbed", overrides, scene.seed, scene.faults, commits, node, network)
         complete = not experiment.optimizer.synchrony.whole
         return account(run, done, expected, complete=complete)._replace(name=scene.name)
     finally:

@@ -138,7 +138,8 @@ class Launched:
 class Cluster:
     """A Ray cluster of one node, started outside the run; a context manager that returns its address."""
 
-    def __init__(self, folder: Path, **environment: str) -> None:
+    def __init__(self, folder: Path, *options: str, **environment: str) -> None:
+        self._options = options
         self._log = folder / "cluster.txt"
         self._environment = os.environ | environment | node_environment(folder)
         with socket.socket() as probe:
@@ -150,7 +151,7 @@ class Cluster:
         ray = str(Path(sys.executable).with_name("ray"))
         options = f"--head --block --port={self._port} --num-cpus=2 --include-dashboard=false --disable-usage-stats"
         with self._log.open("w") as file:
-            command = [ray, "start", *options.split(), "--object-store-memory=200000000"]
+            command = [ray, "start", *options.split(), *self._options, "--object-store-memory=200000000"]
             self._process = subprocess.Popen(command, stdout=file, stderr=subprocess.STDOUT, env=self._environment)
         end = time.monotonic() + LIMIT_S
         while "block forever" not in self._log.read_text():

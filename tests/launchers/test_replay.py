@@ -156,6 +156,12 @@ def test_a_run_on_gpus_is_the_same_within_a_tolerance(tmp_path: Path, capsys: py
     assert alike.endswith("by 1e-05 of their norm, within the tolerance of 0.0001")
     assert different.startswith("different: ")
     assert different.endswith("the run was on NVIDIA H100 80GB HBM3, its replay on cpu")
+    with np.load(folder / "model.npz") as model:
+        np.savez(folder / "model.npz", **{name: model[name] * np.float32(1.0003) for name in model.files})
+    assert main(["replay", str(folder)]) == 1
+    told = capsys.readouterr().out
+    assert told.startswith("inconclusive: ")
+    assert told.endswith("repeat with matmul_precision=highest\n")
 
 
 @pytest.mark.parametrize("tolerance", ["nan", "-1"])

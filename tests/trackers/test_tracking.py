@@ -216,3 +216,16 @@ def test_weights_and_biases_stays_offline(tmp_path: Path, monkeypatch: pytest.Mo
     written = [path.read_bytes() for path in folder.rglob("*") if path.is_file()]
     assert written
     assert not [content for content in written if b"0123456789" * 4 in content]
+
+
+@pytest.mark.thorough
+def test_mlflow_uses_the_store_that_the_environment_names(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    from mlflow.tracking import MlflowClient
+
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv("MLFLOW_TRACKING_URI", f"sqlite:///{tmp_path / 'team.db'}")
+    run = distopt.run(["launcher=sim", "model=logistic", "epochs=1", "trackers=[mlflow]", f"output={tmp_path}"])
+    client = MlflowClient()
+    (found,) = client.search_runs([client.get_experiment_by_name("distopt").experiment_id])
+    assert found.info.run_name == run.folder.name
+    assert not (run.folder / "mlflow.db").exists()

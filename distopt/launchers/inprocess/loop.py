@@ -132,7 +132,7 @@ def train(
         yield News([], judge(engine, now))
     status = "interrupted" if judge.reason == SIGNALLED else "stopped" if judge.reason else "done"
     phase = watch.enter("evaluate")  # others may go on training
-    details = {"product_flops_per_s": product_rate(experiment.precision), **devices.told()}
+    details = {**devices.told(), "product_flops_per_s": product_rate(experiment.precision)}  # its matrices are no peak
     watch.enter(phase)
     return Outcome("diverged" if engine.diverged else status, engine.diverged or judge.reason, center, details)
 

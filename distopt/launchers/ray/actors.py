@@ -1,6 +1,6 @@
 """The actors of a run: their placement, their resources and how long they live."""
 
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from typing import Any
 
 from distopt.launchers.ray.control.client import Client
@@ -42,17 +42,6 @@ class Actors:
         found = placement_group_table(self._places)["bundles_to_node_id"]
         return [found[index] for index in range(len(self._layout.hosted))]
 
-    def installed(self, nodes: Iterable[str]) -> dict[str, Any]:
-        """Ask nodes what is installed there; return the references by node."""
-        from ray import cloudpickle
-
-        cloudpickle.register_pickle_by_value(versions)
-        try:
-            ask = self._ray.remote(versions.installed)
-            return {node: ask.options(num_cpus=0, scheduling_strategy=_on(node)).remote() for node in nodes}
-        finally:
-            cloudpickle.unregister_pickle_by_value(versions)
-
     def server(self, spec: ServerSpec, epoch: int) -> Any:
         """Create a server-side actor on its node and on no other: Ray ignores a mere wish of an actor without cores."""
         run = self._experiment
@@ -71,7 +60,9 @@ class Actors:
         return self._group(WorkerHost, hosted, cpus=layout.cpus, gpus=layout.gpus, scheduling_strategy=place)
 
     def evaluator(self) -> Any:
-        """Create a worker actor that hosts no workers, and only evaluates, on the driver's node."""
+        """Create an actor that only evaluates: on a GPU that no worker has, else on the CPU of the driver's node."""
+        if self._layout.spare:
+            return self._group(EvaluatorHost, [], gpus=self._layout.gpus)
         return self._group(EvaluatorHost, [], scheduling_strategy=_on(self._ray.get_runtime_context().get_node_id()))
 
     def _group(self, host: type[Host], hosted: list[int], **options: Any) -> Any:
@@ -93,13 +84,28 @@ class Actors:
         options = {"max_concurrency": 4} | NO_RETRIES | options
         actor = self._ray.remote(host).options(num_cpus=cpus, num_gpus=gpus, **options)
         idle = cores() // 2 if self._layout.gpus else 0  # for actors that have none of their own, beside GPUs
-        return actor.remote(environment(cpus or idle, gpus, devices), target, packed(self._ray, *arguments))
+        precision = self._experiment.config["matmul_precision"]
+        variables = environment(cpus or idle, gpus, devices)
+        variables |= {"JAX_DEFAULT_MATMUL_PRECISION": precision} if precision else {}
+        return actor.remote(variables, target, packed(self._ray, *arguments))
 
     def free(self) -> None:
         """Free the places."""
         from ray.util.placement_group import remove_placement_group
 
         remove_placement_group(self._places)
+
+
+def ask_nodes(ray: Any, function: Callable[[], Any], nodes: Iterable[str]) -> dict[str, Any]:
+    """Call a function of `versions` on nodes, whatever distopt they have; return the references by node."""
+    from ray import cloudpickle
+
+    cloudpickle.register_pickle_by_value(versions)
+    try:
+        ask = ray.remote(function)
+        return {node: ask.options(num_cpus=0, scheduling_strategy=_on(node)).remote() for node in nodes}
+    finally:
+        cloudpickle.unregister_pickle_by_value(versions)
 
 
 def _on(node: str) -> Any:

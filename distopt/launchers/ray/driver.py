@@ -7,15 +7,15 @@ from contextlib import suppress
 from typing import Any
 
 from distopt.errors import DistoptError
-from distopt.launchers.ray.actors import Actors
+from distopt.launchers.ray.actors import Actors, ask_nodes
 from distopt.launchers.ray.control import local_state
 from distopt.launchers.ray.control.checkpointer import split
 from distopt.launchers.ray.evaluation import Evaluation
 from distopt.launchers.ray.hosts.calls import POLL_S, Calls, Lost, call_all
-from distopt.launchers.ray.hosts.layout import layout, unlike
+from distopt.launchers.ray.hosts.layout import layout, unlike, unused
 from distopt.launchers.ray.hosts.liveness import Attendance, Group
 from distopt.launchers.ray.hosts.placement import Placement, require_room
-from distopt.launchers.ray.hosts.versions import difference, installed
+from distopt.launchers.ray.hosts.versions import difference, has_cuda, installed
 from distopt.launchers.ray.modes import MODES
 from distopt.launchers.ray.transport.channel import Endpoint
 from distopt.records import Checkpoint, Interrupted, News, Watch
@@ -89,7 +89,10 @@ class Driver:
         """Create the actors where they promise to be; return the servers' nodes."""
         experiment = self._experiment
         resources = self._ray.cluster_resources()
-        self.layout = layout(experiment, resources.get("CPU", 0), resources.get("GPU", 0))
+        gpus = resources.get("GPU", 0)
+        lacking = self._lacking_cuda() if gpus else None
+        self.layout = layout(experiment, resources.get("CPU", 0), gpus, lacking)
+        self.warnings = unused(self.layout, experiment.config["launcher"], gpus, lacking or ())
         strategy = experiment.config["launcher"]["placement"]
         require_room(strategy, self.layout, self._ray.nodes())
         self._actors = Actors(self._ray, experiment, self.layout, self._mode.client)
@@ -102,14 +105,17 @@ class Driver:
         self._workers = [self._actors.worker(hosted) for hosted in self.layout.hosted]
         targets = Targets(experiment)
         meanwhile = bool(targets) or self._saves  # needed during training
-        self._evaluation = Evaluation(self._ray, self._actors, self._mode, targets, meanwhile, self._timeout)
+        self._evaluation = Evaluation(self._ray, self._actors, self._mode, targets, self._timeout)
+        if meanwhile:  # on a GPU if workers have them, if need be on one of theirs
+            shares = self.layout.gpus and not self.layout.spare
+            self._evaluation.actor = self._workers[0] if shares else self._actors.evaluator()
         opened = self._wait(call_all(self._mode.actors, "open"), "the server to start on the driver's node")
         where = self._wait(call_all(self._workers, "ping"))
         self._placement = Placement(strategy, here, opened[0], [node for node, _ in where], opened[1:])
         self._placement.check()
         if self.layout.gpus:
             kinds = self._wait(call_all(self._workers, "device"))
-            self.warnings = unlike(self.layout.hosted, kinds)
+            self.warnings += unlike(self.layout.hosted, kinds)
         return opened
 
     def _prepare(self, nodes: list[str]) -> Any:
@@ -130,11 +136,18 @@ class Driver:
         self._wait(call_all(servers, "backend.meet", servers))
         return center
 
+    def _lacking_cuda(self) -> list[str]:
+        """Return the addresses of the nodes with GPUs whose JAX cannot use them."""
+        alive = [node for node in self._ray.nodes() if node["Alive"] and node["Resources"].get("GPU")]
+        answers = ask_nodes(self._ray, has_cuda, [node["NodeID"] for node in alive])
+        found = self._wait(list(answers.values()), "an answer of the nodes with GPUs")
+        return [node["NodeManagerAddress"] for node, able in zip(alive, found, strict=True) if not able]
+
     def _compare(self, nodes: Collection[str]) -> None:
         """Raise DistoptError if other nodes have other versions of what computes the run than this one has."""
         if not nodes:
             return
-        answers = self._actors.installed(nodes)
+        answers = ask_nodes(self._ray, installed, nodes)
         here, there = installed(), self._wait(list(answers.values()), f"an answer of {len(nodes)} other nodes")
         address = {node["NodeID"]: node["NodeManagerAddress"] for node in self._ray.nodes()}
         for node, found in zip(answers, there, strict=True):
@@ -194,7 +207,9 @@ class Driver:
         for row in report.commits:
             self._replacements.pop(row["worker"], None)
         report = self._mode.complete(report)
-        news = News(report.commits, self._evaluation.follow(report.snapshots, self._interrupted), events=report.events)
+        # Evaluations before a checkpoint belong to it: a resumed run no longer has their snapshots.
+        evals = self._evaluation.follow(report.snapshots, self._interrupted, wait=report.checkpoint is not None)
+        news = News(report.commits, evals, events=report.events)
         if report.checkpoint is None:
             yield news
             return

@@ -1,5 +1,6 @@
 """Evaluations of the center on Ray actors, seen from the driver: during training if wanted, the rest after it."""
 
+import time
 from collections.abc import Generator, Iterator, Sequence
 from typing import Any
 
@@ -9,6 +10,7 @@ from distopt.launchers.ray.hosts.calls import Lost, Stopped
 from distopt.records import Interrupted, News
 from distopt.training.targets import Targets
 
+SLICE_S = 0.5  # for which the driver waits for evaluations before it looks after the workers again
 ATTEMPTS = 3  # evaluators that may be lost in a row
 
 
@@ -20,30 +22,34 @@ class Evaluation:
         actors: makes evaluators.
         mode: whose actors have the snapshots.
         targets: that end training.
-        meanwhile: evaluate during training.
         timeout: seconds in which servers hand out a snapshot.
     """
 
-    def __init__(self, ray: Any, actors: Actors, mode: Mode, targets: Targets, meanwhile: bool, timeout: float) -> None:
+    def __init__(self, ray: Any, actors: Actors, mode: Mode, targets: Targets, timeout: float) -> None:
         self.done = 0  # snapshots evaluated
         self.last = -1  # the update of the latest of them
-        self.actor = actors.evaluator() if meanwhile else None
+        self.actor: Any = None  # that evaluates during training
+        self._begun: tuple[Any, float] | None = None  # the answer to come for the next snapshot, and since when
         self._ray = ray
         self._actors = actors
         self._mode = mode
         self._targets = targets
         self._lost, self._timeout = 0, timeout  # evaluators lost in a row
 
-    def follow(self, snapshots: int, interrupted: Interrupted) -> list[dict[str, Any]]:
+    def follow(self, snapshots: int, interrupted: Interrupted, *, wait: bool) -> list[dict[str, Any]]:
         """Evaluate the available snapshots, if that is wanted during training; return the new rows.
 
-        Once the run is interrupted nothing is waited for: it is saved first, and `finish` evaluates the rest.
+        Without `wait` this returns after `SLICE_S`, and an evaluation under way goes on. Once the run is interrupted
+        nothing is waited for: it is saved first, and `finish` evaluates the rest.
 
         Raises:
             Lost: the server is gone.
         """
-        found = []
+        found: list[dict[str, Any]] = []
+        until = time.monotonic() + SLICE_S
         while self.actor is not None and self.done < snapshots and not interrupted():
+            if not (self._ready(until) or wait):
+                break
             try:
                 rows = self._next(self.actor, interrupted)
             except Stopped:
@@ -57,6 +63,13 @@ class Evaluation:
             if reason := self._targets.ends(rows):
                 self._mode.first("end", "stopped", reason)
         return found
+
+    def _ready(self, until: float) -> bool:
+        """Begin the next evaluation; return whether it ends by a time, or is so late that its actor needs checking."""
+        now = time.monotonic()
+        self._begun = self._begun or (self.actor.call.remote("evaluate", *self._mode.snapshot(self.done)), now)
+        answer, since = self._begun
+        return now < until and (bool(self._ray.wait([answer], timeout=until - now)[0]) or now - since > self._timeout)
 
     def finish(self, workers: Sequence[Any]) -> Generator[News, None, None]:
         """Take the last snapshot, and evaluate all that are left on the first actor that can.
@@ -80,7 +93,8 @@ class Evaluation:
         parts = self._mode.snapshot(self.done)
         if self._ray.wait(parts, num_returns=len(parts), timeout=self._timeout)[1]:
             raise Lost(f"the server was silent for launcher.timeout={self._timeout:g} seconds")
-        rows = self._mode.ask(actor, "evaluate", *parts, until=interrupted)
+        begun, self._begun = self._begun and self._begun[0], None
+        rows = self._mode.ask(actor, "evaluate", *parts, until=interrupted, begun=begun)
         self.done, self.last = self.done + 1, rows[-1]["update"]
         return rows
 

@@ -5,6 +5,7 @@ snapshots of the center after it. So neither compilation nor evaluation takes ti
 checkpoints, `stop.accuracy`, `stop.loss` or `stop.target` need evaluations during training.
 """
 
+import sys
 from collections import Counter
 from collections.abc import Generator, Sequence
 from contextlib import AbstractContextManager
@@ -16,7 +17,7 @@ from distopt.launchers.ray.control import local_state
 from distopt.launchers.ray.driver import Driver
 from distopt.launchers.ray.hosts import local_cluster, nodes
 from distopt.launchers.ray.hosts.calls import Lost, Stopped
-from distopt.launchers.ray.hosts.layout import Layout, layout
+from distopt.launchers.ray.hosts.layout import layout, without_gpus
 from distopt.records import FINISHED, Interrupted, Launch, News, Outcome, Watch
 from distopt.runs.provenance import cores
 from distopt.training import devices, suitability
@@ -26,6 +27,7 @@ from distopt.trees import tree_bytes
 CLOCK = "wall"
 RESTORED = 3  # times from one checkpoint: after these, the next server would most likely fail too
 TOGETHER = False
+MAC_STORE_BYTES = 2**31  # Ray refuses a larger object store on macOS
 
 
 def check(experiment: Experiment) -> list[str]:
@@ -39,16 +41,18 @@ def check(experiment: Experiment) -> list[str]:
             "launcher.on_worker_loss=continue without a budget: nobody takes over the data of a lost worker; set "
             "launcher.on_worker_loss=replace, or epochs"
         )
-    if (address := experiment.config["launcher"]["address"]) is None:
-        return _crowded(experiment, layout(experiment, cores(), None)) + words
-    nodes.call(address)
-    return words
+    if (address := experiment.config["launcher"]["address"]) is not None:
+        nodes.call(address)
+        return words
+    planned = layout(experiment, cores(), None)
+    may_have_gpus = planned.gpus or (experiment.config["launcher"]["gpus_per_actor"] is None and not without_gpus())
+    return ([] if may_have_gpus else _crowded(experiment)) + words
 
 
-def _crowded(experiment: Experiment, planned: Layout) -> list[str]:
+def _crowded(experiment: Experiment) -> list[str]:
     """Return warnings about more workers or servers than this machine has cores."""
     words, count = list[str](), modes.servers(experiment.config)
-    if experiment.workers > cores() and not planned.gpus:
+    if experiment.workers > cores():
         words.append(
             f"{experiment.workers} workers share {cores()} cores: wall-clock times measure contention as well as "
             "algorithms; launcher=sim measures algorithms alone"
@@ -131,5 +135,6 @@ def _cluster(experiment: Experiment) -> AbstractContextManager[Any]:
     if experiment.optimizer.above:  # the commit of each region's server may be under way, or the reply
         copies += 2 * (experiment.optimizer.synchrony.groups or 1)
     needed = int(1.5 * data) + copies * 4 * experiment.parameters + 3 * kept
-    memory = settings["object_store_bytes"] or max(200 * 2**20, needed)
+    most = MAC_STORE_BYTES if sys.platform == "darwin" else needed  # beyond its store Ray spills to disk
+    memory = settings["object_store_bytes"] or max(200 * 2**20, min(needed, most))
     return local_cluster.started(cores(), memory, settings["log_to_driver"])

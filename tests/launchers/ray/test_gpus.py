@@ -5,15 +5,17 @@ from typing import Any
 
 import pytest
 
+import distopt
 from distopt.errors import ConfigError
 from distopt.launchers.ray.hosts import layout as module
 from distopt.launchers.ray.hosts.host import environment
-from distopt.launchers.ray.hosts.layout import Layout, layout, unlike
+from distopt.launchers.ray.hosts.layout import Layout, layout, unlike, unused
+from scripts.tools.processes import ACCESS, Cluster, Launched
 from tests.small import experiment
 
 
 def planned(monkeypatch: pytest.MonkeyPatch, workers: int, cpus: float, gpus: float, **settings: Any) -> Layout:
-    monkeypatch.setattr(module, "find_spec", lambda name: name)  # as if JAX could use GPUs
+    monkeypatch.setattr(module, "has_cuda", lambda: True)  # as if JAX could use GPUs
     made = experiment("downpour", workers=workers)
     launcher = {**made.config["launcher"], **settings}
     return layout(made._replace(config={**made.config, "launcher": launcher}), cpus, gpus)
@@ -34,7 +36,7 @@ def test_a_command_can_be_kept_off_the_gpus(monkeypatch: pytest.MonkeyPatch) -> 
 
 def test_a_share_of_a_gpu_is_all_on_one_gpu(monkeypatch: pytest.MonkeyPatch) -> None:
     """Of four GPUs, 0.3 each is room for 12 actors, though 13 times 0.3 is less than four."""
-    assert len(planned(monkeypatch, 13, 16, 4, gpus_per_actor=0.3).hosted) == 7
+    assert len(planned(monkeypatch, 13, 16, 4, gpus_per_actor=0.3).hosted) == 12
     assert len(planned(monkeypatch, 12, 16, 4, gpus_per_actor=0.3).hosted) == 12
     assert len(planned(monkeypatch, 10, 16, 1, gpus_per_actor=0.1).hosted) == 10
 
@@ -46,7 +48,7 @@ def test_more_than_one_gpu_is_a_whole_number_of_them(monkeypatch: pytest.MonkeyP
 
 def test_actors_that_share_a_gpu_are_limited_to_their_shares() -> None:
     shared, whole, none = (environment(1, gpus) for gpus in (0.25, 1, 0))
-    assert (shared["JAX_PLATFORMS"], whole["JAX_PLATFORMS"], none["JAX_PLATFORMS"]) == ("cuda", "cuda", "cpu")
+    assert (shared["JAX_PLATFORMS"], whole["JAX_PLATFORMS"], none["JAX_PLATFORMS"]) == ("cuda,cpu", "cuda,cpu", "cpu")
     assert 4 * float(shared["XLA_CLIENT_MEM_FRACTION"]) <= 0.9
     assert shared["XLA_PYTHON_CLIENT_MEM_FRACTION"] == "", "a value beside the new name keeps JAX from starting"
     assert not [name for name in (whole | none) if "FRACTION" in name]
@@ -58,3 +60,42 @@ def test_different_gpus_are_told() -> None:
     assert unlike(hosted, ["H100", "H100", "H100"]) == []
     (words,) = unlike(hosted, ["H100", "T4", "H100"])
     assert words.startswith("workers are on different GPUs (4 on H100, 1 on T4), which differ in speed and rounding")
+
+
+@pytest.mark.parametrize("workers", [8, 10, 12, 20])
+def test_workers_are_dealt_over_all_gpus(monkeypatch: pytest.MonkeyPatch, workers: int) -> None:
+    found = planned(monkeypatch, workers, 64, 8)
+    sizes = [len(hosted) for hosted in found.hosted]
+    assert (len(sizes), max(sizes) - min(sizes) <= 1, found.spare) == (8, True, False)
+    assert [worker for hosted in found.hosted for worker in hosted] == list(range(workers))
+    assert unused(found, {"gpus_per_actor": None}, 8, ()) == []
+
+
+def test_idle_gpus_are_told_and_one_evaluates(monkeypatch: pytest.MonkeyPatch) -> None:
+    few, packed = planned(monkeypatch, 2, 64, 8), planned(monkeypatch, 2, 64, 8, gpus_per_actor=0.25)
+    assert few.spare
+    assert unused(few, {"gpus_per_actor": None}, 8, ())[0].startswith("workers use 2 of 8 GPUs: more need more")
+    assert unused(packed, {"gpus_per_actor": 0.25}, 8, ())[0].startswith("workers use 1 of 8 GPUs: Ray packs")
+    assert unused(planned(monkeypatch, 2, 64, 8, gpus_per_actor=0), {"gpus_per_actor": 0}, 8, ()) == []
+
+
+@pytest.mark.ray
+@pytest.mark.thorough
+@pytest.mark.parametrize("plugin", [False, True], ids=["nodes without CUDA", "nodes with the plugin"])
+def test_the_nodes_decide_whether_logical_gpus_are_used(tmp_path, plugin):
+    """The driver never has the plugin. The nodes' stand-in finds no GPU, so JAX computes on their CPU."""
+    (tmp_path / "site").mkdir()
+    if plugin:
+        (tmp_path / "site" / "jax_cuda12_plugin.py").touch()
+    with Cluster(tmp_path, "--num-gpus=2", PYTHONPATH=str(tmp_path / "site")) as address:
+        words = ["workers=3", "model=logistic", "epochs=4", "stop.loss=1e-9", "name=run", f"launcher.address={address}"]
+        with Launched("run", *words, cwd=tmp_path, JAX_PLATFORMS="", **ACCESS) as launched:
+            assert launched.end() == 0, launched.output
+    info = distopt.load(tmp_path / "results" / "run").info
+    assert "devices     2 actors on cpu" in launched.output
+    assert info["gpus_per_actor"] == plugin
+    (warning,) = [each for each in info["warnings"] if "GPU" in each]
+    if plugin:
+        assert warning == "2 of 2 actors hold a GPU that JAX does not find; see `distopt doctor`"
+    else:
+        assert warning.startswith("training on CPUs, although Ray has 2 GPUs: JAX on 127.0.0.1 has no CUDA support")

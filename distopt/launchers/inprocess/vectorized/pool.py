@@ -12,6 +12,7 @@ import jax
 import jax.numpy as jnp
 import numpy as np
 
+from distopt.errors import out_of_memory
 from distopt.launchers.inprocess.cores import done, threads
 from distopt.launchers.inprocess.vectorized.chain import chain_of, chain_program, length
 from distopt.launchers.inprocess.vectorized.fleet import Central, Fleet, Pulls, Served, Turns
@@ -199,10 +200,23 @@ class Pool:
         together = [chunk for flights in by_steps.values() for chunk in chunks(flights, self._most)]
         for first in range(0, len(together), len(self._threads)):
             others = self._threads if len(together) > 1 else [None]  # a handover costs more than a small batch
-            begun = [self._take(*each) for each in zip(others, together[first:], strict=False)]
-            wait([progress for _, progress, _ in begun])  # until all have read the fleet, which changes now
-            for rows, progress, batches in begun:
-                given = self._numbers, self._fleet, rows, progress.result(), batches, self._keys
+            places = [
+                (flight, flight[1].save()) for flights, _ in together[first:][: len(others)] for flight in flights
+            ]
+            try:
+                begun = [self._take(*each) for each in zip(others, together[first:], strict=False)]
+                wait([progress for _, progress, _ in begun])  # until all have read the fleet, which changes now
+                taken = [(rows, progress.result(), batches) for rows, progress, batches in begun]
+            except jax.errors.JaxRuntimeError as error:
+                if together[first][1] == 1 or not out_of_memory(error):
+                    raise
+                for (_, itinerary, _), place in places:
+                    itinerary.load(place)
+                self._most = max(1, together[first][1] // 4)  # the next call of `work` takes them in narrower batches
+                self._flights = [flight for flights, _ in together[first:] for flight in flights]
+                return
+            for rows, progress, batches in taken:
+                given = self._numbers, self._fleet, rows, progress, batches, self._keys
                 self._fleet = self._call(self._programs.arrive, len(rows), *given)
 
     def _take(

@@ -61,7 +61,7 @@ class Calls:
             if waited > self._timeout:
                 raise DistoptError(f"launcher.timeout={self._timeout}: gave up waiting for {what}; see `ray status`")
 
-    def ask(self, actor: Any, method: str, *arguments: Any, until: Interrupted | None = None) -> Any:
+    def ask(self, actor: Any, method: str, *arguments: Any, until: Interrupted | None = None, begun: Any = None) -> Any:
         """Call a method that may be repeated, until its answer arrives.
 
         Args:
@@ -69,6 +69,7 @@ class Calls:
             method: its name.
             arguments: of the call.
             until: wait longer than `launcher.timeout` as long as the actor answers pings, and this is false.
+            begun: the answer to come, if the call was made already.
 
         Raises:
             Lost: the actor is gone, or silent for `launcher.timeout` seconds.
@@ -79,7 +80,7 @@ class Calls:
         deadline = time.monotonic() + self._timeout
         while True:
             try:
-                answer = actor.call.remote(method, *arguments)
+                answer, begun = actor.call.remote(method, *arguments) if begun is None else begun, None
                 heard = time.monotonic()
                 while until and not self._ray.wait([answer], timeout=POLL_S)[0]:
                     if until():

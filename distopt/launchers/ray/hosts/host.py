@@ -102,7 +102,8 @@ def environment(cpus: float, gpus: float, devices: int = 1) -> dict[str, str]:
     only compiles with them.
     """
     threads = str(max(1, int(cpus)))
-    variables = {"JAX_PLATFORMS": "cuda" if gpus else "cpu", "PJRT_NPROC": str(os.cpu_count()) if gpus else threads}
+    variables = {"PJRT_NPROC": str(os.cpu_count()) if gpus else threads}
+    variables["JAX_PLATFORMS"] = "cuda,cpu" if gpus else "cpu"  # callbacks, such as `jax.debug.print`, need the CPU
     variables |= {"RAY_WARN_BLOCKING_GET_INSIDE_ASYNC": "0"}  # an actor gets its arguments before it serves calls
     variables |= dict.fromkeys(("OMP_NUM_THREADS", "OPENBLAS_NUM_THREADS", "MKL_NUM_THREADS"), threads)
     if gpus:  # as in the driver's process

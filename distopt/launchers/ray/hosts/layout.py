@@ -2,15 +2,14 @@
 
 import math
 import os
-from collections.abc import Sequence
-from importlib.util import find_spec
-from typing import NamedTuple
+from collections.abc import Mapping, Sequence
+from itertools import pairwise
+from typing import Any, NamedTuple
 
-from distopt.errors import ConfigError
+from distopt.errors import ConfigError, listed
+from distopt.launchers.ray.hosts.versions import has_cuda
 from distopt.training.experiment import Experiment
 from distopt.training.support import spelled
-
-CUDA_PLUGINS = ("jax_cuda12_plugin", "jax_cuda13_plugin")
 
 
 class Layout(NamedTuple):
@@ -19,15 +18,17 @@ class Layout(NamedTuple):
     hosted: list[list[int]]  # workers of each actor
     cpus: float
     gpus: float
+    spare: bool = False  # whether GPUs are left for one more such actor
 
 
-def layout(experiment: Experiment, cpus: float, gpus: float | None) -> Layout:
+def layout(experiment: Experiment, cpus: float, gpus: float | None, lacking: Sequence[str] | None = None) -> Layout:
     """Deal the workers to actors: by default as many actors as there are GPUs, or else cores.
 
     Args:
         experiment: the run.
         cpus: available cores.
         gpus: available GPUs; None: not known yet, checked once Ray has counted them.
+        lacking: the nodes with GPUs whose JAX has no CUDA support; None: this machine is the only node.
 
     Raises:
         ConfigError: the actors need more cores or GPUs than are available, or their settings contradict each other.
@@ -35,7 +36,7 @@ def layout(experiment: Experiment, cpus: float, gpus: float | None) -> Layout:
     settings, n, devices = experiment.config["launcher"], experiment.workers, experiment.devices
     if alone := devices > 1 or experiment.together:
         _check_alone(experiment)
-    without = _without_gpus()
+    without = without_gpus(lacking)
     per_actor = settings["gpus_per_actor"]
     if per_actor and per_actor > 1 and per_actor % 1:
         raise ConfigError(f"launcher.gpus_per_actor={per_actor} must be a whole number, or a share of one GPU")
@@ -46,8 +47,8 @@ def layout(experiment: Experiment, cpus: float, gpus: float | None) -> Layout:
     places = int(cpus / settings["cpus_per_actor"])
     if per_actor and gpus is not None:
         places = min(places, _places(gpus, per_actor))
-    each = settings["workers_per_actor"] or (1 if alone else math.ceil(n / max(1, min(n, places))))
-    actors = math.ceil(n / each)
+    each = settings["workers_per_actor"] or alone
+    actors = math.ceil(n / each) if each else max(1, min(n, places))
     if actors > places and not (per_actor and gpus is None):
         need = f"{actors * settings['cpus_per_actor']:g} CPU" + (f" + {actors * per_actor:g} GPU" if per_actor else "")
         have = f"{cpus:g} CPU" + (f" + {gpus:g} GPU" if per_actor else "")
@@ -59,15 +60,34 @@ def layout(experiment: Experiment, cpus: float, gpus: float | None) -> Layout:
             "launcher.cpus_per_actor or launcher.gpus_per_actor"
         )
         raise ConfigError(f"launcher: {n} workers in {actors} actors need {need}, there are {have}: {ways}")
-    return Layout(
-        [list(range(first, min(first + each, n))) for first in range(0, n, each)], settings["cpus_per_actor"], per_actor
+    ends = [min(n, i * each if each else math.ceil(i * n / actors)) for i in range(actors + 1)]
+    spare = bool(per_actor and gpus) and _places(gpus or 0, per_actor) > actors
+    return Layout([list(range(*pair)) for pair in pairwise(ends)], settings["cpus_per_actor"], per_actor, spare)
+
+
+def unused(planned: Layout, settings: Mapping[str, Any], gpus: float, lacking: Sequence[str]) -> list[str]:
+    """Return a warning if some of a cluster's GPUs train nothing, unless the settings ask for none."""
+    if settings["gpus_per_actor"] == 0 or not gpus:
+        return []
+    if not planned.gpus:
+        return [f"training on CPUs, although Ray has {gpus:g} GPUs: {without_gpus(lacking)}"]
+    used = (
+        math.ceil(len(planned.hosted) / _places(1, planned.gpus))
+        if planned.gpus < 1
+        else len(planned.hosted) * planned.gpus
     )
+    if used >= gpus:
+        return []
+    way = "Ray packs shares onto few GPUs; set launcher.gpus_per_actor=null"
+    way = way if planned.gpus < 1 else "more need more workers, fewer workers per actor, or more cores"
+    return [f"workers use {used:g} of {gpus:g} GPUs: {way}"]
 
 
-def _without_gpus() -> str | None:
-    """Return why JAX computes on no GPU here, and the way out; None if it may."""
-    if not any(map(find_spec, CUDA_PLUGINS)):
-        return "this JAX has no CUDA support; install distopt[cuda12] or [cuda13]"
+def without_gpus(lacking: Sequence[str] | None = None) -> str | None:
+    """Return why JAX computes on no GPU, and the way out; None if it may. See `layout` for the argument."""
+    if lacking or (lacking is None and not has_cuda()):
+        which = f"JAX on {listed(lacking)}" if lacking else "this JAX"
+        return f"{which} has no CUDA support; install distopt[cuda12] or [cuda13]"
     wanted = os.environ.get("JAX_PLATFORMS", "")
     if wanted and not {"cuda", "gpu"} & {*wanted.split(",")}:
         return f"JAX_PLATFORMS={wanted} keeps it off the GPUs; unset it"
@@ -82,12 +102,14 @@ def _places(gpus: float, per_actor: float) -> int:
 
 
 def unlike(hosted: Sequence[Sequence[int]], kinds: Sequence[str]) -> list[str]:
-    """Return a warning if the workers of a run compute on different kinds of GPUs.
+    """Return a warning if the workers of a run compute on different kinds of GPUs, or on none.
 
     Args:
         hosted: workers of each actor.
         kinds: what each actor computes on.
     """
+    if "cpu" in kinds:
+        return [f"{kinds.count('cpu')} of {len(kinds)} actors hold a GPU that JAX does not find; see `distopt doctor`"]
     if len({*kinds}) < 2:
         return []
     by_kind: dict[str, list[int]] = {}

@@ -30,6 +30,13 @@ def installed() -> dict[str, str]:
     return found | {"distopt's code": digest.hexdigest()[:8] if spec else "none"}
 
 
+def has_cuda() -> bool:
+    """Return whether JAX's CUDA plugin is installed on this node."""
+    from importlib.util import find_spec
+
+    return any(map(find_spec, ("jax_cuda12_plugin", "jax_cuda13_plugin")))
+
+
 def difference(here: Mapping[str, str], there: Mapping[str, str]) -> str | None:
     """Return in which versions a node differs from the driver; None: in none."""
     words = [f"{name} {there.get(name, 'none')} instead of {own}" for name, own in here.items()]

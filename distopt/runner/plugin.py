@@ -1,0 +1,91 @@
+"""Sweeps through a Hydra launcher plugin, such as submitit or joblib: one job for each run that is not finished."""
+
+import json
+import tempfile
+from collections.abc import Sequence
+from contextlib import chdir
+from functools import partial
+from pathlib import Path
+from typing import Any, NamedTuple
+
+from omegaconf import DictConfig, OmegaConf
+from rich.console import Console
+
+from distopt import process
+from distopt.config.overrides import composing
+from distopt.errors import ConfigError, DistoptError
+from distopt.files.atomic import write_atomically
+from distopt.files.untrusted import reason
+from distopt.runner.attempts import Job, Made, attempt
+from distopt.runs import results
+
+UNTOLD = "its job ended without a result; see the launcher's logs"
+
+
+class Plugin(NamedTuple):
+    """A launcher, by the configuration that selects it."""
+
+    chosen: tuple[str, ...]  # overrides that choose files or set Hydra's own keys
+    folder: str | None  # the user's configuration files
+    name: str  # of the primary configuration
+
+    def launch(self, jobs: Sequence[Job]) -> list[Made]:
+        """Launch jobs and wait for all. Each reads its configuration below `output`, which all nodes must see.
+
+        Raises:
+            ConfigError: the launcher cannot be made, or starts no job.
+        """
+        sweeps = Path(jobs[0].output).absolute() / ".sweeps"
+        sweeps.mkdir(parents=True, exist_ok=True)
+        place = Path(tempfile.mkdtemp(prefix="jobs-", dir=sweeps))
+        for i, job in enumerate(jobs):
+            (place / f"{i}.json").write_text(json.dumps([job.label, OmegaConf.to_container(job.config, resolve=True)]))
+        untold = f"{UNTOLD} in {sweeps}"
+        try:
+            self._launch(place, len(jobs))
+        except KeyboardInterrupt:
+            return [_made(place / f"{i}.end.json", None)._replace(signalled=True) for i in range(len(jobs))]
+        except DistoptError:
+            raise
+        except Exception as error:  # plugins raise their own errors, for the first job that fails
+            if not any(place.glob("*.end.json")):
+                raise ConfigError(f"hydra/launcher: no job has a result ({reason(error)}); see {sweeps}") from None
+            untold = f"{untold} ({reason(error)})"
+        return [_made(place / f"{i}.end.json", untold) for i in range(len(jobs))]
+
+    def _launch(self, place: Path, count: int) -> None:
+        from hydra._internal.callbacks import Callbacks
+        from hydra.core.global_hydra import GlobalHydra
+        from hydra.core.plugins import Plugins
+        from hydra.types import HydraContext, RunMode
+
+        with composing(self.chosen, self.folder) as words:
+            loader = GlobalHydra.instance().config_loader()
+            own = [f"hydra.sweep.dir={json.dumps(str(place))}", *words]
+            config = loader.load_configuration(self.name, own, RunMode.MULTIRUN)
+            context = HydraContext(loader, Callbacks(config))
+            task = partial(_run, str(place), str(Path.cwd()))
+            launcher = Plugins.instance().instantiate_launcher(context, task, config)
+            files = [word for word in words if not word.lstrip("+~").startswith("hydra")]
+            launcher.launch([[*files, f"+job={i}"] for i in range(count)], initial_job_idx=0)
+
+
+def _run(place: str, working: str, config: DictConfig) -> None:
+    """Make one run in a job, and write down how it ended."""
+    process.set_up()
+    label, settings = json.loads(Path(place, f"{config.job}.json").read_text())
+    with chdir(working):
+        made = attempt([Job.of(label, DictConfig(settings))], Console(quiet=True))
+    (run,) = made.runs
+    told = {"reason": run} if isinstance(run, str | None) else {"folder": str(run.folder)}
+    ended = told | {"seconds": made.seconds, "elsewhere": made.elsewhere}
+    write_atomically(Path(place, f"{config.job}.end.json"), json.dumps(ended).encode())
+
+
+def _made(path: Path, otherwise: str | None) -> Made:
+    """Return what a job has written down; without that, a reason or None for a run that has not started."""
+    if not path.is_file():
+        return Made([otherwise])
+    told: dict[str, Any] = json.loads(path.read_text())
+    run = results.load(told["folder"]) if "folder" in told else told["reason"]
+    return Made([run], told["seconds"], told["elsewhere"])

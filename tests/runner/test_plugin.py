@@ -1,0 +1,41 @@
+"""Sweeps through Hydra's joblib and submitit launchers, with their local executors."""
+
+import pytest
+
+import distopt
+from distopt.config import combine
+from distopt.errors import ConfigError
+from distopt.runs.results import load_all
+from scripts.tools.processes import distopt as command
+
+TASK = ["launcher=sim", "model=booth", "dataset=none", "local=sgd", "workers=2", "stop.updates=20"]
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize("launcher", ["joblib hydra.launcher.n_jobs=2", "submitit_local"])
+def test_a_sweep_makes_one_job_for_each_missing_run(tmp_path, launcher):
+    words = ["run", "-m", *TASK, *f"hydra/launcher={launcher}".split(), "output=my runs"]
+    first = command(*words, "optimizer=agn", cwd=tmp_path)
+    assert first.returncode == 0, first.stdout + first.stderr
+    second = command(*words, "optimizer=agn,adag,downpour", cwd=tmp_path)
+    assert second.returncode == 0, second.stdout + second.stderr
+    assert "launching 2 jobs" in second.stdout + second.stderr
+    assert "3 runs: 1 finished before, 2 stopped" in second.stdout
+    runs = {run.optimizer: run for run in load_all([tmp_path / "my runs"])[0]}
+    here = distopt.run([*TASK, "optimizer=adag", f"output={tmp_path / 'here'}"])
+    assert sorted(runs) == ["adag", "agn", "downpour"]
+    assert runs["adag"].info["fingerprint"] == here.info["fingerprint"]
+    assert runs["adag"].evals["loss"].tolist() == here.evals["loss"].tolist()
+
+
+@pytest.mark.thorough
+def test_a_launcher_that_cannot_start_is_one_line(tmp_path):
+    told = command("run", "-m", *TASK, "seed=0,1", "hydra/launcher=joblib", "hydra.launcher.n_jobs=0", cwd=tmp_path)
+    assert told.returncode == 1
+    assert "hydra/launcher: no job has a result" in told.stderr
+    assert "Traceback" not in told.stderr
+
+
+def test_a_tuning_does_not_ignore_a_launcher():
+    with pytest.raises(ConfigError, match="hydra/launcher: only `distopt run -m` uses it"):
+        combine(["seed=0,1", "hydra/launcher=joblib"])

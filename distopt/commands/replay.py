@@ -51,6 +51,7 @@ def main(args: argparse.Namespace) -> int:
 
     process.set_up()
     from distopt.errors import ResultsError
+    from distopt.launchers.replay import use_threads_of
     from distopt.runner import run as runner
     from distopt.runs import results, trust
 
@@ -59,6 +60,7 @@ def main(args: argparse.Namespace) -> int:
         raise ResultsError(f"{recorded.folder}: has no model.npz to compare with; the run is {recorded.status}")
     if recorded.commits.empty:
         raise ResultsError(f"{recorded.folder}: has no commits to repeat; the run is {recorded.status}")
+    use_threads_of(recorded)  # now, since building some experiments computes
     with tempfile.TemporaryDirectory(prefix="distopt-") as folder:
         over = {"devices_per_worker": recorded.config["launcher"].get("devices_per_worker", 1)}
         launcher = {"name": "replay", "trace": str(recorded.folder.resolve()), **over}

@@ -62,10 +62,14 @@ def check(experiment: Experiment) -> list[str]:
             f"launcher.trace={path}: its workers pulled the center without a commit, and no events say when; run it "
             "once more instead: simulation gives the same run for the same seed"
         )
-    actors = run.info.get("actors") or []
-    if actors:  # the same bits need the same threads; JAX reads this when it first computes
-        os.environ["PJRT_NPROC"] = str(actors[0]["threads"])
+    use_threads_of(run)
     return _spread(experiment)
+
+
+def use_threads_of(run: results.Run) -> None:
+    """Compute with as many threads as a run's workers, as the same bits need; JAX reads it at its first array."""
+    if actors := run.info.get("actors"):
+        os.environ["PJRT_NPROC"] = str(actors[0]["threads"])
 
 
 def _spread(experiment: Experiment) -> list[str]:

@@ -27,14 +27,14 @@ def main() -> None:
     print("\n".join(summary(found)))
     if args.page:
         write(found, PAGE)
-    if any(a.duplicated or a.lost or not a.identical for a in found):
+    if not all(a.sound for a in found):
         raise SystemExit("a commit was applied twice, or lost, or a run cannot be repeated")
 
 
 def _accounts(asked: Sequence[Scene], kept: Path) -> Iterator[Account]:
-    """Yield the account of each scene; play those that have none yet."""
+    """Yield the account of each scene; play those that have none yet, or one that failed."""
     lines = kept.read_text().splitlines() if kept.is_file() else []
-    earlier = {a.name: a for a in (Account(**json.loads(line)) for line in lines)}
+    earlier = {a.name: a for a in (Account(**json.loads(line)) for line in lines) if a.sound}
     for scene in asked:
         if scene.name not in earlier:
             earlier[scene.name] = one = play(scene)

@@ -29,6 +29,11 @@ class Account(NamedTuple):
     away_s: tuple[float, ...]  # from the last commit of a lost worker to the first of its replacement
 
     @property
+    def sound(self) -> bool:
+        """Return whether every commit was applied once, and the replay agrees."""
+        return self.identical and not (self.duplicated or self.lost)
+
+    @property
     def as_expected(self) -> bool | None:
         """Return whether the accuracy is that of undisturbed runs; None without such runs."""
         return None if self.expected is None else self.expected[0] <= self.accuracy <= self.expected[1]

@@ -100,23 +100,25 @@ def play(scene: Scene) -> Account:
     if kinds.intersection(RESTORING):
         overrides.append(f"checkpoint.every={max(1, (experiment.expected_updates or 0) // CHECKPOINTS)}")
     folder = Path(mkdtemp(prefix="distopt-chaos-"))
-    try:
-        expected = undisturbed(experiment, task, folder / "undisturbed")
-        with ExitStack() as stack:
-            node = network = None
-            if "link cut" in kinds:  # the driver's host has no cores, so that every exchange crosses a link
-                network = stack.enter_context(Network(0, 1, 1))
-                overrides += [f"launcher.address={network.address}", "launcher.placement=SPREAD"]
-            if scene.second_node:
-                address = stack.enter_context(Cluster(folder))
-                node = stack.enter_context(Node(folder, address))
-                overrides += [f"launcher.address={address}", "launcher.placement=SPREAD"]
-            commits = sum(experiment.windows)
-            run, done = disturbed(folder / "disturbed", overrides, scene.seed, scene.faults, commits, node, network)
-        complete = not experiment.optimizer.synchrony.whole
-        return account(run, done, expected, complete=complete)._replace(name=scene.name)
-    finally:
+    expected = undisturbed(experiment, task, folder / "undisturbed")
+    with ExitStack() as stack:
+        node = network = None
+        if "link cut" in kinds:  # the driver's host has no cores, so that every exchange crosses a link
+            network = stack.enter_context(Network(0, 1, 1))
+            overrides += [f"launcher.address={network.address}", "launcher.placement=SPREAD"]
+        if scene.second_node:
+            address = stack.enter_context(Cluster(folder))
+            node = stack.enter_context(Node(folder, address))
+            overrides += [f"launcher.address={address}", "launcher.placement=SPREAD"]
+        commits = sum(experiment.windows)
+        run, done = disturbed(folder / "disturbed", overrides, scene.seed, scene.faults, commits, node, network)
+    complete = not experiment.optimizer.synchrony.whole
+    found = account(run, done, expected, complete=complete)._replace(name=scene.name)
+    if found.sound:
         shutil.rmtree(folder)
+    else:
+        print(f"{scene.name}: its run is kept in {run}")
+    return found
 
 
 def undisturbed(experiment: Experiment, task: Sequence[str], folder: Path) -> tuple[float, float]:

@@ -114,6 +114,8 @@ class InParts(Single):
         worker, sequence = commit.worker, self._first.applied[commit.worker] + 1
         made = self._made.get((worker, sequence)) or self._make(worker, sequence)
         self._count(worker, sequence)
+        if commit.kept:
+            self._kept.add(worker)
         message = cut(made.message, self._parts[0])
         return made._replace(message=message, compute_s=commit.compute_s, server_s=commit.server_s)
 

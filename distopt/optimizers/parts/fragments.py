@@ -234,12 +234,12 @@ def _receiver(server: ServerRule, cut: Callable[[Params], Cut], method: Compress
 
 def _looks_back(server: ServerRule) -> bool:
     """Return whether a rule reads the center that workers pulled, which its update then depends on."""
-    center, one = jnp.zeros(2), jnp.ones(1, jnp.int32)
 
-    def update(pulled: jax.Array) -> Any:
+    def update(pulled: jax.Array) -> Any:  # only traced: an array would start JAX before its threads are chosen
+        center, one = jnp.zeros(2), jnp.ones(1, jnp.int32)
         return server.update(Commits(0 * one, 0 * one, center[None], pulled, one), server.init(center, 1), center)
 
-    traced = jax.make_jaxpr(update)(center[None]).jaxpr
+    traced = jax.make_jaxpr(update)(jax.ShapeDtypeStruct((1, 2), jnp.float32)).jaxpr
     (pulled,) = traced.invars
     return any(each is pulled for equation in traced.eqns for each in equation.invars)
 

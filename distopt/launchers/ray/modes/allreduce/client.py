@@ -132,7 +132,7 @@ class AllReduceClient(Client):
         counts = self._worker in due.workers
         try:
             summed = jax.block_until_ready(self._add_up((message, np.float32(counts))))
-        except jax.errors.JaxRuntimeError as error:
+        except (jax.errors.JaxRuntimeError, ValueError) as error:  # gloo's errors come as either
             self._link("backend.break_off", due.update, str(error).splitlines()[0])
             self._attend()
             raise Ended from None

@@ -17,7 +17,9 @@ def main() -> None:
     parser = argparse.ArgumentParser(prog="python -m scripts.chaos", description=__doc__)
     parser.add_argument("--only", help="names of runs, separated by commas: adag,easgd,adag/nodes; all otherwise")
     parser.add_argument("--seed", type=int, default=0, help="of the faults")
-    parser.add_argument("--output", type=Path, default=Path("results/chaos"), help="accounts are kept here")
+    parser.add_argument(
+        "--output", type=Path, default=PAGE.with_suffix(""), help="accounts are kept here, and not repeated"
+    )
     parser.add_argument("--page", action="store_true", help=f"write the table into {PAGE.name}")
     args = parser.parse_args()
     args.output.mkdir(parents=True, exist_ok=True)

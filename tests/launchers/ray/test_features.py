@@ -49,10 +49,11 @@ def test_shards_close_an_update_at_the_leaders_grace_time(tmp_path):
 
 @pytest.mark.parametrize(
     ("compression", "share"),
-    [("randomk", 4 / 3), slow("bf16", 4 / 3), slow("int8", 2), slow("both", 2), slow("ef21", 2)],
+    [("randomk", 4 / 3), slow("bf16", 4 / 3), ("int8", 2), slow("both", 2), slow("ef21", 2)],
 )
 def test_codes_are_summed_or_gathered_with_the_traffic_that_simulation_predicts(tmp_path, compression, share):
     run = replayed(tmp_path / "real", f"{REDUCED} compression={compression}")
+    assert share != 2 or "identical" in command("replay", str(run.folder), cwd=tmp_path).stdout
     words = [word for word in TASK.split() if "launcher" not in word] + [f"compression={compression}", "launcher=sim"]
     served = distopt.run([*words, "optimizer=diloco", f"output={tmp_path}"])
     simulated = distopt.run([*words, *REDUCED.split(), f"output={tmp_path}"])

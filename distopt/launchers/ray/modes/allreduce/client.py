@@ -19,12 +19,20 @@ from distopt.cluster.links import Link as Line
 from distopt.launchers.ray.control.client import Client, Ended, PendingReply
 from distopt.launchers.ray.control.membership import Start
 from distopt.launchers.ray.modes.allreduce.backend import Due, Made, Permit
-from distopt.launchers.ray.modes.allreduce.programs import apply_update, gathered_leaves, own_commit, total
+from distopt.launchers.ray.modes.allreduce.programs import (
+    apply_gathered,
+    apply_summed,
+    gathered_leaves,
+    own_commit,
+    total,
+)
 from distopt.launchers.ray.transport.collective import Group, place
-from distopt.rules import Message, Params, Reply
+from distopt.rules import Message, Params, Reply, Update
 from distopt.training.adding import gathers
 from distopt.training.batches import Itinerary
 from distopt.training.messages import Delivery
+from distopt.training.program_cache import program
+from distopt.training.update import fold_lists
 from distopt.training.worker import Flight, Position
 from distopt.trees import tree_bytes
 
@@ -62,7 +70,11 @@ class AllReduceClient(Client):
         gathered = gathered_leaves(message, every=every)
         self._add_up = self._group.program(partial(total, gathered=gathered))
         self._own = jax.jit(partial(own_commit, self._rules))
-        self._update = jax.jit(partial(apply_update, self._rules, gathered), donate_argnums=1)
+        self._update: Callable[..., Update] = jax.jit(partial(apply_summed, self._rules, gathered), donate_argnums=1)
+        if every:
+            self._update = partial(
+                apply_gathered, program(self._experiment, "fold", lambda it: fold_lists(it.optimizer), donate=1)
+            )
         self._pool = ThreadPoolExecutor(1, thread_name_prefix="sending")
         self._begin()
         flight = self._replica.fly(self._replica.begin(), Itinerary(self._experiment, self._worker).next())
@@ -137,10 +149,11 @@ class AllReduceClient(Client):
             self._attend()
             raise Ended from None
         who, steps = np.array(due.workers, np.int32), np.array(due.steps, np.int32)
-        place = np.int32(due.workers.index(self._worker) if counts and gathers(self._experiment) else 0)
-        self._center, self._state, *made = self._update(self._center, self._state, summed, who, steps, place)
-        jax.block_until_ready(self._center)  # the exchange takes until then, as with a server
-        return made[0], made[1]
+        update = self._update(self._center, self._state, summed, who, steps)
+        self._center, self._state = jax.block_until_ready(update.center), update.state  # as long as a server takes
+        replies = update.replies or [update.center]
+        reply = replies[due.workers.index(self._worker) if counts and len(replies) > 1 else 0]
+        return reply, {name: value for name, value in update.metrics.items() if not value.ndim}
 
     def _hand_in(self) -> None:
         """Hand in what is evaluated and kept of the last update."""

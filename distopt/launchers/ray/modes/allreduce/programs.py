@@ -1,14 +1,16 @@
 """The pure functions of all-reduce: the collective, and the update that every worker makes of its result."""
 
+from collections.abc import Callable
 from typing import Any
 
 import jax
 import jax.numpy as jnp
+import numpy as np
 
 from distopt.launchers.ray.transport.collective import AXIS
 from distopt.optimizers.parts.carried import Sent
-from distopt.rules import Commits, DistributedOptimizer, Message, Params, Reply, State
-from distopt.training.update import fold
+from distopt.rules import Commits, DistributedOptimizer, Message, Params, State, Update
+from distopt.training.update import Folded, fold
 
 
 def gathered_leaves(message: Message, *, every: bool) -> Any:
@@ -43,7 +45,7 @@ def own_commit(rules: DistributedOptimizer, center: Params, state: State, messag
     return folded.norm[0], {name: value for name, value in folded.update.metrics.items() if value.ndim}
 
 
-def apply_update(
+def apply_summed(
     rules: DistributedOptimizer,
     gathered: Any,
     center: Params,
@@ -51,9 +53,8 @@ def apply_update(
     summed: Message,
     who: jax.Array,
     steps: jax.Array,
-    place: jax.Array,
-) -> tuple[Params, State, Reply, dict[str, jax.Array]]:
-    """Return center, state, the reply at a place among the committers, and metrics, given what `total` returned.
+) -> Update:
+    """Return the update of what `total` returned, with one reply for all committers.
 
     The rule needs no more than the mean of summed leaves, so the first commit may be all of the sum, and the others 0.
     """
@@ -64,5 +65,17 @@ def apply_update(
 
     commits = Commits(who, jnp.zeros(q, jnp.int32), jax.tree.map(stack, summed, gathered), None, steps)
     update = fold(rules, center, state, commits).update
-    reply = update.center if update.replies is None else jax.tree.map(lambda leaf: leaf[place], update.replies)
-    return update.center, update.state, reply, {name: m for name, m in update.metrics.items() if not m.ndim}
+    replies = None if update.replies is None else [jax.tree.map(lambda leaf: leaf[0], update.replies)]
+    return update._replace(replies=replies)
+
+
+def apply_gathered(
+    program: Callable[..., Folded], center: Params, state: State, codes: Message, who: np.ndarray, steps: np.ndarray
+) -> Update:
+    """Return the update of all-gathered commits by a server's own program, and so with its bits."""
+    return program(center, state, _unstacked(codes, who), who, np.zeros_like(who), steps, None).update
+
+
+@jax.jit
+def _unstacked(stacked: Message, who: jax.Array) -> list[Message]:
+    return [jax.tree.map(lambda leaf, i=i: leaf[who[i]], stacked) for i in range(len(who))]

@@ -89,7 +89,8 @@ def test_commands_parse_and_compose(page, own):
             assert contenders(settings.read(args.overrides)[1])
         elif name in ("run", "predict", "advise"):
             overrides = [word for word in args.overrides if not word.startswith("resume=")]
-            runs = combine(overrides, args.config_dir and own, multirun=name == "advise" or "-m" in words)
+            several = name == "advise" or "-m" in words
+            runs = combine(overrides, args.config_dir and own, multirun=several, launchers=name == "run")
             assert runs
             for run in runs if not args.config_dir else ():  # the reader's modules do not exist
                 validate(run.config)

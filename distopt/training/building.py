@@ -14,7 +14,7 @@ from distopt.peering import Peering
 from distopt.rules import DistributedOptimizer, Meetings
 from distopt.tasks.distillation import distilled
 from distopt.tasks.smoothing import smoothed
-from distopt.training import statistics, teacher
+from distopt.training import statistics, support, teacher
 from distopt.training.averaging import with_average
 from distopt.training.budget import divide, whole_portions
 from distopt.training.experiment import Experiment
@@ -65,6 +65,7 @@ def _resolve(config: Mapping[str, Any], dataset: Dataset | str | None) -> Experi
 
 def _check(draft: Experiment) -> None:
     """Raise ConfigError if groups do not suit each other."""
+    support.require(draft.config, draft.mode)  # for programs that have changed a configuration since `validate`
     if problems := unsuited(draft.config, draft.dataset, draft.model, draft.optimizer):
         raise ConfigError(problems)
     _check_ends(draft)

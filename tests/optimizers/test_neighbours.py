@@ -380,7 +380,7 @@ def test_what_needs_a_server_is_refused(others: dict[str, Any], told: str) -> No
 @pytest.mark.parametrize("clock", ["samples", "updates"])
 def test_a_clock_of_all_workers_needs_a_server(clock: str) -> None:
     cosine = {"name": "cosine", "clock": clock, "warmup": 0, "final": 0.1, "length": 10}
-    with pytest.raises(ConfigError, match=f"schedule.clock={clock}: optimizer=dpsgd .*clock=steps or share"):
+    with pytest.raises(ConfigError, match=f"schedule.clock={clock} optimizer=dpsgd: .*no global step count"):
         experiment("dpsgd", workers=4, settings={"order": "atc"}, topology={"name": "ring"}, schedule=cosine)
 
 

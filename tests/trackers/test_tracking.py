@@ -218,7 +218,7 @@ def test_weights_and_biases_stays_offline(tmp_path: Path, monkeypatch: pytest.Mo
     assert not [content for content in written if b"0123456789" * 4 in content]
 
 
-@pytest.mark.thorough
+@pytest.mark.filterwarnings("ignore")
 def test_mlflow_uses_the_store_that_the_environment_names(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     from mlflow.tracking import MlflowClient
 

@@ -21,7 +21,6 @@ HELP = "repeat a run in its recorded commit order; exit 0 only if the final cent
 #: distance of the centers over their norm, up to which a replay counts as the same if sums were taken in another order:
 #: rounding errors stay far below it, and a lost commit moves a center by more
 ROUNDED = 1e-4
-BF16 = 2.0**-8  # the same where all-reduce has rounded the sums to bfloat16
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
@@ -112,8 +111,7 @@ def _compare(recorded: "Run", replayed: "Run", pairs: "list[tuple[np.ndarray, np
     reordered = together or recorded.all_reduced or devices[0] - {"cpu"}
     upgraded = recorded.info.get("code") != replayed.info["code"]
     upgraded |= any("previous" in entry for entry in recorded.info.get("resumed", []))
-    halved = recorded.all_reduced and recorded.config["compression"]["name"] == "bf16"
-    tolerance = most if most is not None else BF16 if halved else ROUNDED if reordered or upgraded else 0
+    tolerance = most if most is not None else ROUNDED if reordered or upgraded else 0
     gap = max(float(np.max(np.abs(a - b))) for a, b in pairs)
     apart = sum(float(np.sum(np.square(a - b, dtype=np.float64))) for a, b in pairs)
     share = (apart / sum(float(np.sum(np.square(a, dtype=np.float64))) for a, _ in pairs)) ** 0.5

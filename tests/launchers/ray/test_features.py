@@ -48,12 +48,14 @@ def test_shards_close_an_update_at_the_leaders_grace_time(tmp_path):
 
 
 @pytest.mark.parametrize(
-    ("compression", "share"),
-    [("randomk", 4 / 3), slow("bf16", 4 / 3), ("int8", 2), slow("both", 2), slow("ef21", 2)],
+    ("compression", "gathered"),
+    [("randomk", False), ("bf16", True), ("int8", True), slow("both", True), slow("ef21", True)],
 )
-def test_codes_are_summed_or_gathered_with_the_traffic_that_simulation_predicts(tmp_path, compression, share):
+def test_codes_are_summed_or_gathered_with_the_traffic_that_simulation_predicts(tmp_path, compression, gathered):
     run = replayed(tmp_path / "real", f"{REDUCED} compression={compression}")
-    assert share != 2 or "identical" in command("replay", str(run.folder), cwd=tmp_path).stdout
+    if gathered:
+        assert command("replay", str(run.folder), "--tolerance", "0", cwd=tmp_path).returncode == 0
+    share = 2 if gathered else 4 / 3  # messages per worker, of three workers
     words = [word for word in TASK.split() if "launcher" not in word] + [f"compression={compression}", "launcher=sim"]
     served = distopt.run([*words, "optimizer=diloco", f"output={tmp_path}"])
     simulated = distopt.run([*words, *REDUCED.split(), f"output={tmp_path}"])

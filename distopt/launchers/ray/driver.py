@@ -264,11 +264,11 @@ class Driver:
         """
         for news in () if self.lost else self._evaluation.finish(self._workers):
             yield news
-            last = self.checkpoint and self.checkpoint.update == self._version
-            if self.checkpoint and last and self._evaluation.done == self._checkpointed:
+            saved = self.checkpoint
+            if saved and saved.update == self._version and self._evaluation.done == self._checkpointed:
                 # It was saved ahead of these evaluations, which a resume would otherwise undo.
-                numbers = {**self.checkpoint.numbers, "evaluated": self._evaluation.last}
-                yield News([], [], checkpoint=self.checkpoint._replace(numbers=numbers))
+                numbers = {**saved.numbers, "evaluated": self._evaluation.last}
+                yield News([], [], checkpoint=saved._replace(numbers=numbers))
 
     def center(self) -> dict[str, Any] | None:
         """Return the final center by name; None if it was lost with the server."""

@@ -104,7 +104,7 @@ def _attempt(
         return Outcome(
             "interrupted", "while the server was restored" if restored else "before training began", None, {}
         )
-    if driver.warnings:
+    if driver.warnings and not restored:
         yield News([], [], warnings=driver.warnings)
     status, reason = yield from driver.train(may_restart)
     if driver.restarts:

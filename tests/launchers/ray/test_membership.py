@@ -20,6 +20,12 @@ from tests.small import experiment
 BUDGET, WINDOW = [40, 40, 25], 10
 
 
+def assert_from_center(start: Start | None, crew: Members, place: Place) -> None:
+    assert start is not None
+    assert start._replace(center=None) == Start(0, place)
+    np.testing.assert_array_equal(start.center["x"], crew._server.center["x"])
+
+
 def members(quorum: int = 1, local_states: LocalStates | None = None) -> Members:
     rules = experiment("downpour", workers=3).optimizer._replace(synchrony=Synchrony(quorum))
     server = Server(rules, {"x": jnp.zeros(2)}, 3)
@@ -122,7 +128,7 @@ def test_a_commit_that_waited_is_lost_with_its_worker() -> None:
     commit(crew, 1)
     assert crew._server.version == 0  # it is replaced, and everybody waits for that
     start = go_on(crew, 2, incarnation=1, new=True)
-    assert start[:2] == (0, Place(2, 0, 25))
+    assert_from_center(start, crew, Place(2, 0, 25))
     commit(crew, 2)
     assert crew._server.version == 1
 
@@ -196,7 +202,7 @@ def test_a_restored_server_knows_where_everybody_was() -> None:
     again = asyncio.run(restored.go_on(2, -1, 0, 1))  # it was lost, but a new process hosts it as well
     assert again
     assert again.place.steps == 0
-    assert go_on(restored, 2, epoch=1)[:2] == (0, Place(2, 0, 10, taken=True))
+    assert_from_center(go_on(restored, 2, epoch=1), restored, Place(2, 0, 10, taken=True))
     commit(restored, 2, steps=10)
     assert restored.places[2] == Place(2, 10, 20, taken=True)
 

@@ -59,7 +59,7 @@ def _adag_robust(cells: pd.DataFrame) -> Claim:
             ),
             _robust(worst, "adag", "the three cells"),
         ],
-        "ADAG ran only in the three cells where AGN's published validation accuracy is lowest.",
+        "ADAG ran only in the three cells where AGN's measured validation accuracy is lowest.",
     )
 
 

@@ -12,7 +12,7 @@ LONG, SHORT = (*MNIST, "evaluate.points=24"), (*MNIST, "epochs=5", "evaluate.poi
 AEASGD = ("optimizer=aeasgd", "optimizer.atomic=false")
 WORKERS, WINDOWS = (10, 20, 40), (10, 20, 40)
 NOISE = (20, 20)  # the cell that has three seeds
-WORST = ((40, 10), (40, 40), (20, 40))  # the cells with the lowest published validation accuracy of AGN
+WORST = ((40, 10), (40, 20), (20, 10))  # the cells with the lowest measured validation accuracy of AGN
 SPIKE = (10, 15, 20)  # the windows with which the thesis's script ran ADAG on 30 workers
 
 #: what the screening changes, one at a time, in the setting of the thesis

@@ -7,8 +7,10 @@ from typing import Any
 import numpy as np
 import pytest
 
-from distopt.launchers.ray.modes.gossip.backend import Permit, Registry
+from distopt.launchers.ray.modes.gossip.backend import Permit
+from distopt.launchers.ray.modes.gossip.meetings import Meetings
 from distopt.launchers.ray.modes.gossip.peers import Home, whereabouts
+from distopt.launchers.ray.modes.gossip.rounds import Rounds
 from distopt.training.messages import Delivery
 from tests.launchers.ray.local import started
 
@@ -18,8 +20,8 @@ TASK = ("launcher=ray", "model=booth", "dataset=none", "local=sgd", "workers=4",
 class Registered:
     """A registry, and what four workers tell it."""
 
-    def __init__(self, *overrides: str) -> None:
-        self.experiment, self.control = started(Registry, [*TASK, *overrides])
+    def __init__(self, *overrides: str, backend=Rounds) -> None:
+        self.experiment, self.control = started(backend, [*TASK, *overrides])
         self.registry = self.control.backend
         self.registry.enrol(range(4), None, opens=True)
 
@@ -141,7 +143,7 @@ def test_a_late_copy_of_a_message_by_value_changes_nothing() -> None:
 
 def test_meetings_under_way_at_the_end_do_not_count() -> None:
     async def scene() -> None:
-        run = Registered("optimizer=adpsgd", "topology=pairs", "stop.updates=1")
+        run = Registered("optimizer=adpsgd", "topology=pairs", "stop.updates=1", backend=Meetings)
         tasks = [asyncio.ensure_future(run.commit(worker, 1)) for worker in range(4)]
         await asyncio.sleep(0)
         turns = {task.result().turn.workers[0] for task in tasks if task.done()}

@@ -26,7 +26,7 @@ def warnings_of(experiment: Experiment) -> list[str]:
             "model; set a shorter optimizer.window"
         )
     words += uneven(experiment) + _apart(experiment) + _undeclared(experiment) + _drained(experiment)
-    words += _uncovered(experiment) + _noisy(experiment) + _unforeseen(experiment)
+    words += _uncovered(experiment) + _noisy(experiment) + _unforeseen(experiment) + _unsent(experiment)
     return words + experiment.optimizer.warnings(experiment.workers, experiment.window)
 
 
@@ -113,6 +113,21 @@ def _noisy(experiment: Experiment) -> list[str]:
         f"which optimizer={name} cannot learn its curvature; set model.{setting}=0"
         for setting in ("dropout", "noise")
         if model.get(setting)
+    ]
+
+
+def _unsent(experiment: Experiment) -> list[str]:
+    """Return a warning if random-k leaves most parameters out of all commits of a worker."""
+    settings = experiment.config["compression"]
+    if settings["name"] != "randomk" or not experiment.limited:
+        return []
+    key, commits = "count" if settings["count"] else "share", max(experiment.windows)
+    share = min(1, settings["count"] / experiment.parameters) if settings["count"] else settings["share"]
+    if (never := (1 - share) ** commits) <= 0.5:
+        return []
+    return [
+        f"compression.{key}={settings[key]}: in its {commits} commits a worker never sends about {never:.0%} of the "
+        f"parameters; raise compression.{key} or the budget, or set compression=topk"
     ]
 
 

@@ -82,6 +82,14 @@ def test_what_distorts_results_is_said() -> None:
     assert "only when training ends" in warnings_of(experiment(*regions, "optimizer.period=11"))[0]
 
 
+def test_random_k_warns_if_most_parameters_are_never_sent() -> None:
+    sparse = ["optimizer=diloco", "workers=2", "epochs=null", "steps=400", "optimizer.window=10", "compression=randomk"]
+    (warning,) = warnings_of(experiment(*sparse))
+    assert "compression.share=0.01: in its 40 commits a worker never sends about 67% of the parameters" in warning
+    assert warnings_of(experiment(*sparse, "compression.share=0.02")) == []
+    assert "compression.count=1:" in warnings_of(experiment(*sparse, "compression.count=1"))[0]
+
+
 def test_percent_are_no_accuracy() -> None:
     with pytest.raises(ConfigError, match=r"stop\.target=95: an accuracy is at most 1"):
         experiment("stop.metric=accuracy", "stop.target=95")

@@ -30,7 +30,7 @@ def main() -> None:
     if args.page:
         write(found, PAGE)
     if not all(a.sound for a in found):
-        raise SystemExit("a commit was applied twice, or lost, or a run cannot be repeated")
+        raise SystemExit("a kill came too late, a commit was applied twice or lost, or a replay differs")
 
 
 def _accounts(asked: Sequence[Scene], kept: Path) -> Iterator[Account]:

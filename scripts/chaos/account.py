@@ -10,6 +10,7 @@ from scipy import stats
 
 import distopt
 from distopt.runs.results import Run
+from scripts.chaos.disturb import FATAL
 from scripts.tools.processes import distopt as command
 
 
@@ -27,11 +28,17 @@ class Account(NamedTuple):
     accuracy: float  # of the final center on the validation data
     expected: tuple[float, float] | None  # 95 % prediction interval from undisturbed runs
     away_s: tuple[float, ...]  # from the last commit of a lost worker to the first of its replacement
+    recoveries: int = 0  # losses of worker actors that the run recorded, and restarts from a checkpoint
+
+    @property
+    def struck(self) -> bool:
+        """Return whether every kill came while there was work left; else the run proves nothing about it."""
+        return self.recoveries >= sum(self.faults.get(kind, 0) for kind in FATAL)
 
     @property
     def sound(self) -> bool:
-        """Return whether every commit was applied once, and the replay agrees."""
-        return self.identical and not (self.duplicated or self.lost)
+        """Return whether the kills struck, every commit was applied once, and the replay agrees."""
+        return self.struck and self.identical and not (self.duplicated or self.lost)
 
     @property
     def as_expected(self) -> bool | None:
@@ -70,7 +77,14 @@ def account(
         float(run.summary["validation_accuracy_final"]),
         expected,
         _away(run),
+        _recoveries(run),
     )
+
+
+def _recoveries(run: Run) -> int:
+    lost = run.events.loc[run.events["kind"] == "lost", "worker"]
+    actors = lost[lost % (run.config["launcher"]["workers_per_actor"] or 1) == 0]  # by their first workers
+    return len(actors) + len(run.info.get("resumed", ()))
 
 
 def _away(run: Run) -> tuple[float, ...]:
@@ -100,7 +114,7 @@ def frame(accounts: Sequence[Account]) -> pd.DataFrame:
     rows: list[dict[str, Any]] = []
     for a in accounts:
         signals = sum(number for kind, number in a.faults.items() if not kind.startswith("call"))
-        row = {"run": a.name, "on loss": a.on_worker_loss, "processes": signals}
+        row = {"run": a.name, "on loss": a.on_worker_loss, "processes": signals, "recoveries": a.recoveries}
         row |= {"calls": sum(a.faults.values()) - signals, "received": a.calls, "applied": a.applied}
         row |= {"duplicated": a.duplicated, "lost": a.lost, "replay": "same" if a.identical else "different"}
         row |= {"accuracy": a.accuracy, "low": a.expected[0] if a.expected else None}

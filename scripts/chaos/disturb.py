@@ -23,6 +23,7 @@ CUT_S = 3.0
 NAME = "run"
 SERVERS = ("ServerHost", "RegionHost", "CoordinatorHost", "RegistryHost")
 RESTORING = ("server killed", "driver killed")  # faults that need a checkpoint
+FATAL = ("worker killed", "worker silenced", "node removed", *RESTORING)  # those that a run has to recover from
 
 
 class Fault(NamedTuple):
@@ -48,6 +49,7 @@ def disturbed(
     commits: int,
     node: Node | None = None,
     network: Network | None = None,
+    latency: float = 0.0,
 ) -> tuple[Path, list[str]]:
     """Train in `folder` and cause the planned faults.
 
@@ -59,12 +61,13 @@ def disturbed(
         commits: the expected number of commits.
         node: the second node of the cluster that the run joins, if it is to be removed.
         network: the hosts of that cluster, if a link is to be cut; the driver is on the first.
+        latency: mean seconds added to each call, so that training outlasts the faults on a machine of any speed.
 
     Returns:
         the run's folder, and the kinds of the faults that happened before the run ended.
     """
     folder.mkdir(parents=True)
-    chaos = f"{{seed:{seed},request:{CALLS},reply:{CALLS},late:{CALLS},twice:{CALLS}}}"
+    chaos = f"{{seed:{seed},request:{CALLS},reply:{CALLS},late:{CALLS},twice:{CALLS},latency:{latency:.4f}}}"
     command = ["run", f"name={NAME}", f"launcher.chaos={chaos}", *overrides]
     run = folder / "results" / NAME
     rng = random.Random(seed)

@@ -23,6 +23,8 @@ def summary(accounts: Sequence[Account]) -> list[str]:
         f"{len(accounts)} runs, {faults.total()} faults ({kinds})",
         f"{sum(a.applied for a in accounts)} commits applied, of {sum(a.calls for a in accounts)} that were received: "
         f"{sum(a.duplicated for a in accounts)} applied twice, {sum(a.lost for a in accounts)} lost",
+        f"{sum(a.recoveries for a in accounts)} recoveries; in {sum(a.struck for a in accounts)} of {len(accounts)} "
+        "runs every kill struck during training",
         f"{sum(a.identical for a in accounts)} of {len(accounts)} replays agree (every bit, except for all-reduce)",
         f"{sum(asked)} of {len(asked)} runs as accurate as undisturbed ones (95 % prediction interval of five seeds)",
     ]

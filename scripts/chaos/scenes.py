@@ -20,7 +20,7 @@ from scripts.chaos.node import Node
 from scripts.tools.network import Network, unavailable
 from scripts.tools.processes import Cluster
 
-TASK = ["workers=4", "model.hidden=[128,128]", "batch_size=128", "epochs=300", "evaluate.points=1"]
+TASK = ["workers=4", "model.hidden=[128,128]", "batch_size=128", "epochs=150", "evaluate.points=1"]
 ACTORS = ["launcher=ray", "launcher.workers_per_actor=2"]
 UNDISTURBED = ["launcher=sim", "cluster=heterogeneous"]
 SEEDS = 5
@@ -37,10 +37,11 @@ VARIANTS = {
     "per_shard": ("agn", "launcher.servers=2", "launcher.consistency=per_shard"),
     "streaming": ("diloco", "fragments.count=2", "fragments.overlap=2", "fragments.blend=0.5", "compression=int8"),
     "allgather": (*MODES["allreduce"], "fragments.overlap=2", "compression=int8"),
+    "robust": (*MODES["allreduce"], "workers=3", "launcher.cpus_per_actor=0.5", "fold=median"),
     "asynchronous regions": ("halos",),
     "meetings": ("adpsgd",),
 }
-LONGER = "epochs=900"  # so that there is time for several restarts
+TRAINING_S = 12  # at least, by the latency of calls: else a fault may come when the work is done
 PATIENCE_S = 300  # a busy machine must not be taken for a silent one
 
 
@@ -73,8 +74,7 @@ def scenes(seed: int) -> list[Scene]:
 
 
 def _of_mode(name: str, words: Sequence[str], faults: Sequence[Fault], seed: int) -> Scene:
-    longer = [LONGER] if faults[0].kind != "link cut" else []
-    return Scene(name.replace(" ", "_"), words[0], "replace", faults, seed, settings=(*words[1:], *longer))
+    return Scene(name.replace(" ", "_"), words[0], "replace", faults, seed, settings=words[1:])
 
 
 def _common(optimizer: str, number: int, seed: int) -> Scene:
@@ -110,8 +110,9 @@ def play(scene: Scene) -> Account:
             address = stack.enter_context(Cluster(folder))
             node = stack.enter_context(Node(folder, address))
             overrides += [f"launcher.address={address}", "launcher.placement=SPREAD"]
-        commits = sum(experiment.windows)
-        run, done = disturbed(folder / "disturbed", overrides, scene.seed, scene.faults, commits, node, network)
+        commits, latency = sum(experiment.windows), TRAINING_S / max(experiment.windows)
+        given = scene.seed, scene.faults, commits, node, network, latency
+        run, done = disturbed(folder / "disturbed", overrides, *given)
     complete = not experiment.optimizer.synchrony.whole
     found = account(run, done, expected, complete=complete)._replace(name=scene.name)
     if found.sound:

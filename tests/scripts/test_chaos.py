@@ -18,7 +18,7 @@ TASK = [
     "workers=4",
     "launcher.workers_per_actor=2",
     "batch_size=128",
-    "epochs=800",
+    "epochs=200",
     "evaluate.points=1",
 ]
 
@@ -28,10 +28,11 @@ TASK = [
 def test_a_disturbed_run_applies_every_commit_once(tmp_path: Path, optimizer: str, loss: str) -> None:
     faults = plan(random.Random(1), kills=1, stops=1)
     overrides = [*TASK, f"optimizer={optimizer}", f"launcher.on_worker_loss={loss}"]
-    folder, done = disturbed(tmp_path / "chaos", overrides, seed=1, faults=faults, commits=448)
+    folder, done = disturbed(tmp_path / "chaos", overrides, seed=1, faults=faults, commits=112, latency=0.3)
     found = account(folder, done)
     assert "worker killed" in done
     assert (found.duplicated, found.lost, found.identical) == (0, 0, True)
+    assert found.recoveries == 1
     assert found.calls >= found.applied > 100
     assert sum(found.faults.values()) > len(done)
     run = load(folder)
@@ -77,7 +78,9 @@ def test_the_page_says_what_was_found_and_keeps_the_rest(tmp_path: Path) -> None
     assert text.startswith("above\n")
     assert text.endswith("below\n")
     assert "old" not in text
+    assert not good.sound, "nothing shows that its kills came in time"
+    assert good._replace(recoveries=2).sound
     assert "1 applied twice, 0 lost" in text
     assert "1 of 2 runs as accurate" in text
-    assert "| easgd | replace | 2 | 3 | 110 | 100 | 1 | 0 | different | 0.500 | 0.800 | 1 |  |" in text
+    assert "| easgd | replace | 2 | 0 | 3 | 110 | 100 | 1 | 0 | different | 0.500 | 0.800 | 1 |  |" in text
     assert summary([good])[0] == "1 runs, 5 faults (3 call: late, 2 worker killed)"

@@ -1,11 +1,12 @@
 """Injected faults: calls to the server get lost, lose their answer, arrive late or arrive twice.
 
 Ray executes a call at most once, and raises an error where it does not know whether it did. These faults are the four
-ways in which such a call can go, drawn by a seed.
+ways in which such a call can go, drawn by a seed. `latency` delays every call by that many seconds on average.
 """
 
 import random
 import threading
+import time
 from collections.abc import Callable, Mapping
 from typing import Any
 
@@ -19,7 +20,11 @@ FAULTS = {
 }
 LATE_S = 0.5  # the longest delay
 MOST = 0.8  # the largest share of calls with a fault
-WORDS = f"null, or probabilities of {', '.join(FAULTS)} that add up to {MOST} at most, and a seed"
+LATENCY_S = 10  # the largest mean latency
+WORDS = (
+    f"null, or probabilities of {', '.join(FAULTS)} that add up to {MOST} at most, a latency of 0 to {LATENCY_S} "
+    "seconds, and a seed"
+)
 Call = Callable[[], Any]
 
 
@@ -27,11 +32,11 @@ def accepts(settings: Any) -> bool:
     """Return whether `launcher.chaos` can have this value."""
     if settings is None:
         return True
-    if not isinstance(settings, Mapping) or set(settings) - {*FAULTS, "seed"}:
+    if not isinstance(settings, Mapping) or set(settings) - {*FAULTS, "latency", "seed"}:
         return False
-    chances = [value for key, value in settings.items() if key != "seed"]
-    numbers = all(isinstance(p, int | float) and not isinstance(p, bool) and p >= 0 for p in chances)
-    return numbers and sum(chances) <= MOST and type(settings.get("seed", 0)) is int
+    chances, latency = [settings.get(name, 0) for name in FAULTS], settings.get("latency", 0)
+    numbers = all(isinstance(p, int | float) and not isinstance(p, bool) and p >= 0 for p in (*chances, latency))
+    return numbers and sum(chances) <= MOST and latency <= LATENCY_S and type(settings.get("seed", 0)) is int
 
 
 CHECK = Check(WORDS, accepts)
@@ -42,6 +47,7 @@ class Chaos:
 
     def __init__(self, settings: Mapping[str, Any], process: int) -> None:
         self._chances = {name: settings.get(name, 0.0) for name in FAULTS}
+        self._latency = settings.get("latency", 0.0)
         self._random = random.Random(settings.get("seed", 0) * 1_000_003 + process)
         self.done = dict.fromkeys(FAULTS, 0)
 
@@ -53,6 +59,8 @@ class Chaos:
             receive: waits for the answer to a handle.
             unknown: makes the error that says that the outcome is unknown.
         """
+        if self._latency:
+            time.sleep(self._random.uniform(0, 2 * self._latency))
         fault = self._draw()
         if fault is None:
             return receive(send())

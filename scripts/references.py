@@ -16,7 +16,7 @@ from distopt.choices import aliases, descriptions
 from distopt.config.overrides import GROUPS
 from distopt.modes import ModeName
 from distopt.settings import flat
-from distopt.training.support import FEATURES, REFUSED
+from distopt.training.support import CONFLICTS, FEATURES, REFUSED
 
 ROOT = Path(__file__).parents[1]
 FOLDER = ROOT / "docs" / "reference"
@@ -80,6 +80,11 @@ def _support() -> Iterator[str]:
     for mode, title in TITLES.items():
         if reasons := [f"| `{FEATURES[name].example}` | {each.reason} |" for name, each in REFUSED[mode].items()]:
             yield from (f"## {title.capitalize()}", "\n".join(["| refused | reason |", "|---|---|", *reasons]))
+    rows = [
+        f"| `{each.example}` | {', '.join(f'`{feature.example}`' for feature in each.excludes)} | {each.reason} |"
+        for each in CONFLICTS
+    ]
+    yield from ("## Streaming, in every mode", "\n".join(["| with | refused | reason |", "|---|---|---|", *rows]))
 
 
 def _optimizers() -> Iterator[str]:

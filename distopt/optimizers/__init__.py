@@ -173,7 +173,7 @@ def topology_of(config: Mapping[str, Any], optimizer: DistributedOptimizer) -> T
     """Build the topology of a configuration; None for an optimizer with a server.
 
     Args:
-        config: the group `topology`, `workers`, `seed`, `on_bad_commit`, and the name of the optimizer.
+        config: the group `topology`, `workers`, `seed`, and the name of the optimizer.
         optimizer: what `from_config` has made of it.
 
     Raises:
@@ -191,11 +191,6 @@ def topology_of(config: Mapping[str, Any], optimizer: DistributedOptimizer) -> T
         raise ConfigError(f"{chosen}: it is decentralized; set topology=ring or another one")
     if words := peers.needs(topology, range(topology.workers)):
         raise ConfigError(f"{chosen}: {words}")
-    if config["on_bad_commit"] != "stop":
-        raise ConfigError(
-            f"on_bad_commit={config['on_bad_commit']} optimizer={name}: it is decentralized, so no server can "
-            "refuse a commit; set on_bad_commit=stop"
-        )
     return topology
 
 

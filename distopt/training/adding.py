@@ -25,7 +25,7 @@ def apart(experiment: Experiment) -> str | None:
         return "its windows end when the server is free, and there is none; choose another optimizer"
     if q == 1:
         return None
-    if rules.carried or _encoded(rules):  # these wrappers pass the rule's messages on
+    if rules.carried or gathers(experiment) or _encoded(rules):  # these wrappers pass the rule's messages on
         rules = unwrapped(experiment.config)
     declared = rules.server.mean_only
     try:
@@ -42,8 +42,13 @@ def apart(experiment: Experiment) -> str | None:
 
 
 def gathers(experiment: Experiment) -> bool:
-    """Return whether workers without a server all-gather their commits, as these are codes that cannot be summed."""
+    """Return whether workers without a server all-gather their commits.
+
+    Robust aggregation and attacks need each commit by itself, and most codes cannot be summed.
+    """
     config = experiment.config
+    if config["fold"]["name"] != "mean" or config["attack"]["name"] != "none":
+        return True
     in_step = config["on_bad_commit"] != "restart"  # else a worker may have another mask than the others
     return _encoded(experiment.optimizer) and not (in_step and compression.summable(config["compression"]))
 

@@ -1,4 +1,4 @@
-"""Which features each exchange mode supports: one table for refusals, for their test and for the manual."""
+"""Which features suit each exchange mode, and each other: one table for refusals, for their test and for the manual."""
 
 from collections.abc import Callable, Mapping
 from typing import Any, NamedTuple
@@ -7,6 +7,7 @@ from distopt import modes
 from distopt.errors import ConfigError
 from distopt.modes import ModeName
 from distopt.settings import flat
+from distopt.synchrony import Synchrony
 
 
 class Feature(NamedTuple):
@@ -22,6 +23,16 @@ class Refusal(NamedTuple):
 
     reason: str
     simulated: bool = False  # whether simulation has it all the same
+
+
+class Conflict(NamedTuple):
+    """Features that a way of streaming excludes in every mode."""
+
+    example: str  # overrides that ask for this way, with an optimizer that has a barrier
+    off: Mapping[str, Any]
+    holds: Callable[[Synchrony], bool]  # whether the rules exchange in this way, if a key is not off
+    excludes: tuple[Feature, ...]
+    reason: str
 
 
 FEATURES = {
@@ -56,8 +67,6 @@ REFUSED: dict[ModeName, dict[str, Refusal]] = {
     "allreduce": {
         "shrinking": Refusal("a collective cannot continue without one of its processes", simulated=True),
         "quorum": Refusal("all-reduce needs a barrier over all workers"),
-        "robust": Refusal("robust aggregation needs each commit by itself, not their sum"),
-        "attack": Refusal("attacks are applied to single commits at the server"),
     },
     "regions": {
         "shrinking": Refusal(
@@ -91,6 +100,32 @@ EXCLUDED: dict[ModeName, tuple[str, Mapping[str, Any]]] = {
     "gossip": ("decentralized training has no server and no barrier", SHARDED | ALL_REDUCED),
 }
 
+_RESTART = Feature("on_bad_commit=restart", {"on_bad_commit": "stop"}, "restart".__eq__)
+_FAILURES = Feature("cluster.failures.mean_time_s=1", {"cluster.failures.mean_time_s": None})
+CONFLICTS = (
+    Conflict(
+        "fragments.count=2 quorum.size=3",
+        {"fragments.count": 1},
+        lambda synchrony: synchrony.rejoins,
+        tuple(FEATURES[name] for name in ("checkpoints", "replacement", "shrinking", "skipping")),
+        "late workers wait for the next fragment",
+    ),
+    Conflict(
+        "fragments.overlap=1",
+        {"fragments.overlap": 0},
+        lambda synchrony: not synchrony.rejoins,
+        (FEATURES["shrinking"], FEATURES["skipping"]),
+        "replies may be in flight",
+    ),
+    Conflict(
+        "fragments.count=2",
+        {"fragments.count": 1},
+        lambda synchrony: synchrony.quorum != 1 or synchrony.rejoins,
+        (FEATURES["shrinking"], _RESTART, _FAILURES),
+        "a restarted worker does not know which fragment is due",
+    ),
+)
+
 
 def require(config: Mapping[str, Any], mode: ModeName) -> None:
     """Raise ConfigError for everything that a mode lacks, each with the nearest combinations that work."""
@@ -108,6 +143,18 @@ def require(config: Mapping[str, Any], mode: ModeName) -> None:
         problems.append(f"{_words(counts, given)}: both are the number of shards; leave one out")
     if problems:
         raise ConfigError(problems)
+
+
+def conflicts(config: Mapping[str, Any], synchrony: Synchrony) -> list[str]:
+    """Return a problem for each feature that the way of streaming excludes, with the nearest combinations that work."""
+    given = flat(config)
+    return [
+        f"{_words(way, given)} {_words(off, given)}: {conflict.reason}; set {_words(way)}, or {_words(off)}"
+        for conflict in CONFLICTS
+        if (way := _changed(given, conflict.off)) and conflict.holds(synchrony)
+        for feature in conflict.excludes
+        if (off := _changed(given, feature.off, feature.asks))
+    ]
 
 
 def spelled(config: Mapping[str, Any], mode: ModeName) -> tuple[str, str]:

@@ -13,9 +13,9 @@ from distopt.models.norms import BATCHED
 from distopt.records import ACCURACY
 from distopt.rules import DistributedOptimizer
 from distopt.runs.schema import are_metrics
-from distopt.synchrony import Synchrony
 from distopt.tasks import Task
 from distopt.training.averaging import metrics_of
+from distopt.training.support import conflicts
 from distopt.trees import paths
 
 
@@ -23,7 +23,7 @@ def unsuited(config: Mapping[str, Any], data: Dataset | None, task: Task, optimi
     """Return all problems, one message each."""
     problems = _odd_metrics(config, task) or _unknown_goals(config, task)
     problems += _odd_norms(config, task) + (_unserved(config, optimizer) if optimizer.peers else [])
-    problems += _unsettled(config, optimizer.synchrony) + _afresh(config, optimizer.synchrony)
+    problems += conflicts(config, optimizer.synchrony)
     problems += _too_many(config, task) + _unnamed(config, task)
     if data and config["dataset"].get("resident") is False and optimizer.worker.steps.passes:
         problems.append(
@@ -53,44 +53,6 @@ def _unserved(config: Mapping[str, Any], optimizer: DistributedOptimizer) -> lis
         return []
     told = "with neighbours take whole windows and pull nothing; leave out `Steps.until` and `WorkerRule.pull`"
     return [f"workers of optimizer={config['optimizer']['name']} that exchange {told}"]
-
-
-def _unsettled(config: Mapping[str, Any], synchrony: Synchrony) -> list[str]:
-    """Return a problem for each setting that needs workers between two exchanges, if fragments keep some in one."""
-    on_loss = config["launcher"].get("on_worker_loss", "fail")
-    asked = {"on_bad_commit": config["on_bad_commit"]} if config["on_bad_commit"] != "stop" else {}
-    if synchrony.rejoins:
-        key, off, why = "count", 1, "late workers wait for the next fragment"
-        asked |= {"launcher.on_worker_loss": on_loss} if on_loss != "fail" else {}
-        asked |= {f"checkpoint.{name}": value for name, value in config["checkpoint"].items() if value is not None}
-    elif synchrony.overlap:
-        key, off, why = "overlap", 0, "replies may be in flight"
-        asked |= {"launcher.on_worker_loss": on_loss} if on_loss == "continue" else {}
-    else:
-        return []
-    given = f"fragments.{key}={config['fragments'][key]}"
-    return [
-        f"{given} {name}={value}: {why}; set fragments.{key}={off}, or leave {name} out"
-        for name, value in asked.items()
-    ]
-
-
-def _afresh(config: Mapping[str, Any], synchrony: Synchrony) -> list[str]:
-    """Return a problem for each setting that lets workers start afresh, if all exchange the same fragment at a time."""
-    count = config["fragments"]["count"]
-    if count == 1 or (synchrony.quorum == 1 and not synchrony.rejoins):
-        return []
-    settings: dict[str, tuple[Any, tuple[Any, ...]]] = {  # the value, and those with which nobody does
-        "cluster.failures.mean_time_s": (config["cluster"]["failures"]["mean_time_s"], (None,)),
-        "launcher.on_worker_loss": (config["launcher"].get("on_worker_loss", "fail"), ("fail", "replace")),
-        "on_bad_commit": (config["on_bad_commit"], ("stop", "drop")),
-    }
-    return [
-        f"fragments.count={count} {key}={value}: a restarted worker does not know which fragment is due; set "
-        f"fragments.count=1, or leave {key} out"
-        for key, (value, fine) in settings.items()
-        if value not in fine
-    ]
 
 
 def _too_many(config: Mapping[str, Any], task: Task) -> list[str]:

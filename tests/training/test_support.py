@@ -7,7 +7,7 @@ from distopt.errors import ConfigError
 from distopt.launchers.workload import cluster
 from distopt.runner.run import check
 from distopt.training.building import build
-from distopt.training.support import FEATURES, REFUSED
+from distopt.training.support import CONFLICTS, FEATURES, REFUSED
 
 MODES = {
     "server": "optimizer=diloco",
@@ -49,6 +49,19 @@ def test_a_cell_is_refused_with_its_reason_or_passes_all_checks(mode, name):
         assert checked("sim", words).mode == mode
 
 
+@pytest.mark.parametrize(
+    ("conflict", "feature"),
+    [pytest.param(each, it, id=f"{each.example} {it.example}") for each in CONFLICTS for it in each.excludes],
+)
+def test_a_conflict_is_refused_with_its_reason_and_both_remedies_work(conflict, feature):
+    launcher, words = "ray" if "launcher." in feature.example else "sim", f"{conflict.example} {feature.example}"
+    with pytest.raises(ConfigError) as refused:
+        checked(launcher, f"optimizer=diloco {words}")
+    (problem,) = [problem for problem in refused.value.problems if conflict.reason in problem]
+    for remedy in problem.rpartition("; set ")[2].split(", or "):
+        checked(launcher, f"optimizer=diloco {words} {remedy}")
+
+
 @pytest.mark.parametrize("launcher", COMMON)
 @pytest.mark.parametrize(
     ("mode", "spellings"),
@@ -69,6 +82,6 @@ def test_two_numbers_of_shards_are_refused():
 
 
 def test_a_refusal_names_the_spelling_that_was_used():
-    told = "fold=median cluster.network.collective=tree: .*; set fold=mean, or cluster.network.collective=server"
+    told = "quorum.size=3 cluster.network.collective=tree: .*set quorum.size=null, or cluster.network.collective=server"
     with pytest.raises(ConfigError, match=told):
-        checked("ray", "optimizer=diloco cluster.network.collective=tree fold=median")
+        checked("ray", "optimizer=diloco cluster.network.collective=tree quorum.size=3")

@@ -42,6 +42,31 @@ def test_averages_and_statistics_are_kept(tmp_path, settings):
     assert run.evals["average_loss"].iloc[-1] < run.evals["average_loss"].iloc[0]
 
 
+@pytest.mark.parametrize(
+    "settings",
+    [
+        "fold=median attack=sign_flip attack.attackers=[1]",
+        slow("attack=noise attack.attackers=[1] evaluate.average=ema"),
+        slow("fold=krum attack=alie attack.attackers=[1] workers=5 launcher.cpus_per_actor=0.25"),
+    ],
+)
+def test_robust_aggregation_and_attacks_by_all_gather_equal_a_simulated_server(tmp_path, settings):
+    run = replayed(tmp_path / "real", f"{REDUCED} {settings}")
+    assert command("replay", str(run.folder), "--tolerance", "0", cwd=tmp_path).returncode == 0
+    words = [word for word in f"{TASK} {settings}".split() if "launcher" not in word]
+    served = distopt.run([*words, "launcher=sim", "optimizer=diloco", f"output={tmp_path}"])
+    real, expected = (each.commits.sort_values(["update", "worker"]) for each in (run, served))
+    assert list(real["attacker"]) == list(real["worker"] == 1)
+    for column in {"commit_norm", "fold_distance"} & set(expected):
+        np.testing.assert_allclose(real[column], expected[column], rtol=1e-2)
+    assert real["bytes_up"].iloc[0] == (run.config["workers"] - 1) * expected["bytes_up"].iloc[0]
+
+
+@pytest.mark.parametrize("compression", ["randomk", slow("bf16")])
+def test_compressed_fragments_are_all_reduced(tmp_path, compression):
+    replayed(tmp_path, f"{REDUCED} fragments.count=2 compression={compression}")
+
+
 def test_shards_close_an_update_at_the_leaders_grace_time(tmp_path):
     run = replayed(tmp_path, f"{SHARDS} quorum.size=1 quorum.grace=0.0005")
     assert run.commits.groupby("update").size().iloc[:-3].min() < 3

@@ -38,6 +38,7 @@ class Made(NamedTuple):
 
     update: int
     metrics: dict[str, float]  # of the rule
+    of_commits: Mapping[int, dict[str, float]] = {}  # by worker, if the update has seen each commit
 
 
 class Permit(NamedTuple):
@@ -120,7 +121,7 @@ class Coordinator(Backend):
     def _note(self, made: Made) -> None:
         """Let an update count that a worker has made."""
         if made.update > self._made:
-            self.control.rows += [row | made.metrics for row in self._unmade]
+            self.control.rows += [row | made.metrics | made.of_commits.get(row["worker"], {}) for row in self._unmade]
             self._made, self._unmade = made.update, []
 
     def record(self, rows: list[Row]) -> None:
@@ -143,8 +144,8 @@ class Coordinator(Backend):
         self._changed.set()
 
     def over(self) -> Ending | None:
-        """Return `done` once every budget is used up."""
-        return None if self.server.active else ("done", None)
+        """Return `done` once every budget is used up, or the first one if updates need all workers."""
+        return None if self.server.active and not self.server.admission.over else ("done", None)
 
     def halted(self, ending: Ending) -> None:
         """Wake the workers that attend."""

@@ -24,6 +24,7 @@ from distopt.launchers.ray.modes.allreduce.programs import (
     apply_summed,
     gathered_leaves,
     own_commit,
+    own_norm,
     total,
 )
 from distopt.launchers.ray.transport.collective import Group, place
@@ -69,7 +70,7 @@ class AllReduceClient(Client):
         self._sent = (gather if every else ring)(self._group.size, tree_bytes(message), Line()).bytes[0]
         gathered = gathered_leaves(message, every=every)
         self._add_up = self._group.program(partial(total, gathered=gathered))
-        self._own = jax.jit(partial(own_commit, self._rules))
+        self._own = jax.jit(own_norm if every else partial(own_commit, self._rules))
         self._update: Callable[..., Update] = jax.jit(partial(apply_summed, self._rules, gathered), donate_argnums=1)
         if every:
             self._update = partial(
@@ -132,7 +133,10 @@ class AllReduceClient(Client):
     def _make(self, due: Due, message: Message, kept: Callable[[], Any] | None = None) -> Reply:
         """Make an update together with the others, and return the reply; raises Ended if somebody left meanwhile."""
         reply, metrics = self._apply(due, message) if due.workers else (None, {})
-        self._made = Made(due.update, {name: float(value) for name, value in metrics.items()})
+        shared = {name: float(value) for name, value in metrics.items() if not value.ndim}
+        own = {name: value.tolist() for name, value in metrics.items() if value.ndim}
+        of_commits = {k: {name: values[i] for name, values in own.items()} for i, k in enumerate(due.workers)}
+        self._made = Made(due.update, shared, of_commits)
         if self._worker == 0 and due.evaluated:
             self._hand_in()
         if due.saved:
@@ -153,7 +157,7 @@ class AllReduceClient(Client):
         self._center, self._state = jax.block_until_ready(update.center), update.state  # as long as a server takes
         replies = update.replies or [update.center]
         reply = replies[due.workers.index(self._worker) if counts and len(replies) > 1 else 0]
-        return reply, {name: value for name, value in update.metrics.items() if not value.ndim}
+        return reply, jax.device_get(update.metrics)
 
     def _hand_in(self) -> None:
         """Hand in what is evaluated and kept of the last update."""

@@ -45,6 +45,15 @@ def own_commit(rules: DistributedOptimizer, center: Params, state: State, messag
     return folded.norm[0], {name: value for name, value in folded.update.metrics.items() if value.ndim}
 
 
+def own_norm(center: Params, state: State, message: Message) -> tuple[jax.Array, Any]:
+    """Return what `own_commit` does of a commit that is all-gathered: a norm that tells whether it is finite.
+
+    The update sees each commit, and measures it as a server would.
+    """
+    floats = [leaf for leaf in jax.tree.leaves(message) if jnp.issubdtype(leaf.dtype, jnp.floating)]
+    return jnp.sqrt(sum(jnp.sum(jnp.square(leaf.astype(jnp.float32))) for leaf in floats)), {}
+
+
 def apply_summed(
     rules: DistributedOptimizer,
     gathered: Any,
@@ -66,14 +75,15 @@ def apply_summed(
     commits = Commits(who, jnp.zeros(q, jnp.int32), jax.tree.map(stack, summed, gathered), None, steps)
     update = fold(rules, center, state, commits).update
     replies = None if update.replies is None else [jax.tree.map(lambda leaf: leaf[0], update.replies)]
-    return update._replace(replies=replies)
+    return update._replace(replies=replies, metrics={k: v for k, v in update.metrics.items() if not v.ndim})
 
 
 def apply_gathered(
     program: Callable[..., Folded], center: Params, state: State, codes: Message, who: np.ndarray, steps: np.ndarray
 ) -> Update:
     """Return the update of all-gathered commits by a server's own program, and so with its bits."""
-    return program(center, state, _unstacked(codes, who), who, np.zeros_like(who), steps, None).update
+    update, norms = program(center, state, _unstacked(codes, who), who, np.zeros_like(who), steps, None)
+    return update._replace(metrics={"commit_norm": norms, **update.metrics})
 
 
 @jax.jit

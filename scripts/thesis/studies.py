@@ -67,10 +67,10 @@ def _short(study: str, experiment: str, optimizer: str, workers: int, window: in
     return _network(study, experiment, (optimizer, workers, window), seed, SHORT, 5 * STEPS_PER_EPOCH)
 
 
-def _spike(optimizer: str, window: int, seed: int) -> Planned:
+def _spike(study: str, optimizer: str, workers: int, window: int, seed: int = 0) -> Planned:
     """Return the first 400 updates of a run of 40 epochs; the published peak is near update 200."""
     settings = (*MNIST, "epochs=40", "stop.updates=400", "evaluate.points=8")
-    return _network("spike", "spike", (optimizer, 30, window), seed, settings, 400 * window)
+    return _network(study, "spike", (optimizer, workers, window), seed, settings, 400 * window)
 
 
 def _onset(workers: int, seed: int) -> Planned:
@@ -132,7 +132,8 @@ PLAN = (
     _short("dynsgd", "dynsgd", "dynsgd", 20, 1),
     *(_short("windows", "downpour", "downpour", 10, window) for window in (5, 10, 20)),
     _short("windows", "dynsgd", "dynsgd", 20, 10),
-    *(_spike(optimizer, window, 0) for window in SPIKE for optimizer in ("agn", "adag")),
+    *(_spike("spike", optimizer, 30, window) for window in SPIKE for optimizer in ("agn", "adag")),
+    _variant(_spike("order", "agn", *WORST[0]), "irregular order"),
     *(_long("table", optimizer, *cell) for cell in product(WORKERS, WINDOWS) for optimizer in ("agn", "aeasgd")),
     _variant(_long("ablation", "aeasgd", *NOISE), "disjoint shards"),
     *(_long("adag", "adag", *cell) for cell in WORST),

@@ -45,6 +45,8 @@ quorum:  # partial participation, for optimizers with a barrier
   size: null  # K of n workers; late ones join the next update; null: all
   grace: 0.0  # seconds on the run's clock after the K-th commit in which others may still join
 
+init_from: null  # initial weights: the folder of a run, or a safetensors file; null: random, by the seed
+
 teacher: null  # the folder of a finished run, whose model or ensemble teaches this one
 
 distillation:  # how much is learnt from a teacher

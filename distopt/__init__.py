@@ -15,11 +15,12 @@ if TYPE_CHECKING:
     from omegaconf import DictConfig
 
     from distopt.runs.results import Run
+    from distopt.trained.run import TrainedRun
 
 __all__ = ["compare", "load", "run"]
 
 
-def run(config: str | Sequence[str] | Mapping[str, Any] | DictConfig) -> Run:
+def run(config: str | Sequence[str] | Mapping[str, Any] | DictConfig) -> TrainedRun:
     """Run one experiment and return its results.
 
     Args:
@@ -32,19 +33,26 @@ def run(config: str | Sequence[str] | Mapping[str, Any] | DictConfig) -> Run:
     """
     from distopt.config import compose, recorded, words
     from distopt.runner import run as runner
+    from distopt.trained.run import TrainedRun
 
     if isinstance(config, Mapping):
-        return runner.run(config)
+        return TrainedRun.of(runner.run(config), trust_code=True)
     overrides = words(config)
     resumed = recorded(overrides)
-    return runner.run(compose(overrides) if resumed is None else resumed)
+    return TrainedRun.of(runner.run(compose(overrides) if resumed is None else resumed), trust_code=True)
 
 
-def load(folder: str | Path) -> Run:
-    """Read the run in a folder; see `distopt.runs.results.load`."""
+def load(folder: str | Path, *, trust_code: bool = False) -> TrainedRun:
+    """Read the run in a folder, with its model; see `distopt.runs.results.load`.
+
+    Args:
+        folder: of the run.
+        trust_code: let the model of a foreign folder run the unpackaged code that it names.
+    """
     from distopt.runs import results
+    from distopt.trained.run import TrainedRun
 
-    return results.load(folder)
+    return TrainedRun.of(results.load(folder), trust_code)
 
 
 def compare(runs: Run | str | Path | Iterable[Run | str | Path], **options: Any) -> pd.DataFrame:

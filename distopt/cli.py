@@ -20,6 +20,7 @@ COMMANDS = (
     "compare",
     "plot",
     "report",
+    "export",
     "replay",
     "calibrate",
     "list",

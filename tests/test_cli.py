@@ -55,7 +55,8 @@ def test_wrong_usage_is_told_apart_from_failure(tmp_path: Path) -> None:
 def test_a_run_leaves_the_whole_contract(run: Path) -> None:
     files = {path.name for path in run.iterdir()}
     assert files == {
-        *("config.yaml", "run.json", "summary.json", "model.npz", "commits.parquet", "evals.parquet", "plots")
+        *("config.yaml", "run.json", "summary.json", "model.npz", "commits.parquet", "evals.parquet", "plots"),
+        "preprocessing.npz",
     }
     assert {path.suffix for path in (run / "plots").iterdir()} == {".png", ".svg"}
 

@@ -13,6 +13,7 @@ import pytest
 from distopt.choices import descriptions
 from distopt.cli import main
 from distopt.config import combine, validate
+from distopt.models.foreign import CONTEXT, INPUTS, OUTPUTS, RANDOM
 from distopt.tuning import settings
 from distopt.tuning.contenders import contenders
 from scripts import references
@@ -22,6 +23,7 @@ ROOT = Path(__file__).parent.parent
 DOCS = ROOT / "docs"
 MANUAL = [ROOT / "README.md", *sorted(DOCS.glob("*.md"))]
 PAGES = [*MANUAL, *sorted(DOCS.glob("reference/*.md")), ROOT / "CHANGELOG.md", ROOT / "CONTRIBUTING.md"]
+OWN = DOCS / "own-model.md"  # whose commands are run
 BLOCK = re.compile(r"^```\w*\n(.*?)^```", re.MULTILINE | re.DOTALL)
 
 
@@ -79,7 +81,9 @@ def own(tmp_path):
 
 
 @pytest.mark.thorough
-@pytest.mark.parametrize("page", [page for page in MANUAL if commands(page)], ids=lambda page: page.name)
+@pytest.mark.parametrize(
+    "page", [page for page in MANUAL if commands(page) and page != OWN], ids=lambda page: page.name
+)
 def test_commands_parse_and_compose(page, own):
     for name, *words in commands(page):
         parser = argparse.ArgumentParser(allow_abbrev=False)
@@ -108,6 +112,23 @@ def test_the_quickstart_ends_with_a_figure_and_a_table(tmp_path, monkeypatch, ca
     assert Path("paper/convergence_time.pdf").read_bytes().startswith(b"%PDF")
     rows = re.findall(r"^(.+?) & 0\.\d+ \$\\pm", read(Path("paper/table.tex")), re.MULTILINE)
     assert rows == ["ADAG", "Local SGD", "DiLoCo"]
+
+
+@pytest.mark.thorough
+def test_a_model_in_a_file_is_trained_used_exported_and_trained_on(tmp_path, monkeypatch, capsys):
+    monkeypatch.chdir(tmp_path)
+    model, use = re.findall(r"^```python\n(.*?)^```", read(OWN), re.MULTILINE | re.DOTALL)
+    Path("model.py").write_text(model)
+    for words in commands(OWN):
+        assert main(words) == 0, words
+    capsys.readouterr()
+    exec(use, {})
+    assert capsys.readouterr().out == "[0 1 2] (64, 64)\n"
+    assert Path("results/first/model.safetensors").is_file()
+
+
+def test_the_manual_lists_the_arguments_that_a_module_gets():
+    assert [name for name in (*OUTPUTS, *INPUTS, *CONTEXT, *RANDOM) if f"`{name}`" not in read(OWN)] == []
 
 
 PREDICTIONS = [block.split("\n\n") for block in BLOCK.findall(read(DOCS / "simulation.md")) if "\n\n" in block]

@@ -87,6 +87,11 @@ def accepted(function: Callable[..., Any], **offered: Any) -> dict[str, Any]:
     return {name: value for name, value in offered.items() if name in inspect.signature(function).parameters}
 
 
+def flags(train: Any) -> dict[str, Any]:
+    """Return the customary arguments that tell a module whether it trains."""
+    return {"train": train, "training": train, "is_training": train, "deterministic": not train}
+
+
 def _inputs(batch: Batch, kind: Kind) -> jax.Array:
     return batch[0][:, :-1].astype(jnp.int32) if kind == "tokens" else batch[0]
 

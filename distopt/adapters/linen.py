@@ -7,7 +7,7 @@ import flax.linen as nn
 import jax
 import jax.numpy as jnp
 
-from distopt.adapters import Each, accepted, averages, make_task
+from distopt.adapters import Each, accepted, averages, flags, make_task
 from distopt.records import Kind, Metric
 from distopt.rules import Params
 from distopt.tasks import Key, ModelState, Task
@@ -27,6 +27,8 @@ def linen_task(
 ) -> Task:
     """Make a task from a linen module, which is called as `module(x)` or `module(x, train=...)`.
 
+    `training`, `is_training` and `deterministic` may stand for `train`.
+
     It may use the random stream `dropout`, and mutable collections such as `batch_stats`, which become the model state.
     With `train="statistics"` it normalizes as in training but drops nothing.
 
@@ -39,7 +41,7 @@ def linen_task(
     """
 
     def mode(train: Mode) -> dict[str, Any]:
-        return accepted(type(module).__call__, train=train)
+        return accepted(type(module).__call__, **flags(train))
 
     def init(key: jax.Array) -> tuple[Params, ModelState]:
         example = jnp.zeros((1, *shape), jnp.int32 if kind == "tokens" else jnp.float32)

@@ -1,5 +1,6 @@
 """Make a task from a Flax nnx module."""
 
+import inspect
 from collections.abc import Callable, Mapping
 from typing import Any
 
@@ -7,7 +8,7 @@ import jax
 import jax.numpy as jnp
 from flax import nnx
 
-from distopt.adapters import Each, averages, make_task
+from distopt.adapters import Each, averages, flags, make_task
 from distopt.records import Kind, Metric
 from distopt.rules import Params
 from distopt.tasks import Key, ModelState, Task
@@ -52,19 +53,27 @@ def nnx_task(
     def call(params: Params, state: ModelState, x: jax.Array, key: Key) -> tuple[Any, ModelState]:
         module = build(params, state, key)
         module.eval() if key is None else module.train()
-        return module(x), _values(module)[1]
+        return _called(module, x, key, train=key is not None), _values(module)[1]
 
     def statistics(params: Params, state: ModelState, x: jax.Array) -> ModelState:
         def after(start: Any) -> Any:
             module = build(params, state | {"averages": start}, None)
             module.set_attributes(deterministic=True, use_running_average=False, raise_if_not_found=False)
-            module(x)
+            _called(module, x, None, train=True)
             return _values(module)[1]["averages"]
 
         return state | {"averages": averages(after, state["averages"])}
 
     averaged = jax.tree.leaves(abstract[1])
     return make_task(init, call, shape, kind, loss, metrics, statistics if averaged else None)
+
+
+def _called(module: nnx.Module, x: jax.Array, key: Key, *, train: bool) -> Any:
+    """Call a module with its mode if it asks for it, and with random streams if it cannot do without."""
+    offered = flags(train) | {"rngs": nnx.Rngs(jax.random.key(0) if key is None else key)}
+    parameters = inspect.signature(module).parameters.values()
+    needed = [each.name for each in parameters if each.name != "rngs" or each.default is each.empty]
+    return module(x, **{name: offered[name] for name in needed if name in offered})
 
 
 def _split(module: nnx.Module) -> tuple[Any, ...]:

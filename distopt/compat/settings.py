@@ -16,6 +16,7 @@ TOP: dict[str, Any] = {
     "matmul_precision": None,
     "steps": None,
     "tokens": None,
+    "init_from": None,
     "teacher": None,
     "distillation": {"temperature": 4, "share": 0.5},
     "fragments": {"count": 1, "pattern": "sequential", "blend": 0.0, "overlap": 0},

@@ -19,9 +19,9 @@ IRRELEVANT |= {"trust_code"}
 ADJUSTABLE = {"launcher.on_worker_loss", "launcher.address"}
 DISTILLATION = {"distillation.temperature", "distillation.share"}
 #: settings that name files: their content counts, not their path; a folder counts by the files in it
-FILES = {"dataset.file", "dataset.validation_file", "launcher.trace", "cluster.step.trace", "teacher"}
+FILES = {"dataset.file", "dataset.validation_file", "launcher.trace", "cluster.step.trace", "teacher", "init_from"}
 #: the file that counts where a setting names the folder of a run
-WITHIN = {"teacher": "model.npz"}
+WITHIN = {"teacher": "model.npz", "init_from": "model.npz"}
 #: settings that are as good as absent, so that runs of earlier versions, which lack them, are the same
 ABSENT = (
     ("topology.name", "none"),
@@ -48,6 +48,7 @@ ABSENT = (
     ("stop.hold", None),
     ("stop.deadline", None),
     ("held_out", None),
+    ("init_from", None),
     ("matmul_precision", None),
     ("local.eps_in_sqrt", True),
     ("optimizer.server.bias_correction", "none"),
@@ -56,7 +57,7 @@ ABSENT = (
 COSTLY = {"launcher", "model", "dataset", "workers", "batch_size", "epochs", "steps", "tokens", "evaluate", "stop"}
 COSTLY |= {"optimizer.window", "topology"}
 #: settings that compiled programs do not have in them, besides numbers that they take as arguments
-APART = {"seed", "seeds", "epochs", "steps", "tokens", "optimizer.window", "held_out"}
+APART = {"seed", "seeds", "epochs", "steps", "tokens", "optimizer.window", "held_out", "init_from"}
 APART |= {"cluster", "evaluate", "stop", "output", "name", "checkpoint"}
 
 
@@ -142,6 +143,7 @@ def _content(key: str, path: str | None) -> str | None:
     if path is None:
         return None
     try:
-        return digest.of_file(Path(path) / WITHIN[key] if key in WITHIN else path)
+        within = Path(path).expanduser() / WITHIN.get(key, "")
+        return digest.of_file(within if within.exists() else path)
     except (OSError, RuntimeError, ValueError):
         return path

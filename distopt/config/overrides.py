@@ -19,6 +19,7 @@ from omegaconf.errors import OmegaConfBaseException
 
 from distopt.choices import described, descriptions, resolve, suggest
 from distopt.compat.settings import completed
+from distopt.config import model_files
 from distopt.errors import ConfigError, listed
 from distopt.files import formats
 from distopt.files.untrusted import BROKEN, read_mapping, reason, regular
@@ -83,7 +84,7 @@ def canonical(overrides: Sequence[str], folder: str | None = None) -> list[str]:
         offered = choices(group, folder)
         return f"{key}={','.join(dict.fromkeys(resolve(group, name, offered) for name in value.split(',')))}"
 
-    return [spelled(override) for override in overrides]
+    return [spelled(override) for override in model_files.plain(overrides)]
 
 
 def check_single(overrides: Sequence[str]) -> None:
@@ -104,11 +105,16 @@ def compose_unchecked(overrides: Sequence[str], folder: str | None = None, name:
     parsed = parse(overrides)
     chosen = tuple(word for word, override in zip(overrides, parsed, strict=True) if chooses(override))
     config = pickle.loads(pickle.dumps(base(chosen, folder, name)[1]))  # four times as fast as copy.deepcopy
+    for override in filter(_names_code, parsed):
+        config.model = model_files.settings(override.value())
     for override in parsed:
-        if not chooses(override):
+        if not (chooses(override) or _names_code(override)):
             value = override.value()
+            own = override.key_or_group.startswith("model.") and any(map(_names_code, parsed))
             try:  # names in a mapping are checked with all others, and some belong to the user
-                OmegaConf.update(config, override.key_or_group, value, merge=True, force_add=isinstance(value, dict))
+                OmegaConf.update(
+                    config, override.key_or_group, value, merge=True, force_add=own or isinstance(value, dict)
+                )
             except OmegaConfBaseException as error:
                 words = str(error).splitlines()[0]
                 raise ConfigError(f"{override.input_line} with {' '.join(chosen) or name}: {words}") from None
@@ -191,8 +197,14 @@ def _taken(group: Any) -> Any:
 def chooses(override: "Override") -> bool:
     """Return whether an override selects files, or does more than set the value of an existing key."""
     key = override.key_or_group
+    if _names_code(override):
+        return False
     plain = not (override.is_add() or override.is_force_add() or override.is_delete()) and override.package is None
     return not plain or key in GROUPS or key.startswith("hydra") or "/" in key
+
+
+def _names_code(override: "Override") -> bool:
+    return override.key_or_group == "model" and model_files.names_code(override.value())
 
 
 def _told(error: BaseException) -> str:
@@ -253,6 +265,7 @@ def check_overrides(overrides: Sequence[str], folder: str | None = None) -> None
         group, key = override.key_or_group, override.get_key_element()  # `compression@optimizer.encoder` has a place
         if group in GROUPS:
             named = [shown(value) for value in itertools.islice(_chosen(override, offered[group]), MOST_CHOICES)]
+            named = [name for name in named if not (group == "model" and model_files.asked([f"model={name}"]))]
             there_are = {*offered[group], *(["null"] if group == "experiment" else [])}
             for each in (name for name in named if name not in there_are):
                 meant = [f"{other}={each}" for other, names in offered.items() if each in names]  # such as local=adam
@@ -267,7 +280,7 @@ def check_overrides(overrides: Sequence[str], folder: str | None = None) -> None
         key = override.key_or_group
         if key in GROUPS or key.startswith("hydra") or override.is_add() or override.is_delete():
             continue
-        if not exists(there, key):
+        if not (exists(there, key) or (key.startswith("model.") and model_files.asked(overrides))):
             parent, _, last = key.rpartition(".")
             name = last if exists(there, parent) else key.partition(".")[0]
             if parent and exists(there, parent) and not _siblings(there, parent):

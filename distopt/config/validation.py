@@ -59,6 +59,7 @@ CHECKS: Mapping[str, Check] = {
     "trackers_output": or_null(FOLDER),
     "resume": or_null(PATH._replace(words="the folder of a run")),
     "trust_code": FLAG,
+    "init_from": or_null(PATH._replace(words="the folder of a run, or a safetensors file")),
     "teacher": or_null(PATH._replace(words="the folder of a run")),
     "distillation.temperature": POSITIVE,
     "distillation.share": SHARE,

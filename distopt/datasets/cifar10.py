@@ -33,7 +33,7 @@ def load(settings: Mapping[str, Any]) -> Dataset:
     train_x = np.concatenate([x for x, _ in batches[:-1]])
     train_y = np.concatenate([y for _, y in batches[:-1]])
     x, y = batches[-1]
-    data = classified(settings["name"], (pixels(train_x), train_y), (pixels(x), y), CLASSES)
+    data = classified(settings["name"], (pixels(train_x), train_y), (pixels(x), y), CLASSES).encoded(brightest=255)
     return data._replace(content=digest.of_arrays([train_x, train_y, x, y]))
 
 

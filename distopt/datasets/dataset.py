@@ -4,6 +4,7 @@ from typing import Any, NamedTuple
 
 import numpy as np
 
+from distopt.datasets.encoding import Encoding
 from distopt.datasets.mapped import select
 from distopt.records import Kind
 
@@ -38,6 +39,11 @@ class Dataset(NamedTuple):
     content: str | None = None  # a hash of the samples, if no setting names a file that has them
     relative: bool = False  # whether scales or codes of classes depend on these samples, as in a user's own file
     teacher: Any = None  # who will say something of each sample, see `distopt.training.teacher`
+    encoding: Encoding = Encoding()  # how the source became these samples
+
+    def encoded(self, **parts: Any) -> "Dataset":
+        """Return the data set with more parts of its encoding."""
+        return self._replace(encoding=self.encoding._replace(**{k: np.asarray(v) for k, v in parts.items()}))
 
     @property
     def size(self) -> int:

@@ -26,7 +26,7 @@ def load(settings: Mapping[str, Any]) -> Dataset:
     train, validation = stratified(y, fraction)
     if not len(validation):
         raise DataError(f"dataset.validation_fraction={fraction:g}: leaves none of {len(y):,} samples to validate on")
-    return classified("digits", (x[train], y[train]), (x[validation], y[validation]), 10)
+    return classified("digits", (x[train], y[train]), (x[validation], y[validation]), 10).encoded(brightest=16)
 
 
 def _read() -> tuple[np.ndarray, np.ndarray]:

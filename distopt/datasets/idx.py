@@ -37,7 +37,7 @@ def load(settings: Mapping[str, Any]) -> Dataset:
     """
     train_images, train_labels, images, labels = sources.obtain(settings, partial(pick, settings["name"]))
     (train_x, train_y), (x, y) = _read_pair(train_images, train_labels), _read_pair(images, labels)
-    data = classified(settings["name"], (pixels(train_x), train_y), (pixels(x), y), CLASSES)
+    data = classified(settings["name"], (pixels(train_x), train_y), (pixels(x), y), CLASSES).encoded(brightest=255)
     return data._replace(content=digest.of_arrays([train_x, train_y, x, y]))
 
 

@@ -76,7 +76,12 @@ def _classified(settings: Mapping[str, Any], parts: Sequence[Part], shape: tuple
     warnings = tuple(_warnings(settings, names, *counts))
     found = Dataset(settings["name"], train, validation, shape, len(names), keys=train[1])
     named = names.tolist() != [*range(len(names))]
-    return found._replace(told=(told,), warnings=warnings, relative=named), kept
+    return found._replace(told=(told,), warnings=warnings, relative=named).encoded(classes=_plain(names)), kept
+
+
+def _plain(names: np.ndarray) -> np.ndarray:
+    """Return class names as integers if they are floats, which are whole, and small enough."""
+    return names.astype(np.int64) if names.dtype.kind == "f" and np.abs(names).max() < 2**63 else names
 
 
 def _labels(
@@ -112,7 +117,7 @@ def _labels(
             warnings.append(f"{where}: the same in all samples to {what}: {listed(map(_word, named[same]), NAMED)}")
     keys = _together(train[1])
     found = Dataset(settings["name"], train, validation, shape, count, "labels", keys)
-    return found._replace(told=(told,), warnings=tuple(warnings)), kept
+    return found._replace(told=(told,), warnings=tuple(warnings)).encoded(classes=named.tolist()), kept
 
 
 def _together(y: np.ndarray) -> np.ndarray:
@@ -171,7 +176,8 @@ def _numbers(settings: Mapping[str, Any], parts: Sequence[Part], shape: tuple[in
     scaled = f"numbers of mean {mean:.6g} and standard deviation {spread:.6g}, scaled to 0 and 1"
     told = f"{_label(settings)}: {scaled}; {told}"
     parts = (train_x, train_y), (validation_x, validation_y)
-    return Dataset(settings["name"], *parts, shape, 1, kind="numbers", told=(told,), relative=True), kept
+    found = Dataset(settings["name"], *parts, shape, 1, kind="numbers", told=(told,), relative=True)
+    return found.encoded(target=[mean, spread]), kept
 
 
 def _codes(settings: Mapping[str, Any], key: np.ndarray, samples: int) -> np.ndarray:

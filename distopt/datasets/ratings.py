@@ -1,6 +1,6 @@
 """The user's own ratings: a table with a user, an item and a number in each row."""
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -17,6 +17,7 @@ from distopt.records import Kind
 if TYPE_CHECKING:
     import pandas as pd
 
+LONGEST = 100  # characters up to which all identifiers get the memory of the longest one
 Pairs = tuple[np.ndarray, ...]  # users, items and perhaps ratings, of one shape
 
 
@@ -78,7 +79,15 @@ def load(settings: Mapping[str, Any]) -> Dataset:
         f"{len(train[0]):,} ratings to train on, {len(validation[0]):,} to validate on, {how}",
     )
     kind: Kind = "ranking" if ranking else "ratings"
-    return Dataset(settings["name"], parts[0], parts[1], shape, 1, kind, parts[0][0], told, warnings)
+    data = Dataset(settings["name"], parts[0], parts[1], shape, 1, kind, parts[0][0], told, warnings)
+    data = data.encoded(users=identifiers(users), items=identifiers(items))
+    return data if ranking else data.encoded(target=[mean, 1.0])
+
+
+def identifiers(values: Iterable[Any]) -> np.ndarray:
+    """Return users or items as text; 7 and 7.0 are the same one. Long texts make objects, which no run stores."""
+    texts = [str(int(value) if isinstance(value, float) and value.is_integer() else value) for value in values]
+    return np.array(texts, str if max(map(len, texts), default=0) <= LONGEST else object)
 
 
 def _centred(train: Pairs, validation: Pairs, column: str) -> tuple[list[Pairs], float]:

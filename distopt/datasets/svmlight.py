@@ -41,7 +41,7 @@ def load(settings: Mapping[str, Any]) -> Dataset:
     names: Sequence[str] = ()
     if settings.get("kind") == "labels":
         names, labels = _indicators(labels)
-    train, *others = [(_padded(matrix, longest, size), y) for matrix, y in zip(matrices, labels, strict=True)]
+    train, *others = [(padded(matrix, longest, size), y) for matrix, y in zip(matrices, labels, strict=True)]
     dataset = assemble(settings, train, others[0] if others else None, (size,), names)
     middle = int(np.median(np.concatenate(counts)))
     lengths = f"half of them have at most {middle:,} values, the longest has {longest:,}"
@@ -131,7 +131,7 @@ def _check(matrix: Any, settings: Mapping[str, Any], key: str) -> None:
         raise DataError(f"dataset.features={size}: {settings[key]} has {most} features")
 
 
-def _padded(matrix: Any, longest: int, size: int) -> tuple[np.ndarray, np.ndarray]:
+def padded(matrix: Any, longest: int, size: int) -> tuple[np.ndarray, np.ndarray]:
     """Return the index and value of each entry, rows padded to one length with the index `size` and the value 0."""
     index = np.full((matrix.shape[0], longest), size, np.int32)
     value = np.zeros(index.shape, np.float32)

@@ -42,6 +42,7 @@ def load(settings: Mapping[str, Any]) -> Dataset:
         told += validation.told
     part = None if validation is None else (validation.x, validation.y)
     dataset = assemble(settings, (train.x, train.y), part, names=label_columns(settings), key=train.key)
+    dataset = dataset.encoded(columns=train.columns)
     if settings.get("standardize", True):
         dataset = _standardized(dataset)
     return dataset._replace(told=(*told, *dataset.told), warnings=(*warnings, *dataset.warnings))
@@ -246,4 +247,4 @@ def _standardized(dataset: Dataset) -> Dataset:
     constant = least == most  # rounding may leave a spread of 1e-15
     mean[constant], spread[constant] = least[constant], np.inf  # also where others are not: nothing was learnt of it
     train, validation = ((scaled(x, mean, spread), y) for x, y in (dataset.train, dataset.validation))
-    return dataset._replace(train=train, validation=validation, relative=True)
+    return dataset._replace(train=train, validation=validation, relative=True).encoded(mean=mean, std=spread)

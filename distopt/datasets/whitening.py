@@ -41,8 +41,9 @@ def whitened(data: Dataset, epsilon: float) -> Dataset:
     if (features := int(np.prod(data.shape))) > MOST:
         raise DataError(f"dataset.whiten={epsilon:g}: {features:,} features are more than {MOST:,}; set it to null")
     mean, matrix = _matrix(x, epsilon)
-    train, validation = (_apply(part, mean, matrix) for part in (x, validation))
-    return data._replace(train=(train, *rest), validation=(validation, *others), relative=True)
+    train, validation = (whiten(part, mean, matrix) for part in (x, validation))
+    data = data._replace(train=(train, *rest), validation=(validation, *others), relative=True)
+    return data.encoded(whitening_mean=mean, whitening=matrix)
 
 
 def _flat(x: np.ndarray) -> np.ndarray:
@@ -81,7 +82,7 @@ def _matrix(x: np.ndarray, epsilon: float) -> tuple[np.ndarray, np.ndarray]:
     return mean, matrix
 
 
-def _apply(x: np.ndarray, mean: np.ndarray, matrix: np.ndarray) -> np.ndarray:
+def whiten(x: np.ndarray, mean: np.ndarray, matrix: np.ndarray) -> np.ndarray:
     """Return x', float32 of the shape of x."""
     parts = [((_flat(some) - mean) @ matrix).astype(np.float32) for _, some in chunks(x)]
     return np.concatenate(parts).reshape(x.shape) if parts else x

@@ -3,7 +3,8 @@
 `distopt.models.NAME` has a factory of the same name (the analytic functions are in `analytic`). Factories of trainable
 models take the shape of one example and the number of classes, then their settings; analytic functions take only their
 settings. A factory with a parameter `kind` is told the kind of the data, one with `sparse` whether features are sparse.
-Models of other packages are trainable, and named `module:factory` or by an entry point in `distopt.models`.
+Models of other packages are trainable, and named `module:factory`, `file.py:factory` or by an entry point in
+`distopt.models`; see `foreign` for modules of Flax and Equinox.
 """
 
 import importlib
@@ -15,6 +16,7 @@ from distopt import compat, plugins
 from distopt.compat.models import as_task
 from distopt.errors import ConfigError, listed
 from distopt.files.untrusted import reason
+from distopt.models import foreign
 from distopt.records import ANALYTIC, Kind
 from distopt.tasks import Task, labels, precision, tokens
 
@@ -86,6 +88,8 @@ def build(
             fitting = listed(other for other, takes in TRAINABLE.items() if kind in takes)
             taken = " or ".join(f"{WORDS[each]} ({EXAMPLES[each]})" for each in TRAINABLE[name])
             raise ConfigError(f"model={name} takes {taken}; the data set has {WORDS[kind]}, for model={fitting}")
+        if elsewhere and not foreign.is_factory(make):
+            make = _of_module(make)
         if sparse and not _takes(make, "sparse"):
             fitting = listed(
                 other for other, takes in TRAINABLE.items() if kind in takes and _takes(_trainable(other), "sparse")
@@ -97,7 +101,10 @@ def build(
         raise ConfigError(f"model.name={name}: no such model; choose from {', '.join([*TRAINABLE, *ANALYTIC])}")
     try:
         inspect.signature(make).bind(**arguments)
-        task = as_task(make(**arguments))
+        task = make(**arguments)
+        if shape and classes and foreign.framework(type(task)):
+            task = foreign.task_of(task, {}, shape, classes, kind)
+        task = as_task(task)
     except (TypeError, ValueError) as error:
         raise ConfigError(f"model={name}: {error}") from None
     except Exception as error:  # code of others may fail in any way
@@ -112,6 +119,11 @@ def build(
     if settings.get("precision", "float32") != "float32":
         task = _mixed(task, settings, kind)
     return tokens.told(task, classes) if kind == "tokens" and classes else task
+
+
+def _of_module(make: Any) -> Callable[..., Any]:
+    """Return a factory of a module, its class, or a function with other arguments than those of a factory."""
+    return lambda *, shape, classes, kind, **settings: foreign.task_of(make, settings, shape, classes, kind)
 
 
 def _mixed(task: Task, settings: Mapping[str, Any], kind: Kind) -> Task:

@@ -46,7 +46,7 @@ class Job(NamedTuple):
     code: str
     output: str  # of the sweep, also where the configuration is that of a run to go on with
     folder: Path | None = None  # of a run with a name, which must be there: others may learn from it
-    teacher: Path | None = None  # the folder of another run, which must have ended before this one begins
+    after: tuple[Path, ...] = ()  # folders of other runs, which must have ended before this one begins
 
     @classmethod
     def of(cls, label: str, config: DictConfig) -> "Job":
@@ -55,9 +55,9 @@ class Job(NamedTuple):
         family = configuration.fingerprint(changed(plain, {"seed": None, **dict.fromkeys(numbers(plain))}))
         marks = configuration.fingerprint(plain), family, configuration.programs(plain), configuration.workload(plain)
         folder = Path(plain["output"]).absolute() / plain["name"] if plain["name"] else None
-        teacher = Path(configuration.located(plain)["teacher"]) if plain["teacher"] else None
+        after = tuple(Path(configuration.located(plain)[key]) for key in ("teacher", "init_from") if plain[key])
         code = provenance.code_of(plain)
-        return cls(label, config, *marks, code, str(plain["output"]), folder, teacher)
+        return cls(label, config, *marks, code, str(plain["output"]), folder, after)
 
     def history(self) -> History:
         """Return what there is of the run by now."""

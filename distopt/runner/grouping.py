@@ -9,12 +9,12 @@ MANY = 8  # runs that are worth programs of their own if they train together
 
 
 def in_turn(jobs: Mapping[int, Job]) -> list[list[int]]:
-    """Return the numbers of the runs in turns: a run comes later than the one that makes its teacher."""
+    """Return the numbers of the runs in turns: a run comes later than the one that makes its teacher or weights."""
     turns: list[list[int]] = []
     left = dict(jobs)
     while left:
         unmade = {job.folder for job in left.values()} - {None}
-        ready = [i for i, job in left.items() if job.teacher not in unmade]
+        ready = [i for i, job in left.items() if unmade.isdisjoint(job.after)]
         turns.append(ready or [*left])  # runs that teach each other find no teacher, and say so
         left = {i: job for i, job in left.items() if i not in turns[-1]}
     return turns

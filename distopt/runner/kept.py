@@ -1,25 +1,30 @@
 """What is kept of one run: its folder, what `run.json` says, and the trackers that follow it."""
 
 from collections.abc import Mapping
-from contextlib import ExitStack
+from contextlib import ExitStack, suppress
 from typing import TYPE_CHECKING, Any
 
 import jax
+import numpy as np
 from rich.console import Console
 
 from distopt import config as configuration
+from distopt.datasets import encoding
 from distopt.errors import unwritten
-from distopt.files.atomic import write_atomically
+from distopt.files.atomic import replacing, write_atomically
 from distopt.files.lock import Lock
 from distopt.records import SHOWN, News, Outcome
 from distopt.robust import attackers
 from distopt.runner.resume import Cut
+from distopt.runs import trust
 from distopt.runs.provenance import code_of, peak_memory, provenance
 from distopt.runs.recorder import Recorder, make_folder
 from distopt.trackers import Tracking
 from distopt.training.experiment import Experiment
 from distopt.training.flops import step_flops
 from distopt.training.optimum import Known
+from distopt.training.saving import with_state
+from distopt.training.worker_programs import beginning
 from distopt.trees import unnamed
 
 if TYPE_CHECKING:
@@ -57,6 +62,11 @@ class Records:
         self._recorder = Recorder(folder, self._info, lock, cut and cut.start)
         if cut:
             self._undo(cut.reason, **cut.change)
+        if (data := self._experiment.dataset) and data.encoding.storable:
+            with replacing(folder / encoding.FILE) as file:
+                np.savez(file, allow_pickle=False, **data.encoding.arrays)
+        if self._experiment.sources:
+            trust.keep_code(folder, config, self._experiment.sources)
 
     def _undo(self, reason: str | None, **notes: Any) -> None:
         lost = self._recorder.undo(reason, **notes)
@@ -78,7 +88,10 @@ class Records:
         """Close everything and return the results."""
         details = {**outcome.details, "peak_memory_bytes": peak_memory()}
         rules = self._experiment.optimizer
-        told = outcome._replace(details=details)
+        told = outcome._replace(details=details | {"saves_state": False})
+        with suppress(MemoryError, RuntimeError):  # the parameters are kept, and loading them recomputes the state
+            center = outcome.center and with_state(self._experiment, outcome.center)
+            told = outcome._replace(center=center, details=details | {"saves_state": True})
         finished = self._recorder.finish(
             told,
             seconds,
@@ -96,7 +109,7 @@ class Records:
         task, result = experiment.model, experiment.optimizer.result
         if task.show is None or outcome.center is None or (result and result.members):
             return
-        params, state = jax.jit(task.init)(jax.random.key(experiment.seed))
+        params, state, _ = beginning(experiment)
         text = task.show(unnamed(outcome.center, params), state, jax.random.key(experiment.seed))
         if text is None:
             return

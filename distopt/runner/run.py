@@ -9,7 +9,7 @@ from omegaconf import DictConfig, OmegaConf
 from rich.console import Console
 
 from distopt import config as configuration
-from distopt import garbage
+from distopt import garbage, plugins
 from distopt.errors import ConfigError, DistoptError, out_of_memory, unwritten
 from distopt.launchers import launcher as launcher_of
 from distopt.records import Outcome, Watch
@@ -100,7 +100,7 @@ def _prepare(
     first = building.build(plain[0])
     for cut in filter(None, cuts):
         cut.check(first.dataset)
-    built = [first, *(building.build(each, first.dataset) for each in plain[1:])]
+    built = [first, *(building.build(each, first.dataset, first.weights) for each in plain[1:])]
     built = [each._replace(start=cut and cut.start) for each, cut in zip(built, cuts, strict=True)]
     launcher, found = launcher_of(plain[0]), check(built)
     records = [
@@ -200,7 +200,7 @@ def _drive(
 def title(built: Sequence[Experiment]) -> str:
     """Return a line that describes runs which differ only in seed and numbers."""
     experiment, config = built[0], built[0].config
-    what = [config[group]["name"] for group in ("dataset", "model") if config[group]["name"] != "none"]
+    what = [plugins.short(config[group]["name"]) for group in ("dataset", "model") if config[group]["name"] != "none"]
     how = [config[group]["name"] for group in ("optimizer", "compression") if config[group]["name"] != "none"]
     seeds = ", ".join(map(str, dict.fromkeys(each.seed for each in built)))
     words = [

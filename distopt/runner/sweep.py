@@ -88,7 +88,7 @@ class Sweep:
         for numbers in in_turn(jobs):
             if not self._interrupted:
                 # What a teacher says decides a run's numbers: its fingerprint is known once the teacher is there.
-                turn = {i: Job.of(jobs[i].label, jobs[i].config) if jobs[i].teacher else jobs[i] for i in numbers}
+                turn = {i: Job.of(jobs[i].label, jobs[i].config) if jobs[i].after else jobs[i] for i in numbers}
                 for i, end in self._carry_out(turn).items():
                     ends[i] = end
         return [end or End(label, NOT_STARTED) for end, (label, _) in zip(ends, configs, strict=True)]

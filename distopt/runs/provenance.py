@@ -25,6 +25,7 @@ PACKAGES = ("distopt", "jax", "jaxlib", "flax", "optax", "equinox", "numpy", "ra
 NUMERICAL = ("distopt", "jax", "jaxlib", "flax", "optax", "numpy")  # a new version may change the last bits
 #: parts of the package that start runs, watch them or read their results, and compute nothing that is recorded
 READERS = {"commands", "conf", "config", "metrics", "report", "runner", "study", "testing", "trackers", "tuning"}
+READERS |= {"trained"}
 READERS |= {"__main__.py", "choices.py", "cli.py", "provenance.py", "results.py"}
 MOST = 1000  # sources of another package that are read
 
@@ -63,6 +64,8 @@ def code(optimizer: str, model: str, *data: str) -> str:
     from distopt.optimizers import factory
 
     made = [factory(optimizer), plugins.find("models", model)]
+    if bundle := plugins.bundle_of(model):  # its sources count, not its objects, which need not be hashable
+        made[1] = b"".join(bundle.files.values())
     made += [plugins.find("datasets", name, "dataset.factory") for name in data]
     made += [sys.modules.get(name.partition(":")[0]) for name in (optimizer, model, *data) if ":" in name]
     return _code(*filter(None, made))
@@ -78,6 +81,8 @@ def _code(*made: Any) -> str:
 
 def _cell(made: Any) -> str:
     """Return the source of a factory that is in no file but a notebook's cell, where Python knows it."""
+    if isinstance(made, bytes):
+        return made.hex()
     try:
         return "" if getattr(inspect.getmodule(made), "__file__", None) else inspect.getsource(made)
     except (OSError, TypeError):

@@ -17,6 +17,7 @@ import numpy as np
 import pyarrow.parquet as pq
 import yaml
 
+from distopt import plugins
 from distopt.errors import ResultsError, listed, unwritten
 from distopt.files import formats
 from distopt.files.atomic import replacing, write_atomically
@@ -85,7 +86,7 @@ def _name(config: Mapping[str, Any], fingerprint: str) -> str:
     """Return a name that tells when a run began and what it runs."""
     words = [
         time.strftime("%Y%m%d-%H%M%S"),
-        *(config[group]["name"] for group in ("optimizer", "model", "dataset")),
+        *(plugins.short(config[group]["name"]) for group in ("optimizer", "model", "dataset")),
         f"n{config['workers']}",
         f"s{config['seed']}",
         named_after(fingerprint),

@@ -15,6 +15,7 @@ from pathlib import Path
 from typing import Any
 
 from distopt.errors import ConfigError, listed
+from distopt.files import bundle, digest
 from distopt.files.untrusted import BROKEN, read_mapping, regular
 
 IMPORTED = ("optimizer", "name"), ("model", "name"), ("dataset", "factory"), ("dataset", "validation_factory")
@@ -54,6 +55,14 @@ def sign(folder: Path, config: Mapping[str, Any]) -> None:
             (folder / SIGNATURE).write_bytes(_signature(folder))
 
 
+def keep_code(folder: Path, config: Mapping[str, Any], sources: bundle.Bundle) -> None:
+    """Copy a model's sources into its run's folder. The signature covers them, if the folder has a valid one."""
+    signed = _signed(folder)
+    bundle.store(sources, folder)
+    if signed:
+        sign(folder, config)
+
+
 def _signed(folder: Path) -> bool:
     try:
         with regular(folder / SIGNATURE).open("rb") as file:
@@ -77,7 +86,11 @@ def _written_in_place(folder: Path) -> bool:
 
 
 def _signature(folder: Path) -> bytes:
-    return hmac.digest(_key_file().read_bytes(), regular(folder / "config.yaml").read_bytes(), "sha256").hex().encode()
+    signature = hmac.new(_key_file().read_bytes(), regular(folder / "config.yaml").read_bytes(), "sha256")
+    for path in sorted((folder / bundle.FOLDER).rglob("*")):
+        held = os.readlink(path) if path.is_symlink() else digest.of_file(path)
+        signature.update(os.fsencode(f"\0{path.relative_to(folder)}\0{path.is_symlink()}{held}"))
+    return signature.hexdigest().encode()
 
 
 def _key_file() -> Path:

@@ -7,7 +7,7 @@ from typing import Any
 import jax
 import optax
 
-from distopt import local, models, optimizers
+from distopt import local, models, optimizers, plugins
 from distopt.datasets import Dataset
 from distopt.errors import ConfigError
 from distopt.peering import Peering
@@ -23,14 +23,18 @@ from distopt.training.loading import loaded
 from distopt.training.scheduling import follow
 from distopt.training.trial import exchange
 from distopt.training.unsuited import unsuited
+from distopt.training.weights import Weights, initial
 
 
-def build(config: Mapping[str, Any], dataset: Dataset | str | None = "load") -> Experiment:
+def build(
+    config: Mapping[str, Any], dataset: Dataset | str | None = "load", weights: Weights | None = None
+) -> Experiment:
     """Build the experiment that a resolved configuration describes.
 
     Args:
         config: plain containers, checked by `distopt.config.validate`.
         dataset: the data, if the caller has them already; by default they are loaded.
+        weights: those that `init_from` names, if the caller has them already.
 
     Raises:
         ConfigError: names, settings, shapes or sizes that do not fit together.
@@ -38,7 +42,7 @@ def build(config: Mapping[str, Any], dataset: Dataset | str | None = "load") -> 
     """
     draft = _resolve(config, dataset)
     _check(draft)
-    return _complete(draft)
+    return _complete(draft._replace(weights=weights or initial(config, draft.model)))
 
 
 def _resolve(config: Mapping[str, Any], dataset: Dataset | str | None) -> Experiment:
@@ -60,7 +64,8 @@ def _resolve(config: Mapping[str, Any], dataset: Dataset | str | None) -> Experi
         raise ConfigError(problems)
     sizes = workers, window, config["batch_size"], config["seed"], divided[0]
     budget, peering = whole_portions(divided[1], optimizer, window), peered(config, optimizer, workers)
-    return Experiment(config, data, model, tx, optimizer, *sizes, budget, peering=peering)
+    sources = plugins.bundle_of(config["model"]["name"])
+    return Experiment(config, data, model, tx, optimizer, *sizes, budget, peering=peering, sources=sources)
 
 
 def _check(draft: Experiment) -> None:
@@ -79,7 +84,7 @@ def _complete(draft: Experiment) -> Experiment:
     if schedule is None and rules is not draft.optimizer:
         _check_replies(rules, draft)
     batch = teacher.batch_shapes(draft.dataset, draft.batch_size)
-    built = method, statistics.carry(config, with_average(config, rules), model, batch), schedule
+    built = method, statistics.carry(config, with_average(config, rules), model, batch, draft.weights), schedule
     return draft._replace(model=model, local=method, optimizer=built[1], schedule=schedule, built=built)
 
 

@@ -11,6 +11,8 @@ import optax
 from distopt import modes
 from distopt.datasets import Dataset
 from distopt.datasets.dataset import leaves
+from distopt.datasets.encoding import Encoding
+from distopt.files.bundle import Bundle
 from distopt.peering import Peering
 from distopt.records import Checkpoint, Metric
 from distopt.rules import DistributedOptimizer
@@ -54,6 +56,8 @@ class Experiment(NamedTuple):
     start: Checkpoint | None = None  # the checkpoint that a run resumes from
     peering: Peering | None = None  # how workers exchange with neighbours; None: they exchange with a server
     built: tuple[Any, ...] = ()  # local method, rules and schedule as they follow from the configuration
+    weights: Mapping[str, np.ndarray] | None = None  # that `init_from` names, in place of the initial ones
+    sources: Bundle | None = None  # of a model that is named by its file
 
     @property
     def limited(self) -> bool:
@@ -125,8 +129,10 @@ class Experiment(NamedTuple):
     @property
     def bare(self) -> "Experiment":
         """Return the experiment without its samples, for what outlives the run."""
-        data = self.dataset and self.dataset._replace(train=(), validation=(), keys=None, teacher=None)
-        return self._replace(dataset=data, shards=[], start=None)
+        data = self.dataset and self.dataset._replace(
+            train=(), validation=(), keys=None, teacher=None, encoding=Encoding()
+        )
+        return self._replace(dataset=data, shards=[], start=None, weights=None)
 
     @property
     def devices(self) -> int:

@@ -12,11 +12,12 @@ def once(make: Callable[..., Any], *arguments: Any) -> Any:
 
     An optimizer or model that was edited since, as in a notebook, is made again.
     """
-    factory = None
+    factory: Any = None
     if make is optimizers.from_config:
         factory = optimizers.factory(arguments[0]["optimizer"]["name"])
     elif make is models.build:
-        factory = plugins.find("models", arguments[0]["name"])
+        factory, sources = plugins.find("models", arguments[0]["name"]), plugins.bundle_of(arguments[0]["name"])
+        factory = tuple(sources.files.values()) if sources else factory
     settings = [json.dumps(each, sort_keys=True) if isinstance(each, Mapping) else each for each in arguments]
     key = make, factory, *settings
     if key not in _built:

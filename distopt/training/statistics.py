@@ -79,7 +79,13 @@ def running(task: Task, batch: Any) -> list[str]:
     ]
 
 
-def carry(config: Mapping[str, Any], optimizer: DistributedOptimizer, task: Task, batch: Any) -> DistributedOptimizer:
+def carry(
+    config: Mapping[str, Any],
+    optimizer: DistributedOptimizer,
+    task: Task,
+    batch: Any,
+    saved: Mapping[str, np.ndarray] | None = None,
+) -> DistributedOptimizer:
     """Return the optimizer whose commits carry running statistics, if `model.statistics` asks for them.
 
     Args:
@@ -87,6 +93,7 @@ def carry(config: Mapping[str, Any], optimizer: DistributedOptimizer, task: Task
         optimizer: its rules.
         task: what is trained.
         batch: the shapes of a batch.
+        saved: the arrays that the model starts from.
 
     Raises:
         ConfigError: the model has none, or the optimizer evaluates an ensemble and the mean is asked for.
@@ -108,6 +115,7 @@ def carry(config: Mapping[str, Any], optimizer: DistributedOptimizer, task: Task
         raise ConfigError(f"{asked}: {told}")
     init_key, _ = jax.random.split(jax.random.key(config["seed"]))  # as workers do
     found = jax.device_get(jax.jit(lambda key: pick(task.init(key)[1], names))(init_key))
+    found = {name: (saved or {}).get(f"{STATE}{name}", array) for name, array in found.items()}
     initial = tuple(Statistic(name, str(a.dtype), a.shape, a.tobytes()) for name, a in found.items())
     return carried(config, optimizer, initial)
 

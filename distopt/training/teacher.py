@@ -187,7 +187,8 @@ def _members(teacher: Teacher, data: Dataset) -> dict[str, np.ndarray]:
     kept = statistics.pick(state, _statistics(teacher, task, data))
     trained = dict(zip(paths(params), (leaf.shape for leaf in jax.tree.leaves(params)), strict=True))
     besides = {f"{statistics.STATE}{key}": leaf.shape for key, leaf in kept.items()}
-    like, found = trained | besides, {key: array.shape for key, array in teacher.arrays.items()}
+    used = {key: a for key, a in teacher.arrays.items() if key in besides or not key.startswith(statistics.STATE)}
+    like, found = trained | besides, {key: array.shape for key, array in used.items()}
     leading = {_leading(part, found) for part in (trained, besides) if part} - {()}
     if found.keys() != like.keys() or None in leading or len(leading) > 1:
         key = next((key for key in like if found.get(key) != like[key]), "another array")
@@ -196,7 +197,7 @@ def _members(teacher: Teacher, data: Dataset) -> dict[str, np.ndarray]:
             f"{found.get(key)}; give a teacher of such data"
         )
     members = next(iter(leading), None) or (1,)
-    arrays = {key: np.broadcast_to(array, (*members, *like[key])) for key, array in teacher.arrays.items()}
+    arrays = {key: np.broadcast_to(array, (*members, *like[key])) for key, array in used.items()}
     if strange := [key for key, array in arrays.items() if array.dtype.kind not in ("fiu" if key in besides else "f")]:
         raise ConfigError(f"teacher={teacher.folder}: array {', '.join(strange)} of model.npz does not hold numbers")
     batch = jax.tree.map(lambda array: array[:1], data.train)

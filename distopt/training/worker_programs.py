@@ -17,6 +17,7 @@ from distopt.training.experiment import Experiment
 from distopt.training.program_cache import program, quick, shared
 from distopt.training.shapes import shapes
 from distopt.training.trial import landing, trial_window
+from distopt.training.weights import applied
 from distopt.training.worker import Flight, Kept, Position, Progress, Worker
 from distopt.windows import WhenFree
 
@@ -32,8 +33,7 @@ class Replica:
     def __init__(self, experiment: Experiment, brief: bool = False) -> None:
         self.experiment = experiment
         self.worker = worker = Worker(experiment)
-        begin = shared(experiment, "begin", lambda: _beginning(experiment.model), on=experiment.model)
-        self.params, self.model_state, self.step_key = begin(jax.random.key(experiment.seed))
+        self.params, self.model_state, self.step_key = beginning(experiment)
         self.devices = Devices(experiment)
         self.step_key = self.devices.spread(self.step_key)
         pinned = self.devices.pinned
@@ -184,6 +184,13 @@ class Replica:
         """Return more columns of a flight's window: where it opened and ended, and whether the rule ended it."""
         columns = self._positions(*flight.window[:2]) if self.worker.tells else {}
         return columns if flight.ended is None else columns | {"early": flight.ended}
+
+
+def beginning(experiment: Experiment) -> tuple[Params, ModelState, jax.Array]:
+    """Return the initial parameters and model state, and the key of all steps. Saved weights enter no program."""
+    begin = shared(experiment, "begin", lambda: _beginning(experiment.model), on=experiment.model)
+    params, state, step_key = begin(jax.random.key(experiment.seed))
+    return *(applied(experiment.weights, params, state) if experiment.weights else (params, state)), step_key
 
 
 def _beginning(model: Task) -> Callable[[jax.Array], tuple[Params, ModelState, jax.Array]]:

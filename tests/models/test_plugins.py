@@ -49,10 +49,12 @@ def test_mistakes_in_the_code_of_others_are_told_in_a_line(tmp_path: Path) -> No
             models.build({"name": name}, (8, 8), 10)
 
 
-def test_a_bare_module_is_refused_with_the_way_to_a_task(tmp_path: Path) -> None:
-    (tmp_path / "bare.py").write_text("from flax.linen import Dense\nnet = lambda shape, classes: Dense(classes)\n")
-    with pytest.raises(ConfigError, match=r"model=bare:net: the factory returns .*Dense.*, no Task; .*linen_task"):
-        models.build({"name": "bare:net"}, (8, 8), 10)
+def test_a_factory_may_return_a_bare_module_but_nothing_else(tmp_path: Path) -> None:
+    source = "from flax.linen import Dense\nnet = lambda shape, classes: Dense(classes)\n"
+    (tmp_path / "bare.py").write_text(f"{source}odd = lambda shape, classes: {{}}\n")
+    assert models.build({"name": "bare:net"}, (8, 8), 10).initial[0]["kernel"].shape == (64, 10)
+    with pytest.raises(ConfigError, match=r"model=bare:odd: the factory returns .*dict.*, no Task; .*linen_task"):
+        models.build({"name": "bare:odd"}, (8, 8), 10)
 
 
 def test_settings_that_do_not_fit_are_refused() -> None:

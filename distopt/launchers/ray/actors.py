@@ -3,6 +3,7 @@
 from collections.abc import Callable, Iterable
 from typing import Any
 
+from distopt.datasets.encoding import Encoding
 from distopt.launchers.ray.control.client import Client
 from distopt.launchers.ray.control.mode import ServerSpec
 from distopt.launchers.ray.hosts import versions
@@ -26,7 +27,8 @@ class Actors:
         self._experiment = experiment
         self._layout, self._client = layout, client
         self._first: Any = None  # the first server
-        self._data = ray.put(experiment.dataset)
+        self._data = ray.put(experiment.dataset and experiment.dataset._replace(encoding=Encoding()))
+        self._weights = ray.put(experiment.weights)
         bundle = {"CPU": layout.cpus} | ({"GPU": layout.gpus} if layout.gpus else {})
         strategy = experiment.config["launcher"]["placement"]
         self._places = placement_group([bundle] * len(layout.hosted), strategy=strategy)
@@ -67,7 +69,8 @@ class Actors:
 
     def _group(self, host: type[Host], hosted: list[int], **options: Any) -> Any:
         options["devices"] = self._experiment.devices
-        given = self._client, self._experiment.config, self._data, hosted, self._first
+        given: tuple[Any, ...] = self._client, self._experiment.config, self._data, hosted, self._first
+        given += self._weights, self._experiment.sources
         return self._actor(host, WORKER, *given, **options)
 
     def _actor(

@@ -131,7 +131,7 @@ def _cluster(experiment: Experiment) -> AbstractContextManager[Any]:
         return nodes.joined(settings["address"], settings["log_to_driver"])
     data = in_memory((data.train, data.validation)) if (data := experiment.dataset) else 0
     kept = experiment.workers * tree_bytes(local_state.layout(experiment))  # travels with checkpoints and late commits
-    copies = 8
+    copies = 8 + bool(experiment.weights)
     if experiment.optimizer.above:  # the commit of each region's server may be under way, or the reply
         copies += 2 * (experiment.optimizer.synchrony.groups or 1)
     needed = int(1.5 * data) + copies * 4 * experiment.parameters + 3 * kept

@@ -14,6 +14,7 @@ import numpy as np
 
 from distopt import process
 from distopt.datasets import Dataset
+from distopt.files.bundle import Bundle, pin
 from distopt.launchers.ray.control.client import Client, Ended, PendingReply
 from distopt.launchers.ray.control.membership import Place, Start
 from distopt.launchers.ray.transport.channel import Endpoint
@@ -26,6 +27,7 @@ from distopt.training.flops import product_rate
 from distopt.training.messages import Delivery
 from distopt.training.parts import join
 from distopt.training.shapes import shapes, traffic
+from distopt.training.weights import Weights
 from distopt.training.worker import Flight, Position
 from distopt.training.worker_programs import Replica
 from distopt.trees import fetched, tree_bytes
@@ -38,10 +40,19 @@ class WorkerGroup:
     """Hosts some of an experiment's workers as threads. JAX releases the interpreter lock while it computes."""
 
     def __init__(
-        self, client: type[Client], config: Mapping[str, Any], data: Dataset | None, workers: list[int], server: Any
+        self,
+        client: type[Client],
+        config: Mapping[str, Any],
+        data: Dataset | None,
+        workers: list[int],
+        server: Any,
+        weights: Weights | None = None,
+        sources: Bundle | None = None,
     ) -> None:
         group = client.rendezvous(server, config, workers) if workers else None  # before JAX is used
-        (self._experiment,) = building.taught([building.build(config, data)])
+        if sources:
+            pin(sources)
+        (self._experiment,) = building.taught([building.build(config, data, weights)])
         self._rule = self._experiment.optimizer.worker
         self._workers = workers
         self._failed = threading.Event()

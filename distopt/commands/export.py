@@ -1,0 +1,35 @@
+"""`distopt export`: write a run's final model as a safetensors file."""
+
+import argparse
+
+HELP = "write a run's final model as safetensors, with batch-norm statistics and preprocessing"
+
+
+def add_arguments(parser: argparse.ArgumentParser) -> None:
+    """Add the arguments of `distopt export`."""
+    parser.add_argument("folder", metavar="DIR", help="the folder of a run")
+    parser.add_argument("--output", metavar="PATH", help="a file or folder; default: DIR/model.safetensors")
+    which = parser.add_mutually_exclusive_group()
+    which.add_argument("--average", action="store_true", help="the average of the center, from evaluate.average")
+    which.add_argument("--member", metavar="K", type=int, help="one member of an ensemble, from 0")
+    parser.add_argument(
+        "--trust-code", action="store_true", help="run the unpackaged code (module:attribute) that a foreign run names"
+    )
+
+
+def main(args: argparse.Namespace) -> int:
+    """Export the model and print the file."""
+    import sys
+
+    from distopt import process
+
+    process.set_up()
+    from distopt.runs import results
+    from distopt.trained.run import TrainedRun
+
+    run = TrainedRun.of(results.load(args.folder), args.trust_code)
+    written = run.export(args.output, average=args.average, member=args.member)
+    if not run.finished:
+        print(f"warning: the run is {run.status}; this is the last model that it saved", file=sys.stderr)
+    print(f"wrote {written}")
+    return 0

@@ -1,0 +1,69 @@
+"""`model=./model.py:Net`: a choice of the group `model` that is a Python file, not a YAML file."""
+
+import ast
+import json
+import os
+import re
+from collections.abc import Sequence
+from pathlib import Path
+from typing import Any
+
+from distopt.errors import ConfigError, listed
+from distopt.files.untrusted import BROKEN, reason, regular
+
+NAMED = re.compile(r"(?P<path>.+\.py)(:(?P<attribute>[\w.]*))?|[\w.]+:[\w.]+")  # or `module:attribute`
+COMMON = {"precision": "float32", "sharding": "none", "statistics": "recompute"}
+
+
+def names_code(value: Any) -> bool:
+    """Return whether a value of `model=` names code."""
+    return isinstance(value, str) and NAMED.fullmatch(value) is not None
+
+
+def asked(overrides: Sequence[str]) -> bool:
+    """Return whether overrides choose such a model, perhaps as one of several."""
+    values = [word.removeprefix("model=").split(",") for word in overrides if word.startswith("model=")]
+    return any(names_code(_unquoted(value)) for each in values for value in each)
+
+
+def _unquoted(value: str) -> str:
+    """Return a value without the quotes and escapes of Hydra's grammar."""
+    return value.strip("'\"").replace("\\", "")
+
+
+def plain(overrides: Sequence[str]) -> list[str]:
+    """Return overrides whose settings of such a model have no `+`: all are new, and its signature checks them."""
+    return [re.sub(r"^\++(?=model\.)", "", word) for word in overrides] if asked(overrides) else list(overrides)
+
+
+def for_hydra(overrides: Sequence[str]) -> list[str]:
+    """Return overrides with which Hydra itself composes such a model, for `--cfg`."""
+    if not asked(overrides):
+        return list(overrides)
+    value = [word for word in overrides if word.startswith("model=")][-1].removeprefix("model=")
+    own = [f"+model.{key}={json.dumps(each)}" for key, each in settings(_unquoted(value)).items()]
+    rest = [re.sub(r"^(?=model\.)", "++", word) for word in overrides if not word.startswith("model=")]
+    return ["~model", *own, *rest]
+
+
+def settings(value: str) -> dict[str, Any]:
+    """Return the group `model` for a value that names code. A file's only class need not be named.
+
+    Raises:
+        ConfigError: no such file, or it is not clear which of its definitions is meant.
+    """
+    match = NAMED.fullmatch(value)
+    if not match or not match["path"]:
+        return {"name": value, **COMMON}
+    path = Path(os.path.abspath(os.path.expanduser(match["path"])))
+    try:
+        tree = ast.parse(regular(path).read_bytes(), path.name)
+    except SyntaxError as error:
+        raise ConfigError(f"model={value}: line {error.lineno} of {path.name}: {error.msg}; fix it") from None
+    except BROKEN as error:
+        raise ConfigError(f"model={value}: cannot be read ({reason(error)}); give the path of a Python file") from None
+    defined = [node for node in tree.body if isinstance(node, ast.ClassDef | ast.FunctionDef)]
+    names = [node.name for node in defined if isinstance(node, ast.ClassDef)] or [node.name for node in defined]
+    if not match["attribute"] and len(names) != 1:
+        raise ConfigError(f"model={value}: it defines {listed(names) or 'nothing'}; write model={match['path']}:NAME")
+    return {"name": f"{path}:{match['attribute'] or names[0]}", **COMMON}

@@ -1,0 +1,55 @@
+"""A saved model as a safetensors file, with its settings and preprocessing as metadata."""
+
+import json
+import os
+from pathlib import Path
+
+import numpy as np
+from safetensors.numpy import save
+
+from distopt.errors import ResultsError
+from distopt.files.atomic import write_atomically
+from distopt.trained.saved import Saved
+from distopt.training.statistics import STATE
+from distopt.training.weights import of_state
+from distopt.trees import named
+
+FILE = "model.safetensors"
+
+
+def export(saved: Saved, path: str | Path | None, *, average: bool, member: int | None) -> Path:
+    """See `TrainedRun.export`."""
+    run = saved.run
+    target = Path(run.folder if path is None else path).expanduser()
+    if target.is_dir() or str(path).endswith(os.sep):
+        target /= FILE
+    if target.suffix != Path(FILE).suffix:  # nor can it then replace a run's own files
+        raise ResultsError(f"{target}: is no folder, and a file needs the suffix .safetensors")
+    if average and not saved.average:
+        raise ResultsError(f"{run.folder}: has no average of the center; train with evaluate.average=ema")
+    params = saved.average if average else saved.params
+    state = saved.state_at(params) if average and saved.state else saved.state
+    arrays = params | {f"{STATE}{name}": array for name, array in state.items()}
+    if member is not None:
+        arrays = _member(saved, member)
+    metadata = {"distopt.model": json.dumps(run.config["model"]), "distopt.run": run.folder.name}
+    if saved.encoding.storable:
+        metadata["distopt.preprocessing"] = json.dumps({name: _plain(a) for name, a in saved.encoding.arrays.items()})
+    target.parent.mkdir(parents=True, exist_ok=True)
+    write_atomically(target, save({name: np.asarray(a, order="C") for name, a in arrays.items()}, metadata))
+    return target
+
+
+def _member(saved: Saved, member: int) -> dict[str, np.ndarray]:
+    """Return the arrays of one member of an ensemble."""
+    if saved.members is None:
+        raise ResultsError(f"member={member}: {saved.run.folder} is no ensemble; leave it out")
+    if not 0 <= member < saved.members:
+        raise ResultsError(f"member={member}: {saved.run.folder} has the members 0 to {saved.members - 1}")
+    params, state = saved.values
+    return {name: np.asarray(array[member]) for name, array in (named(params) | of_state(state)).items()}
+
+
+def _plain(array: np.ndarray) -> object:
+    """Return an array for JSON, which has null for what is infinite."""
+    return (np.where(np.isfinite(array), array, np.array(None)) if array.dtype.kind == "f" else array).tolist()

@@ -1,0 +1,135 @@
+"""New samples, as users have them, preprocessed into a batch as in training. All raise DataError."""
+
+import math
+from collections.abc import Mapping
+from typing import Any
+
+import numpy as np
+import pandas as pd
+from scipy import sparse
+
+from distopt.datasets.encoding import Encoding
+from distopt.datasets.own import finite
+from distopt.datasets.ratings import identifiers
+from distopt.datasets.svmlight import padded
+from distopt.datasets.whitening import whiten
+from distopt.errors import DataError, listed
+from distopt.records import BYTES
+
+WHAT = "samples"  # how messages call the argument
+
+
+def dense(samples: Any, encoding: Encoding, shape: tuple[int, ...]) -> np.ndarray:
+    """Return features, float32 of shape (N, *shape), of an array or a table; a single sample is one row."""
+    if sparse.issparse(samples):
+        samples = samples.toarray()
+    if encoding.columns is not None and (table := _table(samples)) is not None:
+        samples = _columns(table, encoding.columns.tolist())
+    x = finite(_shaped(_numbers(samples), shape), WHAT, "a value")
+    if encoding.brightest is not None and not (x.max(initial=0) <= 1 and (x % 1).any()):  # else they are scaled
+        x = x / encoding.brightest
+    if encoding.mean is not None and encoding.std is not None:
+        x = (x - encoding.mean) / encoding.std
+    if encoding.whitening_mean is not None and encoding.whitening is not None:
+        x = whiten(x.astype(np.float32), encoding.whitening_mean, encoding.whitening)
+    return np.asarray(x, np.float32)
+
+
+def pairs(samples: Any, shape: tuple[int, ...]) -> tuple[np.ndarray, np.ndarray]:
+    """Return sparse features, (index, value), of a SciPy matrix or an array. Trailing zeros may be left out."""
+    matrix = sparse.csr_array(samples if sparse.issparse(samples) else np.atleast_2d(_numbers(samples)))
+    if matrix.ndim != 2 or matrix.shape[1] > shape[0]:
+        raise DataError(f"{WHAT}: have the shape {matrix.shape}; the model takes rows of {shape[0]:,} features")
+    index, value = padded(matrix, max(1, int(np.diff(matrix.indptr).max(initial=0))), shape[0])
+    return index, finite(value, WHAT, "a value")
+
+
+def tokens(samples: Any, context: int, vocabulary: int) -> tuple[np.ndarray, np.ndarray]:
+    """Return blocks with the last `context` tokens of each sequence, padded at the end, and where each one ends."""
+    single = isinstance(samples, str | bytes) or (len(samples) > 0 and isinstance(samples[0], int | np.integer))
+    rows = [_sequence(each, vocabulary)[-context:] for each in ([samples] if single else samples)]
+    blocks = np.zeros((len(rows), context + 1), np.int32)
+    for block, row in zip(blocks, rows, strict=True):
+        block[: len(row)] = row
+    return blocks, np.array([len(row) - 1 for row in rows], np.int64)
+
+
+def rated(samples: Any, encoding: Encoding, settings: Mapping[str, Any]) -> tuple[np.ndarray, np.ndarray]:
+    """Return the numbers of the users and items of a table, or of pairs (user, item)."""
+    names = [str(settings.get(side, side)) for side in ("user", "item")]
+    table = _table(samples)
+    both = np.atleast_2d(np.asarray(samples if table is None else _columns(table, names), object))
+    if both.ndim != 2 or both.shape[1] != 2:
+        raise DataError(f"{WHAT}: have the shape {both.shape}; give pairs (user, item), or a table with these columns")
+    return known(both[:, 0], encoding.users, "user"), known(both[:, 1], encoding.items, "item")
+
+
+def known(given: Any, names: np.ndarray | None, side: str) -> np.ndarray:
+    """Return the places of users or items among those of the run."""
+    asked = identifiers(np.asarray(given, object).ravel())
+    places = pd.Index([] if names is None else names).get_indexer(pd.Index(asked))
+    if (places < 0).any():
+        strangers = listed(dict.fromkeys(asked[places < 0].tolist()), 3)
+        raise DataError(f"{WHAT}: the run's data have no {side} {strangers}, and so no factors; leave these out")
+    return places.astype(np.int32)
+
+
+def _table(samples: Any) -> pd.DataFrame | None:
+    """Return samples as a frame if their values have names: a frame, a row of one, records, or columns by name."""
+    if isinstance(samples, pd.Series):
+        samples = samples.to_dict()
+    if isinstance(samples, Mapping) and not any(map(np.ndim, samples.values())):
+        samples = [samples]
+    records = isinstance(samples, list | tuple) and len(samples) > 0 and isinstance(samples[0], Mapping)
+    if records or isinstance(samples, Mapping):
+        try:
+            return pd.DataFrame(samples)
+        except (TypeError, ValueError) as error:
+            raise DataError(f"{WHAT}: are no table ({error}); give every column a value for each sample") from None
+    if isinstance(samples, pd.DataFrame):
+        return samples
+    return samples.to_pandas() if hasattr(samples, "to_pandas") else None
+
+
+def _columns(table: pd.DataFrame, names: list[str]) -> pd.DataFrame:
+    table = table.rename(columns=str)
+    if missing := [name for name in names if name not in table.columns]:
+        raise DataError(f"{WHAT}: lack the column {listed(missing, 5)}; they have {listed(table.columns, 5)}")
+    return table[names]
+
+
+def _numbers(samples: Any) -> np.ndarray:
+    try:
+        if isinstance(samples, pd.DataFrame):
+            return samples.to_numpy(np.float64, na_value=np.nan)
+        return np.asarray(samples, np.float64)
+    except (TypeError, ValueError) as error:
+        raise DataError(f"{WHAT}: are no array of numbers ({error}); give an array or a table") from None
+
+
+def _shaped(x: np.ndarray, shape: tuple[int, ...]) -> np.ndarray:
+    """Return samples with a leading axis. They may be flat, or have more axes of length 1, but no other order."""
+
+    def fits(own: tuple[int, ...]) -> bool:
+        return own == (math.prod(shape),) or [n for n in own if n != 1] == [n for n in shape if n != 1]
+
+    if not (fits(x.shape[1:]) or fits(x.shape)):
+        raise DataError(f"{WHAT}: have the shape {x.shape}; the model takes (samples, {', '.join(map(str, shape))})")
+    return x.reshape(-1, *shape)
+
+
+def _sequence(given: Any, vocabulary: int) -> np.ndarray:
+    if isinstance(given, str | bytes):
+        if vocabulary != BYTES:
+            raise DataError(f"{WHAT}: are text, and the model learnt from tokens; give those of its tokenizer")
+        given = np.frombuffer(given.encode() if isinstance(given, str) else given, np.uint8)
+    found = np.asarray(given)
+    if (
+        found.ndim != 1
+        or not len(found)
+        or found.dtype.kind not in "iu"
+        or found.min() < 0
+        or found.max() >= vocabulary
+    ):
+        raise DataError(f"{WHAT}: each needs at least one token, and tokens are integers from 0 to {vocabulary - 1}")
+    return found

@@ -1,0 +1,85 @@
+"""Predictions of a saved model, in the terms of the run's source: class names, units, identifiers."""
+
+from collections.abc import Callable
+from typing import Any
+
+import jax
+import jax.numpy as jnp
+import numpy as np
+from scipy import special
+
+from distopt.errors import DataError, ResultsError
+from distopt.models import WORDS
+from distopt.rules import Params
+from distopt.tasks import Batch, ModelState
+from distopt.trained import inputs
+from distopt.trained.saved import Saved
+from distopt.trees import Chunks
+
+PROBABILITIES: dict[str, Callable[[np.ndarray], np.ndarray]] = {
+    "classes": lambda logits: special.softmax(logits, axis=-1),
+    "tokens": lambda logits: special.softmax(logits, axis=-1),
+    "labels": special.expit,
+}
+
+
+class Predictor:
+    """Applies a model as evaluations do: without dropout, and an ensemble by the mean of its members."""
+
+    def __init__(self, saved: Saved) -> None:
+        if saved.shape is None or saved.kind == "quadratics":
+            raise ResultsError(f"{saved.run.folder}: minimized a function and predicts nothing; read `params`")
+        self._saved, self._shape, self._task, self._values = saved, saved.shape, saved.task, saved.values
+        if saved.members and not self._task.combine:
+            raise ResultsError(f"{saved.run.folder}: its task does not combine an ensemble's outputs; read `params`")
+        self._program = jax.jit(self._forward)
+
+    def predict(self, samples: Any) -> np.ndarray:
+        """See `TrainedRun.predict`."""
+        outputs, kind, encoding = self._outputs(samples), self._saved.kind, self._saved.encoding
+        if encoding.target is not None:
+            return encoding.target[0] + encoding.target[1] * outputs.reshape(-1).astype(np.float64)
+        if kind == "labels":
+            return outputs > 0
+        if kind == "ranking" and encoding.items is not None:
+            return encoding.items[np.argsort(-outputs, axis=1, kind="stable")]
+        best, names = outputs.argmax(axis=-1), self._saved.classes
+        return best if names is None else names[best]
+
+    def probabilities(self, samples: Any) -> np.ndarray:
+        """See `TrainedRun.predict_proba`."""
+        if (kind := self._saved.kind) not in PROBABILITIES:
+            raise DataError(f"{self._saved.run.folder}: learnt from {WORDS[kind]}, without classes; use `predict`")
+        return PROBABILITIES[kind](self._outputs(samples))
+
+    def _outputs(self, samples: Any) -> np.ndarray:
+        """Return a row of outputs for each sample."""
+        if np.ndim(samples) == 0 if isinstance(samples, np.ndarray) else samples is None:
+            raise DataError(f"samples={samples}: give an array, a table or a list")
+        if not (chunks := [*Chunks(self._batch(samples), self._task.at_once)]):
+            raise DataError("samples: there are none; give at least one")
+        return np.concatenate([np.asarray(self._program(*self._values, *chunk), np.float32) for chunk in chunks])
+
+    def _batch(self, samples: Any) -> tuple[Batch, np.ndarray | None]:
+        """Return a batch with placeholders for what is predicted, and of tokens the positions that predict."""
+        saved, encoding = self._saved, self._saved.encoding
+        if saved.kind == "tokens":
+            blocks, last = inputs.tokens(samples, self._shape[0], saved.run.info["classes"])
+            return (blocks,), last
+        if saved.kind == "ratings":
+            user, item = inputs.rated(samples, encoding, saved.run.config["dataset"])
+            return (user, item, np.zeros(len(user), np.float32)), None
+        if saved.kind == "ranking":
+            user = inputs.known(samples, encoding.users, "user")
+            return (user, np.zeros((len(user), 1), np.int32), np.zeros((len(user), 0), np.int32)), None
+        x = inputs.pairs(samples, self._shape) if saved.sparse else inputs.dense(samples, encoding, self._shape)
+        return (x, None), None
+
+    def _forward(self, params: Params, state: ModelState, batch: Batch, last: jax.Array | None) -> jax.Array:
+        def one(own: tuple[Params, ModelState]) -> Any:
+            return self._task.forward(*own, batch, None)[0]
+
+        members = self._saved.members
+        outputs = self._task.combine[0][1](jax.lax.map(one, (params, state))) if members else one((params, state))
+        first: jax.Array = jax.tree.leaves(outputs)[0]
+        return first if last is None else first[jnp.arange(len(last)), last]

@@ -1,0 +1,160 @@
+"""The model in a run's folder. What an earlier release did not store is computed again from the run's data."""
+
+from collections.abc import Mapping
+from functools import cached_property
+from typing import Any
+
+import jax
+import numpy as np
+
+from distopt import models, plugins
+from distopt.datasets import Dataset, encoding
+from distopt.datasets.encoding import Encoding
+from distopt.errors import ConfigError, DataError, ResultsError
+from distopt.files import bundle, digest
+from distopt.files.npz import read_arrays
+from distopt.files.untrusted import BROKEN, reason
+from distopt.records import Kind
+from distopt.rules import Params
+from distopt.runs import trust
+from distopt.runs.results import Run
+from distopt.tasks import ModelState, Task
+from distopt.training import statistics, weights
+from distopt.training.loading import loaded
+from distopt.training.statistics import KEPT_AVERAGE, STATE
+from distopt.trees import paths, unnamed
+
+OPT_IN = "trust_code=True, or --trust-code"
+
+
+class Saved:
+    """The final model of a run, read when it is first needed."""
+
+    def __init__(self, run: Run, trusted: bool) -> None:
+        self.run, self._trusted = run, trusted
+        if not (path := run.folder / "model.npz").is_file():
+            raise ResultsError(f"{run.folder}: has no model.npz; the run is {run.status}")
+        self._arrays = self._read(path.name)
+        self.params = {name: a for name, a in self._arrays.items() if not name.startswith((STATE, KEPT_AVERAGE))}
+        self.average = self._below(KEPT_AVERAGE)
+
+    @cached_property
+    def state(self) -> dict[str, np.ndarray]:
+        """The model state by name."""
+        return self._below(STATE) if self.run.info.get("saves_state") else self.state_at(self.params)
+
+    def state_at(self, params: Mapping[str, np.ndarray]) -> dict[str, np.ndarray]:
+        """Return the model state that an evaluation uses at some parameters; recomputing statistics loads the data."""
+        task, state = self.task, self._initial_state
+        if carried := self._below(STATE) if statistics.chosen(self.run.config) != "recompute" else {}:
+            state = statistics.put(state, carried)
+        elif state and task.refresh:
+            fresh = statistics.of_one if self.members is None else statistics.of_each
+            batches = statistics.batches(self._data, self.run.config["batch_size"])
+            state = jax.jit(fresh, static_argnums=0)(task, unnamed(params, task.initial[0]), state, batches)
+        return {name.removeprefix(STATE): np.asarray(leaf) for name, leaf in weights.of_state(state).items()}
+
+    @cached_property
+    def members(self) -> int | None:
+        """The size of an ensemble; None for a single model."""
+        return len(next(iter(self.params.values()))) if self.run.evaluated == "ensemble" else None
+
+    @cached_property
+    def encoding(self) -> Encoding:
+        """The run's preprocessing."""
+        if self.run.config["dataset"]["name"] == "none":
+            return Encoding()
+        if not (self.run.folder / encoding.FILE).is_file():
+            return self._data.encoding
+        stored = self._read(encoding.FILE)
+        return Encoding(*map(stored.get, Encoding._fields))
+
+    @cached_property
+    def classes(self) -> np.ndarray | None:
+        """The names of the classes or labels."""
+        if self.kind not in ("classes", "labels") or self.shape is None:
+            return None
+        return np.arange(self._sizes[1]) if self.encoding.classes is None else self.encoding.classes
+
+    @property
+    def shape(self) -> tuple[int, ...] | None:
+        """The shape of a sample; None without data."""
+        return self._sizes[0]
+
+    @property
+    def kind(self) -> Kind:
+        """The kind of the data."""
+        return self._sizes[2]
+
+    @property
+    def sparse(self) -> bool:
+        """Whether the model takes sparse features."""
+        return self._sizes[3]
+
+    @cached_property
+    def _sizes(self) -> tuple[Any, Any, Kind, bool]:
+        info, name = self.run.info, self.run.config["dataset"]["name"]
+        if name == "none":
+            return None, None, "classes", False
+        if info.get("shape") and info.get("kind"):
+            return tuple(info["shape"]), info["classes"], info["kind"], name == "svmlight"
+        return self._data.shape, self._data.classes, self._data.kind, self._data.sparse
+
+    @cached_property
+    def task(self) -> Task:
+        """The model; of a file, as it was when the run began."""
+        settings = self._allowed("model")
+        if file := plugins.file_of(settings["name"]):
+            copy = bundle.stored(self.run.folder, file[0])
+            settings = {**settings, "name": f"{copy or file[0]}:{file[1]}"}
+        return models.build(settings, *self._sizes)
+
+    @cached_property
+    def values(self) -> tuple[Params, ModelState]:
+        """Parameters and state as the task takes them; of an ensemble, with a leading axis of members."""
+        arrays = self.params | {f"{STATE}{name}": array for name, array in self.state.items()}
+        try:
+            arrays = weights.fitted(arrays, self.task, self.members)
+        except ValueError as error:
+            raise ResultsError(f"{self.run.folder / 'model.npz'}: {error}") from None
+        state = statistics.put(self._initial_state, {}, self.members)
+        return weights.applied(arrays, self.task.initial[0], state)
+
+    @cached_property
+    def _initial_state(self) -> ModelState:
+        key, _ = jax.random.split(jax.random.key(self.run.seed))  # as workers do
+        state = jax.jit(lambda key: self.task.init(key)[1])(key)
+        saved = self._below(STATE)  # what `init_from` brought, and training has not changed
+        shapes = dict(zip(paths(state), map(np.shape, jax.tree.leaves(state)), strict=True))
+        return statistics.put(state, {name: a for name, a in saved.items() if a.shape == shapes.get(name)})
+
+    @cached_property
+    def _data(self) -> Dataset:
+        """The run's data, if its files are unchanged."""
+        settings, needs = self._allowed("dataset"), f"{self.run.folder}: its model needs the run's data"
+        try:
+            data = loaded(self.run.config)
+        except (ConfigError, DataError) as error:
+            raise ResultsError(f"{needs}: {error}") from None
+        for key in ("file", "validation_file"):
+            then = (self.run.info.get("contents") or {}).get(f"dataset.{key}")
+            if then and then != digest.of_file(settings[key]):
+                raise ResultsError(f"{needs}, and {settings[key]} has changed; restore it, or repeat the run")
+        assert data is not None, "callers ask for data only if the run has some"
+        return data
+
+    def _allowed(self, group: str) -> Mapping[str, Any]:
+        """Return the settings of a group, if the code that they name may be run."""
+        settings: Mapping[str, Any] = self.run.config[group]
+        if not self._trusted:
+            trust.require(self.run.folder, {group: settings}, OPT_IN)
+        return settings
+
+    def _below(self, prefix: str) -> dict[str, np.ndarray]:
+        return {name.removeprefix(prefix): a for name, a in self._arrays.items() if name.startswith(prefix)}
+
+    def _read(self, name: str) -> dict[str, np.ndarray]:
+        try:
+            return read_arrays(self.run.folder / name)
+        except BROKEN as error:
+            raise ResultsError(f"{self.run.folder / name}: cannot be read ({reason(error)}); repeat the run") from None

@@ -8,6 +8,7 @@ import optax
 import pytest
 
 from distopt import optimizers
+from distopt.config import compose, validate
 from distopt.errors import ConfigError
 from distopt.optimizers.adpsgd import adpsgd
 from distopt.optimizers.choco import choco
@@ -359,9 +360,8 @@ def test_a_directed_graph_from_which_some_workers_leave_is_refused_where_rows_mu
 
 
 def test_without_a_server_nobody_refuses_commits() -> None:
-    config = configured("dpsgd", {"name": "ring"}, 4) | {"on_bad_commit": "drop"}
     with pytest.raises(ConfigError, match=r"on_bad_commit=drop optimizer=dpsgd: .*set on_bad_commit=stop"):
-        optimizers.topology_of(config, optimizers.from_config(config, optax.identity()))
+        validate(compose(["optimizer=dpsgd", "on_bad_commit=drop"]))
 
 
 @pytest.mark.parametrize(

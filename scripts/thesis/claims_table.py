@@ -59,7 +59,7 @@ def _adag_robust(cells: pd.DataFrame) -> Claim:
             ),
             _robust(worst, "adag", "the three cells"),
         ],
-        "ADAG ran only in the three cells where AGN's measured validation accuracy is lowest.",
+        "ADAG ran only in AGN's three worst cells, a selection that favours it over AGN.",
     )
 
 
@@ -71,7 +71,8 @@ def _wins(cells: pd.DataFrame) -> Claim:
         "AGN beats AEASGD in temporal efficiency in most cells",
         "Table 3.1: 34 of 49 cells, and 6 of these nine.",
         [_check("E > 1 in at least 5 of 9 cells", cells["e_workers"], lambda: (words, ahead["e_workers"] >= 5))],
-        "E is a ratio of areas under accuracy, so it stays within a few percent of 1.",
+        "E is a ratio of areas under accuracy, so it stays within a few percent of 1 unless a run is unstable. "
+        "Two cells are ties to within 0.002, and the verdict turns on them.",
     )
 
 

@@ -11,7 +11,8 @@ import pandas as pd
 
 from scripts.thesis import claims_short, claims_table, claims_toy, figures, fit, published, table
 from scripts.thesis.store import Store
-from scripts.thesis.studies import NOISE, ONSET
+from scripts.thesis.studies import NOISE, ONSET, STEPS_PER_EPOCH, WORST
+from scripts.thesis.summaries import EARLY
 from scripts.thesis.verdicts import Claim, Verdict
 
 UNTESTED = (
@@ -77,7 +78,8 @@ def page(store: Store, cells: pd.DataFrame, claims: list[Claim]) -> str:
         time_error=fit.times(model).relative_error.abs().median(),
         staleness=fit.describe(fit.histogram(model)),
         published=published,
-        hours=sum(run["wall_s"] for run in store.made) / 3600,
+        worst=WORST[0],
+        orders=_orders(store),
     )
 
 
@@ -91,6 +93,18 @@ def _noise(store: Store) -> list[dict[str, Any]]:
         if len(pair) == 2:
             both = [table.efficiency(pair["agn"], pair["aeasgd"], curve) for curve in ("workers_curve", "train_curve")]
             rows.append({"seed": seed, **pair, "e_workers": both[0], "e_center": both[1]})
+    return rows
+
+
+def _orders(store: Store) -> list[dict[str, Any]]:
+    """Return one row for each commit order with which AGN's worst cell ran, of its first updates."""
+    workers, window = WORST[0]
+    rows = []
+    for run in store.pick("table", optimizer="agn", workers=workers, window=window) + store.pick("order"):
+        accuracies = run["validation_curve"]["y"]  # evenly spaced in updates
+        updates = EARLY if run["study"] == "order" else 40 * STEPS_PER_EPOCH / window
+        near = accuracies[round(EARLY / updates * (len(accuracies) - 1))]
+        rows.append({"variant": "as run", **run, "peak": max(run["early_loss"]), "accuracy": near})
     return rows
 
 

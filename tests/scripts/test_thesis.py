@@ -39,7 +39,7 @@ def test_the_page_follows_from_the_committed_summaries():
     rows = [f"| {claim.statement} | {claim.verdict.value} |" for claim in claims]
     page = (RESULTS / "claims.md").read_text(encoding="utf-8")
     assert [row for row in rows if row not in page] == [], "run `python -m scripts.thesis --only`"
-    assert f"The {lines} runs" in page
+    assert f"There are {lines} runs" in page
 
 
 @pytest.mark.thorough

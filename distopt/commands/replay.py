@@ -91,11 +91,9 @@ def main(args: argparse.Namespace) -> int:
         if not (replayed.finished or replayed.status == recorded.status == "diverged"):
             raise ResultsError(f"{recorded.folder}: the replay ended as {replayed.status}: {replayed.info['reason']}")
         old, new = (_center(folder) for folder in (recorded.folder, replayed.folder))
-        new = {name: array for name, array in new.items() if name in old or not name.startswith(STATE)}
-        if (
-            statistics.chosen(recorded.config) == "recompute"
-        ):  # they follow from the parameters, with the driver's threads
-            old, new = ({name: a for name, a in c.items() if not name.startswith(STATE)} for c in (old, new))
+        # State that no commit carried follows from the parameters, and earlier releases did not save it.
+        carried = set() if statistics.chosen(recorded.config) == "recompute" else set(old)
+        old, new = ({k: a for k, a in c.items() if k in carried or not k.startswith(STATE)} for c in (old, new))
         shapes, replayed_shapes = ({name: array.shape for name, array in sorted(c.items())} for c in (old, new))
         if shapes != replayed_shapes:
             print(f"different: parameters {shapes} recorded, {replayed_shapes} replayed")

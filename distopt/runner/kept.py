@@ -1,7 +1,7 @@
 """What is kept of one run: its folder, what `run.json` says, and the trackers that follow it."""
 
 from collections.abc import Mapping
-from contextlib import ExitStack, suppress
+from contextlib import ExitStack
 from typing import TYPE_CHECKING, Any
 
 import jax
@@ -13,6 +13,7 @@ from distopt.datasets import encoding
 from distopt.errors import unwritten
 from distopt.files.atomic import replacing, write_atomically
 from distopt.files.lock import Lock
+from distopt.files.untrusted import reason
 from distopt.records import SHOWN, News, Outcome
 from distopt.robust import attackers
 from distopt.runner.resume import Cut
@@ -88,10 +89,12 @@ class Records:
         """Close everything and return the results."""
         details = {**outcome.details, "peak_memory_bytes": peak_memory()}
         rules = self._experiment.optimizer
-        told = outcome._replace(details=details | {"saves_state": False})
-        with suppress(MemoryError, RuntimeError):  # the parameters are kept, and loading them recomputes the state
-            center = outcome.center and with_state(self._experiment, outcome.center)
-            told = outcome._replace(center=center, details=details | {"saves_state": True})
+        try:
+            center, whole = outcome.center and with_state(self._experiment, outcome.center), True
+        except (MemoryError, RuntimeError) as error:  # the parameters must be kept all the same
+            center, whole = outcome.center, False
+            self.warn(f"model.npz lacks the model state ({reason(error)}); `distopt.load` recomputes it from the data")
+        told = outcome._replace(center=center, details=details | {"saves_state": whole})
         finished = self._recorder.finish(
             told,
             seconds,

@@ -87,6 +87,16 @@ def test_a_run_of_an_earlier_release_gets_its_statistics_from_the_data(normalize
     )
 
 
+def test_a_model_whose_state_cannot_be_computed_is_kept_with_a_warning(normalized, tmp_path, monkeypatch):
+    def full(*_):
+        raise MemoryError("no room")
+
+    monkeypatch.setattr("distopt.runner.kept.with_state", full)
+    run = trained(tmp_path, "model.norm=batch")
+    assert any("lacks the model state (no room)" in warning for warning in run.info["warnings"])
+    assert accuracy(run) == accuracy(normalized)
+
+
 def test_images_may_be_flat_scaled_or_single(normalized):
     expected = normalized.predict_proba(DIGITS.images[:3])
     for same in (DIGITS.data[:3], DIGITS.images[:3] / 16, DIGITS.images[:3, :, :, None].astype(np.uint8)):

@@ -1,12 +1,15 @@
-"""Convolutions in the form that is fast on the device: on a CPU as shifted slices and one matrix product.
+"""Convolutions in the form that is fast on the device.
 
-XLA's convolutions on a CPU are several times slower inside a loop, where local steps are, than outside of one.
+On a CPU those with a stride or few input channels are shifted slices and one matrix product. For the others see
+`distopt.training.convolutions`.
 """
 
 import flax.linen as nn
 import jax
 import jax.numpy as jnp
 from flax.typing import Initializer
+
+NARROW = 8  # input channels below which XLA's convolution leaves a CPU's vector registers mostly empty
 
 
 class Conv(nn.Module):
@@ -20,15 +23,15 @@ class Conv(nn.Module):
     stride: int = 1
     bias: bool = True
     kernel_init: Initializer = nn.initializers.lecun_normal()
-    sliced: bool | None = None  # None: on a CPU
+    sliced: bool | None = None  # None: where that is faster
 
     @nn.compact
     def __call__(self, x: jax.Array) -> jax.Array:
         """Map images (batch, height, width, channels) to (batch, ⌈height / stride⌉, ⌈width / stride⌉, features)."""
         shape = (*self.kernel, x.shape[-1], self.features)
         kernel = self.param("kernel", self.kernel_init, shape)
-        sliced = jax.default_backend() == "cpu" if self.sliced is None else self.sliced
-        if sliced:
+        awkward = self.stride > 1 or x.shape[-1] < NARROW
+        if jax.default_backend() == "cpu" and awkward if self.sliced is None else self.sliced:
             y = by_slices(x, kernel, self.stride)
         else:
             strides, layout = (self.stride, self.stride), ("NHWC", "HWIO", "NHWC")
@@ -56,7 +59,8 @@ def by_slices(x: jax.Array, kernel: jax.Array, stride: int) -> jax.Array:
         for i in range(kernel.shape[0])
         for j in range(kernel.shape[1])
     ]
-    return jnp.concatenate(shifts, axis=-1) @ kernel.reshape(-1, kernel.shape[-1])
+    rows = jnp.concatenate(shifts, axis=-1).reshape(-1, kernel[..., 0].size)  # else the gradient transposes them
+    return (rows @ kernel.reshape(-1, kernel.shape[-1])).reshape(len(x), *sizes, -1)
 
 
 def check_images(shape: tuple[int, ...]) -> None:

@@ -28,15 +28,28 @@ class Layer(nn.Module):
     @nn.compact
     def __call__(self, x: jax.Array, train: bool) -> tuple[jax.Array, None]:
         """Map the residual stream to itself."""
-        width = x.shape[-1]
+        shape, width = x.shape, x.shape[-1]
+        x = x.reshape(-1, width)  # with two leading axes, the gradient of each product transposes an activation
         inwards, outwards = (nn.initializers.normal(s) for s in (SPREAD, SPREAD / math.sqrt(2 * self.layers)))
         drop = nn.Dropout(self.dropout, deterministic=not train)
         y = nn.Dense(3 * width, use_bias=False, kernel_init=inwards)(nn.LayerNorm(use_bias=False)(x))
-        q, k, v = (part.reshape(*x.shape[:2], self.heads, -1) for part in jnp.split(y, 3, axis=-1))
-        y = jax.nn.dot_product_attention(q, k, v, is_causal=True).reshape(x.shape)
+        y = attention(y.reshape(*shape[:2], 3, self.heads, -1)).reshape(x.shape)
         x = x + drop(nn.Dense(width, use_bias=False, kernel_init=outwards)(y))
         y = nn.Dense(4 * width, use_bias=False, kernel_init=inwards)(nn.LayerNorm(use_bias=False)(x))
-        return x + drop(nn.Dense(width, use_bias=False, kernel_init=outwards)(nn.gelu(y))), None
+        return (x + drop(nn.Dense(width, use_bias=False, kernel_init=outwards)(nn.gelu(y)))).reshape(shape), None
+
+
+def attention(qkv: jax.Array) -> jax.Array:
+    """Map queries, keys and values (batch, T, 3, heads, d) to causal attention (batch, T, heads, d).
+
+    The softmax is normalized after the product with the values, which has d numbers for each position instead of T.
+    """
+    q, k, v = qkv.transpose(2, 0, 3, 1, 4)
+    scores = jnp.einsum("bhtd,bhsd->bhts", q / math.sqrt(q.shape[-1]), k, preferred_element_type=jnp.float32)
+    scores = jnp.where(jnp.tri(scores.shape[-1], dtype=bool), scores, -jnp.inf)
+    weights = jnp.exp(scores - jax.lax.stop_gradient(scores).max(axis=-1, keepdims=True))
+    y = jnp.einsum("bhts,bhsd->bhtd", weights.astype(v.dtype), v) / weights.sum(axis=-1, keepdims=True)
+    return y.astype(v.dtype).swapaxes(1, 2)
 
 
 class GPT(nn.Module):
@@ -68,8 +81,9 @@ class GPT(nn.Module):
                 length=self.layers,
             )  # fmt: skip
             h, _ = stack(*arguments, name="layers")(h, train)
-        h = nn.LayerNorm(use_bias=False)(h)
-        return embedding.attend(h) if self.tied else nn.Dense(self.vocabulary, use_bias=False, kernel_init=weights)(h)
+        h = nn.LayerNorm(use_bias=False)(h.reshape(-1, self.width))
+        logits = embedding.attend(h) if self.tied else nn.Dense(self.vocabulary, use_bias=False, kernel_init=weights)(h)
+        return logits.reshape(*x.shape, self.vocabulary)
 
 
 def gpt(

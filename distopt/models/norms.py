@@ -33,10 +33,38 @@ def norm(name: str, x: jax.Array, train: Mode, gain: Initializer = nn.initialize
     if name == "layer":
         return nn.LayerNorm(scale_init=gain)(x)
     if name == "group":
-        return nn.GroupNorm(divisor(x.shape[-1], min(GROUPS, x.shape[-1] // LEAST)), scale_init=gain)(x)
+        return GroupNorm(divisor(x.shape[-1], min(GROUPS, x.shape[-1] // LEAST)), scale_init=gain)(x)
     if name == "whitening":
         return Whitening(use_running_average=not train, scale_init=gain)(x)
     return x
+
+
+class GroupNorm(nn.Module):
+    """`flax.linen.GroupNorm` up to rounding, in the form that is fast on a CPU.
+
+    Moments are taken over the pixels first, and the result is a x + b with a and b per sample and feature. So neither
+    it nor its gradient splits the features of a large array into groups, which keeps XLA from vectorizing.
+    """
+
+    groups: int
+    scale_init: Initializer = nn.initializers.ones
+    epsilon: float = 1e-6
+
+    @nn.compact
+    def __call__(self, x: jax.Array) -> jax.Array:
+        """Map features to features, both of shape (batch, ..., features)."""
+        features = x.shape[-1]
+        rows = x.reshape(len(x), -1, features).astype(jnp.float32)
+
+        def pooled(values: jax.Array) -> jax.Array:
+            groups = values.mean(axis=1).reshape(len(x), 1, self.groups, -1)
+            return jnp.repeat(groups.mean(axis=-1), features // self.groups, axis=-1)
+
+        mean = pooled(rows)
+        variance = jnp.maximum(pooled(rows * rows) - mean * mean, 0)
+        gain = self.param("scale", self.scale_init, (features,)) * jax.lax.rsqrt(variance + self.epsilon)
+        offset = self.param("bias", nn.initializers.zeros, (features,))
+        return ((rows - mean) * gain + offset).reshape(x.shape).astype(jnp.result_type(x, offset))
 
 
 class Whitening(nn.Module):

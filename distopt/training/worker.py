@@ -18,6 +18,7 @@ from distopt.tasks import ModelState, Sums
 from distopt.tasks.accumulation import value_and_grad
 from distopt.training import statistics
 from distopt.training.batches import Batches, portion_indices
+from distopt.training.convolutions import canonical
 from distopt.training.experiment import Experiment
 from distopt.training.mislabeling import mislabeled
 from distopt.training.trial import landing
@@ -159,7 +160,7 @@ class Worker:
         indices, owner = batches.indices, batches.worker if batches.client is None else batches.client.number
         if passes and data.samples:
             indices = portion_indices(passes.portion(rule, batches.worker), length(data.samples), indices.shape)
-        differentiate = value_and_grad(self._model.holding(data.frozen), self._micro)
+        differentiate = canonical(value_and_grad(self._model.holding(data.frozen), self._micro))
         clock = self._clock(batches, rule)
 
         def more(progress: Progress) -> jax.Array:
@@ -188,6 +189,8 @@ class Worker:
         def counted(_: Any, progress: Progress) -> Progress:
             return jax.tree.map(partial(jnp.where, more(progress)), step(progress), progress)
 
+        if whole and takes == "gradients" and len(indices) == 1:  # a loop would add the one gradient to zeros
+            return step(progress)
         if whole and until is None and counts():  # only the last window of a budget is shorter than λ
             return jax.lax.fori_loop(0, len(indices), counted, progress)
         return jax.lax.while_loop(more, step, progress)

@@ -1,0 +1,84 @@
+"""Rewritten convolutions compute the same, in the one layout that is fast in a loop."""
+
+import jax
+import jax.numpy as jnp
+import numpy as np
+import pytest
+from jax.extend.core import jaxprs_in_params
+
+from distopt.training.convolutions import canonical
+
+NHWC, NCHW = ("NHWC", "HWIO", "NHWC"), ("NCHW", "OIHW", "NCHW")
+CASES = {
+    "plain": ((2, 6, 6, 3), (3, 3, 3, 32), NHWC, {}),
+    "widened": ((2, 5, 13, 3), (3, 3, 3, 5), NHWC, {}),
+    "widened without padding": ((2, 4, 9, 2), (1, 2, 2, 16), NHWC, {"padding": "VALID"}),
+    "widened and cropped": ((2, 4, 14, 2), (2, 3, 2, 8), NHWC, {"padding": ((0, 1), (-1, 2))}),
+    "channels first, strided": ((2, 3, 7, 8), (4, 3, 3, 2), NCHW, {"window_strides": (2, 3)}),
+    "smaller than its kernel": ((2, 2, 2, 3), (3, 3, 3, 4), NHWC, {}),
+    "transposed": ((2, 2, 2, 3), (4, 4, 3, 2), NHWC, {"lhs_dilation": (2, 2), "padding": ((2, 2), (2, 2))}),
+    "dilated": ((2, 9, 9, 2), (3, 3, 2, 2), NHWC, {"rhs_dilation": (2, 2)}),
+    "grouped": ((2, 4, 5, 5), (6, 2, 3, 3), NCHW, {"feature_group_count": 2}),
+    "one axis": ((2, 3, 11), (4, 3, 3), ("NCH", "OIH", "NCH"), {}),
+}
+
+
+def problem(name):
+    *shapes, layout, options = CASES[name]
+    options = {"window_strides": (1,) * (len(shapes[0]) - 2), "padding": "SAME", "dimension_numbers": layout} | options
+    rng = np.random.default_rng(0)
+    arrays = [rng.standard_normal(shape, np.float32) for shape in shapes]
+    return lambda x, kernel: jnp.sin(jax.lax.conv_general_dilated(x, kernel, **options)).sum(), arrays
+
+
+def layouts(jaxpr):
+    found = {each.params["dimension_numbers"] for each in jaxpr.eqns if each.primitive.name == "conv_general_dilated"}
+    return found.union(*(layouts(inner) for each in jaxpr.eqns for inner in jaxprs_in_params(each.params)))
+
+
+def assert_same(function, *arrays, around=lambda it: it):
+    rewritten = around(canonical(function))
+    expected, found = (jax.tree.leaves(jax.jit(each)(*arrays)) for each in (around(function), rewritten))
+    for a, b in zip(expected, found, strict=True):
+        np.testing.assert_allclose(b, a, rtol=1e-4, atol=1e-4)
+    ((images, kernels, outputs),) = layouts(jax.make_jaxpr(rewritten)(*arrays).jaxpr)
+    last = len(images) - 1
+    assert images == outputs == (0, last, *range(1, last))
+    assert kernels == (last, last - 1, *range(last - 1))
+
+
+@pytest.mark.parametrize("name", CASES)
+def test_value_and_gradients_stay(name):
+    loss, arrays = problem(name)
+    assert_same(jax.value_and_grad(loss, (0, 1)), *arrays)
+
+
+@pytest.mark.parametrize("inside", ["jit", "remat", "scan", "cond"])
+def test_nested_functions_are_rewritten_too(inside):
+    loss, arrays = problem("channels first, strided")
+    nested = {
+        "jit": jax.jit(loss),
+        "remat": jax.checkpoint(loss),
+        "scan": lambda x, k: jax.lax.scan(lambda total, each: (total + loss(each[None], k), None), 0.0, x)[0],
+        "cond": lambda x, k: jax.lax.cond(x.sum() < 1e9, loss, lambda x, k: loss(2 * x, k), x, k),
+    }[inside]
+    assert_same(jax.grad(nested, (0, 1)), *arrays)
+
+
+def test_vectorized_workers_keep_the_layout():
+    loss, (x, kernel) = problem("widened")
+    assert_same(
+        jax.grad(loss, 1), x, np.stack([kernel, -kernel, 2 * kernel]), around=lambda it: jax.vmap(it, (None, 0))
+    )
+
+
+def test_a_function_without_convolutions_is_traced_once_and_unchanged():
+    traced = []
+
+    def function(x):
+        traced.append(x)
+        return {"y": jnp.tanh(x @ x)}
+
+    found = str(jax.make_jaxpr(canonical(function))(jnp.eye(2)))
+    assert len(traced) == 1
+    assert found == str(jax.make_jaxpr(function)(jnp.eye(2)))

@@ -5,6 +5,7 @@ BIN := $(VENV)/bin
 READY := $(VENV)/.ready
 EXTRAS := $(VENV)/.extras
 LOWEST := build/lowest
+PEERS := build/peers
 # Old libraries call what their own, newer dependencies have deprecated.
 OLD_WARNINGS := -W ignore::DeprecationWarning
 
@@ -19,6 +20,12 @@ $(READY): pyproject.toml constraints.txt
 $(EXTRAS): $(READY)
 	$(BIN)/python -m pip install --quiet --constraint constraints.txt --editable '.[hf]'
 	touch $(EXTRAS)
+
+# Flower needs its own version of Ray.
+$(PEERS)/.ready:
+	$(PYTHON) -m venv $(PEERS)
+	$(PEERS)/bin/python -m pip install --quiet torch==2.13.0 'flwr[simulation]==1.42.0'
+	touch $@
 
 run: $(READY)  ## the main job: ADAG on the digits with 4 workers on real processes, at a tuned learning rate
 	$(BIN)/distopt run workers=4 local.learning_rate=0.02
@@ -60,7 +67,8 @@ docs: $(READY)  ## the documentation, into site/
 	$(BIN)/python -m sphinx -W -q -c docs . site
 	@echo site/docs/index.html
 
-bench: $(EXTRAS)  ## speed and memory, as a table and JSON, in some hours
+bench: $(EXTRAS)  ## speed and memory, also beside PyTorch and Flower if they can be installed; in some hours
+	-$(MAKE) $(PEERS)/.ready
 	$(BIN)/python -m scripts.bench --json results/performance/measured.json
 
 thesis: $(READY)  ## the thesis at full size: makes the runs that results/thesis lacks (all: 6 hours on two cores); resumable

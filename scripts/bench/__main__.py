@@ -12,13 +12,15 @@ from pathlib import Path
 
 from scripts.bench.clients import sampled_clients
 from scripts.bench.converted import converted
-from scripts.bench.exchange import exchange, memory, throughput
+from scripts.bench.exchange import exchange, throughput
 from scripts.bench.long import flat_memory, many_commits
 from scripts.bench.many import comparison, report, sweep
+from scripts.bench.memory import large_model, memory
 from scripts.bench.models import model_speed
 from scripts.bench.neighbours import all_reduce, neighbours
 from scripts.bench.network import network
 from scripts.bench.page import report_page
+from scripts.bench.peers.compare import peers
 from scripts.bench.readers import readers
 from scripts.bench.server import server_cost
 from scripts.bench.servers import servers
@@ -35,6 +37,7 @@ from scripts.bench.tools import Line, make_images
 from scripts.bench.tuning import tuning
 
 BENCHMARKS: dict[str, Callable[[Path], Iterable[Line]]] = {
+    "peers": peers,
     "throughput": throughput,
     "exchange": exchange,
     "neighbours": neighbours,
@@ -44,6 +47,7 @@ BENCHMARKS: dict[str, Callable[[Path], Iterable[Line]]] = {
     "start": start,
     "commands": commands,
     "memory": memory,
+    "large": large_model,
     "server": server_cost,
     "sim": simulated_throughput,
     "sim-orders": simulated_orders,
@@ -79,7 +83,7 @@ def main() -> int:
             for line in BENCHMARKS[name](data):
                 print(line.row, flush=True)
                 lines.append(line._asdict())
-            if args.json:
+            if args.json and lines:
                 _keep(args.json, name, lines)
     return 0
 

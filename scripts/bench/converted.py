@@ -15,8 +15,8 @@ from typing import Any
 
 import numpy as np
 import pandas as pd
-import psutil
 
+from scripts.bench.memory import peak_bytes
 from scripts.bench.tools import Line
 
 OWN = Path(__file__).with_name("torch_models.py")
@@ -48,15 +48,7 @@ def converted(data: Path) -> Iterator[Line]:
 def _lora(folder: Path) -> Iterator[Line]:
     words = "model=hf model.id=distilbert/distilgpt2 model.lora.rank=8 dataset=pydoc launcher=sim workers=8 steps=2"
     words += f" optimizer=diloco optimizer.window=1 checkpoint.every=1 output={folder} name=lora"
-    process, peak = psutil.Popen([sys.executable, "-m", "distopt", "run", *words.split()], stdout=sys.stderr), 0
-    while process.poll() is None:
-        try:
-            peak = max(peak, sum(each.memory_full_info().pss for each in (process, *process.children())))
-        except psutil.Error:  # one has just ended
-            continue
-        time.sleep(0.2)
-    if process.returncode:
-        raise SystemExit(f"distopt run {words} failed")
+    peak = peak_bytes(words.split())
     largest = max(file.stat().st_size for file in (folder / "lora" / "checkpoints").rglob("*") if file.is_file())
     yield Line("LoRA on distilgpt2, 8 simulated workers: peak memory", peak / 1e9, "GB", "<= 2", "PSS, rank 8, batch 4")
     yield Line("LoRA on distilgpt2, 8 simulated workers: checkpoint", largest / 1e6, "MB", "<= 20", "with Adam's state")

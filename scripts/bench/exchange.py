@@ -33,18 +33,10 @@ def throughput(data: Path) -> Iterator[Line]:
 
 
 def exchange(data: Path) -> Iterator[Line]:
-    """Measure an exchange of 19.2 MB over a memory copy and over the plainest actor, and one of 20 KB over a call."""
-    copies, plain = [], 0.0
-    for optimizer, most in (("downpour", 3.5), ("adag", 3.5), ("aeasgd", 5)):
-        ours, size = _exchange([*THESIS, *OFTEN, f"optimizer={optimizer}", "stop.updates=60"], data)
-        source, target = np.ones(size, np.uint8), np.ones(size, np.uint8)
-        copies.append(_median_ms(lambda source=source, target=target: np.copyto(target, source)))  # type: ignore[misc]
-        name, copy = f"ray: exchange of {size / 1e6:.1f} MB, {optimizer}", copies[-1]
-        yield Line(f"{name}, over a copy", ours / copy, "ratio", f"<= {most}", f"{ours:.1f} over {copy:.1f} ms")
-        if optimizer == "downpour":
-            plain = _call_ms(size)
-            detail = f"{ours:.1f} over {plain:.1f} ms"
-            yield Line(f"{name}, over the plainest actor", ours / plain, "ratio", "<= 0.5", detail)
+    """Measure an exchange of 19.2 MB over the plainest actor, and one of 20 KB over a call."""
+    ours, size = _exchange([*THESIS, *OFTEN, "optimizer=downpour", "stop.updates=60"], data)
+    what, plain = f"ray: exchange of {size / 1e6:.1f} MB, downpour, over the plainest actor", _call_ms(size)
+    yield Line(what, ours / plain, "ratio", "<= 0.5", f"{ours:.1f} over {plain:.1f} ms")
     small = ["dataset=digits", "model.hidden=[64]", "optimizer=downpour", *LIMITED, *OFTEN, "stop.updates=300"]
     ours, size = _exchange(small, data)
     empty = _call_ms(0)
@@ -78,22 +70,3 @@ def _call_ms(size: int) -> float:
         actor = ray.remote(Echo).options(num_cpus=0).remote()
         arrays = [np.ones(size, np.uint8)] if size else []
         return _median_ms(lambda: ray.get(actor.echo.remote(*arrays)))
-
-
-def memory(data: Path) -> Iterator[Line]:
-    """Measure what a worker and the server hold at their peaks beyond what they must, in copies of the parameters."""
-    result = run(*THESIS, "workers=2", "stop.updates=20", data=data)
-    bare = run("model.hidden=[1]", "dataset=npz", *LIMITED, "workers=2", "stop.updates=20", data=data)
-    size = 4 * result.info["parameters"]
-
-    def peaks(result: Any) -> tuple[float, float]:
-        workers = [actor["peak_memory_bytes"] for actor in result.info["actors"]]
-        return max(workers), result.info["server_memory_bytes"]
-
-    for who, most, must, large, small in zip(
-        ("worker", "server"), (2, 3), (3, 1), peaks(result), peaks(bare), strict=True
-    ):  # a worker has parameters and both moments of Adam, the server the center
-        beyond = (large - small) / size - must
-        detail = f"{(large - small) / 2**20:.0f} MiB more than with a tiny model; parameters take {size / 2**20:.0f}"
-        what = f"ray: peak memory of a {who} beyond what it must keep, thesis MLP"
-        yield Line(what, beyond, "copies", f"<= {most}", detail)

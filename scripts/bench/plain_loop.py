@@ -10,6 +10,7 @@ from distopt import config
 from distopt.datasets.dataset import whole
 from distopt.models import convolution
 from distopt.training import building
+from distopt.training.convolutions import canonical
 
 
 def measure(overrides: list[str], data: str, windows: int, *, xla: bool = False) -> float:
@@ -19,7 +20,7 @@ def measure(overrides: list[str], data: str, windows: int, *, xla: bool = False)
         overrides: model, batch size, window and local optimizer of the run to compare with.
         data: an .npz file, for `dataset=npz`.
         windows: windows to time.
-        xla: use XLA's convolutions in any case.
+        xla: use XLA's convolutions in any case, in the layouts that JAX gives them.
     """
     if xla:
         convolution.by_slices = by_xla
@@ -31,12 +32,14 @@ def measure(overrides: list[str], data: str, windows: int, *, xla: bool = False)
     samples = jax.device_put(whole(run.dataset.train))
     params, state = run.model.init(jax.random.key(0))
 
+    gradient = jax.grad(lambda params, batch: run.model.loss(params, state, batch, None)[0])
+
     @jax.jit
     def window(params: optax.Params, local: optax.OptState, indices: jax.Array) -> tuple[optax.Params, optax.OptState]:
         def step(carry: tuple, index: jax.Array) -> tuple[tuple, None]:
             params, local = carry
             batch = jax.tree.map(lambda array: array[index], samples)
-            g = jax.grad(lambda p: run.model.loss(p, state, batch, None)[0])(params)
+            g = (gradient if xla else canonical(gradient))(params, batch)
             updates, local = run.local.update(g, local, params)
             return (optax.apply_updates(params, updates), local), None
 

@@ -17,7 +17,9 @@ from matplotlib.ticker import FuncFormatter
 from distopt.report.figures.style import PAGE, STYLE
 
 FOLDER = Path(__file__).parents[2] / "results" / "performance"
-APART = {"server"}  # printed only: it has a line per optimizer
+APART = {"server", "peers"}  # the first has a line per optimizer and is printed only; the second has its own table
+MANUAL = FOLDER.parents[1] / "docs" / "benchmarks.md"
+PEERS = re.compile(r"^\| work \| peer \|.*?\n\n", re.MULTILINE | re.DOTALL)
 MET, MISSED = "#0072B2", "#D55E00"
 ROW = 0.17  # inches
 MOST = 100  # times better than a goal that are drawn
@@ -40,12 +42,14 @@ class Measured(NamedTuple):
 
 
 def main() -> int:
-    """Write table and figure next to the numbers."""
+    """Write table and figure next to the numbers, and the comparison with peers into the manual."""
     argparse.ArgumentParser(description=__doc__).parse_args()
     found = json.loads((FOLDER / "measured.json").read_text())
     rows = [(line, each["measured"]) for name, each in found.items() if name not in APART for line in each["lines"]]
     (FOLDER / "table.md").write_text(table(rows))
-    goals = [measured for line, _ in rows if (measured := goal_of(line))]
+    beside = found["peers"]["lines"]
+    MANUAL.write_text(PEERS.sub(peers_table(beside) + "\n", MANUAL.read_text(), count=1))
+    goals = [measured for line in (*beside, *(line for line, _ in rows)) if (measured := goal_of(line))]
     draw(goals).savefig(FOLDER / "goals.svg", metadata={"Date": None})
     print(FOLDER)
     return 0
@@ -66,6 +70,22 @@ def table(rows: Sequence[tuple[dict[str, Any], str]]) -> str:
         value = f"**{value}**" if goal and goal.better < 1 else value
         target = line["target"].replace("<=", "≤").replace(">=", "≥")
         text.append(f"| {line['what']} | {value} | {target} | {line['detail']} | {day} |")
+    return "\n".join(text) + "\n"
+
+
+def peers_table(lines: Sequence[dict[str, Any]]) -> str:
+    """Return the comparison with peers in Markdown, from two lines for each row; missed goals are bold."""
+
+    def cell(line: dict[str, Any]) -> str:
+        goal, value = goal_of(line), f"{line['value']:.{1 if line['value'] >= 10 else 2}f}"
+        value = f"**{value}**" if goal and goal.better < 1 else value
+        return f"{value} | {line['detail'].replace('; ratios', ';').replace(' steps/s', '')}"
+
+    text = ["| work | peer | steps/s, ratio | distopt against peer; range | whole command, ratio | the same |"]
+    text.append("|---|---|---|---|---|---|")
+    for steps, command in zip(lines[::2], lines[1::2], strict=True):
+        work, _, peer = steps["what"].rpartition(":")[0].partition(", beside ")
+        text.append(f"| {work} | {peer} | {cell(steps)} | {cell(command)} |")
     return "\n".join(text) + "\n"
 
 

@@ -1,4 +1,4 @@
-"""How long people wait before anything happens: commands that only tell, and runs until their first update."""
+"""How long people wait: for commands that train nothing, and for a sweep of short runs on Ray."""
 
 import resource
 import subprocess
@@ -7,9 +7,8 @@ import tempfile
 import time
 from collections.abc import Iterator
 from pathlib import Path
-from typing import Any
 
-from scripts.bench.tools import TIMES, Line, in_turns, run
+from scripts.bench.tools import TIMES, Line, in_turns
 from scripts.tools import folders
 
 ASKED = {  # commands that train nothing, and how many seconds of processor time they may take
@@ -21,41 +20,18 @@ ASKED = {  # commands that train nothing, and how many seconds of processor time
 
 
 def start(data: Path) -> Iterator[Line]:
-    """Compare the seconds to the first update with those of what it cannot do without, compilers' caches empty or not.
+    """Measure a sweep of ten short runs on Ray over one of them, as whole commands with cached programs."""
 
-    For real workers that is the import of JAX, a start of Ray with one actor that imports JAX too, and the compilation
-    of a window; in virtual time only import and compilation.
-    """
-    for where, bare, overrides in (
-        ("ray: first commit, 16 workers", ("ray",), ()),
-        ("sim: first update, 16 workers", (), ("launcher=sim", "stop.updates=1")),
-    ):
-        for filled, target in ((False, "<= 1.3"), (True, "<= 1")):
+    def seconds(seeds: int) -> float:
+        with tempfile.TemporaryDirectory(dir=data.parent) as output:
+            words = ["-m", "workers=2", "epochs=1", f"seed=range({seeds})", f"output={output}"]
+            began = time.perf_counter()
+            subprocess.run([sys.executable, "-m", "distopt", "run", *words], check=True, capture_output=True)
+            return time.perf_counter() - began
 
-            def ours(filled: bool = filled, overrides: tuple[str, ...] = overrides) -> float:
-                with tempfile.TemporaryDirectory(dir=data.parent) as cache:
-                    for _ in range(1 + filled):
-                        result = run("workers=16", *overrides, data=data, XDG_CACHE_HOME=cache)
-                return _first(result)
-
-            ratio, detail = in_turns(ours, lambda bare=bare: _bare(*bare), 1, "s")  # type: ignore[misc]
-            programs = "programs on disk" if filled else "nothing on disk"
-            yield Line(f"{where}, over the bare necessities, {programs}", ratio, "ratio", target, detail)
-
-
-def _first(result: Any) -> float:
-    """Return the seconds from the command to the first update."""
-    virtual = result.info["clock"] == "virtual"
-    first = result.info["train_s"] if virtual else result.commits["time_s"].iloc[0]
-    return float(result.info["startup_s"] + result.info["compile_s"] + first)
-
-
-def _bare(*words: str) -> float:
-    """Return the seconds until `scripts.bench.bare` is done, the start of Python included."""
-    began = time.time()
-    command = [sys.executable, "-m", "scripts.bench.bare", *words]
-    told = subprocess.run(command, check=True, capture_output=True, text=True, cwd=Path(__file__).parents[2])
-    return float(told.stdout) - began
+    seconds(1)
+    ratio, detail = in_turns(lambda: seconds(10), lambda: seconds(1), 1, "s")
+    yield Line("ray: a sweep of ten short runs over one", ratio, "ratio", "<= 3", detail)
 
 
 def commands(data: Path) -> Iterator[Line]:

@@ -12,6 +12,10 @@ MOST_BYTES = 2**30  # of an array whose memory is kept
 OLD_BYTES = 2**25  # the same with glibc before 2.35, which refuses more and would stay at 128 KiB
 MMAP_THRESHOLD, TRIM_THRESHOLD = -3, -1  # glibc's names are M_MMAP_THRESHOLD and M_TRIM_THRESHOLD
 LIMITS = (MMAP_THRESHOLD, OLD_BYTES), (MMAP_THRESHOLD, MOST_BYTES), (TRIM_THRESHOLD, MOST_BYTES)
+FRUGAL = (MMAP_THRESHOLD, 2**20), (TRIM_THRESHOLD, 2**22)
+KEPT_UP_TO = 2**26
+
+_limited = False  # whether distopt owns this process, and has set its limits
 
 
 def set_up() -> None:
@@ -48,11 +52,29 @@ def keep_memory() -> None:
     by page. That takes longer than an update, which only reads and writes such arrays. Other C libraries stay as they
     are.
     """
+    _limit(LIMITS)
+
+
+def expect_model(size: int) -> None:
+    """Suspend `keep_memory` for a model of more than `KEPT_UP_TO` bytes, of which it would keep several copies."""
+    if _limited:
+        _limit(LIMITS if size <= KEPT_UP_TO else FRUGAL)
+
+
+def _limit(limits: tuple[tuple[int, int], ...]) -> None:
+    global _limited
+    _limited = True
     with suppress(AttributeError, OSError):
         libc = ctypes.CDLL(None)
         libc.gnu_get_libc_version  # noqa: B018 - raises AttributeError elsewhere
-        for parameter, value in LIMITS:
+        for parameter, value in limits:
             libc.mallopt(parameter, value)
+
+
+def forget_peak_memory() -> None:
+    """Let the peak of this process's memory count from now on, on Linux."""
+    with suppress(OSError), open("/proc/self/clear_refs", "w") as counters:
+        counters.write("5")
 
 
 def hand_back_memory() -> None:

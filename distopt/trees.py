@@ -1,12 +1,14 @@
 """Small helpers for pytrees of arrays."""
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from typing import Any, NamedTuple
 
 import jax
 import jax.numpy as jnp
 import numpy as np
 
+LARGE = 2**23  # bytes of parameters from which one more copy costs more than waiting or recomputing
+ROW = 2**17  # numbers of a commit's array from which stacking costs more than compiling for each commit
 SAMPLED_WEIGHTS = 1024  # metrics look at every (d / 1024)-th weight: all of them would cost more than the update
 
 
@@ -47,6 +49,14 @@ def tree_bytes(tree: Any) -> int:
     return sum(leaf.size * leaf.dtype.itemsize for leaf in jax.tree.leaves(tree))
 
 
+def owned(make: Callable[[], Any]) -> Any:
+    """Return what `make` returns in buffers of its own, which may be donated; originals are freed leaf by leaf."""
+    leaves, structure = jax.tree.flatten(make())
+    for i in range(len(leaves)):
+        leaves[i] = jnp.array(leaves[i])
+    return jax.tree.unflatten(structure, leaves)
+
+
 def repeated(tree: Any, times: int) -> Any:
     """Return a pytree whose leaves have a new leading axis along which they repeat."""
     return jax.tree.map(lambda leaf: jnp.broadcast_to(leaf, (times, *jnp.shape(leaf))), tree)
@@ -83,10 +93,22 @@ def fetched(tree: Any) -> Any:
     return jax.tree.map(np.asarray, tree)
 
 
+def apart(stacked: jax.Array) -> list[jax.Array]:
+    """Return an array cut along its leading axis: into single rows if these are large, else not at all.
+
+    XLA reads a row of arrays that were stacked in the same program from the original, so the stack is never made.
+    """
+    return [stacked[i : i + 1] for i in range(len(stacked))] if stacked.size >= len(stacked) * ROW > 0 else [stacked]
+
+
 def norms(tree: Any) -> jax.Array:
     """Return ‖·‖₂ over all leaves, for each entry of the leading axis, shape (q,)."""
-    leaves = [leaf.reshape(leaf.shape[0], -1).astype(jnp.float32) for leaf in jax.tree.leaves(tree)]
-    return jnp.sqrt(sum(jnp.einsum("qi,qi->q", leaf, leaf) for leaf in leaves))  # a sum of squares reads them twice
+
+    def squares(leaf: jax.Array) -> jax.Array:
+        rows = leaf.reshape(leaf.shape[0], -1).astype(jnp.float32)
+        return jnp.einsum("qi,qi->q", rows, rows)  # a sum of squares reads them twice
+
+    return jnp.sqrt(sum(jnp.concatenate([*map(squares, apart(leaf))]) for leaf in jax.tree.leaves(tree)))
 
 
 def sample(tree: Any) -> jax.Array:

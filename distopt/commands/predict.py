@@ -19,7 +19,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--nodes", type=_count, default=1, help="nodes over which workers and servers are distributed; default: 1"
     )
-    parser.add_argument("--memory", action="store_true", help="also show what takes memory on real workers and servers")
+    parser.add_argument("--memory", action="store_true", help="count activations and data too, and show each part")
     parser.add_argument("--arrays", action="store_true", help="also show what each device of a worker holds")
     parser.add_argument("--format", choices=["table", "json"], default="table")
 
@@ -28,12 +28,14 @@ def main(args: argparse.Namespace) -> int:
     """Print the prediction."""
     import json
 
+    from distopt import datasets
     from distopt.cluster import predict
     from distopt.config import compose, recorded, validate
-    from distopt.launchers.ray.memory import memory
+    from distopt.launchers import footprint
     from distopt.launchers.workload import cluster as cluster_of
     from distopt.launchers.workload import experiment_from_config, workload
     from distopt.training import devices, statistics, suitability
+    from distopt.training.loading import tokenizer
     from distopt.windows import Judged
 
     config = validate(recorded(args.overrides) or compose(args.overrides, args.config_dir))
@@ -51,8 +53,12 @@ def main(args: argparse.Namespace) -> int:
         say(f"model.statistics={which}: predicted without the statistics that commits carry", file=sys.stderr)
     found = {"cluster": str(cluster), **predict(cluster, load, stop["updates"], stop["seconds"])}
     if load.regions is None:  # these have no real workers and servers
-        needed = memory(experiment, cluster.servers, args.nodes)
+        known = args.memory and args.parameters is None
+        data = datasets.size(config["dataset"], tokenizer(config)) if known else None
+        activations = footprint.activation_bytes(experiment, data)
+        needed = footprint.on_ray(experiment, data, activations, cluster.servers, args.nodes)
         found |= {f"memory_{who}": size for who, size in needed.totals.items()}
+        found["memory_sim"] = footprint.simulated(experiment, data, activations)
         found |= {"memory": needed.parts} if args.memory else {}
     if args.arrays:
         found |= devices.held(experiment)

@@ -31,11 +31,12 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 def main(arguments: list[str]) -> int:
     """Carry out the runs that overrides describe; return the largest exit code of all runs."""
-    from distopt import process
+    from distopt import preload, process
     from distopt.records import Watch
 
     watch = Watch()  # the start-up time of a run includes distopt's imports
     process.set_up()
+    preload.later("distopt.report.figures.plots")
     parser = argparse.ArgumentParser(prog="distopt run", add_help=False, allow_abbrev=False)
     add_arguments(parser)
     if any(argument.partition("=")[0] in INFORMING for argument in arguments):

@@ -3,11 +3,14 @@
 import math
 import struct
 import zipfile
+from collections.abc import Mapping
 from pathlib import Path
+from typing import IO
 
 import numpy as np
 from numpy.lib import format as npy
 
+from distopt.files import scratch
 from distopt.files.untrusted import need, regular
 
 HEADERS = {(1, 0): npy.read_array_header_1_0, (2, 0): npy.read_array_header_2_0}
@@ -30,6 +33,22 @@ def read_arrays(name: str | Path) -> dict[str, np.ndarray]:
     """Return all arrays of a file by name; raises one of `distopt.files.untrusted.BROKEN`."""
     with zipfile.ZipFile(regular(name)) as archive:
         return {name: read_array(archive, member) for name, member in members(archive).items()}
+
+
+def spilled_arrays(name: str | Path) -> dict[str, np.ndarray]:
+    """Return what `read_arrays` does, in a `Scratch`: memory holds one large array at a time."""
+    room = scratch.Scratch()
+    with zipfile.ZipFile(regular(name)) as archive:
+        return {name: room.add(read_array(archive, member)) for name, member in members(archive).items()}
+
+
+def write_arrays(file: IO[bytes], arrays: Mapping[str, np.ndarray]) -> None:
+    """Write what `numpy.savez` does, and release each array of a `Scratch` once it is written."""
+    with zipfile.ZipFile(file, "w") as archive:
+        for name, array in arrays.items():
+            with archive.open(f"{name}.npy", "w", force_zip64=True) as member:
+                npy.write_array(member, array, allow_pickle=False)
+            scratch.release(array)
 
 
 def array_place(archive: zipfile.ZipFile, member: zipfile.ZipInfo) -> tuple[np.dtype, int, tuple[int, ...]] | None:

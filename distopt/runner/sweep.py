@@ -12,6 +12,7 @@ from rich.console import Console
 
 from distopt import config as configuration
 from distopt.errors import DistoptError
+from distopt.launchers import reuse
 from distopt.records import FINISHED
 from distopt.runner import run as runner
 from distopt.runner.attempts import Job, Made, attempt
@@ -85,12 +86,13 @@ class Sweep:
                 jobs[i] = Job.of(label, config)
             except DistoptError as error:
                 ends[i] = self._tell(End(label, "failed", str(error)))
-        for numbers in in_turn(jobs):
-            if not self._interrupted:
-                # What a teacher says decides a run's numbers: its fingerprint is known once the teacher is there.
-                turn = {i: Job.of(jobs[i].label, jobs[i].config) if jobs[i].after else jobs[i] for i in numbers}
-                for i, end in self._carry_out(turn).items():
-                    ends[i] = end
+        with reuse.across_runs():
+            for numbers in in_turn(jobs):
+                if not self._interrupted:
+                    # What a teacher says decides a run's numbers: its fingerprint is known once the teacher is there.
+                    turn = {i: Job.of(jobs[i].label, jobs[i].config) if jobs[i].after else jobs[i] for i in numbers}
+                    for i, end in self._carry_out(turn).items():
+                        ends[i] = end
         return [end or End(label, NOT_STARTED) for end, (label, _) in zip(ends, configs, strict=True)]
 
     def _carry_out(self, jobs: Mapping[int, Job]) -> dict[int, End]:
@@ -138,6 +140,7 @@ class Sweep:
         if labels not in self._said:
             self._say(f"waiting for runs of another process: {labels}")
             self._said.add(labels)
+        reuse.release()  # the other process may need the cluster's resources
         groups = together(pending)
         while not any(all(pending[i].free for i in group) for group in groups):
             time.sleep(POLL_S)

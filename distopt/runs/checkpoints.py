@@ -18,9 +18,9 @@ import numpy as np
 
 from distopt.compat.checkpoints import migrated
 from distopt.errors import ResultsError
-from distopt.files import formats
+from distopt.files import formats, scratch
 from distopt.files.atomic import replacing, write_atomically
-from distopt.files.npz import read_arrays
+from distopt.files.npz import spilled_arrays, write_arrays
 from distopt.files.untrusted import BROKEN, read_mapping, reason, regular
 from distopt.records import Checkpoint
 from distopt.trees import is_key, kind_of, name_of
@@ -66,27 +66,31 @@ def pack(tree: Any) -> dict[str, np.ndarray]:
     return {name_of(path): seen[id(leaf)] for path, leaf in leaves}
 
 
-def unpack(like: Any, arrays: Mapping[str, np.ndarray]) -> Any:
+def unpack(like: Any, arrays: Mapping[str, np.ndarray], *, on_host: bool = False) -> Any:
     """Return the tree that was packed, on the device; leaves that were one array are one array again.
 
     Args:
         like: a tree of that structure and those shapes.
         arrays: by their paths in the tree.
+        on_host: return the arrays themselves instead of copies.
 
     Raises:
         ResultsError: an array is missing or has another shape.
     """
 
-    placed: dict[int, jax.Array] = {}
+    placed: dict[int, Any] = {}
 
-    def place(path: tuple[Any, ...], leaf: Any) -> jax.Array:
+    def place(path: tuple[Any, ...], leaf: Any) -> Any:
         name = name_of(path)
         found, key = arrays.get(name), is_key(leaf)
         shape = jax.eval_shape(jax.random.key_data, leaf).shape if key else leaf.shape
         if found is None or found.shape != shape:
             have = "nothing" if found is None else f"shape {found.shape}"
             raise ResultsError(f"checkpoint: {name}: {have} where shape {shape} is needed; it is of another run")
-        array = placed[id(found)] if id(found) in placed else placed.setdefault(id(found), jnp.array(found))
+        if id(found) not in placed:
+            placed[id(found)] = found if on_host else jnp.array(found).block_until_ready()
+            scratch.release(found)
+        array = placed[id(found)]
         return jax.random.wrap_key_data(array, impl=kind_of(leaf)) if key else array
 
     return jax.tree.map_with_path(place, like)
@@ -101,7 +105,7 @@ def write(folder: Path, checkpoint: Checkpoint) -> None:
     arrays = {name: array for name, array in checkpoint.arrays.items() if same[name] == name}
     path = place / f"{checkpoint.update}.npz"
     with replacing(path) as file:
-        np.savez(file, **{name: _plain(array) for name, array in arrays.items()})  # type: ignore[arg-type]
+        write_arrays(file, {name: _plain(array) for name, array in arrays.items()})
         file.flush()
         file.seek(0)
         digest = hashlib.file_digest(file, "blake2b").hexdigest()  # type: ignore[arg-type]
@@ -161,7 +165,7 @@ def read(path: Path) -> Checkpoint:
         if hashlib.file_digest(file, "blake2b").hexdigest() != content["arrays"]:
             raise ValueError(f"the checksum of {archive.name} is wrong")
     types = content.pop("types")
-    arrays = {name: array.view(jnp.dtype(types[name])) for name, array in read_arrays(archive).items()}
+    arrays = {name: array.view(jnp.dtype(types[name])) for name, array in spilled_arrays(archive).items()}
     arrays |= {name: arrays[other] for name, other in content.pop("same").items()}
     found = Checkpoint(**content | {"arrays": arrays})
     return found if "format" in told else migrated(found)

@@ -20,6 +20,7 @@ SUMS = ("loss",)
 AT_ONCE = 4096  # tokens evaluated together
 NUMBERS = 2**24  # of the logits, or another activation, of samples that are evaluated together
 WRITTEN, TEMPERATURE = 300, 0.8  # bytes of the sample of text, and how boldly they are drawn
+WRITING_FLOPS, FEWEST = 10**11, 16  # that the sample may take on a CPU, some seconds; its bytes at least
 COMBINE = classes.COMBINE  # a position is a sample with as many classes as there are tokens
 
 
@@ -68,12 +69,14 @@ def write(
 ) -> str | None:
     """Return a text that the model writes after an empty line, byte by byte, drawn at `TEMPERATURE`.
 
-    None if its tokens are no bytes.
+    None if its tokens are no bytes. On a CPU a large model writes less, and nothing if that would be a few bytes.
     """
     outputs, _ = jax.eval_shape(lambda: forward(params, state, (jnp.zeros((1, context + 1), jnp.uint8),), None))
-    if outputs.shape[-1] != BYTES:
+    each = 2 * context * sum(leaf.size for leaf in jax.tree.leaves(params))  # every byte reads the whole context
+    length = min(WRITTEN, WRITING_FLOPS // max(1, each)) if jax.default_backend() == "cpu" else WRITTEN
+    if outputs.shape[-1] != BYTES or length < FEWEST:
         return None
-    text = _writer(forward, context, WRITTEN)(params, state, key)
+    text = _writer(forward, context, length)(params, state, key)
     return np.asarray(text[context:]).tobytes().decode(errors="replace")
 
 

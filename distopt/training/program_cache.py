@@ -9,6 +9,7 @@ import jax
 
 from distopt.training import numbers
 from distopt.training.experiment import Experiment
+from distopt.training.update import Folded, fold_lists, in_place, state_first
 from distopt.training.worker import Worker
 
 KEPT = 64  # enough for a handful of configurations, which a sweep visits one after the other
@@ -58,6 +59,11 @@ def program(
         return jax.jit(function, donate_argnums=() if donate is None else donate + 1)
 
     return partial(shared(experiment, name, compile_it, on=family(experiment)), values)
+
+
+def fold_program(experiment: Experiment) -> Callable[..., Folded]:
+    """Return `fold_lists` of an experiment, compiled; it changes the state in place."""
+    return in_place(program(experiment, "fold", lambda it: state_first(fold_lists(it.optimizer)), donate=1))
 
 
 def stepping(experiment: Experiment) -> tuple[Hashable, tuple[str, ...]]:

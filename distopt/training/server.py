@@ -17,7 +17,7 @@ from distopt.training.messages import Applied, Delivery, Diverged, Dropped, Misf
 from distopt.training.nonfinite import sift
 from distopt.training.trial import trial_commit
 from distopt.training.update import Folded, compile_fold, distance_program, finish, idle
-from distopt.trees import fetched, tree_bytes
+from distopt.trees import fetched, owned, tree_bytes
 
 
 class Server:
@@ -52,8 +52,7 @@ class Server:
     def reset(self, center: Params, workers: int) -> None:
         """Start over from a center, at version 0."""
         self.center = center
-        initial = self.optimizer.server.init(center, workers)
-        self.state = jax.tree.map(jnp.array, initial)  # own buffers: they get donated
+        self.state = owned(lambda: self.optimizer.server.init(center, workers))  # they get donated
         self.admission = Admission(self.optimizer.synchrony, workers, self._members)
         self.pending: dict[int, Delivery] = {}
         self.applied = [0] * workers  # sequence number of each worker's last commit that was applied or dropped

@@ -118,7 +118,7 @@ def fold_lists(optimizer: DistributedOptimizer) -> Callable[..., Folded]:
 
 def compile_fold(optimizer: DistributedOptimizer) -> Callable[..., Folded]:
     """Return `fold_lists` as a program; it changes the state in place."""
-    return jax.jit(fold_lists(optimizer), donate_argnums=1)
+    return in_place(jax.jit(state_first(fold_lists(optimizer)), donate_argnums=1))
 
 
 def compile_fold_of(source: Source) -> Callable[..., Folded]:
@@ -129,7 +129,31 @@ def compile_fold_of(source: Source) -> Callable[..., Folded]:
         _, rules, _ = source.given(names, values).rules(anew)
         return fold_lists(rules)(*arguments)
 
-    return partial(jax.jit(function, donate_argnums=2), values)
+    return in_place(partial(jax.jit(state_first(function), donate_argnums=2), values))
+
+
+def state_first(function: Callable[..., Folded]) -> Callable[..., tuple[State, Folded]]:
+    """Return a fold whose first result is the state, to be compiled for `in_place`.
+
+    JAX gives donated buffers to the first results of their shapes. The center would get the state's, and XLA would copy
+    the state out of its way.
+    """
+
+    def reordered(*arguments: Any) -> tuple[State, Folded]:
+        folded = function(*arguments)
+        return folded.update.state, folded._replace(update=folded.update._replace(state=None))
+
+    return reordered
+
+
+def in_place(program: Callable[..., tuple[State, Folded]]) -> Callable[..., Folded]:
+    """Return the fold of which a program is the compiled `state_first`."""
+
+    def folding(*arguments: Any) -> Folded:
+        state, folded = program(*arguments)
+        return Folded(folded.update._replace(state=state), folded.norm)
+
+    return folding
 
 
 def _stack(trees: list[Any]) -> Any:

@@ -1,5 +1,6 @@
 """The functions of a worker, jitted once for all workers of a process."""
 
+import weakref
 from collections.abc import Callable
 from functools import cached_property
 from typing import Any
@@ -8,6 +9,7 @@ import jax
 import jax.numpy as jnp
 import numpy as np
 
+from distopt import process
 from distopt.datasets.dataset import whole
 from distopt.rules import Params, Reply, Seat, Window
 from distopt.tasks import ModelState, Task
@@ -19,6 +21,7 @@ from distopt.training.shapes import shapes
 from distopt.training.trial import landing, trial_window
 from distopt.training.weights import applied
 from distopt.training.worker import Flight, Kept, Position, Progress, Resident, Worker
+from distopt.trees import LARGE, owned, tree_bytes
 from distopt.windows import WhenFree
 
 
@@ -32,8 +35,10 @@ class Replica:
 
     def __init__(self, experiment: Experiment, brief: bool = False) -> None:
         self.experiment = experiment
+        process.expect_model(tree_bytes(experiment.model.initial[0]))
         self.worker = worker = Worker(experiment)
-        self.params, self.model_state, self.step_key = beginning(experiment)
+        params, self.model_state, self.step_key = beginning(experiment)
+        self._remember(params)
         self.devices = Devices(experiment)
         self.step_key = self.devices.spread(self.step_key)
         pinned = self.devices.pinned
@@ -51,6 +56,19 @@ class Replica:
         self._commit = program(experiment, "commit", lambda it: pinned(Worker(it).commit))
         self._catch = program(experiment, "catch", lambda it: pinned(Worker(it).catch))
         self._positions = shared(experiment, "positions", lambda: jax.jit(worker.positions))
+
+    @property
+    def params(self) -> Params:
+        """The initial parameters. Large ones take memory only while somebody holds them, and are then made again."""
+        leaves = [leaf() for leaf in self._initial]
+        if any(leaf is None for leaf in leaves):
+            return self._remember(beginning(self.experiment)[0])
+        return jax.tree.unflatten(self._structure, leaves)
+
+    def _remember(self, params: Params) -> Params:
+        leaves, self._structure = jax.tree.flatten(params)
+        self._initial, self._held = [*map(weakref.ref, leaves)], leaves if tree_bytes(params) < LARGE else None
+        return params
 
     @cached_property
     def data(self) -> Resident:
@@ -75,17 +93,17 @@ class Replica:
         """
         seat = center if isinstance(center, Seat) else None
         params = self.params if center is None else seat.params if seat else center
-        rule, local = self.experiment.optimizer.worker, self.experiment.local.init(params)
+        rule = self.experiment.optimizer.worker
         if kept is None:
-            kept = Kept(local, self.model_state, rule.init(params))
+            kept = Kept(None, self.model_state, rule.init(params))
         else:
             kept = kept._replace(rule=rule.rejoin(params, kept.rule))
         if seat:
             own = jax.tree.map(jnp.array, seat.rule)
             kept = kept._replace(local=kept.local if seat.local is None else seat.local, rule=own)
-        if not self.worker.reset:
-            local = kept.local
-        kept = self.devices.own(kept._replace(local=jax.tree.map(jnp.array, local)))  # own buffers: they get donated
+        earlier = None if self.worker.reset else kept.local
+        local = owned(lambda: self.experiment.local.init(params) if earlier is None else earlier)  # they get donated
+        kept = self.devices.own(kept._replace(local=local))
         return Position(self.devices.place(params), *kept)
 
     def warm_up(self) -> None:
@@ -95,6 +113,7 @@ class Replica:
         if self.experiment.optimizer.worker.pull:
             flight = self.commit(flight, self.params)
         self.columns(flight)
+        flight = jax.block_until_ready(flight)._replace(message=None)  # the reply takes its memory
         reply = jax.tree.map(lambda leaf: jnp.zeros(leaf.shape, leaf.dtype), shapes(self.experiment).reply)
         jax.block_until_ready(self.land(reply, flight))
 

@@ -12,6 +12,7 @@ from distopt.choices import resolve
 from distopt.config.validation import CHECKS
 from distopt.datasets.dataset import Dataset, length
 from distopt.errors import ConfigError, listed
+from distopt.launchers import reuse
 from distopt.runner.run import check, is_virtual
 from distopt.settings import problem
 from distopt.training import building, devices
@@ -80,7 +81,7 @@ def tune(contenders: Sequence[Contender], settings: Settings, goal: Goal, consol
     """
     contenders, settings = _resumed(contenders, settings, console)
     virtual = is_virtual(contenders[0].config())
-    with Pool(settings.processes if virtual else 1, console) as pool:
+    with reuse.across_runs(), Pool(settings.processes if virtual else 1, console) as pool:
         first = _reference_first(contenders, settings)
         if settings.derived:
             goal = _derived(first, settings, goal, pool, console)

@@ -8,6 +8,8 @@ import jax.numpy as jnp
 import pytest
 
 from distopt.config import compose, validate
+from distopt.datasets import Size
+from distopt.launchers import footprint
 from distopt.launchers.ray.memory import memory
 from distopt.launchers.ray.modes.gossip.peers import Places
 from distopt.launchers.ray.transport.shared_memory import Slots, Wire
@@ -57,37 +59,36 @@ def test_slots_are_as_large_as_is_predicted(optimizer: str) -> None:
         sizes = Places(run.peering, layout).sizes(Wire(()))
     path = Slots.create(run.workers, *sizes)
     try:
-        assert memory(run).parts["server"]["slots"] == os.stat(path).st_size
+        assert memory(run).parts["server"]["slots"] == sum(os.stat(each).st_size for each in path)
     finally:
         Slots.forget(path)
 
 
-def test_a_worker_holds_its_parameters_twice_with_a_gradient_a_commit_and_its_local_state() -> None:
+def test_a_worker_that_adopts_the_center_holds_parameters_a_gradient_and_its_local_state() -> None:
     found = memory(experiment("optimizer=adag", "local=adam")).parts["worker"]
     assert found == {
-        "parameters": 2 * SIZE,
+        "parameters": SIZE,
         "gradients": SIZE,
         "local": 2 * SIZE + 4,  # two moments, and a count
         "rule": 0,
-        "commit": SIZE,
+        "commit": 0,  # where the parameters were
         "slots": 0,
     }
 
 
-# The compiler sums up the gradients of a synchronous worker where its commit will lie, which saves an array.
 @pytest.mark.thorough
-@pytest.mark.parametrize(("optimizer", "saved"), [("adag", 0), ("synchronous", 1)])
-def test_the_compiled_window_takes_what_is_predicted(optimizer: str, saved: int) -> None:
+@pytest.mark.parametrize(("optimizer", "in_slot"), [("adag", 1), ("synchronous", 1), ("aeasgd", 0)])
+def test_the_compiled_window_takes_what_is_predicted(optimizer: str, in_slot: int) -> None:
     wide = ["model=mlp", "model.hidden=[1024,1024]", "batch_size=1", f"optimizer={optimizer}"]
     run = build(validate(compose(wide)))
-    replica = Replica(run)
+    replica = Replica(run, brief=True)
     start, batches = replica.begin(), Itinerary(run, 0).next()
     given = (start.params, start.local, start.model, start.rule, batches, replica.step_key, replica.data)
     advance: Any = replica.advance  # with the run's numbers as its first argument
     found = advance.func.lower(*advance.args, *given).compile().memory_analysis()
     data = sum(leaf.nbytes for leaf in jax.tree.leaves(replica.data))
     taken = found.argument_size_in_bytes + found.output_size_in_bytes + found.temp_size_in_bytes - data
-    expected = memory(run).totals["worker"] - saved * tree_bytes(replica.params)
+    expected = memory(run).totals["worker"] + in_slot * tree_bytes(replica.params)
     assert taken - found.alias_size_in_bytes == pytest.approx(expected, rel=0.02)
 
 
@@ -107,5 +108,29 @@ def test_devices_share_a_worker_or_copy_it() -> None:
         memory(experiment("launcher.devices_per_worker=2", f"model.sharding={sharding}")).parts["worker"]["parameters"]
         for sharding in ("none", "fsdp")
     )
-    assert whole == 2 * 2 * SIZE
-    assert halves == 2 * (SIZE + 4 * (64 + 640 + 10))  # what is small is copied
+    assert whole == 2 * SIZE
+    assert halves == SIZE + 4 * (64 + 640 + 10)  # what is small is copied
+
+
+def test_activations_grow_with_the_batch_and_shrink_with_micro_batches() -> None:
+    digits = Size(1438, (8, 8), 10)
+    small, large, accumulated = (
+        footprint.activation_bytes(experiment(*words.split()), digits)
+        for words in ("batch_size=16", "batch_size=128", "batch_size=128 micro_batch_size=16")
+    )
+    assert small == accumulated
+    assert large - small >= 4 * (128 - 16) * 64
+
+
+def test_each_process_adds_its_runtime_to_the_arrays() -> None:
+    alone, saving = (experiment("launcher.workers_per_actor=1", *more) for more in ((), ("checkpoint.every=5",)))
+    beside = footprint.DRIVER + footprint.RAY + footprint.STORED * SIZE
+    assert footprint.on_ray(alone, None, 10).node == memory(alone).node + 7 * footprint.ACTOR + 6 * 10 + beside
+    assert footprint.on_ray(saving, None, 0).node == memory(saving).node + 8 * footprint.ACTOR + beside + SIZE
+
+
+def test_a_large_simulation_holds_eleven_copies_with_diloco(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Center, momentum, and for two workers Adam's moments, parameters and a gradient; one copy are activations."""
+    monkeypatch.setattr(footprint, "cores", lambda: 2)
+    found = footprint.simulated(experiment("optimizer=diloco", "workers=2", "local=adam"), None, SIZE // 2)
+    assert found - footprint.SIMULATOR == pytest.approx(11 * SIZE, abs=16)

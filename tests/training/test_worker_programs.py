@@ -109,8 +109,7 @@ def test_dropout_depends_on_seed_worker_and_step_alone() -> None:
     assert not identical(first, fly(replica, batches._replace(worker=np.int32(1))).window.end)
     assert not identical(first, fly(replica, batches._replace(first_step=np.int32(1))).window.end)
     reseeded = Replica(with_dropout(seed=1))
-    reseeded.params = replica.params
-    assert not identical(first, fly(reseeded, batches).window.end)
+    assert not identical(first, reseeded.fly(replica.begin(), batches).window.end)
 
 
 def test_initial_parameters_depend_on_the_seed_alone() -> None:

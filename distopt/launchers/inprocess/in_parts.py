@@ -19,7 +19,7 @@ from distopt.training.experiment import Experiment
 from distopt.training.messages import Applied, Delivery
 from distopt.training.parts import Part, cut, divide, join, part_of
 from distopt.training.server import Server
-from distopt.training.shapes import Shapes
+from distopt.training.shapes import Shapes, shapes
 from distopt.training.worker import Flight, Position
 from distopt.training.worker_programs import Replica
 
@@ -41,7 +41,8 @@ class InParts(Single):
     _foreseen = False  # it is only once all servers have answered
 
     def __init__(self, experiment: Experiment, replica: Replica, orders: Sequence[Order]) -> None:
-        self._parts = divide(replica.params, len(orders) + 1)
+        self._like = shapes(experiment).params
+        self._parts = divide(self._like, len(orders) + 1)
         self._orders = [deque(order) for order in orders]
         self._open: dict[int, tuple[Reply, Flight]] = {}  # by worker, the first part of a reply that is not adopted yet
         self._made: dict[tuple[int, int], Delivery] = {}  # commits that not all servers have taken
@@ -62,7 +63,7 @@ class InParts(Single):
     def result(self) -> Params:
         """Return the center, each part after those of the first server's commits that its own order allows by now."""
         self._catch_up()
-        return jax.device_put(join([each.result for each in (self._first, *self._others)], self._replica.params))
+        return jax.device_put(join([each.result for each in (self._first, *self._others)], self._like))
 
     def _catch_up(self) -> None:
         for i, order in enumerate(self._orders):
@@ -74,7 +75,7 @@ class InParts(Single):
         self._catch_up()
         if worker in self._open:
             self._flights[worker] = self._open.pop(worker)[1]
-        return jax.device_put(join([each.pull(worker) for each in (self._first, *self._others)], self._replica.params))
+        return jax.device_put(join([each.pull(worker) for each in (self._first, *self._others)], self._like))
 
     def finish(self) -> None:
         """Apply what the rule still keeps."""
@@ -91,7 +92,7 @@ class InParts(Single):
             while server.applied[worker] < self._sequence[worker]:
                 self._advance(i)
             replies.append(server.replies[worker])
-        return self._replica.land(join(replies, self._replica.params), flight)
+        return self._replica.land(join(replies, self._like), flight)
 
     def _advance(self, index: int) -> None:
         """Let a server take the next commit of its order."""

@@ -121,6 +121,8 @@ def train(
             numbers = {"engine": numbers, "taken": taken, "evaluated": judge.evaluated, "seconds": watch.spent()}
             numbers["since"] = judge.targets.since
             yield News([], [], checkpoint=Checkpoint(engine.version, now, pack(arrays), numbers))
+            del arrays
+            yield News([], [])  # nobody holds the checkpoint now, whose arrays the next update donates
             due.taken(engine.version)
     rows = yield from engine.flush()
     yield News(rows, [])

@@ -25,14 +25,15 @@ from distopt.runs.checkpoints import unpack
 from distopt.training.batches import Itinerary
 from distopt.training.experiment import Experiment
 from distopt.training.messages import Applied, Delivery, Diverged
-from distopt.training.program_cache import program, shared
+from distopt.training.program_cache import fold_program, shared
 from distopt.training.regions import Regions
 from distopt.training.server import Server
 from distopt.training.shapes import Shapes, shapes, traffic
 from distopt.training.trips import Trip
-from distopt.training.update import compile_fold, fold_lists
+from distopt.training.update import compile_fold
 from distopt.training.worker import Flight, Kept, Position
 from distopt.training.worker_programs import Replica
+from distopt.trees import LARGE, tree_bytes
 
 UNREAD = 4  # updates whose rows have not been read; each keeps the center before it alive
 
@@ -48,7 +49,7 @@ class Single:
         self.events: list[Event] = []
         self._experiment = experiment
         self._replica = replica
-        self._program = program(experiment, "fold", lambda it: fold_lists(it.optimizer), donate=1)
+        self._program = fold_program(experiment)
         layout = shapes(experiment)
         self._rules = experiment.optimizer
         self._server: Server | Regions = self._serve(layout)
@@ -63,6 +64,7 @@ class Single:
         self._away: set[int] = set()  # lost workers, whose parameters are evaluated no more
         self._kept: set[int] = set()  # workers that will return with the local state of their last commit
         self._unread: deque[tuple[float, Applied]] = deque()  # with their times
+        self._lag = UNREAD if tree_bytes(layout.params) < LARGE else 0
 
     def _serve(self, layout: Shapes) -> Server | Regions:
         """Return the server, or those of regions, with their updates compiled."""
@@ -115,7 +117,7 @@ class Single:
 
     def load(self, arrays: Mapping[str, np.ndarray], numbers: Mapping[str, Any]) -> None:
         """Restore what `save` returned."""
-        begin = self._replica.begin()
+        begin = jax.eval_shape(self._replica.begin, shapes(self._experiment).params)
         flight = jax.eval_shape(self._replica.fly, begin, Itinerary(self._experiment, 0).next())
         made = jax.eval_shape(self._replica.commit, flight, begin.params) if self._rule.pull else flight
         likes = {"begun": begin, "fetched": begin.params, "ahead": flight, "flights": made}
@@ -145,7 +147,7 @@ class Single:
         """Compute the windows of an update's commits, deliver them, and let the answered workers continue."""
         yield from ()  # see above
         self.events = []
-        rows = self._read(0 if update.returned else UNREAD)
+        rows = self._read(0 if update.returned else self._lag)
         if self.diverged:  # what happened later is no part of the run
             return rows
         for commit in update.dropped:

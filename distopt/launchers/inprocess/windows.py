@@ -112,6 +112,6 @@ def _worthwhile(replica: Replica) -> bool:
     several devices, which would wait for each other, or if a window takes less than handing it over.
     """
     run, rules = replica.experiment, replica.experiment.optimizer
-    work = run.window * run.batch_size * sum(leaf.size for leaf in jax.tree.leaves(replica.params))
+    work = run.window * run.batch_size * run.parameters
     able = not (isinstance(rules.worker.steps.until, Judged) or rules.synchrony.overlap or run.devices > 1)
     return able and work >= WORTHWHILE and len(threads()) > 1

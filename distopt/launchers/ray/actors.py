@@ -1,26 +1,32 @@
 """The actors of a run: their placement, their resources and how long they live."""
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Hashable, Iterable
 from typing import Any
 
+from distopt import modes
 from distopt.datasets.encoding import Encoding
 from distopt.launchers.ray.control.client import Client
 from distopt.launchers.ray.control.mode import ServerSpec
 from distopt.launchers.ray.hosts import versions
 from distopt.launchers.ray.hosts.host import EvaluatorHost, Host, WorkerHost, environment, packed
+from distopt.launchers.ray.hosts.idle import Idle
 from distopt.launchers.ray.hosts.layout import Layout
 from distopt.runs.provenance import cores
 from distopt.training.experiment import Experiment
+from distopt.trees import LARGE, tree_bytes
 
 SERVER = "distopt.launchers.ray.control.controller:Controller"
 WORKER = "distopt.launchers.ray.worker_actor:WorkerGroup"
+CALLS = 1000  # that a server takes at a time at least, so that it suits the next run too
 NO_RETRIES = {"max_restarts": 0, "max_task_retries": 0}  # a retried call would apply a commit twice; see `exchange`
 
 
 class Actors:
-    """Makes the actors of a run."""
+    """Makes the actors of a run, or takes `idle` ones until `arrivals` is called."""
 
-    def __init__(self, ray: Any, experiment: Experiment, layout: Layout, client: type[Client]) -> None:
+    def __init__(
+        self, ray: Any, experiment: Experiment, layout: Layout, client: type[Client], idle: Idle | None = None
+    ) -> None:
         from ray.util.placement_group import placement_group
 
         self._ray = ray
@@ -31,7 +37,18 @@ class Actors:
         self._weights, self._converted = ray.put(experiment.weights), ray.put(experiment.model.converted)
         bundle = {"CPU": layout.cpus} | ({"GPU": layout.gpus} if layout.gpus else {})
         strategy = experiment.config["launcher"]["placement"]
-        self._places = placement_group([bundle] * len(layout.hosted), strategy=strategy)
+        self._idle, self._keys = idle or Idle(ray), dict[Any, Hashable]()
+        self._arrivals: list[Any] | None = []
+        computing = experiment.devices, experiment.config["matmul_precision"]
+        self._shape = (len(layout.hosted), *layout[1:], strategy, *computing) if _reusable(experiment) else None
+        self._places = self._idle.places(self._shape) or placement_group(
+            [bundle] * len(layout.hosted), strategy=strategy
+        )
+
+    def arrivals(self) -> list[Any]:
+        """Return references that are ready once the actors taken so far host this run; later actors are new."""
+        found, self._arrivals = self._arrivals or [], None
+        return found
 
     def reserved(self) -> Any:
         """Return a reference that is ready once all places for workers are reserved."""
@@ -47,9 +64,11 @@ class Actors:
     def server(self, spec: ServerSpec, epoch: int) -> Any:
         """Create a server-side actor on its node and on no other: Ray ignores a mere wish of an actor without cores."""
         run = self._experiment
-        calls = 4 * run.workers + 8  # at a time: a commit may wait for its quorum, and be sent again meanwhile
+        calls = max(CALLS, 4 * run.workers + 8)  # at a time: a commit may wait for its quorum, and be sent again
         options: dict[str, Any] = {"max_concurrency": calls, "scheduling_strategy": _on(spec.node)}
-        server = self._actor(spec.host, SERVER, spec.backend, run.source, run.budget.tolist(), epoch, **options)
+        given = spec.backend, run.source, run.budget.tolist(), epoch
+        threads = _idle_cores(run) if run.optimizer.synchrony.barrier(run.workers) else 0
+        server = self._actor(spec.host, spec.node, SERVER, *given, threads=threads, **options)
         self._first = self._first or server
         return server
 
@@ -59,44 +78,73 @@ class Actors:
 
         index, layout = self._layout.hosted.index(hosted), self._layout
         place = PlacementGroupSchedulingStrategy(self._places, placement_group_bundle_index=index)
-        return self._group(WorkerHost, hosted, cpus=layout.cpus, gpus=layout.gpus, scheduling_strategy=place)
+        return self._group(WorkerHost, index, hosted, cpus=layout.cpus, gpus=layout.gpus, scheduling_strategy=place)
 
     def evaluator(self) -> Any:
         """Create an actor that only evaluates: on a GPU that no worker has, else on the CPU of the driver's node."""
         if self._layout.spare:
-            return self._group(EvaluatorHost, [], gpus=self._layout.gpus)
-        return self._group(EvaluatorHost, [], scheduling_strategy=_on(self._ray.get_runtime_context().get_node_id()))
+            return self._group(EvaluatorHost, None, [], gpus=self._layout.gpus)
+        here = self._ray.get_runtime_context().get_node_id()
+        return self._group(EvaluatorHost, here, [], scheduling_strategy=_on(here))
 
-    def _group(self, host: type[Host], hosted: list[int], **options: Any) -> Any:
+    def _group(self, host: type[Host], place: Hashable, hosted: list[int], **options: Any) -> Any:
         options["devices"] = self._experiment.devices
         given: tuple[Any, ...] = self._client, self._experiment.config, self._data, hosted, self._first
         given += self._weights, self._experiment.sources, self._converted
-        return self._actor(host, WORKER, *given, **options)
+        return self._actor(host, place, WORKER, *given, **options)
 
     def _actor(
         self,
         host: type[Host],
+        place: Hashable,
         target: str,
         *arguments: Any,
         cpus: float = 0,
         gpus: float = 0,
         devices: int = 1,
+        threads: int = 0,
         **options: Any,
     ) -> Any:
-        """Create an actor that dies with the driver and is never restarted."""
+        """Return an actor in a place, which dies with the driver and is never restarted."""
         options = {"max_concurrency": 4} | NO_RETRIES | options
-        actor = self._ray.remote(host).options(num_cpus=cpus, num_gpus=gpus, **options)
         idle = cores() // 2 if self._layout.gpus else 0  # for actors that have none of their own, beside GPUs
         precision = self._experiment.config["matmul_precision"]
-        variables = environment(cpus or idle, gpus, devices)
+        variables = environment(cpus or idle or threads, gpus, devices)
         variables |= {"JAX_DEFAULT_MATMUL_PRECISION": precision} if precision else {}
-        return actor.remote(variables, target, packed(self._ray, *arguments))
+        key, given = (host, place, options["max_concurrency"], *variables.items()), packed(self._ray, *arguments)
+        if self._arrivals is not None and (actor := self._idle.take(key)) is not None:
+            self._arrivals.append(actor.rehost.remote(target, given))
+        else:
+            options |= {"num_cpus": cpus, "num_gpus": gpus}
+            actor = self._ray.remote(host).options(**options).remote(variables, target, given)
+        self._keys[actor] = key
+        return actor
 
-    def free(self) -> None:
-        """Free the places."""
+    def dismiss(self, *, reuse: bool) -> None:
+        """End every actor and free their places, or leave them to the next run if they can be of use."""
         from ray.util.placement_group import remove_placement_group
 
+        if reuse and self._shape is not None:
+            self._idle.keep(self._shape, self._places, self._keys)
+            return
+        for actor in self._keys:
+            self._ray.kill(actor)
         remove_placement_group(self._places)
+
+
+def _reusable(experiment: Experiment) -> bool:
+    """Return whether a run leaves its processes fit for another one.
+
+    JAX's collectives are set up once in a process, injected faults may deliver calls late, and the compiled programs of
+    a converted model hold its weights.
+    """
+    return not (experiment.together or experiment.config["launcher"]["chaos"] or experiment.model.converted)
+
+
+def _idle_cores(experiment: Experiment) -> int:
+    """Return the threads of a server whose workers wait for it: theirs, if the update is large enough to divide."""
+    large = tree_bytes(experiment.model.initial[0]) >= LARGE
+    return min(cores(), experiment.workers) // modes.servers(experiment.config) if large else 0
 
 
 def ask_nodes(ray: Any, function: Callable[[], Any], nodes: Iterable[str]) -> dict[str, Any]:

@@ -6,18 +6,21 @@ from collections.abc import Callable, Collection, Generator
 from contextlib import suppress
 from typing import Any
 
+from distopt import preload
 from distopt.errors import DistoptError
 from distopt.launchers.ray.actors import Actors, ask_nodes
 from distopt.launchers.ray.control import local_state
 from distopt.launchers.ray.control.checkpointer import split
 from distopt.launchers.ray.evaluation import Evaluation
 from distopt.launchers.ray.hosts.calls import POLL_S, Calls, Lost, call_all
+from distopt.launchers.ray.hosts.idle import Idle
 from distopt.launchers.ray.hosts.layout import layout, unlike, unused
 from distopt.launchers.ray.hosts.liveness import Attendance, Group
 from distopt.launchers.ray.hosts.placement import Placement, require_room
 from distopt.launchers.ray.hosts.versions import difference, has_cuda, installed
 from distopt.launchers.ray.modes import MODES
 from distopt.launchers.ray.transport.channel import Endpoint
+from distopt.launchers.ray.transport.pieces import Assembly, Messages
 from distopt.records import Checkpoint, Interrupted, News, Watch
 from distopt.runs.checkpoints import Due, wanted
 from distopt.training.experiment import Experiment
@@ -36,11 +39,17 @@ class Driver:
     """The actors of one run, seen from the driver."""
 
     def __init__(
-        self, ray: Any, experiment: Experiment, watch: Watch, interrupted: Interrupted, epoch: int = 0
+        self,
+        ray: Any,
+        experiment: Experiment,
+        watch: Watch,
+        interrupted: Interrupted,
+        epoch: int = 0,
+        idle: Idle | None = None,
     ) -> None:
         self.checkpoint = experiment.start  # the last one
         self._epoch = epoch  # servers before this one
-        self._ray = ray
+        self._ray, self._idle = ray, idle
         self._experiment = experiment
         self._watch, self._interrupted = watch, interrupted
         self._timeout = experiment.config["launcher"]["timeout"]
@@ -76,7 +85,7 @@ class Driver:
         center = self._prepare(nodes)
         self._watch.enter("train")  # the server's clock starts with this call: no commit may be later than training
         servers, cadence = self._mode.actors, self._experiment.cadence()
-        saved = split(self.checkpoint) if self.checkpoint else [None] * len(servers)
+        saved = [*map(self._send, servers, split(self.checkpoint))] if self.checkpoint else [None] * len(servers)
         self._wait([each.call.remote("start", center, cadence, own) for each, own in zip(servers, saved, strict=True)])
         if self.checkpoint and self.checkpoint.numbers["evaluated"] == self.checkpoint.update:
             # The server's first snapshot was evaluated before the checkpoint.
@@ -84,6 +93,13 @@ class Driver:
         self._attendance = Attendance(self._ray, self._timeout)
         for worker, hosted in zip(self._workers, self.layout.hosted, strict=True):
             self._attendance.enter(Group(worker, hosted, ("train",)))
+
+    def _send(self, server: Any, saved: Checkpoint) -> Checkpoint:
+        """Send a server the arrays of its checkpoint, and return the rest."""
+        messages = Messages(saved.arrays)
+        for index in range(len(messages)):
+            self._wait(server.call.remote("checkpoints.receive", messages[index]), "the server to take its checkpoint")
+        return saved._replace(arrays={})
 
     def _create(self) -> list[str]:
         """Create the actors where they promise to be; return the servers' nodes."""
@@ -95,7 +111,7 @@ class Driver:
         self.warnings = unused(self.layout, experiment.config["launcher"], gpus, lacking or ())
         strategy = experiment.config["launcher"]["placement"]
         require_room(strategy, self.layout, self._ray.nodes())
-        self._actors = Actors(self._ray, experiment, self.layout, self._mode.client)
+        self._actors = Actors(self._ray, experiment, self.layout, self._mode.client, self._idle)
         self._wait(self._actors.reserved(), "free resources on the cluster")
         here, nodes = self._ray.get_runtime_context().get_node_id(), self._actors.nodes()
         homes = [node for node, hosted in zip(nodes, self.layout.hosted, strict=True) for _ in hosted]
@@ -109,7 +125,9 @@ class Driver:
         if meanwhile:  # on a GPU if workers have them, if need be on one of theirs
             shares = self.layout.gpus and not self.layout.spare
             self._evaluation.actor = self._workers[0] if shares else self._actors.evaluator()
+        self._wait(self._actors.arrivals())
         opened = self._wait(call_all(self._mode.actors, "open"), "the server to start on the driver's node")
+        preload.now()
         where = self._wait(call_all(self._workers, "ping"))
         self._placement = Placement(strategy, here, opened[0], [node for node, _ in where], opened[1:])
         self._placement.check()
@@ -213,11 +231,15 @@ class Driver:
         if report.checkpoint is None:
             yield news
             return
-        yield news._replace(checkpoint=self._keep(report.checkpoint, report.snapshots))
+        yield news._replace(checkpoint=self._keep(report.checkpoint, report.messages, report.snapshots))
         yield from self._news()
 
-    def _keep(self, checkpoint: Checkpoint, snapshots: int) -> Checkpoint:
-        """Return a checkpoint with what the driver adds to it."""
+    def _keep(self, checkpoint: Checkpoint, messages: int, snapshots: int) -> Checkpoint:
+        """Return a checkpoint with its arrays, and with what the driver adds to it."""
+        assembly = Assembly()
+        for index in range(messages):
+            assembly.add(self._mode.first("checkpoints.message", index))
+        checkpoint = checkpoint._replace(arrays=assembly.arrays)
         speeds = list(self._experiment.speeds)
         more = {"evaluated": self._evaluation.last, "seconds": self._watch.spent(), "speeds": speeds}
         self.checkpoint, self._checkpointed = checkpoint._replace(numbers={**checkpoint.numbers, **more}), snapshots
@@ -301,11 +323,7 @@ class Driver:
                 told["evaluator"] = self._ask(actor, "ping")[0]
         return told
 
-    def dismiss(self) -> None:
-        """End every actor and free their places."""
-        evaluator = self._evaluation.actor if self._evaluation else None
-        for actor in [*self._workers, evaluator, *self._mode.actors]:
-            if actor is not None:
-                self._ray.kill(actor)
+    def dismiss(self, *, reuse: bool = False) -> None:
+        """End every actor and free their places, or leave them to the next run."""
         if self._actors is not None:
-            self._actors.free()
+            self._actors.dismiss(reuse=reuse)

@@ -29,7 +29,7 @@ class Evaluation:
         self.done = 0  # snapshots evaluated
         self.last = -1  # the update of the latest of them
         self.actor: Any = None  # that evaluates during training
-        self._begun: tuple[Any, float] | None = None  # the answer to come for the next snapshot, and since when
+        self._begun: tuple[Any, float, list[Any]] | None = None  # the answer to come, since when, and of which parts
         self._ray = ray
         self._actors = actors
         self._mode = mode
@@ -67,8 +67,10 @@ class Evaluation:
     def _ready(self, until: float) -> bool:
         """Begin the next evaluation; return whether it ends by a time, or is so late that its actor needs checking."""
         now = time.monotonic()
-        self._begun = self._begun or (self.actor.call.remote("evaluate", *self._mode.snapshot(self.done)), now)
-        answer, since = self._begun
+        if self._begun is None:
+            parts = self._mode.snapshot(self.done)
+            self._begun = self.actor.call.remote("evaluate", *parts), now, parts
+        answer, since, _ = self._begun
         return now < until and (bool(self._ray.wait([answer], timeout=until - now)[0]) or now - since > self._timeout)
 
     def finish(self, workers: Sequence[Any]) -> Generator[News, None, None]:
@@ -90,7 +92,7 @@ class Evaluation:
 
     def _next(self, actor: Any, interrupted: Interrupted = lambda: False) -> list[dict[str, Any]]:
         """Evaluate the next snapshot on an actor; raises Stopped if the run is interrupted first."""
-        parts = self._mode.snapshot(self.done)
+        parts = self._begun[2] if self._begun else self._mode.snapshot(self.done)
         if self._ray.wait(parts, num_returns=len(parts), timeout=self._timeout)[1]:
             raise Lost(f"the server was silent for launcher.timeout={self._timeout:g} seconds")
         begun, self._begun = self._begun and self._begun[0], None

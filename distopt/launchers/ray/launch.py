@@ -7,16 +7,19 @@ checkpoints, `stop.accuracy`, `stop.loss` or `stop.target` need evaluations duri
 
 import sys
 from collections import Counter
-from collections.abc import Generator, Sequence
-from contextlib import AbstractContextManager
-from typing import Any
+from collections.abc import Generator, Iterator, Sequence
+from contextlib import contextmanager
+from functools import partial
+from typing import Any, NamedTuple
 
 from distopt import modes
 from distopt.datasets.dataset import in_memory
+from distopt.launchers import reuse
 from distopt.launchers.ray.control import local_state
 from distopt.launchers.ray.driver import Driver
 from distopt.launchers.ray.hosts import local_cluster, nodes, session
 from distopt.launchers.ray.hosts.calls import Lost, Stopped
+from distopt.launchers.ray.hosts.idle import Idle
 from distopt.launchers.ray.hosts.layout import layout, without_gpus
 from distopt.launchers.ray.memory import memory
 from distopt.records import FINISHED, Interrupted, Launch, News, Outcome, Watch
@@ -29,6 +32,26 @@ CLOCK = "wall"
 RESTORED = 3  # times from one checkpoint: after these, the next server would most likely fail too
 TOGETHER = False
 MAC_STORE_BYTES = 2**31  # Ray refuses a larger object store on macOS
+
+
+class Needs(NamedTuple):
+    """What a run asks of its cluster."""
+
+    address: str | None
+    log: bool
+    store: int  # bytes of a local cluster's object store
+
+
+class Cluster(NamedTuple):
+    """A cluster that this process is connected to."""
+
+    ray: Any
+    needs: Needs
+    idle: Idle
+
+    def suits(self, needs: Needs) -> bool:
+        """Return whether another run can use it."""
+        return self.needs[:2] == needs[:2] and self.needs.store >= needs.store and self.ray.is_initialized()
 
 
 def check(experiment: Experiment) -> list[str]:
@@ -47,7 +70,7 @@ def check(experiment: Experiment) -> list[str]:
         return words
     planned = layout(experiment, cores(), None)
     may_have_gpus = planned.gpus or (experiment.config["launcher"]["gpus_per_actor"] is None and not without_gpus())
-    if may_have_gpus or session.connected():  # a cluster of the user's may have other nodes
+    if may_have_gpus or (session.connected() and not local_cluster.running()):  # the user's may have other nodes
         return words
     capacity.require(experiment, memory(experiment).node, min(experiment.workers, cores()))
     return _crowded(experiment) + words
@@ -69,23 +92,30 @@ def _crowded(experiment: Experiment) -> list[str]:
 def launch(experiments: Sequence[Experiment], watch: Watch, interrupted: Interrupted) -> Launch:
     """Train on Ray; see `distopt.launchers`."""
     (experiment,) = experiments
-    with _cluster(experiment) as ray:
-        yield from _train(ray, experiment, watch, interrupted)
+    needs = _needs(experiment)
+    with reuse.resource(partial(_cluster, needs), lambda kept: kept.suits(needs)) as cluster:
+        outcome = yield from _train(cluster, experiment, watch, interrupted)
+        yield News([], [], outcome=outcome)
+        if outcome.status not in FINISHED:  # the fault may be the cluster's
+            reuse.release()
 
 
-def _train(ray: Any, experiment: Experiment, watch: Watch, interrupted: Interrupted) -> Launch:
+def _train(
+    cluster: Cluster, experiment: Experiment, watch: Watch, interrupted: Interrupted
+) -> Generator[News, None, Outcome]:
     """Train, and restart all actors from the last checkpoint for as long as a loss asks for it."""
     restored: Counter[int] = Counter()  # number of restores from each checkpoint, by its update
     epoch = experiment.start.numbers["epoch"] + 1 if experiment.start else 0
     while True:
-        driver = Driver(ray, experiment, watch, interrupted, epoch)
+        driver = Driver(cluster.ray, experiment, watch, interrupted, epoch, cluster.idle)
+        clean = False
         try:
             outcome = yield from _attempt(driver, experiment, watch, restored)
+            clean = outcome.status in FINISHED and not driver.restarts
         finally:
-            driver.dismiss()
+            driver.dismiss(reuse=clean and reuse.lasting())
         if not driver.restarts:
-            yield News([], [], outcome=outcome)
-            return
+            return outcome
         start = driver.checkpoint
         restored[start.update if start else 0] += 1
         yield News([], [], undone=outcome.reason)
@@ -128,11 +158,23 @@ def _attempt(
     return Outcome(status, reason, center, details)
 
 
-def _cluster(experiment: Experiment) -> AbstractContextManager[Any]:
-    """Return a local cluster or the connection to an existing one, which yields the module `ray`."""
+@contextmanager
+def _cluster(needs: Needs) -> Iterator[Cluster]:
+    """Start a local cluster, or connect to an existing one."""
+    address, log, store = needs
+    with local_cluster.started(cores(), store, log) if address is None else nodes.joined(address, log) as ray:
+        idle = Idle(ray)
+        try:
+            yield Cluster(ray, needs, idle)
+        finally:
+            if ray.is_initialized():
+                idle.clear()
+
+
+def _needs(experiment: Experiment) -> Needs:
     settings = experiment.config["launcher"]
     if settings["address"] is not None:
-        return nodes.joined(settings["address"], settings["log_to_driver"])
+        return Needs(settings["address"], settings["log_to_driver"], 0)
     data = in_memory((data.train, data.validation)) if (data := experiment.dataset) else 0
     kept = experiment.workers * tree_bytes(local_state.layout(experiment))  # travels with checkpoints and late commits
     copies = 8 + bool(experiment.weights)
@@ -142,4 +184,4 @@ def _cluster(experiment: Experiment) -> AbstractContextManager[Any]:
     needed = int(1.5 * data + 1.1 * frozen) + copies * 4 * experiment.parameters + 3 * kept
     most = MAC_STORE_BYTES if sys.platform == "darwin" else needed  # beyond its store Ray spills to disk
     store = settings["object_store_bytes"] or max(200 * 2**20, min(needed, most))
-    return local_cluster.started(cores(), store, settings["log_to_driver"])
+    return Needs(None, settings["log_to_driver"], store)

@@ -1,4 +1,4 @@
-"""How much memory a run on real workers needs, from shapes alone: nothing is allocated, and nothing is computed.
+"""The arrays of a run on real workers, from shapes alone: a lower bound on its memory.
 
 `docs/simulation.md` explains the parts.
 """
@@ -10,7 +10,7 @@ import jax
 
 from distopt.launchers.ray.control import local_state
 from distopt.launchers.ray.modes.gossip.peers import Places
-from distopt.launchers.ray.transport.shared_memory import Wire, room
+from distopt.launchers.ray.transport.shared_memory import Wire, room, spills
 from distopt.synchrony import Synchrony
 from distopt.training.devices import partition
 from distopt.training.experiment import Experiment
@@ -53,13 +53,14 @@ def _server(experiment: Experiment, layout: Shapes, slots: int) -> dict[str, int
     if experiment.peering:
         return {"slots": workers * slots}
     quorum, center = rules.synchrony.quorums(workers)[-1], tree_bytes(layout.params)
+    broadcast = rules.synchrony.barrier(workers) and not replies(experiment) and not rules.worker.pull
     return {
         "center": 2 * center,
         "rule": _state(experiment, layout),
         "pulled": _older(rules.synchrony, workers) * center,
         "replies": workers * tree_bytes(layout.reply) if replies(experiment) else 0,
-        "commits": quorum * tree_bytes(layout.message) if quorum > 1 else 0,
-        "slots": workers * slots,
+        "commits": quorum * tree_bytes(layout.message) if quorum > 1 and not rules.server.mean_only else 0,
+        "slots": workers * slots - (workers - 1) * 2 * Wire(layout.reply).buffer_bytes * broadcast,
     }
 
 
@@ -87,12 +88,14 @@ def _worker(experiment: Experiment, layout: Shapes, slots: int) -> dict[str, int
 
     _, model = experiment.model.initial
     each = held(params)
+    # Who continues from the center reads it in its slot, and makes its commit where the window's parameters were.
+    in_place = experiment.mode != "allreduce" and not (replies(experiment) or rule.pull or experiment.peering)
     return {
-        "parameters": 2 * each,
-        "gradients": each if rule.steps.takes == "local" else 2 * each,
+        "parameters": each if in_place else 2 * each,
+        "gradients": each * {"local": 1, "gradients": experiment.window > 1}.get(rule.steps.takes, 2),
         "local": held(jax.eval_shape(experiment.local.init, params)) + held(model),
         "rule": held(jax.eval_shape(rule.init, params)),
-        "commit": held(layout.message),
+        "commit": 0 if in_place and held(layout.message) == each else held(layout.message),
         "slots": slots,
     }
 
@@ -100,6 +103,7 @@ def _worker(experiment: Experiment, layout: Shapes, slots: int) -> dict[str, int
 def _slots(experiment: Experiment, layout: Shapes) -> int:
     """Return the bytes of shared memory for what one worker exchanges."""
     kept = local_state.layout(experiment) if "on_worker_loss" in experiment.config["launcher"] else ()
+    kept = () if spills(experiment.workers, tree_bytes(kept)) else kept
     if experiment.peering:
         return room(*Places(experiment.peering, layout).sizes(Wire(kept)))
     return room(*[Wire(tree).buffer_bytes for tree in (layout.message, layout.reply, layout.center, kept)])

@@ -57,6 +57,7 @@ class WorkerGroup:
         (self._experiment,) = building.taught([building.build(config, data, weights, converted)])
         self._rule = self._experiment.optimizer.worker
         self._workers = workers
+        self._positions: dict[int, Position] = {}  # of workers that wait; a variable would keep an old one alive
         self._failed = threading.Event()
         self._training: asyncio.Future[list[Any]] | None = None
 
@@ -131,17 +132,14 @@ class WorkerGroup:
     def _work(self, worker: int) -> None:
         """Run one worker: train from one start to the next, until there is none."""
         try:
-            position, waited_s = self._replica.begin(), 0.0
+            waited_s = 0.0
             start: Start | None = Start(0, Place(worker, 0, int(self._experiment.budget[worker])))
             if any(self._sender) or (worker and self._experiment.optimizer.synchrony.start_after):
                 start, waited_s = self._go_on(worker, -1)
             while start is not None:
-                if start.kept is not None and start.center is None:  # where it was before a window, taken again
-                    position = self._replica.devices.own(jax.tree.map(jnp.array, self.client.kept.read(start.kept)))
-                elif start.center is not None:
-                    kept = None if start.kept is None else self.client.kept.read(start.kept)
-                    position = self._replica.begin(start.center, kept)
-                position, sequence = self._train(worker, position, start, waited_s)
+                self._positions[worker] = self._position(worker, start)
+                start = start._replace(center=None, kept=None)
+                sequence = self._train(worker, start, waited_s)
                 start = None
                 if self._experiment.config["launcher"]["on_worker_loss"] == "continue" and not self._failed.is_set():
                     start, waited_s = self._go_on(worker, sequence)
@@ -151,14 +149,25 @@ class WorkerGroup:
             self._failed.set()
             raise
 
+    def _position(self, worker: int, start: Start) -> Position:
+        """Return the position from which a worker starts."""
+        last = self._positions.pop(worker, None)
+        kept = None if start.kept is None else self.client.kept.read(start.kept)
+        if start.center is not None:
+            return self._replica.begin(start.center, kept)
+        if kept is not None:  # where it was before a window, taken again
+            position: Position = self._replica.devices.own(jax.tree.map(jnp.array, kept))
+            return position
+        return last or self._replica.begin()
+
     def _go_on(self, worker: int, sequence: int) -> tuple[Start | None, float]:
         """Ask the server where to continue, and return the answer and the seconds waited for it."""
         asked = time.perf_counter()
         return self.client.go_on(worker, sequence), time.perf_counter() - asked
 
-    def _train(self, worker: int, position: Position, start: Start, waited_s: float) -> tuple[Position, int]:
+    def _train(self, worker: int, start: Start, waited_s: float) -> int:
         """Compute windows, exchange and adopt, until the budget is used up or one window taken over is done."""
-        place, sequence, exchange_s = start.place, start.sequence, waited_s
+        place, sequence, exchange_s, position = start.place, start.sequence, waited_s, self._positions.pop(worker)
         itinerary, rule = Itinerary(self._experiment, place.owner, place.first_step, sequence), self._rule
         last = place.steps <= 0
         while not (last or self._failed.is_set()):
@@ -189,7 +198,8 @@ class WorkerGroup:
             exchange_s = time.perf_counter() - computed
         if not self._failed.is_set():
             self.client.finish(worker, sequence, position.params)
-        return position, sequence
+        self._positions[worker] = position
+        return sequence
 
     def _fly(
         self, worker: int, position: Position, itinerary: Itinerary, steps: int, late: PendingReply | None
@@ -225,7 +235,7 @@ class WorkerGroup:
         self._evaluator = self._evaluator or Evaluator(self._experiment, self._replica.model_state)
         head, center = snapshot
         if parts:
-            center = join([center, *(part for _, part in parts)], self._replica.params)
+            center = join([center, *(part for _, part in parts)], shapes(self._experiment).params)
         return self._evaluator(jax.device_put(center), **head)
 
     def describe(self) -> dict[str, Any]:
@@ -242,5 +252,5 @@ class WorkerGroup:
             "product_flops_per_s": product_rate(self._experiment.precision),
             **self.client.describe(),
             "peak_memory_bytes": peak_memory(),
-            "replica_bytes": tree_bytes(self._replica.params),
+            "replica_bytes": tree_bytes(shapes(self._experiment).params),
         }

@@ -1,6 +1,7 @@
 """Ways to fold commits into the center."""
 
 from collections.abc import Callable
+from functools import reduce
 
 import jax
 import jax.numpy as jnp
@@ -11,6 +12,7 @@ from distopt.optimizers.parts import probes
 from distopt.optimizers.parts.worker import commit_params
 from distopt.rules import Commits, Message, Params, Reply, ServerRule, State, Update, Window, WorkerRule
 from distopt.settings import require_number
+from distopt.trees import apart
 
 
 def stateless(center: Params, workers: int) -> State:
@@ -21,18 +23,25 @@ def stateless(center: Params, workers: int) -> State:
 
 def total(message: Message) -> Message:
     """Add up the q commits of an update (leading axis)."""
-    return jax.tree.map(lambda m: jnp.sum(m, axis=0), message)
+    return jax.tree.map(lambda m: reduce(jnp.add, (jnp.sum(rows, axis=0) for rows in apart(m))), message)
 
 
 def mean(message: Message) -> Message:
     """Average over the q commits of an update (leading axis)."""
-    return jax.tree.map(lambda m: jnp.mean(m, axis=0), message)
+    return jax.tree.map(lambda m: total(m) / len(m) if len(apart(m)) > 1 else jnp.mean(m, axis=0), message)
 
 
 def weighted_sum(weight: jax.Array, message: Message) -> Message:
     """Return Σⱼ wⱼ mⱼ over the q commits of an update; `weight` has shape (q,)."""
     exact = jax.lax.Precision.HIGHEST  # otherwise GPUs round the commits to 10 bits
-    return jax.tree.map(lambda m: jnp.tensordot(weight.astype(m.dtype), m, axes=1, precision=exact), message)
+
+    def one(m: jax.Array) -> jax.Array:
+        rows, w = apart(m), weight.astype(m.dtype)
+        if len(rows) == 1:
+            return jnp.tensordot(w, m, axes=1, precision=exact)
+        return reduce(jnp.add, (w[j] * row[0] for j, row in enumerate(rows)))
+
+    return jax.tree.map(one, message)
 
 
 def additive(

@@ -30,8 +30,23 @@ class Actor:
         self.loop = loop()
         self.gate = asyncio.Event()
         self.heard: list[Any] = []
-        threading.Thread(target=self.loop.run_forever, daemon=True).start()
-        self.address = Entrance(self.call, self.loop).address
+        self._thread = threading.Thread(target=self.loop.run_forever, daemon=True)
+        self._thread.start()
+        self._entrance = Entrance(self.call, self.loop)
+        self.address = self._entrance.address
+
+    def close(self) -> None:
+        async def end(server: asyncio.Server) -> None:
+            server.close()
+            while open_ := asyncio.all_tasks() - {asyncio.current_task()}:
+                await asyncio.wait(open_, timeout=0.01)
+                for task in open_:
+                    task.cancel()
+
+        asyncio.run_coroutine_threadsafe(end(self._entrance.server.result()), self.loop).result()
+        self.loop.call_soon_threadsafe(self.loop.stop)
+        self._thread.join()
+        self.loop.close()
 
     async def call(self, method: str, *arguments: Any) -> Any:
         self.heard.append(arguments)
@@ -46,7 +61,7 @@ class Actor:
 def actor() -> Iterator[Actor]:
     made = Actor()
     yield made
-    made.loop.call_soon_threadsafe(made.loop.stop)
+    made.close()
 
 
 def ask(caller: Caller, method: str, *arguments: Any) -> Any:

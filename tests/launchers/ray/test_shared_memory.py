@@ -91,7 +91,7 @@ def path(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> Any
     """As on Linux, and as where processes do not see each other's open files."""
     if request.param == "name":
         monkeypatch.setattr(shared_memory, "OPEN_FILES", "/nowhere/")
-    path = Slots.create(6, 2 * ALIGN, ALIGN)
+    path = Slots.create(6, 2 * ALIGN, ALIGN, kept=ALIGN)
     yield path
     with suppress(OSError):
         Slots.forget(path)
@@ -128,7 +128,7 @@ def test_two_processes_share_the_slots_also_after_the_file_is_gone(path: str) ->
         assert ours.poll(60)
         assert ours.recv() == "opened"
         Slots.forget(path)
-        assert not os.path.exists(path)
+        assert not any(map(os.path.exists, path))
         slots.get(UP, 2, 1)[:] = 42
         ours.send("written")
         assert ours.poll(60)
@@ -151,13 +151,23 @@ def test_only_members_take_memory() -> None:
     size = 2**20
     path = Slots.create(8, size, 0, members=[2, 3])
     slots = Slots(path, 8, size, 0)
-    assert os.stat(path).st_blocks * 512 < 3 * size
+    assert os.stat(path.messages).st_blocks * 512 < 3 * size
     slots.get(UP, 3, 1)[:] = slots.busy[:] = 1
+    Slots.forget(path)
+
+
+def test_a_broadcast_reply_takes_memory_once() -> None:
+    size = 2**20
+    path = Slots.create(4, size, size, broadcast=True)
+    assert os.stat(path.messages).st_blocks * 512 == pytest.approx(6 * size, rel=0.01)
+    Slots(path, 4, size, size).get(DOWN, 3, 1)[:] = 1
+    assert os.stat(path.messages).st_blocks * 512 == pytest.approx(7 * size, rel=0.01)
     Slots.forget(path)
 
 
 def test_too_large_slots_are_refused_and_leave_no_file(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     monkeypatch.setattr("tempfile.tempdir", str(tmp_path))
+    monkeypatch.setenv("TMPDIR", str(tmp_path))
     with pytest.raises(OSError):
         Slots.create(2**20, 2**40, 2**40)
     assert list(tmp_path.iterdir()) == []
@@ -181,7 +191,7 @@ def test_nothing_is_left_of_slots_that_are_abandoned() -> None:
     """As by a process that is killed before the others have opened them."""
     ended = subprocess.run([sys.executable, "-c", ABANDONED], capture_output=True, text=True, check=False, timeout=60)
     assert ended.returncode == -signal.SIGKILL
-    path = Path(ended.stdout.strip())
+    path = Path(ended.stdout.split()[0])
     assert path.name.startswith("distopt-")
     assert not path.exists()
 

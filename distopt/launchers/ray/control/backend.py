@@ -3,6 +3,7 @@
 from collections.abc import Mapping, Sequence
 from typing import Any
 
+from distopt.launchers.ray.transport.shared_memory import Files
 from distopt.records import Checkpoint, Row
 from distopt.rules import Params
 from distopt.training.messages import Applied, Delivery
@@ -26,7 +27,7 @@ class Backend:
         """The number of updates as the run's tables count them."""
         return self.server.version
 
-    def prepare(self, layout: Shapes, kept: Any) -> str | None:
+    def prepare(self, layout: Shapes, kept: Any) -> Files | None:
         """Make `server` and compile; return the path of shared memory that workers open, if there is any."""
         raise NotImplementedError
 

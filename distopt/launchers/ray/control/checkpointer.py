@@ -4,9 +4,9 @@ import asyncio
 from collections.abc import Callable, Sequence
 from typing import Any, NamedTuple
 
-import numpy as np
-
+from distopt.files import scratch
 from distopt.launchers.ray.control.backend import Ending
+from distopt.launchers.ray.transport.pieces import Assembly, Messages, Piece
 from distopt.records import Checkpoint
 from distopt.runs.checkpoints import pack, unpack
 
@@ -16,7 +16,8 @@ POLL_S = 0.002  # between two looks at whether a cut is reached
 class Cut(NamedTuple):
     """A checkpoint, and how many rows and snapshots precede it."""
 
-    checkpoint: Checkpoint
+    checkpoint: Checkpoint  # without its arrays
+    arrays: Messages
     rows: int
     events: int
     snapshots: int
@@ -33,6 +34,7 @@ class Checkpointer:
         self._cut: Cut | None = None  # until the driver has it
         self._then: Ending | None = None
         self._last = 0  # the update of the last checkpoint
+        self._received = Assembly()  # of the checkpoint to restore
 
     @property
     def paused(self) -> bool:
@@ -75,13 +77,23 @@ class Checkpointer:
             self._cut = None
         return self._cut
 
+    def message(self, index: int) -> list[Piece]:
+        """Return a part of the checkpoint's arrays."""
+        assert self._cut is not None, "it is kept until the driver has it"
+        return self._cut.arrays[index]
+
+    def receive(self, message: Sequence[Piece]) -> None:
+        """Take a part of the arrays for `restore`."""
+        self._received.add(message)
+
     async def _take(self) -> None:
         control = self._control
         others = await control.backend.quiesce()
         own = self.state()
         if own.update > self._last and control.sound:
             counts = control.recorded, len(control.members.events), len(control.snapshots)
-            self._cut, self._last = Cut(joined(own, others), *counts), own.update
+            whole = joined(own, others)
+            self._cut, self._last = Cut(whole._replace(arrays={}), Messages(whole.arrays), *counts), own.update
 
     def _continue(self, task: asyncio.Future[None]) -> None:
         self._task = None
@@ -98,18 +110,18 @@ class Checkpointer:
         control.read()
         arrays, numbers = control.backend.save()
         kept = control.local_states.save(control.backend.kept_with())
-        copied = {name: np.array(array) for name, array in pack(arrays | {"kept": kept}).items()}
+        copied = scratch.copies(pack(arrays | {"kept": kept}))
         numbers |= {"members": control.members.save(), "samples": control.samples, "epoch": control.epoch}
         numbers |= {"exchanges": control.exchanges, "kept": list(kept)}
         return Checkpoint(control.backend.version, control.time_s, copied, numbers)
 
     def restore(self, saved: Checkpoint) -> None:
-        """Restore what `state` returned."""
+        """Restore what `state` returned, with the arrays that were received."""
         control, numbers = self._control, saved.numbers
-        like = control.backend.like(numbers) | {"kept": control.local_states.like(numbers["kept"])}
-        arrays = unpack(like, saved.arrays)
-        control.backend.load(arrays, numbers)
-        control.local_states.load(arrays["kept"], control.backend.kept_with())
+        arrays, self._received = {**saved.arrays, **self._received.arrays}, Assembly()
+        control.backend.load(unpack(control.backend.like(numbers), arrays), numbers)
+        kept = unpack({"kept": control.local_states.like(numbers["kept"])}, arrays, on_host=True)
+        control.local_states.load(kept["kept"], control.backend.kept_with())
         control.members.load(numbers["members"])
         control.time_s, control.samples, control.exchanges = saved.time_s, numbers["samples"], numbers["exchanges"]
         control.cadence.resume(saved.update, saved.time_s, saved.update)

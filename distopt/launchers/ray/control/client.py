@@ -6,6 +6,8 @@ from collections.abc import Mapping, Sequence
 from concurrent.futures import Future
 from typing import Any
 
+import numpy as np
+
 from distopt.launchers.ray.control import local_state
 from distopt.launchers.ray.control.membership import Start
 from distopt.launchers.ray.transport.channel import Channel, Endpoint
@@ -94,7 +96,21 @@ class Client:
 
     def go_on(self, worker: int, sequence: int) -> Start | None:
         """Ask where a worker continues; see `Members.go_on`."""
-        return self._home[worker].link("go_on", worker, sequence, *self._sender)
+        return self._start_at(self._home[worker].link, worker, sequence)
+
+    def _start_at(self, link: Link, worker: int, sequence: int) -> Start | None:
+        """Ask one server where a worker continues, and fetch all of its local state."""
+        start: Start | None = link("go_on", worker, sequence, *self._sender)
+        if start is None or start.kept is None:
+            return start
+        kept, done = np.empty(self.kept.buffer_bytes, np.uint8), 0
+        while done < len(kept):
+            piece = link("kept_from", worker, start.sequence, done) if done else start.kept
+            if piece is None:  # the worker was given up meanwhile
+                return None
+            kept[done : done + len(piece)] = piece
+            done += len(piece)
+        return start._replace(kept=kept)
 
     def open(self, worker: int, sequence: int, position: Position) -> Any:
         """Note what `exchange` needs of a worker's position before the window of commit number `sequence`."""

@@ -8,11 +8,13 @@ from typing import Any, NamedTuple
 import numpy as np
 
 from distopt import process
+from distopt.files import scratch
 from distopt.launchers.ray.control.backend import Backend, Ending
 from distopt.launchers.ray.control.checkpointer import Checkpointer
 from distopt.launchers.ray.control.local_state import LocalStates
 from distopt.launchers.ray.control.membership import Members, Start
 from distopt.launchers.ray.control.snapshots import Snapshots
+from distopt.launchers.ray.transport.shared_memory import Files
 from distopt.records import Checkpoint, Row
 from distopt.rules import Params
 from distopt.runs.provenance import peak_memory
@@ -20,6 +22,7 @@ from distopt.training.cadence import Cadence
 from distopt.training.messages import Applied, Delivery, Diverged, Misfit
 from distopt.training.numbers import Source
 from distopt.training.shapes import Shapes
+from distopt.trees import tree_bytes
 
 
 class Report(NamedTuple):
@@ -29,7 +32,8 @@ class Report(NamedTuple):
     events: list[Row]
     snapshots: int  # in all
     ended: Ending | None
-    checkpoint: Checkpoint | None = None  # of the state after exactly these rows
+    checkpoint: Checkpoint | None = None  # of the state after exactly these rows, without its arrays
+    messages: int = 0  # in which `checkpoints.message` has those
 
 
 class Controller:
@@ -63,8 +67,9 @@ class Controller:
 
         return ray.get_runtime_context().get_node_id()
 
-    def prepare(self, layout: Shapes, kept: Any = ()) -> str | None:
+    def prepare(self, layout: Shapes, kept: Any = ()) -> Files | None:
         """Compile, given the shapes of messages and of a worker's local state; return the path of shared memory."""
+        process.expect_model(tree_bytes(layout.params))
         self.local_states = LocalStates(kept, self.workers)
         path = self.backend.prepare(layout, kept)
         process.hand_back_memory()
@@ -85,6 +90,7 @@ class Controller:
         self.members = Members(backend.server, *given)
         if saved:
             self.checkpoints.restore(saved)
+        process.hand_back_memory()
         self._began = time.perf_counter() - self.time_s
         if saved:
             backend.restart()
@@ -172,8 +178,17 @@ class Controller:
                 waiting.set_result(None)
 
     async def go_on(self, worker: int, sequence: int, incarnation: int, epoch: int) -> Start | None:
-        """Return where a worker continues that is new or done; see `Members.go_on`."""
-        return await self.members.go_on(worker, sequence, incarnation, epoch)
+        """Return where a worker continues that is new or done; see `Members.go_on`.
+
+        Of its local state this has the first piece, and `kept_from` the others.
+        """
+        start = await self.members.go_on(worker, sequence, incarnation, epoch)
+        return start if start is None or start.kept is None else start._replace(kept=_piece(start.kept, 0))
+
+    def kept_from(self, worker: int, sequence: int, first: int) -> np.ndarray | None:
+        """Return the next piece of a worker's local state at a commit, from a byte on."""
+        kept = self.members.kept(worker, sequence)
+        return None if kept is None else _piece(kept, first)
 
     def lose(self, workers: list[int], incarnation: int, reason: str) -> bool:
         """Give up an incarnation of lost workers; return whether they leave work undone. A retry changes nothing."""
@@ -218,11 +233,12 @@ class Controller:
             checkpointed: the update of its last checkpoint. A later one ends the report.
         """
         self.read()
+        self.snapshots.release()
         del self.rows[: seen - self._confirmed]
         self._confirmed = seen
         if cut := self.checkpoints.after(checkpointed):
             rows, happened = self.rows[: cut.rows - seen], self.members.events[events : cut.events]
-            return Report(rows, happened, cut.snapshots, None, cut.checkpoint)
+            return Report(rows, happened, cut.snapshots, None, cut.checkpoint, len(cut.arrays))
         # Copies, because Ray packs them in another thread while further commits are taken.
         return Report(list(self.rows), self.members.events[events:], len(self.snapshots), self.ended)
 
@@ -251,3 +267,7 @@ class Controller:
     def snapshot(self, index: int) -> tuple[dict[str, Any], Params]:
         """Return `update`, `time_s` and `samples` of a snapshot, and its center."""
         return self.snapshots.get(index)
+
+
+def _piece(buffer: np.ndarray, first: int) -> np.ndarray:
+    return scratch.loaded(buffer[first : first + scratch.PIECE])

@@ -6,6 +6,7 @@ from typing import Any
 import jax
 import numpy as np
 
+from distopt.files.scratch import Scratch
 from distopt.launchers.ray.transport.shared_memory import Wire
 from distopt.rules import Rounds
 from distopt.runs.checkpoints import wanted
@@ -67,5 +68,8 @@ class LocalStates:
 
     def load(self, kept: Mapping[str, Kept], applied: Sequence[int]) -> None:
         """Restore what `save` returned."""
+        scratch = Scratch()
         for worker, tree in kept.items():
-            self.put(int(worker), applied[int(worker)], self._wire.pack(tree))
+            buffer = scratch.empty((self._wire.buffer_bytes,))
+            self._wire.write(tree, buffer)
+            self.put(int(worker), applied[int(worker)], buffer)

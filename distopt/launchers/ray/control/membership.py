@@ -61,7 +61,7 @@ class Members:
         self._window = window
         self._epoch = epoch
         self._clock = clock
-        self._kept = kept
+        self.kept = kept
         self._waits = waits or server.waits
         self._over = False
         self._restarting: set[int] = set()  # workers that have not got their start after a restore
@@ -110,6 +110,9 @@ class Members:
             if place.taken:  # one window, which may have ended early: its rest goes back to the orphans
                 place = self._leave(place, first=True)
             self.places[delivery.worker] = place
+            if delivery.worker in self._answers:  # it has arrived, so its center need not be kept
+                question, start = self._answers[delivery.worker]
+                self._answers[delivery.worker] = question, start._replace(center=None, kept=None)
             if delivery.last:
                 self._take_over(delivery.worker)
         self.offer()
@@ -162,7 +165,7 @@ class Members:
             kind, reason = "returned", "its server was restored" if self._epoch else "it starts late"
         else:
             kind, reason = "returned", "it was done when others left work"
-        kept = self._kept(worker, sequence)
+        kept = self.kept(worker, sequence)
         self.note(worker, kind, reason, kept=kept is not None)
         return Start(sequence, self.places[worker], jax.tree.map(np.asarray, self._server.pull(worker)), kept)
 

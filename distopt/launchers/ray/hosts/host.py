@@ -5,6 +5,7 @@ a fresh process for each and takes seconds; this way uses a process that Ray has
 """
 
 import asyncio
+import gc
 import importlib
 import inspect
 import os
@@ -34,11 +35,24 @@ class Host:
         """
         os.environ.update(environment)
         process.set_up()
-        module, _, name = target.partition(":")
-        arguments = [_unpacked(each) for each in _unpacked(packed[0])]
-        self._guest = getattr(importlib.import_module(module), name)(*arguments)
+        self._guest = _made(target, packed)
         self._entrance: Any = None
-        garbage.look_as_usual()
+
+    async def vacate(self) -> None:
+        """Drop the object and what it has begun, and free their memory."""
+        if self._guest is None:
+            return
+        self._guest, begun = None, asyncio.all_tasks() - {asyncio.current_task()}
+        for task in begun:
+            task.cancel()
+        await asyncio.gather(*begun, return_exceptions=True)
+        gc.collect()
+        process.hand_back_memory()
+
+    async def rehost(self, target: str, packed: list[Any]) -> None:
+        """Make the object of another run, after `vacate`."""
+        process.forget_peak_memory()
+        self._guest = _made(target, packed)
 
     async def call(self, method: str, *arguments: Any) -> Any:
         """Call a method of the hosted object, or with a dotted name one of its parts."""
@@ -61,6 +75,14 @@ class Host:
 def packed(ray: Any, *arguments: Any) -> list[Any]:
     """Return arguments as `Host` takes them."""
     return [ray.put(arguments)]
+
+
+def _made(target: str, packed: list[Any]) -> Any:
+    module, _, name = target.partition(":")
+    arguments = [_unpacked(each) for each in _unpacked(packed[0])]
+    made = getattr(importlib.import_module(module), name)
+    garbage.look_as_usual()  # before the object is made, which `vacate` must be able to collect
+    return made(*arguments)
 
 
 def _unpacked(argument: Any) -> Any:

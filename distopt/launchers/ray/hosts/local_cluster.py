@@ -10,7 +10,7 @@ import signal
 import tempfile
 import warnings
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager, nullcontext, suppress
 from functools import partial
 from typing import Any
 from unittest.mock import patch
@@ -24,6 +24,8 @@ from distopt.signals import STOP_SIGNALS
 SOCKET = "/ray/session_2026-01-01_00-00-00_000000_4194304/sockets/plasma_store.1"
 LONGEST_SOCKET = 107  # bytes of the name of a Unix socket
 FORCED = {"RAY_AUTH_MODE": "token", "RAY_ENABLE_WINDOWS_OR_OSX_CLUSTER": "0"}  # the second: loopback only
+
+_running: list[Any] = []
 
 
 @contextmanager
@@ -53,19 +55,29 @@ def started(cpus: int, memory: int | None = None, log: bool = False) -> Iterator
         except Exception as error:  # a node that does not come up in time raises a plain Exception
             words = (str(error).strip() or type(error).__name__).splitlines()[0]
             raise DistoptError(f"launcher: Ray does not start ({words}); launcher=sim needs no Ray") from None
+        _running.append(ray)
         try:
             yield ray
         finally:
+            _running.clear()
             ray.shutdown()
+
+
+def running() -> bool:
+    """Return whether the cluster that this process is connected to is one that `started` runs."""
+    return bool(_running)
 
 
 def _start(ray: Any, options: dict[str, Any]) -> None:
     """Start Ray without its API server and its detection of TPUs: both query cloud metadata services.
 
     Without the dashboard the API server only collects usage statistics, and it queries before it reads their switch.
+    The autoscaler has nothing to scale and the log monitor only serves `log_to_driver`; each takes a second to start.
     """
-    services = ray._private.services
+    services, node = ray._private.services, ray._private.node.Node
     with (
+        patch.object(node, "start_monitor"),
+        nullcontext() if options["log_to_driver"] else patch.object(node, "start_log_monitor"),
         patch("ray._private.node.Node.start_api_server"),
         patch("ray._private.ray_constants.ENABLE_RAY_CLUSTER", False),
         patch.object(services, "start_ray_process", partial(_shielded, services.start_ray_process)),

@@ -7,7 +7,7 @@ from typing import Any, NamedTuple
 import numpy as np
 
 from distopt.launchers.ray.transport.link import Link
-from distopt.launchers.ray.transport.shared_memory import KEPT, Slots, Wire
+from distopt.launchers.ray.transport.shared_memory import KEPT, Files, Slots, Wire
 from distopt.launchers.ray.transport.stream import Address, Stream
 
 
@@ -15,7 +15,7 @@ class Endpoint(NamedTuple):
     """Where a server's slots are."""
 
     node: str
-    path: str | None  # for processes of that node; None: it has none
+    path: Files | None  # for processes of that node; None: it has none
     address: Address | None  # for the others; None: they send by value
 
 

@@ -7,17 +7,19 @@ of the actor's event loop.
 
 import asyncio
 import hmac
+import pickle
 import secrets
+import socket
+import struct
 import traceback
 from collections import deque
 from collections.abc import Callable, Coroutine
-from contextlib import suppress
-from multiprocessing.connection import Client, Connection, Listener
+from contextlib import closing, suppress
 from typing import Any, NamedTuple
 
-from distopt.launchers.ray.transport.listening import listen
-
 KEY_BYTES = 32
+LENGTH = struct.Struct("<Q")  # before each message
+BUFFER = 2**22  # bytes that are read ahead of the event loop's task
 
 
 class Address(NamedTuple):
@@ -31,8 +33,13 @@ class Broken(Exception):
     """The connection has ended; the call may have taken effect or not."""
 
 
+def _framed(message: Any) -> bytes:
+    content = pickle.dumps(message, pickle.HIGHEST_PROTOCOL)
+    return LENGTH.pack(len(content)) + content
+
+
 class Entrance:
-    """Answers calls; a thread for each connection, so that one that is slow or silent holds up nobody else.
+    """Answers calls; a task for each connection, so that one that is slow or silent holds up nobody else.
 
     Args:
         call: takes the name of a method and its arguments.
@@ -43,23 +50,57 @@ class Entrance:
     """
 
     def __init__(self, call: Callable[..., Coroutine[Any, Any, Any]], loop: asyncio.AbstractEventLoop) -> None:
-        self._call, self._loop = call, loop
+        self._call = call
         self.address = Address(f"\0distopt-{secrets.token_hex(16)}", secrets.token_bytes(KEY_BYTES))
-        self._listener = Listener(self.address.name, "AF_UNIX", backlog=128)
-        listen(self._listener.accept, self._serve, "calls")
+        with socket.socket(socket.AF_UNIX) as listener:
+            listener.bind(self.address.name)
+            listener.listen(128)
+            serving = asyncio.start_unix_server(self._serve, sock=listener.dup(), limit=BUFFER)
+        self.server = asyncio.run_coroutine_threadsafe(serving, loop)
 
-    def _serve(self, connection: Connection) -> None:
+    async def _serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         """Answer the calls of one connection, until the other end closes it."""
-        with connection, suppress(OSError, EOFError):
-            if not hmac.compare_digest(connection.recv_bytes(KEY_BYTES), self.address.key):
+        with closing(writer), suppress(OSError, EOFError, asyncio.CancelledError):
+            if not hmac.compare_digest(await reader.readexactly(KEY_BYTES), self.address.key):
                 return
             while True:
-                method, arguments = connection.recv()
-                try:
-                    answer = True, asyncio.run_coroutine_threadsafe(self._call(method, *arguments), self._loop).result()
-                except Exception as error:  # told as text: not every error can be sent
-                    answer = False, (f"{type(error).__name__}: {error}", traceback.format_exc())
-                connection.send(answer)
+                (length,) = LENGTH.unpack(await reader.readexactly(LENGTH.size))
+                writer.write(await self._answer(await reader.readexactly(length)))
+
+    async def _answer(self, message: bytes) -> bytes:
+        try:
+            method, arguments = pickle.loads(message)
+            return _framed((True, await self._call(method, *arguments)))
+        except Exception as error:  # told as text: not every error can be sent
+            return _framed((False, (f"{type(error).__name__}: {error}", traceback.format_exc())))
+
+
+class Connection:
+    """A caller's end, which closes when it is dropped; its methods raise OSError or EOFError."""
+
+    def __init__(self, address: Address) -> None:
+        self._socket = socket.socket(socket.AF_UNIX)
+        self._incoming = self._socket.makefile("rb")
+        self._socket.connect(address.name)
+        self._socket.sendall(address.key)
+
+    def send(self, message: Any) -> None:
+        """Send a message."""
+        self._socket.sendall(_framed(message))
+
+    def recv(self) -> Any:
+        """Wait for a message."""
+        (length,) = LENGTH.unpack(self._read(LENGTH.size))
+        return pickle.loads(self._read(length))
+
+    def _read(self, size: int) -> bytes:
+        if len(found := self._incoming.read(size)) < size:
+            raise EOFError
+        return found
+
+    def __del__(self) -> None:
+        self._incoming.close()
+        self._socket.close()
 
 
 class Caller:
@@ -75,8 +116,7 @@ class Caller:
             try:
                 connection = self._idle.pop()
             except IndexError:
-                connection = Client(self._address.name, "AF_UNIX")
-                connection.send_bytes(self._address.key)
+                connection = Connection(self._address)
             connection.send((method, arguments))
         except OSError:
             return None

@@ -1,5 +1,6 @@
 """Connections that others open to a process: each is served by a thread of its own."""
 
+import errno
 import threading
 import time
 from collections.abc import Callable
@@ -11,7 +12,7 @@ Connection = TypeVar("Connection")
 
 
 def listen(accept: Callable[[], Connection], serve: Callable[[Connection], None], name: str) -> None:
-    """Take connections as long as the process lives, in threads that do not keep it alive.
+    """Take connections until the listener is closed, in threads that do not keep the process alive.
 
     Args:
         accept: waits for the next connection; raises OSError if there are too many, or its other end is gone already.
@@ -23,7 +24,9 @@ def listen(accept: Callable[[], Connection], serve: Callable[[Connection], None]
         while True:
             try:
                 connection = accept()
-            except OSError:
+            except OSError as error:
+                if error.errno in (errno.EBADF, errno.EINVAL):
+                    return
                 time.sleep(PAUSE_S)
                 continue
             threading.Thread(target=serve, args=(connection,), daemon=True, name=name).start()

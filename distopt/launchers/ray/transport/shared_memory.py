@@ -4,19 +4,22 @@ import mmap
 import os
 import shutil
 import tempfile
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
 import jax
 import jax.numpy as jnp
 import numpy as np
 
+from distopt.files import scratch
 from distopt.trees import is_key, kind_of
 
 OPEN_FILES = f"/proc/{os.getpid()}/fd/"  # where others find the open files of this process by number
 ALIGN = 64  # bytes; aligned views become device arrays on CPU without a copy
 UP, DOWN, CENTER, KEPT = range(4)  # kinds of slots: for commits, replies, centers fetched before, and local states
+SHARED = Path("/dev/shm")
+SPILLED = 2**27  # bytes of slots for local states from which they leave memory
 PINNED = "pinned_host"  # JAX's name of host memory that a GPU writes by itself, at the full rate of its bus
 
 
@@ -57,7 +60,7 @@ class Wire:
 
         def copy() -> Iterator[int]:
             for view, leaf, (_, end) in zip(views, nearby(leaves), self._spans, strict=False):
-                np.copyto(view, np.asarray(leaf))
+                scratch.copy(view, np.asarray(leaf))
                 yield end
 
         return copy()
@@ -89,6 +92,8 @@ def nearby(tree: Any, platform: str = "cpu") -> Any:
         tree: arrays of the host or of devices.
         platform: whose arrays are within reach of NumPy as they are.
     """
+    if jax.default_backend() == platform:
+        return tree
     leaves, structure = jax.tree.flatten(tree)
     far = {i: leaf for i, leaf in enumerate(leaves) if isinstance(leaf, jax.Array) and _is_far(leaf, platform)}
     places = [leaf.sharding.with_memory_kind(PINNED) for leaf in far.values()]
@@ -108,70 +113,117 @@ def room(up: int, down: int = 0, center: int = 0, kept: int = 0) -> int:
     return up + 2 * (down + center + kept) + 1
 
 
+class Files(NamedTuple):
+    """The paths by which the processes of a node open slots."""
+
+    messages: str
+    kept: str
+
+
 class Slots:
     """Shared memory of one run on one node: for each worker a slot up, and two of each other kind.
 
     The two are used in turn. The parameters a worker trains from are a view of the last reply, which must not change
     until the worker has adopted the next one. And a commit may never be applied, so the local state that came with the
     one before it must stay. `busy` has a byte for each worker: 1 while its commit waits for an answer.
+
+    Local states are read only for a checkpoint or after a loss, so large ones lie in a scratch file.
     """
 
-    def __init__(self, path: str, workers: int, up: int, down: int, center: int = 0, kept: int = 0) -> None:
-        self._sizes = up, down, center, kept
-        self._starts = 0, up, up + 2 * down, up + 2 * (down + center)
-        self._stride = room(*self._sizes) - 1
-        with open(path, "r+b") as file:
-            self._memory = np.frombuffer(mmap.mmap(file.fileno(), workers * (self._stride + 1)), np.uint8)
-        self.busy = self._memory[workers * self._stride :]
+    def __init__(self, path: Files, workers: int, up: int, down: int, center: int = 0, kept: int = 0) -> None:
+        self._sizes, self._starts = (up, down, center, kept), (0, up, up + 2 * down, 0)
+        self._strides = *[room(up, down, center) - 1] * KEPT, 2 * kept
+        with open(path.messages, "r+b") as file, open(path.kept, "r+b") as states:
+            messages = _shared(file.fileno(), workers * (self._strides[UP] + 1))
+            view = scratch.mapped if spills(workers, kept) else _shared
+            self._memory = *[messages] * KEPT, view(states.fileno(), max(1, workers * self._strides[KEPT]))
+        self.busy = messages[workers * self._strides[UP] :]
 
     @staticmethod
     def create(
-        workers: int, up: int, down: int, center: int = 0, kept: int = 0, *, members: Sequence[int] | None = None
-    ) -> str:
-        """Reserve the memory and return its path; the creator calls `forget` once all processes have opened it.
+        workers: int,
+        up: int,
+        down: int,
+        center: int = 0,
+        kept: int = 0,
+        *,
+        members: Sequence[int] | None = None,
+        broadcast: bool = False,
+    ) -> Files:
+        """Reserve the memory and return its paths; the creator calls `forget` once all processes have opened it.
 
-        With `members`, neighbouring numbers, only they may use their slots; those of others take no memory.
+        With `members`, neighbouring numbers, only they may use their slots; those of others take no memory. With
+        `broadcast` all workers read their reply in the first one's slot, and others take memory only once written.
 
-        Where processes see each other's open files (Linux), the file has no name: it vanishes with the last process
-        that has it open.
+        Where processes see each other's open files (Linux), the files have no name: they vanish with the last process
+        that has them open.
 
         Raises:
             OSError: neither shared memory nor the folder for temporary files has the room.
         """
-        each = room(up, down, center, kept) - 1  # all have a byte of `busy`
+        each = room(up, down, center) - 1
         first, count = (members[0], len(members)) if members else (0, workers)
-        size = count * each + workers
-        shared = Path("/dev/shm")
-        roomy = shared.is_dir() and shutil.disk_usage(shared).free > 1.1 * size
-        handle, path = tempfile.mkstemp(prefix="distopt-", dir=shared if roomy else None)
+        spilled = spills(workers, kept)
+        where = _folder(count * (each + (0 if spilled else 2 * kept)))
+        used = [(first * each, count * each)]
+        if broadcast and where == SHARED:
+            used = [(first * each, each), *((worker * each, up) for worker in range(first + 1, first + count))]
+        messages = _file(where, workers * (each + 1), [*used, (workers * each, workers)])
         try:
-            reserve: Callable[[int, int, int], None] | None = getattr(os, "posix_fallocate", None)
-            os.truncate(handle, workers * (each + 1))
-            if reserve:  # else a write beyond the available room would kill the process
-                reserve(handle, first * each, max(1, count * each))
-                reserve(handle, workers * each, workers)
-        except OSError as error:
-            os.unlink(path)
-            os.close(handle)
-            where = Path(path).parent
-            raise OSError(f"no room for {size:,} bytes of exchanges in {where} ({error.strerror})") from None
-        opened = f"{OPEN_FILES}{handle}"
-        if os.path.exists(opened):
-            os.unlink(path)
-            return opened
-        os.close(handle)
-        return path
+            where, used = scratch.folder() if spilled else where, [(2 * first * kept, 2 * count * kept)]
+            return Files(messages, _file(where, max(1, 2 * workers * kept), used))
+        except OSError:
+            _forget(messages)
+            raise
 
     @staticmethod
-    def forget(path: str) -> None:
+    def forget(path: Files) -> None:
         """Close the memory to further processes; it lasts as long as a process has it open."""
-        if path.startswith(OPEN_FILES):
-            os.close(int(path.removeprefix(OPEN_FILES)))
-        else:
-            os.unlink(path)
+        for each in path:
+            _forget(each)
 
     def get(self, kind: int, worker: int, sequence: int) -> np.ndarray:
         """Return a worker's slot of a kind for its commit number `sequence`."""
         size, second = self._sizes[kind], kind != UP and sequence % 2
-        start = worker * self._stride + self._starts[kind] + second * size
-        return self._memory[start : start + size]
+        start = worker * self._strides[kind] + self._starts[kind] + second * size
+        return self._memory[kind][start : start + size]
+
+
+def spills(workers: int, kept: int) -> bool:
+    """Return whether the slots for local states of so many bytes lie in a scratch file."""
+    return 2 * workers * kept > SPILLED
+
+
+def _shared(handle: int, size: int) -> np.ndarray:
+    return np.frombuffer(mmap.mmap(handle, size), np.uint8)
+
+
+def _folder(size: int) -> Path:
+    """Return shared memory if it has room for so many bytes, else the folder for scratch files."""
+    return SHARED if SHARED.is_dir() and shutil.disk_usage(SHARED).free > 1.1 * size else scratch.folder()
+
+
+def _file(where: Path, size: int, used: Sequence[tuple[int, int]]) -> str:
+    """Make a file with some parts reserved, each given by start and length; return its path."""
+    handle, path = tempfile.mkstemp(prefix="distopt-", dir=where)
+    try:
+        os.truncate(handle, size)
+        for start, length in used:
+            scratch.reserve(handle, start, length, where)
+    except OSError:
+        os.unlink(path)
+        os.close(handle)
+        raise
+    opened = f"{OPEN_FILES}{handle}"
+    if os.path.exists(opened):
+        os.unlink(path)
+        return opened
+    os.close(handle)
+    return path
+
+
+def _forget(path: str) -> None:
+    if path.startswith(OPEN_FILES):
+        os.close(int(path.removeprefix(OPEN_FILES)))
+    else:
+        os.unlink(path)

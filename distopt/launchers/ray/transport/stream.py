@@ -16,12 +16,14 @@ import secrets
 import socket
 import struct
 import time
+import weakref
 from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress
 from typing import Any, NamedTuple
 
 import numpy as np
 
+from distopt.files import scratch
 from distopt.launchers.ray.transport.listening import listen
 from distopt.launchers.ray.transport.shared_memory import ALIGN, DOWN, KEPT, UP, Slots
 
@@ -58,6 +60,11 @@ def _fill(connection: socket.socket, buffer: memoryview) -> None:
         done += received
 
 
+def _stop(listener: socket.socket) -> None:
+    with listener, suppress(OSError):
+        listener.shutdown(socket.SHUT_RDWR)  # wakes the thread that waits in `accept`
+
+
 class StreamServer:
     """Lets workers on other nodes read and write the slots; one thread for each connection.
 
@@ -68,14 +75,15 @@ class StreamServer:
     """
 
     def __init__(self, host: str, slots: Slots, workers: int) -> None:
-        self._slots, self._workers = slots, workers
+        self._slots, self._workers = weakref.proxy(slots), workers  # it serves as long as they live
         self._listener = socket.create_server((host, 0))
+        weakref.finalize(slots, _stop, self._listener)
         self.address = Address(host, self._listener.getsockname()[1], secrets.token_bytes(TOKEN_BYTES))
         listen(lambda: self._listener.accept()[0], self._serve, "slots")
 
     def _serve(self, connection: socket.socket) -> None:
         """Answer the requests of one worker until it closes the connection, or sends what none of ours does."""
-        with connection, suppress(OSError):
+        with connection, suppress(OSError, ReferenceError):
             connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             connection.settimeout(ANSWER_S)  # who has no token may not keep a thread
             token, request = bytearray(TOKEN_BYTES), bytearray(REQUEST.size)
@@ -94,6 +102,7 @@ class StreamServer:
                 asked = asked[:size]
                 if direction == TO_SERVER:
                     _fill(connection, asked)
+                    scratch.release(self._slots.get(kind, worker, sequence))
                 _push(connection, memoryview(DONE) if direction == TO_SERVER else asked)
 
 
@@ -135,6 +144,7 @@ class Stream:
             written: fills the slot while it is iterated, and tells how many bytes are done: they leave meanwhile.
         """
         self._send(kind, sequence, self.slot(kind, sequence), written)
+        scratch.release(self.slot(kind, sequence))
 
     def _send(self, kind: int, sequence: int, part: np.ndarray, written: Iterable[int] = ()) -> None:
         self._ask(TO_SERVER, kind, sequence, len(part))

@@ -32,8 +32,7 @@ from distopt.rules import Message, Params, Reply, Update
 from distopt.training.adding import gathers
 from distopt.training.batches import Itinerary
 from distopt.training.messages import Delivery
-from distopt.training.program_cache import program
-from distopt.training.update import fold_lists
+from distopt.training.program_cache import fold_program
 from distopt.training.worker import Flight, Position
 from distopt.trees import tree_bytes
 
@@ -73,9 +72,7 @@ class AllReduceClient(Client):
         self._own = jax.jit(own_norm if every else partial(own_commit, self._rules))
         self._update: Callable[..., Update] = jax.jit(partial(apply_summed, self._rules, gathered), donate_argnums=1)
         if every:
-            self._update = partial(
-                apply_gathered, program(self._experiment, "fold", lambda it: fold_lists(it.optimizer), donate=1)
-            )
+            self._update = partial(apply_gathered, fold_program(self._experiment))
         self._pool = ThreadPoolExecutor(1, thread_name_prefix="sending")
         self._begin()
         flight = self._replica.fly(self._replica.begin(), Itinerary(self._experiment, self._worker).next())

@@ -11,7 +11,7 @@ from distopt.launchers.ray.control.backend import Backend, Ending
 from distopt.launchers.ray.control.controller import Controller
 from distopt.launchers.ray.control.membership import Place, Start
 from distopt.launchers.ray.modes.gossip.peers import Home, Places
-from distopt.launchers.ray.transport.shared_memory import KEPT, UP, Slots, Wire
+from distopt.launchers.ray.transport.shared_memory import KEPT, UP, Files, Slots, Wire
 from distopt.rules import Params
 from distopt.training.building import peered
 from distopt.training.ledger import Turn, ledger
@@ -35,7 +35,7 @@ class Registry(Backend):
 
     control: Controller
 
-    def prepare(self, layout: Shapes, kept: Any) -> str:
+    def prepare(self, layout: Shapes, kept: Any) -> Files:
         """Reserve the slots, with room for what is `kept` of workers; return their path."""
         control = self.control
         self._window, self._loss = control.config["optimizer"]["window"], control.config["launcher"]["on_worker_loss"]

@@ -74,7 +74,7 @@ class GlobalServer(Backend):
     async def look(self, region: int) -> None:
         """Append what has happened in a region since it was last asked to all that is known."""
         async with self._asking[region]:
-            rows, events, _, ended, _ = await self._ask(region, "backend.news", *self._seen[region])
+            rows, events, _, ended, *_ = await self._ask(region, "backend.news", *self._seen[region])
             commits, others = self._seen[region]
             self._seen[region] = commits + len(rows), others + len(events)
             for (_, between), told in groupby(sorted([*rows, *events], key=_when), _when):

@@ -11,7 +11,7 @@ import numpy as np
 
 from distopt.launchers.ray.control.backend import Backend
 from distopt.launchers.ray.control.controller import Controller
-from distopt.launchers.ray.transport.shared_memory import CENTER, DOWN, KEPT, UP, Slots, Wire
+from distopt.launchers.ray.transport.shared_memory import CENTER, DOWN, KEPT, UP, Files, Slots, Wire
 from distopt.launchers.ray.transport.stream import Address, StreamServer
 from distopt.rules import Params
 from distopt.training.messages import Applied, Delivery
@@ -40,7 +40,7 @@ class ParameterServer(Backend):
     control: Controller
     members: Sequence[int] | None = None  # workers that have this server; None: all
 
-    def prepare(self, layout: Shapes, kept: Any) -> str:
+    def prepare(self, layout: Shapes, kept: Any) -> Files:
         """Compile the update and reserve the slots, with room for what is `kept` of workers; return their path."""
         control, workers = self.control, self.control.workers
         self._synchrony, self._on_bad = control.rules.synchrony, control.config["on_bad_commit"]
@@ -48,7 +48,7 @@ class ParameterServer(Backend):
         self._once = self._synchrony.barrier(workers)
         self._wires, self._params = wires(layout), Wire(layout.params)
         sizes = workers, *(wire.buffer_bytes for wire in (*self._wires, Wire(kept)))
-        self._path = Slots.create(*sizes, members=self.members)
+        self._path = Slots.create(*sizes, members=self.members, broadcast=self._once)
         self._slots = Slots(self._path, *sizes)
         self._places: dict[int, tuple[int, int]] = {}  # by worker, where its last reply lies; see `Ack.lies`
         center = jax.tree.map(lambda p: jnp.zeros(p.shape, p.dtype), layout.params)

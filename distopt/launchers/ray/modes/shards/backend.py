@@ -22,6 +22,7 @@ from distopt.launchers.ray.control.local_state import LocalStates
 from distopt.launchers.ray.modes.server.backend import Ack, ParameterServer
 from distopt.launchers.ray.modes.shards.order import Order
 from distopt.launchers.ray.transport.link import Link, ask
+from distopt.launchers.ray.transport.shared_memory import Files
 from distopt.records import Checkpoint
 from distopt.rules import Params
 from distopt.training.cadence import Cadence
@@ -40,7 +41,7 @@ class Shard(ParameterServer):
         super().__init__(control)
         self._index = index
 
-    def prepare(self, layout: Shapes, kept: Any) -> str:
+    def prepare(self, layout: Shapes, kept: Any) -> Files:
         """Compile the update of this shard and reserve its slots; return their path."""
         self._part = divide(layout.params, modes.servers(self.control.config))[self._index]
         return super().prepare(part_of(layout, self._part), kept)
@@ -114,7 +115,7 @@ class LeaderShard(Shard):
 class FollowerShard(Shard):
     """A server that applies what the leader has taken."""
 
-    def prepare(self, layout: Shapes, kept: Any) -> str:
+    def prepare(self, layout: Shapes, kept: Any) -> Files:
         """Prepare without room for local states, which the leader keeps."""
         self.control.local_states = LocalStates((), self.control.workers)
         return super().prepare(layout, ())

@@ -40,7 +40,7 @@ class ShardClient(ServerClient):
 
     def go_on(self, worker: int, sequence: int) -> Start | None:
         """Ask all shards for the center that a worker restarts from."""
-        starts = [channel.link("go_on", worker, sequence, *self._sender) for channel in self._channels.values()]
+        starts: list[Any] = [self._start_at(channel.link, worker, sequence) for channel in self._channels.values()]
         if not all(starts):
             return None
         return starts[0]._replace(center=join([start.center for start in starts], self._layout.params))

@@ -1,0 +1,41 @@
+"""A model whose local states, snapshots and checkpoints go through scratch files and travel in pieces."""
+
+import numpy as np
+import pytest
+
+import distopt
+from distopt.files import scratch
+from distopt.launchers.ray.transport.shared_memory import spills
+from distopt.runs import checkpoints
+from scripts.tools.processes import distopt as command
+
+pytestmark = [pytest.mark.ray, pytest.mark.thorough]
+
+LARGE = "workers=2 model.hidden=[2200,2200] optimizer=diloco optimizer.window=2 epochs=null steps=24 evaluate.points=6"
+
+
+def test_it_resumes_to_the_result_of_an_uninterrupted_simulation(tmp_path):
+    words = [*LARGE.split(), "evaluate.share=null", "checkpoint.every=1", f"output={tmp_path}"]
+    expected = distopt.run([*words, "launcher=sim", "name=sim"])
+    kept = 8 * expected.info["parameters"]
+    assert spills(2, kept)
+    assert kept > 2 * scratch.PIECE
+
+    write = checkpoints.write
+
+    def interrupt(*arguments):
+        write(*arguments)
+        raise KeyboardInterrupt
+
+    with pytest.MonkeyPatch.context() as patch, pytest.raises(KeyboardInterrupt):  # noqa: PT012
+        patch.setattr(checkpoints, "write", interrupt)
+        distopt.run([*words, "name=ray"])
+    done = command("run", *words, "name=ray", cwd=tmp_path)
+    assert done.returncode == 0, done.stderr
+    found = distopt.load(tmp_path / "ray")
+    assert 0 < found.info["resumed"][0]["update"] < 12
+    assert found.events.query("kind == 'returned'")["kept"].tolist() == [1, 1]
+    assert found.evals["loss"].tolist() == pytest.approx(expected.evals["loss"].tolist(), rel=1e-3)
+    with np.load(expected.folder / "model.npz") as one, np.load(found.folder / "model.npz") as other:
+        for name in one.files:
+            np.testing.assert_allclose(one[name], other[name], atol=1e-4)

@@ -8,7 +8,8 @@ import math
 import mmap
 import os
 import tempfile
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
 from pathlib import Path
 from typing import IO, Any
 
@@ -19,6 +20,10 @@ FILE = 2**28  # bytes of a file at least; it takes disk space only where it is u
 PIECE = 2**24  # bytes that are copied at a time
 SMALL = 2**16  # bytes that are not worth releasing
 ALIGN = 64
+
+
+class NoRoom(OSError):
+    """A scratch file cannot be made, or cannot grow."""
 
 
 class _Releasable(mmap.mmap):
@@ -37,13 +42,18 @@ def mapped(handle: int, size: int) -> np.ndarray:
 
 
 def reserve(handle: int, start: int, size: int, where: Path) -> None:
-    """Allocate a part of a file, since a write to a mapping on a full file system kills the process; raises OSError."""
-    try:
+    """Allocate a part of a file, since a write to a mapping on a full file system kills the process; raises NoRoom."""
+    with _allocating(size, where):
         if size and hasattr(os, "posix_fallocate"):
             os.posix_fallocate(handle, start, size)
+
+
+@contextmanager
+def _allocating(size: int, where: Path) -> Iterator[None]:
+    try:
+        yield
     except OSError as error:
-        way = "free some, or set TMPDIR to a folder with more"
-        raise OSError(f"no room for {size:,} bytes in {where} ({error.strerror}); {way}") from None
+        raise NoRoom(f"no room for {size:,} bytes in {where} ({error.strerror}); set TMPDIR to a larger disk") from None
 
 
 def release(array: Any) -> None:
@@ -92,16 +102,17 @@ class Scratch:
         self._used, self._spare = 0, in_memory
 
     def empty(self, shape: tuple[int, ...], dtype: Any = np.uint8) -> np.ndarray:
-        """Return a new array; raises OSError if the disk is full."""
+        """Return a new array; raises NoRoom."""
         size = math.prod(shape) * np.dtype(dtype).itemsize
         if size <= self._spare:
             self._spare -= size
             return np.empty(shape, dtype)
         if self._file is None or self._used + size > len(self._room):
             self._close()
-            self._file, self._used = tempfile.TemporaryFile(dir=folder()), 0  # noqa: SIM115 - closed by `_close`
-            self._file.truncate(max(size, FILE))
-            self._room = mapped(self._file.fileno(), max(size, FILE))
+            with _allocating(size, folder()):
+                self._file, self._used = tempfile.TemporaryFile(dir=folder()), 0  # noqa: SIM115 - see `_close`
+                self._file.truncate(max(size, FILE))
+                self._room = mapped(self._file.fileno(), max(size, FILE))
         start = self._used
         reserve(self._file.fileno(), start, size, folder())
         self._used += size + -size % ALIGN

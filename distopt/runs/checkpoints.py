@@ -153,7 +153,7 @@ def read(path: Path) -> Checkpoint:
     """Read a checkpoint by its JSON file and verify it; raises one of `distopt.files.untrusted.BROKEN`.
 
     Raises:
-        ResultsError: it has a newer format; if it counted as damaged, a resume would delete it.
+        ResultsError: it has a newer format, or no room to be loaded; a resume would delete a damaged one.
     """
     told = read_mapping(path)
     formats.require_known("checkpoint", told.get("format"), path)
@@ -165,7 +165,10 @@ def read(path: Path) -> Checkpoint:
         if hashlib.file_digest(file, "blake2b").hexdigest() != content["arrays"]:
             raise ValueError(f"the checksum of {archive.name} is wrong")
     types = content.pop("types")
-    arrays = {name: array.view(jnp.dtype(types[name])) for name, array in spilled_arrays(archive).items()}
+    try:
+        arrays = {name: array.view(jnp.dtype(types[name])) for name, array in spilled_arrays(archive).items()}
+    except scratch.NoRoom as error:
+        raise ResultsError(f"{archive}: cannot be loaded: {error}") from None
     arrays |= {name: arrays[other] for name, other in content.pop("same").items()}
     found = Checkpoint(**content | {"arrays": arrays})
     return found if "format" in told else migrated(found)

@@ -37,8 +37,8 @@ class Replica:
         self.experiment = experiment
         process.expect_model(tree_bytes(experiment.model.initial[0]))
         self.worker = worker = Worker(experiment)
-        params, self.model_state, self.step_key = beginning(experiment)
-        self._remember(params)
+        self._held, self.model_state, self.step_key = beginning(experiment)
+        self._remember(self._held)
         self.devices = Devices(experiment)
         self.step_key = self.devices.spread(self.step_key)
         pinned = self.devices.pinned
@@ -59,7 +59,7 @@ class Replica:
 
     @property
     def params(self) -> Params:
-        """The initial parameters. Large ones take memory only while somebody holds them, and are then made again."""
+        """The initial parameters. After `release` they are made again if nobody holds them any more."""
         leaves = [leaf() for leaf in self._initial]
         if any(leaf is None for leaf in leaves):
             return self._remember(beginning(self.experiment)[0])
@@ -67,8 +67,13 @@ class Replica:
 
     def _remember(self, params: Params) -> Params:
         leaves, self._structure = jax.tree.flatten(params)
-        self._initial, self._held = [*map(weakref.ref, leaves)], leaves if tree_bytes(params) < LARGE else None
+        self._initial = [*map(weakref.ref, leaves)]
         return params
+
+    def release(self) -> None:
+        """Let large initial parameters take memory only while somebody holds them."""
+        if tree_bytes(self._held) >= LARGE:
+            self._held = None
 
     @cached_property
     def data(self) -> Resident:

@@ -9,6 +9,7 @@ import jax.numpy as jnp
 import pytest
 
 from distopt.errors import ResultsError
+from distopt.files import scratch
 from distopt.records import Checkpoint
 from distopt.runs import checkpoints
 from distopt.runs.checkpoints import Due, latest, pack, unpack, write
@@ -107,6 +108,15 @@ def test_one_of_another_run_or_without_its_rows_is_not_used(tmp_path: Path) -> N
     checkpoint, problems = latest(tmp_path, RUN, {"commits": 49})
     assert checkpoint is None
     assert "rows of commits" in problems[0]
+
+
+def test_a_full_scratch_disk_is_no_damage(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """A resume would start over, and delete the checkpoint."""
+    write(tmp_path, taken(3))
+    monkeypatch.setattr(scratch.Scratch.__init__, "__defaults__", (0,))
+    monkeypatch.setattr(scratch, "folder", lambda: tmp_path / "absent")
+    with pytest.raises(ResultsError, match=r"3\.npz: cannot be loaded: no room .* set TMPDIR"):
+        found(tmp_path)
 
 
 def test_shapes_that_do_not_fit_are_refused() -> None:

@@ -183,6 +183,11 @@ def constant(params: Any, state: Any, batch: Any, key: Any) -> tuple[Any, Any]:
 def test_a_model_that_knows_one_letter_writes_it() -> None:
     params = {"logits": jnp.zeros(256).at[ord("x")].set(50.0)}
     assert tokens.write(constant, 8, params, {}, jax.random.key(0)) == "x" * tokens.WRITTEN
+    each = 2 * 8 * sum(leaf.size for leaf in jax.tree.leaves(params))
+    for affordable, expected in ((20, "x" * 20), (tokens.FEWEST - 1, None)):
+        with pytest.MonkeyPatch.context() as patch:
+            patch.setattr(tokens, "WRITING_FLOPS", affordable * each)
+            assert tokens.write(constant, 8, params, {}, jax.random.key(0)) == expected
 
 
 def test_a_model_of_other_tokens_than_bytes_writes_nothing() -> None:

@@ -1,7 +1,11 @@
 """What bounds the evaluations and the memory of large models, and what `model=hf` refuses without its extra."""
 
 import importlib.util
+import weakref
+from types import SimpleNamespace
 
+import jax
+import numpy as np
 import pytest
 
 import distopt
@@ -11,6 +15,7 @@ from distopt.files import memory
 from distopt.runner.run import check
 from distopt.training import capacity, evaluation_budget
 from distopt.training.building import build
+from distopt.training.worker_programs import Replica
 
 GPT = ["launcher=sim", "model=gpt", "dataset=pydoc", "workers=4", "batch_size=8"]
 LARGE = [*GPT, "model.width=256"]
@@ -51,6 +56,25 @@ def test_a_bounded_run_says_so_and_evaluates_as_planned(monkeypatch, tmp_path):
 def test_a_model_that_cannot_fit_is_refused_with_a_remedy(launcher):
     with pytest.raises(ConfigError, match=r"workers=4: with [\d,]+ trained parameters .* take fewer workers"):
         check([built(*GPT, "model.width=131072", f"launcher={launcher}")])
+
+
+def test_snapshots_that_cannot_fit_on_disk_are_refused_unless_they_are_evaluated_meanwhile(monkeypatch):
+    monkeypatch.setattr("shutil.disk_usage", lambda _: SimpleNamespace(free=10**6))
+    words = "launcher=ray", "workers=2", "epochs=null", "stop.updates=5000", "evaluate.every=1"
+    with pytest.raises(ConfigError, match=r"evaluate.every=1: 5,001 snapshots need .* set TMPDIR"):
+        check([built(*words)])
+    check([built(*words, "checkpoint.every=100")])
+
+
+def test_large_initial_parameters_are_freed_and_made_again():
+    replica = Replica(built("model.hidden=[1500,1500]"))
+    first = jax.tree.map(np.array, replica.params)
+    leaf = weakref.ref(jax.tree.leaves(replica.params)[0])
+    replica.release()
+    assert leaf() is None
+    again = replica.params
+    jax.tree.map(np.testing.assert_array_equal, again, first)
+    assert jax.tree.leaves(replica.params)[0] is jax.tree.leaves(again)[0]
 
 
 def test_activations_that_cannot_fit_ask_for_accumulation(monkeypatch):

@@ -56,6 +56,7 @@ class Single:
         self._rule, self._synchrony = experiment.optimizer.worker, experiment.optimizer.synchrony
         self._traffic = traffic(layout, self._synchrony)
         replica.warm_up()
+        replica.release()  # the server has them until every worker has begun
         self.windows = Windows(experiment, replica, self._position, foreseen=self._foreseen)
         self._positions: list[Position | None] = [None] * experiment.workers
         self._flights: dict[int, Flight] = {}

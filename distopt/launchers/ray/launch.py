@@ -21,7 +21,7 @@ from distopt.launchers.ray.hosts import local_cluster, nodes, session
 from distopt.launchers.ray.hosts.calls import Lost, Stopped
 from distopt.launchers.ray.hosts.idle import Idle
 from distopt.launchers.ray.hosts.layout import layout, without_gpus
-from distopt.launchers.ray.memory import memory
+from distopt.launchers.ray.memory import memory, require_scratch
 from distopt.records import FINISHED, Interrupted, Launch, News, Outcome, Watch
 from distopt.runs.provenance import cores
 from distopt.training import capacity, devices, suitability
@@ -73,6 +73,7 @@ def check(experiment: Experiment) -> list[str]:
     if may_have_gpus or (session.connected() and not local_cluster.running()):  # the user's may have other nodes
         return words
     capacity.require(experiment, memory(experiment).node, min(experiment.workers, cores()))
+    require_scratch(experiment)
     return _crowded(experiment) + words
 
 

@@ -3,14 +3,20 @@
 `docs/simulation.md` explains the parts.
 """
 
+import shutil
 from math import ceil
 from typing import Any, NamedTuple
 
 import jax
 
+from distopt.errors import ConfigError
+from distopt.files import scratch
+from distopt.files.untrusted import in_words
 from distopt.launchers.ray.control import local_state
+from distopt.launchers.ray.control.snapshots import SNAPSHOT_MEMORY
 from distopt.launchers.ray.modes.gossip.peers import Places
 from distopt.launchers.ray.transport.shared_memory import Wire, room, spills
+from distopt.runs.checkpoints import wanted
 from distopt.synchrony import Synchrony
 from distopt.training.devices import partition
 from distopt.training.experiment import Experiment
@@ -45,6 +51,20 @@ def memory(experiment: Experiment, servers: int = 1, nodes: int = 1) -> Memory:
     shared = worker["slots"] * here // servers  # lies in the slots of the servers on this node
     hosted = ceil(workers / nodes) * (sum(worker.values()) - shared)
     return Memory({"server": server, "worker": worker}, here * sum(server.values()) + hosted + frozen)
+
+
+def require_scratch(experiment: Experiment) -> None:
+    """Raise ConfigError if the snapshots that wait for the end of training cannot fit into scratch files."""
+    if wanted(experiment.config) or experiment.goals or not experiment.expected_updates:
+        return  # they are evaluated meanwhile, or their number is unknown
+    points = experiment.expected_updates // experiment.evaluate_every + 1
+    each = tree_bytes(shapes(experiment).params) * (experiment.workers if experiment.peering else 1)
+    if points * each > SNAPSHOT_MEMORY + (free := shutil.disk_usage(scratch.folder()).free):
+        key = "every" if experiment.config["evaluate"]["every"] else "points"
+        raise ConfigError(
+            f"evaluate.{key}={experiment.config['evaluate'][key]}: {points:,} snapshots need {in_words(points * each)} "
+            f"until they are evaluated, and {scratch.folder()} has {in_words(free)}; evaluate less often, or set TMPDIR"
+        )
 
 
 def _server(experiment: Experiment, layout: Shapes, slots: int) -> dict[str, int]:

@@ -66,12 +66,16 @@ class WorkerGroup:
         self.client = client(self._experiment, self._replica, workers, group)
         self._traffic = traffic(shapes(self._experiment), self._experiment.optimizer.synchrony)
         self._evaluator: Evaluator | None = None
+        if not workers:
+            self._replica.release()
 
     def prepare(self, servers: Sequence[Any], epoch: int = 0, incarnation: int = 0) -> None:
         """Connect to the servers, and compile every program, so that no window has to."""
         self._sender = (incarnation, epoch)
         self._replica.warm_up()
         self.client.connect(servers, incarnation, epoch)
+        if not any(self._sender):  # else the server says where they start
+            self._positions = {worker: self._replica.begin() for worker in self._workers}
         process.hand_back_memory()
 
     def initial(self) -> Params:
@@ -101,6 +105,7 @@ class WorkerGroup:
 
         A repeated call, made because the answer to the first one got lost, waits for the same end.
         """
+        self._replica.release()
         self._training = self._training or asyncio.ensure_future(self._each(self._work))
         await asyncio.shield(self._training)
 
@@ -151,14 +156,13 @@ class WorkerGroup:
 
     def _position(self, worker: int, start: Start) -> Position:
         """Return the position from which a worker starts."""
-        last = self._positions.pop(worker, None)
+        if start.center is None and start.kept is None:
+            return self._positions.get(worker) or self._replica.begin()
+        self._positions.pop(worker, None)
         kept = None if start.kept is None else self.client.kept.read(start.kept)
-        if start.center is not None:
-            return self._replica.begin(start.center, kept)
-        if kept is not None:  # where it was before a window, taken again
-            position: Position = self._replica.devices.own(jax.tree.map(jnp.array, kept))
-            return position
-        return last or self._replica.begin()
+        if start.center is None:  # where it was before a window, taken again
+            return self._replica.devices.own(jax.tree.map(jnp.array, kept))
+        return self._replica.begin(start.center, kept)
 
     def _go_on(self, worker: int, sequence: int) -> tuple[Start | None, float]:
         """Ask the server where to continue, and return the answer and the seconds waited for it."""

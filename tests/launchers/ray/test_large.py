@@ -35,7 +35,8 @@ def test_it_resumes_to_the_result_of_an_uninterrupted_simulation(tmp_path):
     found = distopt.load(tmp_path / "ray")
     assert 0 < found.info["resumed"][0]["update"] < 12
     assert found.events.query("kind == 'returned'")["kept"].tolist() == [1, 1]
-    assert found.evals["loss"].tolist() == pytest.approx(expected.evals["loss"].tolist(), rel=1e-3)
+    shared = found.evals[found.evals["update"].isin(expected.evals["update"])]  # it evaluates its checkpoint too
+    assert shared["loss"].tolist() == pytest.approx(expected.evals["loss"].tolist(), rel=1e-3)
     with np.load(expected.folder / "model.npz") as one, np.load(found.folder / "model.npz") as other:
         for name in one.files:
             np.testing.assert_allclose(one[name], other[name], atol=1e-4)

@@ -88,7 +88,7 @@ async def trained(experiment: Experiment) -> tuple[list[Row], list[Row], Any]:
     await working
     await above.guest.backend.settle()
     await above.guest.backend.poll()
-    rows, events, _, ended, _ = above.guest.news(0, 0)
+    rows, events, _, ended, *_ = above.guest.news(0, 0)
     assert ended is None
     await above.guest.backend.collect()
     above.guest.close()

@@ -8,7 +8,7 @@ from distopt.cluster import Draws, Update, schedule
 from distopt.launchers.inprocess.loop import NOTHING, Engine, train
 from distopt.launchers.inprocess.one_by_one import Single
 from distopt.launchers.inprocess.vectorized.chained import Chained, chainable
-from distopt.launchers.inprocess.vectorized.pool import Pool, power_of_four, width_for
+from distopt.launchers.inprocess.vectorized.pool import LEAST, Pool, power_of_four, width_for
 from distopt.launchers.inprocess.vectorized.run import Batched, unsupported
 from distopt.launchers.inprocess.vectorized.turns import STRETCH
 from distopt.launchers.workload import cluster, workload
@@ -148,7 +148,10 @@ def chained(experiment: Experiment) -> bool:
     windows = sum(experiment.windows) if experiment.limited else updates * experiment.quorum
     if windows < MANY or not chainable(experiment):
         return False
-    small = replica_bytes(experiment) * max(WORTHWHILE, experiment.quorum) <= WORTHWHILE * CACHE_BYTES
+    replica = replica_bytes(experiment)
+    if replica * LEAST <= CACHE_BYTES < replica * experiment.quorum:  # a batch fits in the cache, an update does not
+        return False
+    small = replica * max(WORTHWHILE, experiment.quorum) <= WORTHWHILE * CACHE_BYTES
     return small and step_flops(experiment) * experiment.window <= CHEAP_FLOPS
 
 

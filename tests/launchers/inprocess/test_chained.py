@@ -101,6 +101,8 @@ def test_a_diverging_chain_ends_where_single_windows_do(tmp_path, chains):
         (["launcher.width=16"], False),
         (["optimizer=ssp"], False),
         (["model=mlp", "model.hidden=[1000,1000]"], False),
+        (["model=mlp", "local=sgd", "optimizer=averaging", "workers=32"], True),
+        (["model=mlp", "local=sgd", "optimizer=averaging", "workers=100"], False),
     ],
     ids=str,
 )

@@ -118,7 +118,7 @@ class Checkpointer:
     def restore(self, saved: Checkpoint) -> None:
         """Restore what `state` returned, with the arrays that were received."""
         control, numbers = self._control, saved.numbers
-        arrays, self._received = {**saved.arrays, **self._received.arrays}, Assembly()
+        arrays, self._received = self._received.arrays, Assembly()
         control.backend.load(unpack(control.backend.like(numbers), arrays), numbers)
         kept = unpack({"kept": control.local_states.like(numbers["kept"])}, arrays, on_host=True)
         control.local_states.load(kept["kept"], control.backend.kept_with())

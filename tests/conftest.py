@@ -1,5 +1,6 @@
 """What all tests share."""
 
+import gc
 import json
 import os
 import shutil
@@ -47,6 +48,11 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
         mine = _groups().with_suffix(f".{os.getpid()}")
         mine.write_text(json.dumps(groups))
         mine.replace(_groups())
+
+
+def pytest_collection_finish() -> None:
+    """Exempt the imported modules and the collected tests from garbage collection."""
+    gc.freeze()
 
 
 @pytest.hookimpl(tryfirst=True)

@@ -29,7 +29,7 @@ from scripts.tools.processes import JOINED
 from tests.adapters import documented
 from tests.adapters.documented import FRAMEWORKS
 from tests.launchers.test_replay import center
-from tests.marks import quick
+from tests.marks import quick, slow
 
 pytestmark = pytest.mark.thorough
 
@@ -56,7 +56,7 @@ def build(name: str, classes: int = 3, kind: Any = "classes") -> tuple[Task, Any
 
 
 @pytest.mark.parametrize("name", FRAMEWORKS)
-@pytest.mark.parametrize("kind", ["classes", "numbers"])
+@pytest.mark.parametrize("kind", ["classes", slow("numbers")])
 def test_a_model_learns(folder: Path, name: str, kind: str) -> None:
     classes, y = (3, Y) if kind == "classes" else (1, NUMBERS / NUMBERS.std())
     task, params, state = build(name, classes, kind)
@@ -139,7 +139,7 @@ def test_equinox_workers_with_other_numbers_of_steps_have_a_mean_of_their_statis
     np.testing.assert_allclose(found, expected, atol=1e-3)
 
 
-@pytest.mark.parametrize("name", quick(FRAMEWORKS, ["own_nnx", "own_equinox"]))
+@pytest.mark.parametrize("name", quick(FRAMEWORKS, ["own_nnx"]))
 def test_a_run_in_virtual_time_is_repeated(folder: Path, name: str) -> None:
     run = documented.run(folder, name, "launcher=sim", "optimizer=adag", "epochs=3")
     losses = run.evals.loc[run.evals["split"] == "validation", "loss"].to_list()

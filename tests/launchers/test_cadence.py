@@ -36,7 +36,7 @@ def test_in_simulation_the_first_update_of_every_interval_is_evaluated(tmp_path,
     "mode",
     [
         thorough("optimizer=dpsgd"),
-        thorough("launcher.servers=2 launcher.consistency=per_shard"),
+        slow("launcher.servers=2 launcher.consistency=per_shard"),
         slow("optimizer=adag"),
         slow("optimizer=averaging launcher.exchange=allreduce"),
         slow("optimizer=hierarchical"),

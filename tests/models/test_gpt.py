@@ -26,7 +26,7 @@ def build(**settings: Any) -> Task:
 
 
 @pytest.mark.thorough
-@pytest.mark.parametrize("settings", [{}, {"tied": False}, {"layers": 7}])
+@pytest.mark.parametrize("settings", [slow({}), {"tied": False}, {"layers": 7}])
 def test_the_first_loss_is_that_of_guessing(settings: dict[str, Any]) -> None:
     task = build(**settings)
     params, state = task.init(jax.random.key(0))

@@ -1,5 +1,6 @@
 """Activations, norms and dropout; and the statistics of batch normalisation, computed anew for the center."""
 
+import itertools
 from pathlib import Path
 from typing import Any
 
@@ -38,8 +39,13 @@ def test_maxout_takes_the_larger_of_two_pieces() -> None:
     assert params["Dense_1"]["kernel"].shape == (8, 3)
 
 
-@pytest.mark.parametrize("activation", ACTIVATIONS)
-@pytest.mark.parametrize("norm", NORMS)
+#: every activation and every norm at least once
+PAIRS = list(zip(itertools.cycle(ACTIVATIONS), NORMS, strict=False))
+
+
+@pytest.mark.parametrize(
+    ("activation", "norm"), [pair if pair in PAIRS else slow(*pair) for pair in itertools.product(ACTIVATIONS, NORMS)]
+)
 def test_every_combination_has_a_finite_gradient(activation: str, norm: str) -> None:
     task, params, state = build(activation=activation, norm=norm, dropout=0.5, dropout_input=0.2)
     loss, gradient = jax.value_and_grad(lambda p: task.loss(p, state, (X, Y), jax.random.key(1))[0])(params)

@@ -41,7 +41,7 @@ def test_images_of_any_size_have_an_output_per_class(shape: tuple[int, ...], kin
 
 
 @pytest.mark.thorough
-@pytest.mark.parametrize(("features", "stride"), [(8, 1), (16, 2)])
+@pytest.mark.parametrize(("features", "stride"), [slow(8, 1), (16, 2)])
 def test_blocks_begin_as_their_shortcuts(features: int, stride: int) -> None:
     x = jax.random.uniform(jax.random.key(0), (2, 5, 5, 8))
     block = Block(features, stride, "group")

@@ -23,6 +23,7 @@ from distopt.training.building import build
 from distopt.training.loading import tokenizer
 from distopt.training.worker_programs import Replica
 from scripts.tools.processes import distopt as command
+from tests.marks import slow
 from tests.pytorch import tiny
 
 pytestmark = pytest.mark.thorough
@@ -53,7 +54,7 @@ def losses(run):
     return run.evals.query("split == 'validation'")["loss"].tolist()
 
 
-@pytest.mark.parametrize(("family", "more"), [("gpt2", [LORA]), ("gpt_neox", []), ("llama", [LORA])])
+@pytest.mark.parametrize(("family", "more"), [("gpt2", [LORA]), slow("gpt_neox", []), slow("llama", [LORA])])
 def test_a_language_model_starts_and_ends_with_the_loss_that_transformers_computes(folders, family, more):
     words = [*TEXT, f"model.id={folders[family]}", *more]
     run, held_out = distopt.run([*SMALL, *words]), built(*words).dataset.validation[0]
@@ -68,7 +69,7 @@ def test_a_language_model_starts_and_ends_with_the_loss_that_transformers_comput
     np.testing.assert_allclose(run.predict_proba("the class")[0], expected, atol=1e-5)
 
 
-@pytest.mark.parametrize(("family", "more"), [("bert", []), ("gpt2", [LORA])])
+@pytest.mark.parametrize(("family", "more"), [("bert", []), slow("gpt2", [LORA])])
 def test_a_classifier_learns_a_table_of_texts_and_is_exported_with_its_labels(folders, family, more):
     texts = [f"{'the ' * (i % 5)}{('class', 'loop')[i % 2]}" for i in range(80)]
     pd.DataFrame({"review": texts, "label": ["noun", "verb"] * 40}).to_csv("mine.csv", index=False)
@@ -112,6 +113,7 @@ def test_seeds_draw_the_adapters_and_nothing_else(folders):
     assert {name.split(".")[-2] for name, a in one.weights.items() if (a != other.weights[name]).any()} == {"lora_A"}
 
 
+@pytest.mark.slow
 def test_the_prepared_experiment_runs_its_four_optimizers(folders, tmp_path):
     words = f"model.id={folders['gpt2']}", LORA, *TEXT, "steps=5", "output=out"
     command("run", "-m", "experiment=finetune", *words, cwd=tmp_path).check_returncode()
@@ -134,6 +136,7 @@ def test_the_weights_of_a_folder_identify_a_run(folders, tmp_path):
     assert mark("copy") != mark(folders["gpt2"])
 
 
+@pytest.mark.slow
 @pytest.mark.ray
 def test_lora_on_ray_replays_and_a_cached_conversion_needs_no_torch(folders, tmp_path):
     words = [*SMALL, *TEXT, f"model.id={folders['gpt2']}", LORA, "launcher=ray", "optimizer=adag", "name=real"]
@@ -207,6 +210,7 @@ def test_an_unreachable_hub_is_told(tmp_path, monkeypatch):
     assert "config.json is not cached, and http://127.0.0.1" in line
 
 
+@pytest.mark.slow
 def test_a_pretrained_model_from_the_hub_has_pytorchs_loss(tmp_path):
     words = [*TEXT, "dataset.context=64", "model.id=distilbert/distilgpt2", "model.lora.rank=8", "steps=1", "name=hub"]
     found = command("run", *SMALL, *words, cwd=tmp_path)

@@ -16,6 +16,7 @@ from distopt.config import compose, validate
 from distopt.errors import ConfigError, ResultsError
 from distopt.training.building import build
 from scripts.tools.processes import distopt as command
+from tests.marks import slow
 
 pytestmark = pytest.mark.thorough
 
@@ -133,7 +134,7 @@ def test_the_seed_of_a_run_is_pytorchs(models):
     assert len(set(first)) == 2
 
 
-@pytest.mark.parametrize("family", ["resnet", "vit"])
+@pytest.mark.parametrize("family", [slow("resnet"), "vit"])
 def test_image_models_learn(family):
     run = distopt.run([*SMALL, f"model=nets.py:{family}"])
     losses = run.evals.query("split == 'validation'")["loss"]

@@ -7,12 +7,13 @@ from distopt.config import combine
 from distopt.errors import ConfigError
 from distopt.runs.results import load_all
 from scripts.tools.processes import distopt as command
+from tests.marks import slow
 
 TASK = ["launcher=sim", "model=booth", "dataset=none", "local=sgd", "workers=2", "stop.updates=20"]
 
 
 @pytest.mark.thorough
-@pytest.mark.parametrize("launcher", ["joblib hydra.launcher.n_jobs=2", "submitit_local"])
+@pytest.mark.parametrize("launcher", [slow("joblib hydra.launcher.n_jobs=2"), "submitit_local"])
 def test_a_sweep_makes_one_job_for_each_missing_run(tmp_path, launcher):
     words = ["run", "-m", *TASK, *f"hydra/launcher={launcher}".split(), "output=my runs"]
     first = command(*words, "optimizer=agn", cwd=tmp_path)

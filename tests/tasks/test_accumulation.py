@@ -37,7 +37,7 @@ def test_micro_batches_give_the_loss_the_sums_and_the_gradient_of_the_batch(case
 
 
 @pytest.mark.thorough
-@pytest.mark.parametrize("name", quick(choices("optimizer"), ["adag", "scaffold", "synchronous", "sandblaster"]))
+@pytest.mark.parametrize("name", quick(choices("optimizer"), ["scaffold", "sandblaster"]))
 def test_accumulation_leaves_every_optimizers_result(name, tmp_path):
     words = [*SMALL, "workers=4", f"optimizer={name}", f"output={tmp_path}"]
     whole, parts = (distopt.run([*words, f"micro_batch_size={micro}"]).params for micro in ("null", 2))

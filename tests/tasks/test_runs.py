@@ -91,7 +91,7 @@ def trained(folder: Path, data: list[str], *more: str) -> Run:
         slow(ratings, "downpour"),
         (ratings, "synchronous"),
         slow(ranking, "downpour"),
-        (ranking, "synchronous"),
+        slow(ranking, "synchronous"),
     ],
 )
 def test_what_is_measured_gets_better(tmp_path: Path, make: Make, optimizer: str) -> None:

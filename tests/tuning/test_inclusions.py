@@ -1,30 +1,44 @@
 """Every declared inclusion relation holds: with its overrides a method computes what the simpler one does."""
 
+from pathlib import Path
+
 import numpy as np
 import pytest
+import yaml
 
 import distopt
-from distopt.choices import descriptions
 from distopt.config.spaces import declared
 from distopt.tuning.contenders import last
 from tests.marks import quick, thorough
 
 SETUP = "experiment=study/functions workers=4 steps=12 evaluate.points=1 launcher.width=1 optimizer.window=3"
-RELATIONS = {
-    f"{name}-{each.other}": (name, each)
-    for name in descriptions("optimizer")
-    for each in declared([f"optimizer={name}"]).includes
+FILES = {
+    path.stem: yaml.safe_load(path.read_text())
+    for path in (Path(__file__).parents[2] / "conf/optimizer").glob("*.yaml")
 }
+RELATIONS = sorted(  # read without Hydra, which would take a minute of every collection
+    f"{name}-{other}"
+    for name, settings in FILES.items()
+    for other, overrides in ((settings.get("tune") or {}).get("includes") or {}).items()
+    if overrides
+)
+
+
+@pytest.mark.thorough
+def test_no_relation_is_only_inherited():
+    found = [f"{name}-{each.other}" for name in FILES for each in declared([f"optimizer={name}"]).includes]
+    assert sorted(found) == RELATIONS
 
 
 def test_the_relations_cover_the_methods_of_the_thesis():
-    assert {"agn-downpour", "adag-agn", "eamsgd-aeasgd", "diloco-averaging"} <= RELATIONS.keys()
+    assert {"agn-downpour", "adag-agn", "eamsgd-aeasgd", "diloco-averaging"} <= set(RELATIONS)
     assert len(RELATIONS) >= 26
 
 
 @pytest.mark.parametrize("key", quick(RELATIONS, ["agn-downpour"], thorough))
 def test_a_method_is_its_special_case(key, tmp_path):
-    name, relation = RELATIONS[key]
+    name, other = key.split("-")
+    (relation,) = (each for each in declared([f"optimizer={name}"]).includes if each.other == other)
     inner = "local=sgd" if "local=sgd" in relation.when else "local=adam"
 
     def final(optimizer, words):

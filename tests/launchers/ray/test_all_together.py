@@ -72,7 +72,7 @@ def test_fragments_are_added_up_each_for_itself(tmp_path: Path) -> None:
     assert told.returncode == 0, told.stdout + told.stderr
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 @pytest.mark.ray
 def test_three_workers_with_unequal_budgets_repeat_their_bits_and_come_close_to_a_server(tmp_path: Path) -> None:
     task = ["workers=3", *TASK, "optimizer=averaging", "dataset.partition=dirichlet", "dataset.alpha=1"]
@@ -95,7 +95,7 @@ def test_three_workers_with_unequal_budgets_repeat_their_bits_and_come_close_to_
 @pytest.mark.parametrize(
     ("workers", "which", "how", "why"),
     [
-        (2, 1, signal.SIGKILL, r"workers \d failed: ActorDiedError"),
+        slow(2, 1, signal.SIGKILL, r"workers \d failed: ActorDiedError"),
         (4, 1, signal.SIGKILL, r"workers \d failed: ActorDiedError"),  # one of them is no neighbour of the lost one
         slow(2, 0, signal.SIGKILL, r"workers \d failed: ActorDiedError"),
         slow(2, 1, signal.SIGSTOP, r"workers \d failed: silent for launcher.timeout=20 seconds"),

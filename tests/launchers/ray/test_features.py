@@ -31,7 +31,7 @@ def replayed(tmp_path, settings):
     "settings",
     [
         f"{SHARDS} {KEPT} fragments.overlap=2",
-        f"{REDUCED} {KEPT} fragments.overlap=2",
+        slow(f"{REDUCED} {KEPT} fragments.overlap=2"),
         slow(f"optimizer=downpour launcher.servers=2 launcher.consistency=per_shard {KEPT}"),
     ],
 )
@@ -62,11 +62,13 @@ def test_robust_aggregation_and_attacks_by_all_gather_equal_a_simulated_server(t
     assert real["bytes_up"].iloc[0] == (run.config["workers"] - 1) * expected["bytes_up"].iloc[0]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("compression", ["randomk", slow("bf16")])
 def test_compressed_fragments_are_all_reduced(tmp_path, compression):
     replayed(tmp_path, f"{REDUCED} fragments.count=2 compression={compression}")
 
 
+@pytest.mark.slow
 def test_shards_close_an_update_at_the_leaders_grace_time(tmp_path):
     run = replayed(tmp_path, f"{SHARDS} quorum.size=1 quorum.grace=0.0005")
     assert run.commits.groupby("update").size().iloc[:-3].min() < 3
@@ -74,7 +76,7 @@ def test_shards_close_an_update_at_the_leaders_grace_time(tmp_path):
 
 @pytest.mark.parametrize(
     ("compression", "gathered"),
-    [("randomk", False), ("bf16", True), ("int8", True), slow("both", True), slow("ef21", True)],
+    [slow("randomk", False), slow("bf16", True), ("int8", True), slow("both", True), slow("ef21", True)],
 )
 def test_codes_are_summed_or_gathered_with_the_traffic_that_simulation_predicts(tmp_path, compression, gathered):
     run = replayed(tmp_path / "real", f"{REDUCED} compression={compression}")

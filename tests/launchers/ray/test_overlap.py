@@ -19,7 +19,7 @@ SETTINGS = ["launcher=ray", "workers=3", "epochs=12", "evaluate.points=4", "opti
     [
         ("optimizer=diloco", "fragments.count=3", "fragments.overlap=2", "fragments.blend=0.5"),
         # Products so large that their bits depend on the number of threads.
-        ("optimizer=diloco", "fragments.count=2", "model=mlp", "model.hidden=[128,128]", "batch_size=128"),
+        slow(("optimizer=diloco", "fragments.count=2", "model=mlp", "model.hidden=[128,128]", "batch_size=128")),
         slow(("optimizer=downpour", "fragments.overlap=4")),
     ],
 )

@@ -98,6 +98,7 @@ def test_real_workers_pull_and_their_run_is_repeated(real: Run) -> None:
     assert replayed.returncode == 0, replayed.stdout + replayed.stderr
 
 
+@pytest.mark.slow
 @pytest.mark.ray
 def test_the_center_gains_what_real_workers_lose(real: Run) -> None:
     def points(frame: Any, name: str) -> np.ndarray:

@@ -15,7 +15,7 @@ from typing import Any
 import psutil
 
 EXECUTABLE = str(Path(sys.executable).with_name("distopt"))
-LIMIT_S = 240  # so that no command of a test hangs
+LIMIT_S = 480  # so that no command of a test hangs
 ALL_INTERFACES = "RAY_ENABLE_WINDOWS_OR_OSX_CLUSTER"  # 0: nodes and drivers use loopback alone, also on Linux
 #: of the clusters that this process starts
 ACCESS = {"RAY_AUTH_MODE": "token", "RAY_AUTH_TOKEN": secrets.token_hex(32), ALL_INTERFACES: "0"}

@@ -34,7 +34,7 @@ def chains(monkeypatch):
     [
         ["optimizer=adag", *HETEROGENEOUS],
         thorough(
-            ["optimizer=diloco", "dataset.partition=dirichlet", "schedule=cosine"]
+            ["optimizer=diloco", "dataset.partition=dirichlet", "schedule=cosine", *HETEROGENEOUS]
         ),  # workers end at unequal times
         thorough(["optimizer=sgp"]),
         thorough(["optimizer=downpour", *FAILING]),

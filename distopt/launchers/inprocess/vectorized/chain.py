@@ -1,19 +1,21 @@
 """The program that takes many updates in one call, each with the windows of its commits."""
 
 from collections.abc import Sequence
+from functools import partial
 from typing import Any, NamedTuple
 
 import jax
 import jax.numpy as jnp
 import numpy as np
 
-from distopt.launchers.inprocess.vectorized.fleet import Central, Fleet, Served, Turns
+from distopt.launchers.inprocess.vectorized.fleet import Central, Fleet, Served, Standing
 from distopt.launchers.inprocess.vectorized.programs import LocalSteps, Program, Programs
 from distopt.launchers.inprocess.vectorized.turns import Turn
 from distopt.rules import Links
 from distopt.training.batches import Batches, Itinerary
 
 WINDOWS = 512  # of one call; more would delay signals and progress, and save nothing
+Carried = tuple[Standing, Standing | None, Central, Served]  # all workers, the next committers, the server, the record
 
 
 class Chain(NamedTuple):
@@ -57,32 +59,46 @@ def chain_program(steps: LocalSteps, programs: Programs) -> Program:
     @jax.jit  # so that it is traced once, for its shapes and for the loop
     def update(
         numbers: tuple[jax.Array, jax.Array],
-        fleet: Fleet,
+        own: Standing,
         central: Central,
         batches: Batches,
         links: Links | None,
         keys: jax.Array,
         data: Any,
-    ) -> tuple[Fleet, Central, Served]:
-        (of_rules, of_steps), rows = numbers, batches.worker
-        progress = steps.take.function(of_steps, fleet.position, rows, batches, keys, data)
-        fleet = programs.arrive.function(of_rules, fleet, rows, progress, batches, keys)
-        turn = Turns(rows[None, None], jnp.ones((1, 1), bool), rows, jnp.arange(len(rows)), links)
-        return programs.serve.function(of_rules, fleet, central, turn)
+    ) -> tuple[Standing, Central, Served]:
+        (of_rules, of_steps), run = numbers, jnp.zeros_like(batches.worker)
+        progress = steps.windows(of_steps[run], own.position, batches, keys[run], data)
+        return programs.at_once(of_rules, own, central, progress, batches, links, keys)
 
     def take(
         numbers: tuple[jax.Array, jax.Array], fleet: Fleet, central: Central, chain: Chain, keys: jax.Array, data: Any
     ) -> tuple[Fleet, Central, Served]:
+        committers = chain.batches.worker
+        everybody = committers.shape[1] == len(fleet.version)  # in the order of their rows, so that none is moved
+
         def given(i: Any) -> tuple[Any, ...]:
-            links = jax.tree.map(lambda leaf: leaf[i][None], chain.links)
-            return jax.tree.map(lambda leaf: leaf[i], chain.batches), links, keys, data
+            return *jax.tree.map(lambda leaf: leaf[i], (chain.batches, chain.links)), keys, data
 
-        def step(i: jax.Array, before: tuple[Fleet, Central, Served]) -> tuple[Fleet, Central, Served]:
-            fleet, central, served = update(numbers, before[0], before[1], *given(i))
-            return fleet, central, jax.tree.map(lambda every, one: every.at[i].set(one[0]), before[2], served)
+        def read(every: Standing, i: Any) -> Standing | None:
+            rows = committers.at[i].get(mode="clip")
+            return None if everybody else jax.tree.map(lambda leaf: leaf.at[rows].get(mode="clip"), every)
 
-        *_, one = jax.eval_shape(update, numbers, fleet, central, *given(0))
-        empty = jax.tree.map(lambda leaf: jnp.zeros((len(chain.batches.steps), *leaf.shape[1:]), leaf.dtype), one)
-        return jax.lax.fori_loop(0, chain.updates, step, (fleet, central, empty))
+        def write(i: Any, leaf: jax.Array, new: jax.Array) -> jax.Array:
+            return leaf.at[slice(None) if everybody else committers[i]].set(new, mode="drop")
+
+        def step(i: jax.Array, before: Carried) -> Carried:
+            every, own, central, record = before
+            own, central, served = update(numbers, own or every, central, *given(i))
+            every = jax.tree.map(partial(write, i), every, own)
+            record = jax.tree.map(lambda leaf, one: leaf.at[i].set(one), record, served)
+            # The next rows are read after this write: XLA copies a whole array that is read beside a write to it.
+            return every, read(every, i + 1), central, record
+
+        every = Standing(fleet.position, fleet.pulled, fleet.version)
+        own = read(every, 0)
+        *_, one = jax.eval_shape(update, numbers, own or every, central, *given(0))
+        empty = jax.tree.map(lambda leaf: jnp.zeros((len(committers), *leaf.shape), leaf.dtype), one)
+        every, _, central, record = jax.lax.fori_loop(0, chain.updates, step, (every, own, central, empty))
+        return fleet._replace(**every._asdict()), central, record
 
     return Program(take, donate=(1, 2))

@@ -24,6 +24,14 @@ class Fleet(NamedTuple):
     version: jax.Array  # of that center
 
 
+class Standing(NamedTuple):
+    """What some workers hold between two windows: these fields of their `Fleet`, with a row for each."""
+
+    position: Position
+    pulled: Params
+    version: jax.Array
+
+
 class Central(NamedTuple):
     """The servers; every leaf has a leading axis S."""
 

@@ -8,8 +8,8 @@ from typing import Any
 import jax
 import jax.numpy as jnp
 
-from distopt.launchers.inprocess.vectorized.fleet import Central, Fleet, Pulls, Sent, Served, Turns
-from distopt.rules import NOBODY, Commits, Meetings, Params, State, Window
+from distopt.launchers.inprocess.vectorized.fleet import Central, Fleet, Pulls, Sent, Served, Standing, Turns
+from distopt.rules import NOBODY, Commits, Links, Meetings, Params, State, Window
 from distopt.tasks import ModelState
 from distopt.training.batches import Batches
 from distopt.training.experiment import Experiment
@@ -58,13 +58,17 @@ class LocalSteps:
             data: the training samples.
         """
         run = rows // self._experiment.workers
+        return self.windows(numbers[run], _rows(position, rows), batches, keys[run], data)
+
+    def windows(self, numbers: jax.Array, start: Position, batches: Batches, keys: jax.Array, data: Any) -> Progress:
+        """Take the steps of some windows; every argument but `data` has a row for each."""
 
         def one(numbers: jax.Array, start: Position, batches: Batches, key: jax.Array) -> Progress:
             worker = Worker(self._experiment.taking(self._names, numbers))
             opened = worker.depart(start.params, start.local, start.model)
             return worker.steps(opened, start.params, start.rule, batches, key, data, whole=True)
 
-        return jax.vmap(one, in_axes=(0, 0, _axes(batches), 0))(numbers[run], _rows(position, rows), batches, keys[run])
+        return jax.vmap(one, in_axes=(0, 0, _axes(batches), 0))(numbers, start, batches, keys)
 
 
 class Programs:
@@ -127,12 +131,7 @@ class Programs:
         Their commits are made as well, unless they pull the center before.
         """
         start, run = _rows(fleet.position, rows), rows // self.experiment.workers
-
-        def one(numbers: jax.Array, start: Position, progress: Progress, batches: Batches, key: jax.Array) -> Flight:
-            return Worker(self._of(numbers)).arrive(progress, start.params, start.rule, batches, key)
-
-        axes = 0, 0, 0, _axes(batches), 0
-        flights = jax.vmap(one, in_axes=axes)(numbers[run], start, progress, batches, keys[run])
+        flights = self._ended(numbers[run], start, progress, batches, keys[run])
         put = partial(_put, rows)
         return fleet._replace(
             position=Position(
@@ -146,6 +145,45 @@ class Programs:
             measured=put(fleet.measured, flights.measured),
             positions=put(fleet.positions, jax.vmap(self.worker.positions)(start.params, flights.window.end)),
         )
+
+    def _ended(
+        self, numbers: jax.Array, start: Position, progress: Progress, batches: Batches, keys: jax.Array
+    ) -> Flight:
+        """Return the flights of some windows; every argument has a row for each."""
+
+        def one(numbers: jax.Array, start: Position, progress: Progress, batches: Batches, key: jax.Array) -> Flight:
+            return Worker(self._of(numbers)).arrive(progress, start.params, start.rule, batches, key)
+
+        return jax.vmap(one, in_axes=(0, 0, 0, _axes(batches), 0))(numbers, start, progress, batches, keys)
+
+    def at_once(
+        self,
+        numbers: jax.Array,
+        own: Standing,
+        central: Central,
+        progress: Progress,
+        batches: Batches,
+        links: Links | None,
+        keys: jax.Array,
+    ) -> tuple[Standing, Central, Served]:
+        """Do `arrive` and `serve` for one update of the only run, on the rows of its q committers alone; pure.
+
+        What is recorded has the shape (1, q).
+        """
+        run = jnp.zeros_like(batches.worker)
+        flights = self._ended(numbers[run], own.position, progress, batches, keys[run])
+        positions = jax.vmap(self.worker.positions)(own.position.params, flights.window.end)
+        measured, positions = jax.tree.map(lambda leaf: leaf.astype(float)[None], (flights.measured, positions))
+        given = batches.worker, flights.message, own.pulled, own.version, flights.window.steps
+        sent = Sent(*jax.tree.map(lambda leaf: leaf[None], given), measured["loss"], links)  # type: ignore[call-arg]
+        central, (replies, center, now, record) = jax.vmap(self._update)(numbers, central, jnp.ones(1, bool), sent)
+        landed = self._adopted(numbers[run], jax.tree.map(lambda leaf: leaf[0], replies), flights)
+        staleness, norm, distance, metrics = record
+        return Standing(landed, center, now), central, Served(staleness, measured, norm, distance, positions, metrics)
+
+    def _adopted(self, numbers: jax.Array, replies: Any, flights: Flight) -> Position:
+        """Return where some workers are once they have adopted their replies; every argument has a row for each."""
+        return jax.vmap(lambda own, *given: Worker(self._of(own)).adoption(*given))(numbers, replies, flights)
 
     def _serve(self, numbers: jax.Array, fleet: Fleet, central: Central, turns: Turns) -> tuple[Fleet, Central, Served]:
         """Take the next turns of each server, and let the workers that go on adopt their replies."""
@@ -237,8 +275,7 @@ class Programs:
         """Let the workers in `rows` adopt their replies."""
         flights = self._flights(fleet, rows)
         flights = flights._replace(window=landing(flights.window))
-        each = numbers.at[rows // self.experiment.workers].get(mode="clip")
-        landed = jax.vmap(lambda own, *given: Worker(self._of(own)).adoption(*given))(each, replies, flights)
+        landed = self._adopted(numbers.at[rows // self.experiment.workers].get(mode="clip"), replies, flights)
         put = partial(_put, rows)
         position = fleet.position._replace(
             params=put(fleet.position.params, landed.params), rule=put(fleet.position.rule, landed.rule)

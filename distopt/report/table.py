@@ -15,7 +15,7 @@ from distopt.report.latex import tabular
 from distopt.terminal import printable
 
 HUGE = 1e9  # from here on what is no count has an exponent, as in tables of runs that diverged
-COUNTS = ("updates", "commits", "samples", "seeds", "runs")
+COUNTS = ("updates", "commits", "samples", "seeds", "runs", "window")
 SYMMETRIC = ("final", "best", "difference")
 GAP = "   "
 FORMATS = ("table", "csv", "markdown", "latex", "json")

@@ -1,6 +1,7 @@
 """The tiers of optimizers on each cluster, over all workloads that ran on it."""
 
 from collections.abc import Sequence
+from statistics import median_low
 from typing import Any
 
 import numpy as np
@@ -9,13 +10,15 @@ import pandas as pd
 from distopt.metrics.tiers import tiers
 from distopt.study.carry_out import Result
 from distopt.tuning import outcome as tuning
-from distopt.tuning.tuned import by_label
+from distopt.tuning.contenders import as_point
+from distopt.tuning.tuned import Tuned, by_label
 
 COLUMNS = ["cluster", "optimizer", "tier", "slowdown", "slowdown_low", "slowdown_high", "reached_share", "findings"]
+COLUMNS += ["family", "window", "workloads", "round_steps"]
 
 
 def by_cluster(results: Sequence[Result]) -> dict[str, list[Result]]:
-    """Return the results by cluster and worker count: the cheapest communication first, then the most equal workers."""
+    """Return the results by cluster and worker count: the fewest workers first, then the shortest round."""
     grouped: dict[str, list[Result]] = {}
     for result in results:
         grouped.setdefault(result.workload.cluster_id, []).append(result)
@@ -26,9 +29,10 @@ def by_cluster(results: Sequence[Result]) -> dict[str, list[Result]]:
     return named
 
 
-def _order(own: Sequence[Result]) -> tuple[float, ...]:
+def _order(own: Sequence[Result]) -> tuple[float, float]:
+    """Return a cluster's worker count, and the mean local steps that a round of synchronous SGD takes on it."""
     workers, communication, inequality = np.median([each.workload.conditions for each in own], axis=0)
-    return workers, round(np.log2(1 + communication)), inequality
+    return workers, communication + inequality
 
 
 def cluster_tiers(results: Sequence[Result]) -> tuple[pd.DataFrame, dict[str, str]]:
@@ -37,20 +41,21 @@ def cluster_tiers(results: Sequence[Result]) -> tuple[pd.DataFrame, dict[str, st
     `slowdown` is the time to the target over that of the cluster's best optimizer, as the geometric mean over its
     workloads and searches, with a bootstrap interval over searches. `reached_share` is of those searches. An optimizer
     that did not run on all of a cluster's workloads is left out there, and so is a workload that nobody solved.
+    `window` is the median of those that the searches chose; `round_steps` is the time of a round of synchronous SGD.
     """
     rows: list[dict[str, Any]] = []
     verdicts = {}
     for cluster, own in by_cluster(results).items():
         solved = [each for each in own if any(np.isfinite(each.goal.value(tuned.final)) for tuned in each.tuned)]
         found = _rows(solved)
-        rows += [{"cluster": cluster} | row for row in found]
+        rows += [{"cluster": cluster, "workloads": len(solved), "round_steps": _order(own)[1]} | row for row in found]
         first = [row["optimizer"] for row in found if row["tier"] == 1]
         slower = {row["optimizer"]: row["slowdown"] if row["reached_share"] == 1 else np.inf for row in found}
         findings = [finding for each in solved for finding in each.findings]
         _, verdicts[cluster] = tuning.verdict(
             first, slower, findings, min(each.workload.settings.searches for each in own)
         )
-    return pd.DataFrame(rows, columns=COLUMNS), verdicts
+    return pd.DataFrame(rows, columns=COLUMNS).astype({"window": float}), verdicts
 
 
 def _rows(results: Sequence[Result]) -> list[dict[str, Any]]:
@@ -67,5 +72,13 @@ def _rows(results: Sequence[Result]) -> list[dict[str, Any]]:
         | {key: float(np.exp(value)) for key, value in place.behind.columns("slowdown").items()}
         | {"reached_share": float(np.isfinite(np.concatenate(times[label])).mean())}
         | {"findings": ", ".join(dict.fromkeys(each.kind for each in findings if each.optimizer == label))}
+        | {"family": results[0].workload.families.get(label, "")}
+        | {"window": _window([tuned for own in grouped for tuned in own[label]])}
         for label, place in tiers(costs).items()
     ]
+
+
+def _window(searches: Sequence[Tuned]) -> int | None:
+    chosen = [as_point(each.chosen or ()).get("optimizer.window", "") for each in searches]
+    windows = [int(window) for window in chosen if window.isdecimal()]
+    return median_low(windows) if windows else None

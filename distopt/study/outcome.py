@@ -103,6 +103,7 @@ def _rows(seen: _Seen, reference: str) -> pd.DataFrame:
     ]
     frame = _corrected(pd.DataFrame(rows)).join(told[TAKEN], "optimizer")
     where = {"cluster": workload.cluster, **workload.conditions._asdict(), "searches": workload.settings.searches}
+    where["model"] = workload.model
     return frame.assign(**where).sort_values("time_to_target_s", kind="stable")
 
 

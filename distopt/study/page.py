@@ -43,9 +43,10 @@ HEADERS = {
     "p_holm": "p",
     "default": "time with defaults (s)",
     "slowdown": "time over the best's",
+    "window": "median window",
 }
 HIDDEN = ["typical_worse_by", "workload", "metric", "better", "target", "overrides", "samples", "p_value"]
-HIDDEN += ["cluster", "searches", *Conditions._fields]
+HIDDEN += ["cluster", "searches", "model", *Conditions._fields]
 FIGURES = {
     "map": "Time to the target of every optimizer on every cluster over that of the best",
     "times": "Time to the target of the best optimizers on every workload over that of the fastest",
@@ -135,7 +136,7 @@ def _lines(study: Study, results: Sequence[Result], found: Outcome, drawn: Seque
     for cluster, verdict in found.verdicts.items():
         yield f"### {escaped(cluster)}\n\n{escaped(verdict[:1].upper() + verdict[1:])}.\n"
         if len(rows := found.tiers[found.tiers["cluster"] == cluster]):
-            yield _table(rows.drop(columns="cluster"), found)
+            yield _table(rows.drop(columns=["cluster", "workloads", "round_steps"]), found)
     yield f"## Over all workloads\n\n{RANKING.format(reference=escaped(found.reference))}\n"
     yield _table(found.ranking.drop(columns=["workloads", "p_value"]), found)
     yield f"## On each workload\n\n{ENDS.format(reference=escaped(found.reference))}\n"

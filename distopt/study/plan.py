@@ -15,6 +15,7 @@ from distopt.config.quoting import quoted
 from distopt.errors import ConfigError, DistoptError
 from distopt.runner.run import is_virtual
 from distopt.study.conditions import Conditions, conditions
+from distopt.study.families import family
 from distopt.study.file import Asked
 from distopt.tuning import settings as tuning
 from distopt.tuning.contenders import ONCE, Contender, contenders, last
@@ -37,6 +38,8 @@ class Workload(NamedTuple):
     cluster: str = ""  # with the number of workers, for readers
     cluster_id: str = ""  # equal for workloads with the same cluster and workers
     conditions: Conditions = Conditions(1, 0.0, 1.0)
+    model: str = ""  # its name
+    families: Mapping[str, str] = {}  # of the contenders, by label
 
 
 class Study(NamedTuple):
@@ -99,7 +102,9 @@ class Study(NamedTuple):
         config = validate(_joined(found)[0].config())
         where = config["cluster"] if is_virtual(config) else config["launcher"]
         cluster = f"{where['name']}, {config['workers']} workers", json.dumps([where, config["workers"]])
-        return Workload(name, told, _joined(found), settings, goal, unfit, *cluster, conditions(config))
+        families = {each.label: family(validate(each.config())) for each in _joined(found)}
+        described = *cluster, conditions(config), config["model"]["name"], families
+        return Workload(name, told, _joined(found), settings, goal, unfit, *described)
 
 
 def plan(asked: Asked, folder: str | None = None) -> Study:

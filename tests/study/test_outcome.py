@@ -11,6 +11,7 @@ from distopt.study import advice, page
 from distopt.study.answers import answers, failures, winners
 from distopt.study.carry_out import Result
 from distopt.study.conditions import Conditions, conditions
+from distopt.study.families import family
 from distopt.study.outcome import judge
 from distopt.study.plan import Workload
 from distopt.tuning.settings import Settings
@@ -48,8 +49,34 @@ def test_each_cluster_has_its_own_tiers(found):
     rows = found.tiers.set_index(["cluster", "optimizer"])
     assert [*rows.index] == [("fast", "agn"), ("fast", "adag"), ("wan", "adag"), ("wan", "agn"), ("wan", "easgd")]
     assert rows["tier"].tolist() == [1, 2, 1, 2, 3]
+    assert rows.loc[("wan", "agn"), ["workloads", "round_steps"]].tolist() == [2, 12]
     slower = rows.loc["wan", "agn"]
     assert 1.7 < slower["slowdown_low"] < slower["slowdown"] == pytest.approx(2, abs=0.01)
+
+
+def test_a_cluster_tells_the_median_window_and_the_family():
+    one = result("a", WAN, {"agn": (10, 11, 12), "adag": (5, 6, 5.5)})
+    windows = [(f"optimizer.window={window}",) for window in (32, 4, 8)]
+    tuned = [*(each._replace(chosen=words) for each, words in zip(one.tuned, windows, strict=False)), *one.tuned[3:]]
+    workload = one.workload._replace(families={"agn": "asynchronous"})
+    rows = judge([Result(workload, one.goal, tuned)]).tiers.set_index("optimizer")
+    assert rows.loc["agn", ["family", "window"]].tolist() == ["asynchronous", 8]
+    assert math.isnan(rows.loc["adag", "window"])
+
+
+@pytest.mark.parametrize(
+    ("optimizer", "expected"),
+    [
+        ("synchronous", "synchronous SGD"),
+        ("diloco", "local SGD"),
+        ("fedbuff", "asynchronous"),
+        ("backup", "semi-synchronous"),
+        ("sgp", "gossip"),
+        ("halos", "hierarchical"),
+    ],
+)
+def test_the_family_follows_from_the_rules(optimizer, expected):
+    assert family(validate(compose([f"optimizer={optimizer}", "workers=8"]))) == expected
 
 
 def test_a_rival_whose_search_failed_undermines_the_winner(found):

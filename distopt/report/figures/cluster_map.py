@@ -1,9 +1,13 @@
 """The map of a study: how far each optimizer is behind the best on each cluster."""
 
+from collections.abc import Mapping, Sequence
+from itertools import groupby
 from textwrap import fill
+from typing import Any
 
 import numpy as np
 import pandas as pd
+from matplotlib.axes import Axes
 from matplotlib.colors import LogNorm
 
 from distopt.report.figures.literal import Figure
@@ -11,39 +15,55 @@ from distopt.report.figures.style import COLUMN, PAGE
 from distopt.terminal import printable
 
 DARKEST = 8  # slowdown with the darkest colour
+LEGEND = "bold: first tier · λ: median tuned window · *: audit finding\n†: missed searches count as twice the budget"
 
 
 def map_figure(rows: pd.DataFrame) -> Figure | None:
     """Draw the table of `distopt.study.clusters.cluster_tiers`; None without two optimizers."""
-    logs = rows["slowdown"].astype(float).map(np.log)
-    order = logs.groupby(rows["optimizer"]).mean().sort_values(kind="stable").index
-    clusters = [*dict.fromkeys(rows["cluster"])]
+    rows = rows.assign(log=rows["slowdown"].astype(float).map(np.log))
+    own = rows.groupby("optimizer").agg(family=("family", "first"), log=("log", "mean"))
+    own = own.assign(best=own.groupby("family")["log"].transform("min")).sort_values(["best", "family", "log"])
+    order, clusters = [*own.index], [*dict.fromkeys(rows["cluster"])]
     if len(order) < 2:
         return None
-    figure = Figure(figsize=(min(PAGE, COLUMN + 0.7 * len(clusters)), 1.3 + 0.22 * len(order)), layout="constrained")
+    figure = Figure(figsize=(min(PAGE, COLUMN + 0.9 * len(clusters)), 1.6 + 0.22 * len(order)), layout="constrained")
     axes = figure.subplots()
     values = rows.pivot(index="optimizer", columns="cluster", values="slowdown").reindex(index=order, columns=clusters)
     axes.imshow(values, cmap="YlOrRd", norm=LogNorm(1, DARKEST), aspect="auto")
     for row in rows.to_dict("records"):
-        words = (
-            f"{'' if row['reached_share'] == 1 else '≥ '}{row['slowdown']:.1f}" if row["reached_share"] else "missed"
-        )
-        axes.text(
-            clusters.index(row["cluster"]),
-            [*order].index(row["optimizer"]),
-            words + "*" * bool(row["findings"]),
-            ha="center",
-            va="center",
-            color="white" if row["slowdown"] > DARKEST / 2 else "black",
-            weight="bold" if row["tier"] == 1 else "normal",
-        )
-    ticks = ["\n".join(fill(printable(part), 14) for part in name.rsplit(", ", 1)) for name in clusters]
-    axes.set_xticks(range(len(clusters)), ticks)
+        _write(axes, clusters.index(row["cluster"]), order.index(row["optimizer"]), row)
+    axes.set_xticks(range(len(clusters)), [*map(_heading, rows.drop_duplicates("cluster").to_dict("records"))])
     axes.set_yticks(range(len(order)), [*map(printable, order)])
+    _name_families(axes, [*own["family"]])
     axes.set_title("time to target relative to the cluster's best")
     axes.tick_params(length=0)
     axes.grid(False)
-    figure.supxlabel(
-        "bold: first tier · *: the audit has a finding · ≥: some searches missed", fontsize=7, color="0.35"
-    )
+    figure.supxlabel(LEGEND, fontsize=7, color="0.35")
     return figure
+
+
+def _heading(row: Mapping[Any, Any]) -> str:
+    """Return the label of a cluster's column."""
+    name = [fill(printable(part), 14) for part in row["cluster"].rsplit(", ", 1)]
+    pooled = f"{row['workloads']} workload{'s' * (row['workloads'] != 1)}"
+    return "\n".join([*name, f"round: {row['round_steps']:.1f} steps", pooled])
+
+
+def _write(axes: Axes, x: int, y: int, row: Mapping[Any, Any]) -> None:
+    """Write a cell's slowdown, and beside it the window."""
+    words = f"{row['slowdown']:.1f}{'†' * (row['reached_share'] < 1)}" if row["reached_share"] else "missed"
+    color, weight = "white" if row["slowdown"] > DARKEST / 2 else "black", "bold" if row["tier"] == 1 else "normal"
+    axes.text(x - 0.42, y, words + "*" * bool(row["findings"]), va="center", color=color, weight=weight)
+    if np.isfinite(row["window"]):
+        axes.text(x + 0.42, y, f"λ {row['window']:.0f}", ha="right", va="center", color=color, fontsize=6)
+
+
+def _name_families(axes: Axes, families: Sequence[str]) -> None:
+    """Separate the groups of rows, and name them on the right."""
+    first = 0
+    for name, members in groupby(families):
+        count = len([*members])
+        axes.text(1.02, first + (count - 1) / 2, name, va="center", transform=axes.get_yaxis_transform(), color="0.35")
+        if first:
+            axes.axhline(first - 0.5, color="white", linewidth=2)
+        first += count

@@ -79,6 +79,7 @@ study: $(READY)  ## 13 optimizers tuned on 12 workloads, and the others screened
 	for name in full screening; do \
 	  $(BIN)/distopt study $$name processes=2 output=results/study/$$name --any-code || [ $$? = 1 ] || exit; \
 	done
+	cd results/study/full && cp findings.csv races.csv ranking.csv workloads.csv study.format.json ../../../distopt/study/measured
 
 clean:
 	rm -rf $(VENV) build dist *.egg-info

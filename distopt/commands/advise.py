@@ -7,7 +7,7 @@ from pathlib import Path
 from distopt.commands import remarks, titled
 from distopt.terminal import say
 
-HELP = "predict throughput, staleness and traffic of common optimizers on a cluster, without training"
+HELP = "suggest optimizers and settings from a study, and predict their throughput on a cluster, without training"
 HEADERS = {
     "update_s": "time per\nupdate (s)",
     "samples_per_s": "samples\nper s",
@@ -24,7 +24,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     """Declare the command's arguments."""
     parser.add_argument("overrides", nargs="*", help="as for `distopt run`, such as workers=32 cluster=wan model=mlp")
     parser.add_argument(
-        "--study", type=Path, metavar="DIR", help="the output of `distopt study`, to answer from its nearest workload"
+        "--study", type=Path, metavar="DIR", help="the output of `distopt study`, in place of the packaged study"
     )
     parser.add_argument("--config-dir", metavar="DIR", help="a folder with your own configuration files")
     parser.add_argument("--format", choices=("table", "csv", "markdown", "latex", "json"), default="table")
@@ -40,7 +40,7 @@ def main(args: argparse.Namespace) -> int:
     if resumed := next((word for word in args.overrides if word.startswith("resume=")), None):
         raise ConfigError(f"{resumed}: advice is for runs that have not begun; give its settings instead")
     given = [word for word in args.overrides if word.startswith("optimizer=")]
-    ranks = advice.read(args.study) if args.study else advice.NO_STUDY
+    ranks = advice.read(args.study or advice.PACKAGED)
     words = [word for word in args.overrides if word not in given]
     near = advice.nearest(words, ranks, args.config_dir)
     optimizers = [*dict.fromkeys([*(near.rows.index[: advice.BEST] if near else ()), *ranks.candidates])]
@@ -56,21 +56,21 @@ def main(args: argparse.Namespace) -> int:
     lines = ["throughput: predicted by the cluster model for default settings; it says nothing about convergence"]
     if near:
         factors = ", ".join(f"{name} {factor:.2g}" for name, factor in near.factors.items())
+        model = "your model family, maybe at another size" if near.same_model else "another model"
         lines += [
             f"time and settings: measured on the study's nearest workload, {near.name}: {ranks.workloads[near.name]}",
-            f"extrapolation: your conditions over its own are {factors}; the settings suit its model and data",
+            f"extrapolation: your conditions over its own are {factors}; it has {model}",
+            "the settings are a starting point: confirm them on your problem with `distopt tune`",
         ]
-    elif args.study:
+    else:
         lines += [
             f"rank: among {ranks.optimizers} tuned optimizers, in brackets those not significantly different, on:",
             *(f"  {name}: {words}" for name, words in ranks.workloads.items()),
             "ranks may not transfer to other workloads",
         ]
-    else:
-        lines += ["this is not a ranking by time to a target: measure that with `distopt tune`, or give --study DIR"]
     bounds = frame.set_index("optimizer").pop("bounds")
-    frame = frame.drop(columns=["bounds"] if args.study and not near else ["bounds", "place"])
+    frame = frame.drop(columns=["bounds", "place"] if near else ["bounds"])
     say(titled(args.format, lines, frame, HEADERS), end="")
     for optimizer, bound in bounds[bounds != ""].items():
-        say("\n" + remarks(args.format, [f"{optimizer}: {bound}"]))
+        say("\n" + remarks(args.format, [f"{optimizer}, before tuning: {bound}"]))
     return 0

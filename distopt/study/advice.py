@@ -26,12 +26,13 @@ UPDATES = 2000  # that are predicted; by then waiting and staleness are what the
 SLOW = 0.5  # of the samples per second of the quickest one
 WAITING = 0.5  # share of the workers' time that is worth a word
 BUSY = 0.9  # share of the server's time, or of its port's, likewise
-
+OTHER_MODEL = 4.0  # a workload of another model is as far away as one whose conditions differ by this factor
+PACKAGED = Path(__file__).with_name("measured")  # the tables of the study `full`
 
 COLUMNS = ["optimizer", "update_s", "samples_per_s", "staleness_mean", "bytes_per_s", "worker_wait", "server_busy"]
 COLUMNS += ["place", "why", "bounds"]
 MEASURED = ["slowdown", "findings", "setting"]  # on the nearest workload of a study
-TEXTS = ("workload", "optimizer", "other", "overrides", "setting", "kind")  # columns of a study's tables
+TEXTS = ("workload", "optimizer", "other", "overrides", "setting", "kind", "model")  # columns of a study's tables
 
 
 class Place(NamedTuple):
@@ -66,35 +67,34 @@ class Nearest(NamedTuple):
     name: str
     factors: dict[str, float]  # the user's conditions over its own
     rows: pd.DataFrame  # `MEASURED` by optimizer, the fastest first
+    same_model: bool = False
 
 
 def nearest(words: Sequence[str], ranks: Ranks, folder: str | None = None) -> Nearest | None:
     """Return the nearest workload that somebody solved; None if there is none, or the study has no conditions."""
     if ranks.rows is None:
         return None
-    mine = conditions(validate(compose(words, folder)))
+    config = validate(compose(words, folder))
+    mine = conditions(config)
     solved = {name: own for name, own in ranks.rows.groupby("workload") if np.isfinite(own["time_to_target_s"]).any()}
     theirs = {name: Conditions(*own.iloc[0][list(Conditions._fields)]) for name, own in solved.items()}
     if not theirs:
         return None
-    name = min(theirs, key=lambda name: mine.distance(theirs[name]))
+    same = {name: own.iloc[0].get("model") == config["model"]["name"] for name, own in solved.items()}
+    name = min(theirs, key=lambda name: np.hypot(mine.distance(theirs[name]), 0 if same[name] else np.log(OTHER_MODEL)))
     rows = solved[name].sort_values("time_to_target_s", kind="stable")
     parts = rows["optimizer"].str.partition(" ")  # the name, and overrides of its own
     setting = ("optimizer=" + rows["optimizer"] + " " + rows["setting"].fillna("")).str.strip()
     times = rows["time_to_target_s"]
     rows = rows.assign(optimizer=parts[0], slowdown=times / times.min(), setting=setting.where(np.isfinite(times), ""))
-    return Nearest(
-        str(name), mine.factors(theirs[name]), rows.drop_duplicates("optimizer").set_index("optimizer")[MEASURED]
-    )
+    rows = rows.drop_duplicates("optimizer").set_index("optimizer")[MEASURED]
+    return Nearest(str(name), mine.factors(theirs[name]), rows, same[name])
 
 
 def measured(frame: pd.DataFrame, found: Nearest) -> pd.DataFrame:
     """Return the advice with what the nearest workload measured, the fastest there first."""
     joined = frame.join(found.rows, "optimizer").fillna({"findings": "", "setting": ""})
     return joined.sort_values("slowdown", kind="stable", ignore_index=True)
-
-
-NO_STUDY = Ranks(Path(), {}, {}, 0)
 
 
 def advise(

@@ -26,7 +26,6 @@ class Program:
     """A jitted function, and what is compiled of it: a future for each combination of sizes."""
 
     def __init__(self, function: Callable[..., Any], donate: tuple[int, ...] = ()) -> None:
-        self.function = function
         self.jitted = jax.jit(function, donate_argnums=donate, compiler_options=quick())
         self.compiled: dict[Hashable, Future[Any]] = {}
 

@@ -143,15 +143,25 @@ class Search:
     def attempt(self, asked: Sequence[Words], origin: str) -> None:
         """Make the trials of those settings that have none yet."""
         new = [words for words in dict.fromkeys(asked) if words not in self.trials]
-        early = self._goal.early(self._deadline() if self._settings.sampler == COORDINATE else None)
-        made = self._spend([(*words, *early) for words in new], self._seeds(0, self._settings.seeds), self._goal)
-        for words, scores in zip(new, made, strict=True):
+        deadline = self._deadline() if self._settings.sampler == COORDINATE else None
+        for words, scores in zip(new, self._race(new, deadline), strict=True):
             self.trials[words] = Trial(words, scores)
             self._say(f"trial {len(self.trials)}, {origin}", words, scores)
             if origin != "sampled":
                 study = self._studies[0]
                 with turn(self._folder):
                     study.note(words, self._noted(words))
+
+    def _race(self, asked: Sequence[Words], deadline: float | None) -> list[tuple[Score, ...]]:
+        """Run some settings. Under a deadline, one whose first seed has no score cannot lead, and gets no other."""
+        stopped = [(*words, *self._goal.early(deadline)) for words in asked]
+        seeds = self._seeds(0, self._settings.seeds)
+        ahead = len(seeds) if deadline is None else 1
+        made = self._spend(stopped, seeds[:ahead], self._goal)
+        alive = [i for i, scores in enumerate(made) if scores[0].ending == "scored"]
+        for i, more in zip(alive, self._spend([stopped[i] for i in alive], seeds[ahead:], self._goal), strict=True):
+            made[i] += more
+        return made
 
     def _deadline(self) -> float | None:
         """Return the time by which a trial must be at the target; None before one has reached it in every seed."""
@@ -222,7 +232,7 @@ class Search:
         every = [last([*self._goal.budget, *words, common, f"seed={seed}"]) for words in asked for seed in seeds]
         configs = [(" ".join([self._contender.label, *words]), self._contender.config(*words)) for words in every]
         if not configs:
-            return []
+            return [() for _ in asked]
         sweep, processes = self._sweep, self._settings.processes
         if processes > 1 and len(configs) > FEW:
             sweep = Sweep(None, self._keep, processes=processes)

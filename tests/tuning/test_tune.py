@@ -79,6 +79,16 @@ def test_the_protocol_gives_equal_time_leaves_the_range_and_tries_special_cases(
     assert told["verdict"][1:] in (tmp_path / "report.html").read_text(encoding="utf-8")
 
 
+def test_a_trial_that_is_pruned_in_its_first_seed_gets_no_other(capsys, tmp_path):
+    timed(capsys, tmp_path, "optimizer=downpour", "stop.seconds=2", "trials=12", "seeds=3")
+    trials = {}
+    for run in results.load_all([tmp_path])[0]:
+        if run.config["stop"]["deadline"]:
+            trials.setdefault(run.config["local"]["learning_rate"], {})[run.seed] = run.info["reason"]
+    seeds = {("held since" in each[0], tuple(sorted(each))) for each in trials.values()}
+    assert seeds == {(True, (0, 1, 2)), (False, (0,))}
+
+
 def test_processes_make_the_searches_that_one_would(capsys, tmp_path):
     words = ["optimizer=agn", "stop.seconds=2", "trials=3", "searches=2", "optimizer.window=1"]
     alone, shared = (timed(capsys, tmp_path / str(n), *words, f"processes={n}") for n in (1, 2))

@@ -51,7 +51,7 @@ def main(args: argparse.Namespace) -> int:
     for name, why in unfit.items():
         say(f"left out: {name}: {why}", file=sys.stderr)
     if args.format in ("csv", "json"):
-        say(render(frame, args.format), end="")
+        say(render(frame.assign(**near.extrapolation) if near else frame, args.format), end="")
         return 0
     lines = ["throughput: predicted by the cluster model for default settings; it says nothing about convergence"]
     if near:

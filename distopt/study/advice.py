@@ -69,6 +69,12 @@ class Nearest(NamedTuple):
     rows: pd.DataFrame  # `MEASURED` by optimizer, the fastest first
     same_model: bool = False
 
+    @property
+    def extrapolation(self) -> dict[str, Any]:
+        """The columns that say where the measurements come from, and how far that is from the user's conditions."""
+        ratios = {f"{name}_ratio": factor for name, factor in self.factors.items()}
+        return {"workload": self.name, "same_model": self.same_model, **ratios}
+
 
 def nearest(words: Sequence[str], ranks: Ranks, folder: str | None = None) -> Nearest | None:
     """Return the nearest workload that somebody solved; None if there is none, or the study has no conditions."""

@@ -40,3 +40,10 @@ def test_advice_has_settings_to_paste(capsys):
     assert [row["optimizer"] for row in rows] == ["diloco", "synchronous"]
     for row in rows:
         assert validate(compose([*words, *row["setting"].split()]))["optimizer"]["name"] == row["optimizer"]
+
+
+def test_advice_as_json_says_how_far_it_extrapolates(capsys):
+    words = ["workers=4", "model=logistic", "cluster=stragglers", "optimizer=agn"]
+    assert main(["advise", *words, "--format", "json"]) == 0
+    (row,) = json.loads(capsys.readouterr().out)
+    assert (row["workload"], row["same_model"], row["workers_ratio"]) == ("words_stragglers", True, 0.5)

@@ -30,6 +30,11 @@ def _level_names(names: Sequence[str]) -> str:
 def _against(found: Outcome) -> Iterator[str]:
     """Say who is surely faster than the reference over all workloads, who is surely slower, and of whom it is open."""
     rows = found.ranking[found.ranking["optimizer"] != found.reference].sort_values("speed_ratio", ascending=False)
+    pairs, tests = int(found.races["pairs"].max()), int(rows["p_value"].count())
+    if tests * 2.0 ** (1 - pairs) >= SURE:  # the smallest p-value that the corrected sign test can give
+        needed = int(np.log2(tests / SURE)) + 2
+        yield f"A test against {found.reference} needs {needed} searches over all workloads; this study has {pairs}."
+        return
     faster = rows["speed_ratio"] > 1
     sure = (rows["p_holm"] < SURE) & (rows["speed_ratio"] != 1)  # 1: most pairs are equal, whoever wins the others
     quick, slow, open_ = (rows[which].to_dict("records") for which in (sure & faster, sure & ~faster, ~sure))

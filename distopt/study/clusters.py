@@ -14,7 +14,7 @@ from distopt.tuning.contenders import as_point
 from distopt.tuning.tuned import Tuned, by_label
 
 COLUMNS = ["cluster", "optimizer", "tier", "slowdown", "slowdown_low", "slowdown_high", "reached_share", "findings"]
-COLUMNS += ["family", "window", "workloads", "round_steps"]
+COLUMNS += ["family", "window", "workloads", "round_steps", "searches"]
 
 
 def by_cluster(results: Sequence[Result]) -> dict[str, list[Result]]:
@@ -48,13 +48,13 @@ def cluster_tiers(results: Sequence[Result]) -> tuple[pd.DataFrame, dict[str, st
     for cluster, own in by_cluster(results).items():
         solved = [each for each in own if any(np.isfinite(each.goal.value(tuned.final)) for tuned in each.tuned)]
         found = _rows(solved)
-        rows += [{"cluster": cluster, "workloads": len(solved), "round_steps": _order(own)[1]} | row for row in found]
+        searches = min(each.workload.settings.searches for each in own)
+        shared = {"cluster": cluster, "workloads": len(solved), "round_steps": _order(own)[1], "searches": searches}
+        rows += [shared | row for row in found]
         first = [row["optimizer"] for row in found if row["tier"] == 1]
         slower = {row["optimizer"]: row["slowdown"] if row["reached_share"] == 1 else np.inf for row in found}
         findings = [finding for each in solved for finding in each.findings]
-        _, verdicts[cluster] = tuning.verdict(
-            first, slower, findings, min(each.workload.settings.searches for each in own)
-        )
+        _, verdicts[cluster] = tuning.verdict(first, slower, findings, searches)
     return pd.DataFrame(rows, columns=COLUMNS).astype({"window": float}), verdicts
 
 

@@ -136,7 +136,7 @@ def _lines(study: Study, results: Sequence[Result], found: Outcome, drawn: Seque
     for cluster, verdict in found.verdicts.items():
         yield f"### {escaped(cluster)}\n\n{escaped(verdict[:1].upper() + verdict[1:])}.\n"
         if len(rows := found.tiers[found.tiers["cluster"] == cluster]):
-            yield _table(rows.drop(columns=["cluster", "workloads", "round_steps"]), found)
+            yield _table(rows.drop(columns=["cluster", "workloads", "round_steps", "searches"]), found)
     yield f"## Over all workloads\n\n{RANKING.format(reference=escaped(found.reference))}\n"
     yield _table(found.ranking.drop(columns=["workloads", "p_value"]), found)
     yield f"## On each workload\n\n{ENDS.format(reference=escaped(found.reference))}\n"

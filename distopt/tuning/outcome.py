@@ -113,11 +113,12 @@ def verdict(
     """
     if not first:
         return None, "no winner: no optimizer has a result"
+    leads = f"no winner: {first[0]} leads{' in a screening with one search' * (searches == 1)}"
     if against := objections(findings, first[0], slower):
         whose = listed(dict.fromkeys(each.optimizer or "the goal" for each in against))
-        return None, f"no winner: {first[0]} leads, but the findings on {whose} undermine that"
+        return None, f"{leads}, but the findings on {whose} undermine that"
     if searches == 1:
-        return None, f"no winner: {first[0]} leads in a screening with one search; set searches=3 to test that"
+        return None, f"{leads}; set searches=3 to test that"
     if len(first) > 1:
         return None, f"no winner: {listed(first)} do not differ significantly"
     return first[0], f"winner: {first[0]}"

@@ -7,6 +7,7 @@ import pandas as pd
 import pytest
 
 from distopt.config import compose, validate
+from distopt.report.figures.cluster_map import map_figure
 from distopt.study import advice, page
 from distopt.study.answers import answers, failures, winners
 from distopt.study.carry_out import Result
@@ -98,6 +99,24 @@ def test_one_search_is_a_screening():
         "wan": "no winner: adag leads in a screening with one search; set searches=3 to test that"
     }
     assert found.tiers["slowdown_low"].isna().all()
+    assert "screening" in map_figure(found.tiers).axes[0].get_xticklabels()[0].get_text()
+
+
+def test_a_screening_is_labelled_despite_findings():
+    found = judge([result("a", WAN, {"agn": (INF,), "adag": (2,)})])
+    assert found.verdicts["wan"].startswith("no winner: adag leads in a screening with one search, but the findings")
+
+
+@pytest.mark.parametrize(
+    ("count", "told"),
+    [
+        (5, "A test against agn needs 6 searches over all workloads; this study has 5."),
+        (6, "Over all workloads, significantly faster than agn: adag"),
+    ],
+)
+def test_too_few_searches_are_not_reported_as_no_difference(count, told):
+    found = judge([result("a", WAN, {"agn": (10,) * count, "adag": (2,) * count})])
+    assert answers(found)[-1].startswith(told)
 
 
 def test_what_did_not_work_is_told(results, found):

@@ -46,13 +46,14 @@ def _heading(row: Mapping[Any, Any]) -> str:
     """Return the label of a cluster's column."""
     name = [fill(printable(part), 14) for part in row["cluster"].rsplit(", ", 1)]
     pooled = f"{row['workloads']} workload{'s' * (row['workloads'] != 1)}"
-    return "\n".join([*name, f"round: {row['round_steps']:.1f} steps", pooled])
+    return "\n".join([*name, f"round: {row['round_steps']:.1f} steps", pooled, *["screening"] * (row["searches"] == 1)])
 
 
 def _write(axes: Axes, x: int, y: int, row: Mapping[Any, Any]) -> None:
     """Write a cell's slowdown, and beside it the window."""
     words = f"{row['slowdown']:.1f}{'†' * (row['reached_share'] < 1)}" if row["reached_share"] else "missed"
-    color, weight = "white" if row["slowdown"] > DARKEST / 2 else "black", "bold" if row["tier"] == 1 else "normal"
+    color = "white" if row["slowdown"] > DARKEST / 2 else "black"
+    weight = "bold" if row["tier"] == 1 and row["searches"] > 1 else "normal"  # one search separates no tiers
     axes.text(x - 0.42, y, words + "*" * bool(row["findings"]), va="center", color=color, weight=weight)
     if np.isfinite(row["window"]):
         axes.text(x + 0.42, y, f"λ {row['window']:.0f}", ha="right", va="center", color=color, fontsize=6)

@@ -14,7 +14,7 @@ html_title = "distopt"
 root_doc = "docs/index"
 include_patterns = ["docs/*.md", "docs/reference/*.md", "CHANGELOG.md", "CONTRIBUTING.md"]
 include_patterns += ["results/faults.md", "results/performance/table.md", "results/thesis/claims.md"]
-include_patterns += ["results/study/full/study.md"]
+include_patterns += ["results/study/full/study.md", "results/study/screening/study.md"]
 exclude_patterns = [".*", "build", "site", "study", "tuning"]
 
 

@@ -5,9 +5,9 @@ seeds: 2  # of every trial
 final_seeds: 5  # other ones, with which the best setting is reported
 searches: 3
 reference: synchronous
-# A step takes 10 ms, so the fast network's budgets are the time for 500, 600 and 1,000 steps per worker; the other
-# clusters get at least twice that. Synchronous SGD reaches the MNIST and text targets within about half of the budget.
-# A bigram model has 3.23 bits per byte.
+# A step takes 10 ms, so the fast network's budgets are the time for 500 steps per worker on words, and 1,000 on
+# MNIST and text; the other clusters get more. Synchronous SGD reaches the MNIST and text targets within about half of
+# the budget. A bigram model has 3.23 bits per byte.
 settings: launcher=sim workers=8 epochs=null steps=null tokens=null
 workloads:
   words_fast: experiment=study/words cluster=ethernet_10g stop.seconds=5 metric=suboptimality target=0.02
@@ -16,7 +16,7 @@ workloads:
   words_fast_32: experiment=study/words cluster=ethernet_10g workers=32 stop.seconds=5 metric=suboptimality target=0.02
   words_stragglers_32: experiment=study/words cluster=stragglers workers=32 stop.seconds=10 metric=suboptimality target=0.02
   words_wan_32: experiment=study/words cluster=wan workers=32 stop.seconds=10 metric=suboptimality target=0.02
-  mnist_fast: experiment=study/mnist cluster=ethernet_10g stop.seconds=6 target=0.92
+  mnist_fast: experiment=study/mnist cluster=ethernet_10g stop.seconds=10 target=0.92
   mnist_stragglers: experiment=study/mnist cluster=stragglers stop.seconds=12 target=0.92
   mnist_wan: experiment=study/mnist cluster=wan stop.seconds=15 target=0.92
   text_fast: experiment=study/text cluster=ethernet_10g stop.seconds=10 target=3.05 seeds=1 final_seeds=3

@@ -9,6 +9,7 @@ reference: synchronous
 # MNIST and text; the other clusters get more. Synchronous SGD reaches the MNIST and text targets within about half of
 # the budget. A bigram model has 3.23 bits per byte.
 settings: launcher=sim workers=8 epochs=null steps=null tokens=null
+transfer: [words_*, mnist_*, text_*]
 workloads:
   words_fast: experiment=study/words cluster=ethernet_10g stop.seconds=5 metric=suboptimality target=0.02
   words_stragglers: experiment=study/words cluster=stragglers stop.seconds=10 metric=suboptimality target=0.02

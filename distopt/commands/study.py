@@ -11,6 +11,7 @@ FILE.yaml says what is compared (see `conf/study/small.yaml`):
   optimizers: [adag, diloco local=sgd]           each with settings of its own, if it has any
   workloads: {digits: dataset=digits workers=8}  by name, each with its overrides
   settings: launcher=sim epochs=4                overrides for all workloads
+  transfer: [digits_*]                           groups of workloads that try each other's best settings
   trials, seeds, final_seeds, searches, metric, target, within, reference, sampler, ...: as for `distopt tune`
 
 Overrides after it take precedence: trials=4 optimizer=adag,agn target=95% output=FOLDER epochs=2
@@ -48,10 +49,11 @@ def main(args: argparse.Namespace) -> int:
     say(f"{count} optimizer{'s' * (count > 1)} on {', '.join(study.asked.workloads)}: {cost(study)}")
     if args.cost:
         return 0
-    results = []
+    latest = {}
     try:
         for result in carry_out(study, Terminal(), any_code=args.any_code):
-            results.append(result)
+            latest[result.workload.name] = result
+            results = [*latest.values()]
             written = page.write(study, results)
     except Interrupted:
         say("interrupted; repeat the command to resume", file=sys.stderr)

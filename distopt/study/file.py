@@ -2,6 +2,7 @@
 
 import re
 from collections.abc import Mapping, Sequence
+from fnmatch import fnmatchcase
 from importlib import resources
 from pathlib import Path
 from typing import Any, NamedTuple
@@ -13,7 +14,7 @@ from distopt.config.overrides import unknown
 from distopt.config.overrides import words as split
 from distopt.config.quoting import single
 from distopt.config.validation import NAME
-from distopt.errors import ConfigError
+from distopt.errors import ConfigError, listed
 from distopt.files.encodings import decoded
 from distopt.files.untrusted import BROKEN, read_mapping, reason
 from distopt.settings import NAMED, PATH, TEXT, Check, list_of, or_null, problem, shown
@@ -23,6 +24,7 @@ CHECKS: Mapping[str, Check] = {
     "optimizers": list_of(TEXT, "a list of different ones, such as [adag, diloco local=sgd]", different=True, least=1),
     "workloads": Check("workloads by name", lambda value: NAMED.accepts(value) and bool(value)),
     "settings": or_null(TEXT._replace(words="overrides for all workloads, such as launcher=sim epochs=4")),
+    "transfer": or_null(list_of(TEXT, "a list of patterns of workloads' names, such as [mnist_*, text_*]")),
     "output": PATH,
     **tuning.CHECKS,
 }
@@ -53,6 +55,7 @@ class Asked(NamedTuple):
     optimizers: list[str]  # each with overrides of its own, if it has any: `diloco local=sgd`
     workloads: dict[str, list[str]]  # the words of `distopt tune` for each, without the optimizers
     output: Path
+    transfer: tuple[tuple[str, ...], ...] = ()  # disjoint groups of workloads that try each other's best settings
 
 
 def read(name: str, words: Sequence[str] = ()) -> Asked:
@@ -63,7 +66,7 @@ def read(name: str, words: Sequence[str] = ()) -> Asked:
     Raises:
         ConfigError: no such file, unknown keys, missing ones, or wrong values.
     """
-    if alone := [word for word in words if word.partition("=")[0] in ("optimizers", "workloads", "settings")]:
+    if alone := [word for word in words if word.partition("=")[0] in (*NEEDED, "settings", "transfer")]:
         ways = "give optimizer=adag,agn, output=FOLDER, words of `distopt tune` such as trials=4, or settings of runs"
         raise ConfigError(f"{alone[0]}: only the file has this key; {ways}")
     path = _path(name)
@@ -90,7 +93,23 @@ def read(name: str, words: Sequence[str] = ()) -> Asked:
         optimizers,
         {name: single([*common, *split(text), *words]) for name, text in given["workloads"].items()},
         Path(own.get("output") or given.get("output") or f"study/{path.stem}").expanduser(),
+        _groups(given.get("transfer") or (), [*given["workloads"]], path),
     )
+
+
+def _groups(patterns: Sequence[str], names: Sequence[str], path: Path) -> tuple[tuple[str, ...], ...]:
+    """Return the workloads that each pattern matches; raises ConfigError."""
+    groups: dict[str, tuple[str, ...]] = {}
+    for pattern in patterns:
+        group, told = tuple(name for name in names if fnmatchcase(name, pattern)), f"{path.name}: transfer: {pattern}"
+        if len(group) < 2:
+            matched = f"only {group[0]}" if group else "no workload"
+            raise ConfigError(f"{told} matches {matched}; give a pattern with * for at least two of {listed(names)}")
+        for other, taken in groups.items():
+            if both := [name for name in group if name in taken]:
+                raise ConfigError(f"{told} and {other} both match {both[0]}; a workload can be in one group only")
+        groups[pattern] = group
+    return tuple(groups.values())
 
 
 def _path(name: str) -> Path:

@@ -148,6 +148,8 @@ def _lines(study: Study, results: Sequence[Result], found: Outcome, drawn: Seque
         chosen = f" within {result.goal.within:.4g} s" if result.goal.within else ""
         yield f"### {escaped(result.workload.name)}\n"
         yield f"{code(result.workload.words)}; target: {escaped(target)}{chosen}\n"
+        if result.sources:
+            yield f"Each search also tried its best settings from {escaped(', '.join(result.sources))}.\n"
         yield _table(rows[:LISTED].drop(columns=HIDDEN), found)
         if len(rows) > LISTED:
             yield f"The other {len(rows) - LISTED} are in `workloads.csv`.\n"

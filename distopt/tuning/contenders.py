@@ -9,7 +9,7 @@ from omegaconf import DictConfig, OmegaConf
 from distopt.config import check_overrides, combine, validate
 from distopt.config.inferred import with_reader
 from distopt.config.overrides import GROUPS, chooses, compose_unchecked, exists, parse
-from distopt.config.spaces import Inclusion, Space, declared, searched, space
+from distopt.config.spaces import Choices, Inclusion, Space, declared, searched, space
 from distopt.errors import ConfigError
 
 if TYPE_CHECKING:
@@ -44,6 +44,16 @@ class Contender(NamedTuple):
     def accepts(self, words: Sequence[str]) -> bool:
         """Return whether more overrides give a valid configuration."""
         return not _problems(self.config(*words))
+
+    def permits(self, words: Sequence[str]) -> bool:
+        """Return whether overrides leave the user's single values and lists alone."""
+        fixed = as_point(self.words)
+        for key, value in as_point(words).items():
+            dimension = self.space.get(key)
+            allowed = dimension.values if isinstance(dimension, Choices) else (fixed.get(key, value),)
+            if value not in allowed:
+                return False
+        return True
 
     def has(self, words: Sequence[str], wanted: Sequence[str]) -> bool:
         """Return whether a setting already has what some overrides would set; a group counts by its choice."""

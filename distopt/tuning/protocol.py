@@ -1,6 +1,6 @@
 """A whole tuning: the goal, equal time where time is scored, and every search of every contender."""
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import NamedTuple
 
@@ -20,12 +20,12 @@ from distopt.tuning.contenders import Contender
 from distopt.tuning.goal import Goal
 from distopt.tuning.journal import journal
 from distopt.tuning.pool import Pool
-from distopt.tuning.search import Search, Task, conclude, explore
+from distopt.tuning.search import Search, Task, conclude, explore, extend
 from distopt.tuning.settings import COORDINATE, QUASI_RANDOM, REFERENCE, Settings
 from distopt.tuning.special import special_cases
 from distopt.tuning.trials import earlier_space
 from distopt.tuning.trivial import trivial
-from distopt.tuning.tuned import Tuned
+from distopt.tuning.tuned import Tuned, Words
 
 NON_NEGATIVE = ("suboptimality", "distance_to_optimum", "rmse", "mae", "bits_per_byte", "bits_per_token", "perplexity")
 SHARES = ("accuracy", "auc", "f1", "ndcg_at_10", "hit_at_10")
@@ -80,27 +80,69 @@ def tune(contenders: Sequence[Contender], settings: Settings, goal: Goal, consol
         ResultsError: the journal is another file, or cannot be written.
     """
     contenders, settings = _resumed(contenders, settings, console)
-    virtual = is_virtual(contenders[0].config())
-    with reuse.across_runs(), Pool(settings.processes if virtual else 1, console) as pool:
+    with reuse.across_runs(), _pool(contenders, settings, console) as pool:
         first = _reference_first(contenders, settings)
         if settings.derived:
             goal = _derived(first, settings, goal, pool, console)
         goal = _timed(first, settings, goal, pool)
         console.print(f"tuning for the {goal.words}", markup=False, highlight=False)
-        searches = range(settings.searches)
-        alone = len(contenders) * settings.searches == 1  # then its runs may be made in parallel
-        own = settings if alone else settings._replace(processes=1)
-        tasks = [Task(each, own, goal, search) for each in contenders for search in searches]
+        tasks = _tasks(contenders, settings, goal)
         explored = pool.map(explore, [(task,) for task in tasks])
-        of_search = [{each.label: each for each in explored if each.search == search} for search in searches]
-        special = [
-            special_cases(task.contender, contenders, of_search[task.search], goal)
-            if settings.sampler == COORDINATE
-            else ({}, {})
-            for task in tasks
-        ]
-        found = pool.map(conclude, [*zip(tasks, explored, (tried for tried, _ in special), strict=True)])
-    return Tuning(goal, [each._replace(included=included) for each, (_, included) in zip(found, special, strict=True)])
+        return Tuning(goal, _concluded(contenders, tasks, explored, [None] * len(tasks), pool))
+
+
+def retune(
+    contenders: Sequence[Contender],
+    settings: Settings,
+    tuning: Tuning,
+    more: Sequence[Mapping[str, Words]],
+    console: Console,
+) -> Tuning:
+    """Add trials to the searches of a finished tuning, and choose again. It needs none of the earlier run folders.
+
+    Args:
+        contenders: as for `tune`.
+        settings: as for `tune`.
+        tuning: what `tune` returned.
+        more: for each of its searches, the settings to try by where they come from.
+        console: shows a line per trial.
+
+    Raises:
+        Interrupted: by a stop signal; calling this again resumes.
+    """
+    contenders, settings = _resumed(contenders, settings, console)
+    tasks = _tasks(contenders, settings, tuning.goal)
+    with reuse.across_runs(), _pool(contenders, settings, console) as pool:
+        extended = pool.map(extend, [*zip(tasks, tuning.searches, more, strict=True)])
+        return Tuning(tuning.goal, _concluded(contenders, tasks, extended, tuning.searches, pool))
+
+
+def _pool(contenders: Sequence[Contender], settings: Settings, console: Console) -> Pool:
+    return Pool(settings.processes if is_virtual(contenders[0].config()) else 1, console)
+
+
+def _tasks(contenders: Sequence[Contender], settings: Settings, goal: Goal) -> list[Task]:
+    alone = len(contenders) * settings.searches == 1  # then its runs may be made in parallel
+    own = settings if alone else settings._replace(processes=1)
+    return [Task(each, own, goal, search) for each in contenders for search in range(settings.searches)]
+
+
+def _concluded(
+    contenders: Sequence[Contender],
+    tasks: Sequence[Task],
+    explored: Sequence[Tuned],
+    earlier: Sequence[Tuned | None],
+    pool: Pool,
+) -> list[Tuned]:
+    """Return every search after its special cases, its selection and its final runs; see `conclude`."""
+    special = [
+        special_cases(contender, contenders, {each.label: each for each in explored if each.search == search}, goal)
+        if settings.sampler == COORDINATE
+        else ({}, {})
+        for contender, settings, goal, search in tasks
+    ]
+    found = pool.map(conclude, [*zip(tasks, explored, (tried for tried, _ in special), earlier, strict=True)])
+    return [each._replace(included=included) for each, (_, included) in zip(found, special, strict=True)]
 
 
 def _reference_first(contenders: Sequence[Contender], settings: Settings) -> list[Contender]:

@@ -47,19 +47,32 @@ def explore(task: Task, console: Console) -> Tuned:
     return search.tuned._replace(chosen=search.choice(search.trials.values()))
 
 
-def conclude(task: Task, found: Tuned, special: Mapping[str, Words], console: Console) -> Tuned:
+def extend(task: Task, found: Tuned, more: Mapping[str, Words], console: Console) -> Tuned:
+    """Add a trial to a search for each of some settings, which are given by where they come from."""
+    search = Search(task, console, found)
+    for origin, words in more.items():
+        search.attempt([words], f"from {origin}")
+    return search.tuned
+
+
+def conclude(task: Task, found: Tuned, special: Mapping[str, Words], earlier: Tuned | None, console: Console) -> Tuned:
     """Try special cases, choose among the best trials with more seeds, and make the final runs.
 
     Args:
         task: the search.
-        found: what `explore` returned.
+        found: what `explore` or `extend` returned.
         special: settings of this contender that make it another method, by that one's name.
+        earlier: the search before it was extended; runs that would only repeat its selection or report are not made.
         console: shows a line per trial.
     """
     search = Search(task, console, found)
     for name, words in special.items():
         search.attempt([words], f"as {name}")
-    return search.report(search.select())
+    if earlier is None:
+        return search.report(search.select())
+    unchanged = search.finalists(earlier.trials) == search.finalists(search.trials.values())
+    chosen = earlier.chosen if unchanged else search.select()
+    return search.report(chosen, earlier.final if chosen == earlier.chosen else ())
 
 
 class Search:
@@ -170,15 +183,17 @@ class Search:
             return None
         return SLACK * max(fastest, (self._goal.horizon or 0) / SPAN)
 
+    def finalists(self, trials: Iterable[Trial]) -> list[Trial]:
+        """Return the best trials of those that are scored in most seeds."""
+        return [each for each in ranked(trials, self._goal) if np.isfinite(self._goal.value(each.scores))][:FINALISTS]
+
     def choice(self, trials: Iterable[Trial]) -> Words | None:
         """Return the best setting of those that are scored in most seeds; None if there is none."""
-        scored = [each for each in ranked(trials, self._goal) if np.isfinite(self._goal.value(each.scores))]
-        return scored[0].words if scored else None
+        return next((each.words for each in self.finalists(trials)), None)
 
     def select(self) -> Words | None:
         """Return the chosen setting. The best trial's lead may be luck, so the finalists get as many seeds again."""
-        order = ranked(self.trials.values(), self._goal)
-        finalists = [each for each in order if np.isfinite(self._goal.value(each.scores))][:FINALISTS]
+        finalists = self.finalists(self.trials.values())
         if self._settings.sampler != COORDINATE or len(finalists) < 2:
             return self.choice(finalists)
         asked = [(*each.words, *self._goal.early(None)) for each in finalists]
@@ -186,12 +201,13 @@ class Search:
         doubled = [Trial(each.words, each.scores + scores) for each, scores in zip(finalists, more, strict=True)]
         return ranked(doubled, self._goal)[0].words
 
-    def report(self, chosen: Words | None) -> Tuned:
-        """Return the result, with final runs of the whole budget: fresh seeds, on the other held-out samples."""
+    def report(self, chosen: Words | None, final: tuple[Score, ...] = ()) -> Tuned:
+        """Return the result. Final runs, unless given, take the whole budget, fresh seeds and the test samples."""
         if chosen is None:
             return self.tuned
-        seeds = self._seeds(self._settings.seeds, self._settings.final_seeds)
-        (final,) = self._make([chosen], seeds, self._goal, "test")
+        if not final:
+            seeds = self._seeds(self._settings.seeds, self._settings.final_seeds)
+            (final,) = self._make([chosen], seeds, self._goal, "test")
         self._say("final", chosen, final)
         return self.tuned._replace(chosen=chosen, final=final, edges=self._edges(chosen))
 

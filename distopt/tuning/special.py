@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator, Mapping, Sequence
 
-from distopt.config.spaces import Choices, Inclusion
+from distopt.config.spaces import Inclusion
 from distopt.tuning.contenders import Contender, as_point, as_words
 from distopt.tuning.goal import Goal
 from distopt.tuning.tuned import Tuned, Words, ranked
@@ -25,7 +25,7 @@ def special_cases(
     own = as_point(ranked(found[contender.label].trials, goal)[0].words)
     tried, included = {}, {}
     for relation in contender.includes:
-        if not _free(contender, relation.set):
+        if not contender.permits(relation.set):
             continue
         point = dict(own)
         for other, words in _lent(contender, relation, contenders, found, goal):
@@ -36,17 +36,6 @@ def special_cases(
         if contender.accepts(words := as_words(point | as_point(relation.set))):
             tried[relation.other] = words
     return tried, included
-
-
-def _free(contender: Contender, words: Words) -> bool:
-    """Return whether overrides leave the user's single values and lists alone."""
-    fixed = as_point(contender.words)
-    for key, value in as_point(words).items():
-        dimension = contender.space.get(key)
-        allowed = dimension.values if isinstance(dimension, Choices) else (fixed.get(key, value),)
-        if value not in allowed:
-            return False
-    return True
 
 
 def _lent(

@@ -9,7 +9,6 @@ optimizers are clearly different if their references differ by more than 25 %.
 
 import argparse
 from itertools import combinations
-from pathlib import Path
 
 import numpy as np
 import pandas as pd
@@ -18,14 +17,12 @@ from scipy.stats.qmc import Halton
 from distopt import process
 from distopt.config.spaces import Range
 from distopt.runner.display import Terminal
-from distopt.study.carry_out import carry_out
-from distopt.study.file import read
-from distopt.study.plan import Study
 from distopt.tuning import settings as tuning
 from distopt.tuning.contenders import Contender, as_point, as_words
 from distopt.tuning.pool import Pool
 from distopt.tuning.search import Search, Task
 from distopt.tuning.tuned import Tuned, Words, by_label, ranked
+from scripts.tools import study
 
 OPTIMIZERS = ("synchronous", "averaging", "diloco", "fedopt", "scaffold", "downpour", "agn", "adag")
 HIGHER, CLEAR, FINALISTS = 16, 1.25, 8
@@ -92,19 +89,14 @@ def summary(times: pd.DataFrame) -> str:
 def main() -> None:
     """Search densely on a workload of the study; print and keep the times. Finished runs are not repeated."""
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("workload", help="of conf/study/full.yaml")
-    parser.add_argument("--study", type=Path, default=Path("results/study/full"), help="its output")
+    study.add_arguments(parser)
     parser.add_argument("--dense", type=int, default=320, help="settings per optimizer")
     args = parser.parse_args()
     process.set_up()
-    asked, console = read("full", ["processes=2", f"output={args.study}"]), Terminal()
-    if args.workload not in asked.workloads:
-        parser.error(f"{args.workload}: choose from {', '.join(asked.workloads)}")
-    study = Study(asked._replace(workloads={args.workload: asked.workloads[args.workload]}))
-    ((workload, goal, searches),) = carry_out(study, console, any_code=True)
+    workload, goal, searches, _ = study.result_of(args.workload, args.study, transfer=False)  # as `distopt tune` ends
     alone, grouped = workload.settings._replace(processes=1, sampler=tuning.COORDINATE), by_label(searches)
     tuned = [each for each in workload.contenders if each.label in OPTIMIZERS]
-    with Pool(2, console) as pool:  # as one more search, with seeds that none of the others had
+    with Pool(2, Terminal()) as pool:  # as one more search, with seeds that none of the others had
         tasks = [(Task(each, alone, goal, alone.searches), args.dense, grouped[each.label]) for each in tuned]
         rows = pool.map(reference, tasks)
     columns = ["reference", *(f"search {i + 1}" for i in range(alone.searches))]

@@ -17,12 +17,12 @@ from distopt.config.quoting import quoted
 from distopt.launchers import reuse
 from distopt.runner.display import Terminal
 from distopt.runs import results
-from distopt.study.carry_out import Result, carry_out
+from distopt.study.carry_out import Result
 from distopt.study.file import read
-from distopt.study.plan import Study
 from distopt.tuning import outcome
 from distopt.tuning.goal import Score
 from distopt.tuning.search import Search, Task
+from scripts.tools import study
 
 FIRST, SEEDS = 300, 9
 CLUSTERS = ("study", "calibrated", "ray")
@@ -72,18 +72,12 @@ def orders(rows: pd.DataFrame) -> dict[str, str]:
 def main() -> None:
     """Rerun some rows of a workload; print and keep their times. Finished runs are not repeated."""
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("workload", help="of conf/study/full.yaml")
-    parser.add_argument("optimizers", nargs="+", help="the first needs a parameter server")
-    parser.add_argument("--study", type=Path, default=Path("results/study/full"), help="its output")
+    study.add_arguments(parser)
+    known = read(study.NAME).optimizers
+    parser.add_argument("optimizers", nargs="+", choices=known, metavar="NAME", help="the first needs a server")
     args = parser.parse_args()
     process.set_up()
-    asked = read("full", ["processes=2", f"output={args.study}"])
-    if args.workload not in asked.workloads:
-        parser.error(f"{args.workload}: choose from {', '.join(asked.workloads)}")
-    if unknown := [name for name in args.optimizers if name not in asked.optimizers]:
-        parser.error(f"{unknown[0]}: choose from {', '.join(asked.optimizers)}")
-    study = Study(asked._replace(workloads={args.workload: asked.workloads[args.workload]}))
-    (result,) = carry_out(study, Terminal(), any_code=True)
+    result = study.result_of(args.workload, args.study, transfer=True)
     chosen = outcome.table(result.tuned, result.goal).set_index("optimizer")["setting"]
     name = f"ray-{args.workload}"
     rows = rerun(result, {label: chosen[label] for label in args.optimizers}, (args.study / name).absolute())

@@ -5,6 +5,8 @@ high as the declared ones, the others ever closer around the best so far. Of its
 searches under test, 11 more seeds choose one. That and the searches' are then measured with 21 others: the least of
 many noisy times would flatter the reference. Regret is a search's median time to the target over the reference's. Two
 optimizers are clearly different if their references differ by more than 25 %.
+
+`--transfer` measures the settings after hyperparameter transfer instead, against the reference of a run without it.
 """
 
 import argparse
@@ -72,9 +74,14 @@ def reference(task: Task, count: int, found: list[Tuned], console: Terminal) -> 
     finalists = [*dict.fromkeys([*best()[:FINALISTS], *filter(None, chosen)])]
     again = search.measure(finalists, *SELECTING, "validation")
     winner = min(again, key=lambda trial: task.goal.value(trial.scores)).words
-    measured = search.measure([*dict.fromkeys([winner, *filter(None, chosen)])], *MEASURING, "test")
-    times = {trial.words: task.goal.value(trial.scores) for trial in measured}
-    return [times[winner], *(times[words] if words else np.inf for words in chosen)]
+    return measured(task, [winner, *chosen], console)
+
+
+def measured(task: Task, settings: list[Words | None], console: Terminal) -> list[float]:
+    """Return the median time of each setting on the test half; infinite for a search that chose none."""
+    trials = Search(task, console).measure([*dict.fromkeys(filter(None, settings))], *MEASURING, "test")
+    times = {trial.words: task.goal.value(trial.scores) for trial in trials}
+    return [times[words] if words else np.inf for words in settings]
 
 
 def summary(times: pd.DataFrame) -> str:
@@ -83,7 +90,7 @@ def summary(times: pd.DataFrame) -> str:
     regret = found.div(best, axis=0)[np.isfinite(best)]
     pairs = [(a, b) for a, b in combinations(best.sort_values().index, 2) if best[b] > CLEAR * best[a]]
     right = np.mean([found.loc[a] < found.loc[b] for a, b in pairs]) if pairs else float("nan")
-    return f"median regret {np.median(regret):.2f}; {right:.0%} of {len(pairs)} clear pairs in the right order"
+    return f"median regret {np.median(regret):.2f}; {right:.1%} of {len(pairs)} clear pairs in the right order"
 
 
 def main() -> None:
@@ -91,17 +98,27 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     study.add_arguments(parser)
     parser.add_argument("--dense", type=int, default=320, help="settings per optimizer")
+    parser.add_argument("--transfer", action="store_true", help="measure the settings after hyperparameter transfer")
     args = parser.parse_args()
+    path = args.study / f"regret-{args.workload}.csv"
+    if args.transfer and not path.exists():
+        parser.error(f"--transfer: {path} is missing; run without --transfer first")
     process.set_up()
-    workload, goal, searches, _ = study.result_of(args.workload, args.study, transfer=False)  # as `distopt tune` ends
+    workload, goal, searches, _ = study.result_of(args.workload, args.study, transfer=args.transfer)
     alone, grouped = workload.settings._replace(processes=1, sampler=tuning.COORDINATE), by_label(searches)
     tuned = [each for each in workload.contenders if each.label in OPTIMIZERS]
-    with Pool(2, Terminal()) as pool:  # as one more search, with seeds that none of the others had
-        tasks = [(Task(each, alone, goal, alone.searches), args.dense, grouped[each.label]) for each in tuned]
-        rows = pool.map(reference, tasks)
+    tasks = {each.label: Task(each, alone, goal, alone.searches) for each in tuned}  # with seeds that no search had
+    with Pool(2, Terminal()) as pool:
+        if args.transfer:
+            best = pd.read_csv(path, index_col="optimizer")["reference"]
+            found = pool.map(measured, [(tasks[label], [each.chosen for each in grouped[label]]) for label in tasks])
+            rows = [[best[label], *own] for label, own in zip(tasks, found, strict=True)]
+            path = path.with_stem(f"{path.stem}-transfer")
+        else:
+            rows = pool.map(reference, [(task, args.dense, grouped[label]) for label, task in tasks.items()])
     columns = ["reference", *(f"search {i + 1}" for i in range(alone.searches))]
-    times = pd.DataFrame(rows, pd.Index([each.label for each in tuned], name="optimizer"), columns)
-    times.to_csv(args.study / f"regret-{args.workload}.csv", float_format="%.4g")
+    times = pd.DataFrame(rows, pd.Index([*tasks], name="optimizer"), columns)
+    times.to_csv(path, float_format="%.4g")
     print(times.round(3).to_string(), summary(times), sep="\n")
 
 

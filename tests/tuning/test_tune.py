@@ -84,7 +84,8 @@ def test_a_trial_that_is_pruned_in_its_first_seed_gets_no_other(capsys, tmp_path
     trials = {}
     for run in results.load_all([tmp_path])[0]:
         if run.config["stop"]["deadline"]:
-            trials.setdefault(run.config["local"]["learning_rate"], {})[run.seed] = run.info["reason"]
+            setting = run.config["local"]["learning_rate"], run.config["optimizer"]["window"]
+            trials.setdefault(setting, {})[run.seed] = run.info["reason"]
     seeds = {("held since" in each[0], tuple(sorted(each))) for each in trials.values()}
     assert seeds == {(True, (0, 1, 2)), (False, (0,))}
 

@@ -33,7 +33,7 @@ def _against(found: Outcome) -> Iterator[str]:
     pairs, tests = int(found.races["pairs"].max()), int(rows["p_value"].count())
     if tests * 2.0 ** (1 - pairs) >= SURE:  # the smallest p-value that the corrected sign test can give
         needed = int(np.log2(tests / SURE)) + 2
-        yield f"A test against {found.reference} needs {needed} searches over all workloads; this study has {pairs}."
+        yield f"A test against {found.reference} needs {needed} independent searches; this study has {pairs}."
         return
     faster = rows["speed_ratio"] > 1
     sure = (rows["p_holm"] < SURE) & (rows["speed_ratio"] != 1)  # 1: most pairs are equal, whoever wins the others

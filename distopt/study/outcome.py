@@ -135,8 +135,13 @@ def _ranking(found: Profiles, seen: Sequence[_Seen], reference: str) -> pd.DataF
 
 def _race(seen: Sequence[_Seen], one: str, other: str) -> dict[str, object]:
     """Return how many times as fast one optimizer is as another, over all workloads and searches."""
-    shared = [each.times for each in seen if one in each.times and other in each.times]
-    logs = np.concatenate([_log_ratio(times[other], times[one]) for times in shared] or [np.empty(0)])
+    shared = [each for each in seen if one in each.times and other in each.times]
+    units: dict[tuple[frozenset[str], int], list[float]] = {}  # searches that exchanged settings are one unit
+    for result, times, _ in shared:
+        for search, log in enumerate(_log_ratio(times[other], times[one])):
+            units.setdefault((frozenset((result.workload.name, *result.sources)), search), []).append(log)
+    with np.errstate(invalid="ignore"):  # each missed where the other did not, which is a tie
+        logs = np.nan_to_num([np.median(each) for each in units.values()], posinf=np.inf, neginf=-np.inf)
     interval, p_value = sign_test(logs)
     ratio = Interval(*(float(np.exp(end)) for end in interval))
     told = {"optimizer": one, "other": other, "workloads": len(shared), "pairs": logs.size}

@@ -63,7 +63,7 @@ RANKING = (
     "cannot run, it counts as never at the target. *Times as fast as {reference}* is the median over pairs of whole "
     "searches on the same workload, with its exact 95 % interval. *p* is of the sign test, corrected by Holm's method "
     "for all rows. *Significantly* means p < 0.05. An interval is for its row alone, and may exclude 1 where p is "
-    "larger. This table mixes clusters."
+    "larger. This table mixes clusters. Workloads linked by transfer count once per repetition, with their median."
 )
 ENDS = (
     "± and [ ] are 95 % intervals over searches; with a single search they are over its final seeds, and leave out the "

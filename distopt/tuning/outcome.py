@@ -37,7 +37,7 @@ def table(searches: Sequence[Tuned], goal: Goal) -> pd.DataFrame:
     """Return the table.
 
     - `final`, or `time_to_target_s` with a target: of the final runs, with an interval over `units`. A time is the
-      median over seeds, and its geometric mean over several searches.
+      median over seeds, and its geometric mean over several searches, with `PENALTY`; infinite if half of them miss.
     - `difference`: of the final values from those of the first row, paired by unit. Not with a target.
     - `chosen_by`: what the chosen trial reached, on the samples on which it was chosen. It flatters.
     - `typical_worse_by`: how much worse the median trial is than the best one. A trial that did not finish, or never
@@ -77,8 +77,8 @@ def _value(values: Array, searches: int, goal: Goal) -> Interval:
         return goal.interval(values.tolist())
     if goal.target is None:
         return mean_interval(values)
-    if not np.isfinite(values).all():
-        return UNKNOWN._replace(value=float(np.median(values)))
+    if not np.isfinite(np.median(values)):
+        return UNKNOWN._replace(value=goal.worst)
     return Interval(*np.exp(estimate([log_times(values, goal)])[0]).tolist())
 
 

@@ -110,7 +110,7 @@ def test_a_screening_is_labelled_despite_findings():
 @pytest.mark.parametrize(
     ("count", "told"),
     [
-        (5, "A test against agn needs 6 searches over all workloads; this study has 5."),
+        (5, "A test against agn needs 6 independent searches; this study has 5."),
         (6, "Over all workloads, significantly faster than agn: adag"),
     ],
 )
@@ -166,3 +166,24 @@ def test_names_stay_text_on_the_page_and_come_back_from_the_tables(tmp_path):
     ranks = advice.read(tmp_path)
     assert [*ranks.workloads] == names
     assert [*ranks.rows.query("optimizer == 'easgd'")["findings"]] == ["failed"] * 4
+
+
+def test_a_missed_search_counts_as_slower_than_a_late_one():
+    times = {"agn": (10, 10, INF), "adag": (10, 10, 80), "easgd": (10, INF, INF)}
+    rows = judge([result("a", WAN, times)]).workloads
+    assert rows["optimizer"].tolist() == ["adag", "agn", "easgd"]
+    assert rows["time_to_target_s"].tolist() == pytest.approx([20, (100 * 2 * TIME.horizon) ** (1 / 3), INF])
+
+
+def test_workloads_linked_by_transfer_count_once_per_repetition():
+    a, b = (result(name, where, {"agn": (5, 6, 7), "adag": (10, 12, 14)}) for name, where in (("a", WAN), ("b", FAST)))
+    columns = ["workloads", "pairs", "speed_ratio", "p_value"]
+    assert judge([a, b]).races.loc[0, columns].tolist() == pytest.approx([2, 6, 2, 2 / 2**6])
+    linked = [a._replace(sources=("b",)), b._replace(sources=("a",))]
+    assert judge(linked).races.loc[0, columns].tolist() == pytest.approx([2, 3, 2, 2 / 2**3])
+
+
+def test_opposite_misses_on_linked_workloads_are_a_tie():
+    a = result("a", WAN, {"agn": (5, 6), "adag": (INF, INF)})._replace(sources=("b",))
+    b = result("b", FAST, {"agn": (INF, INF), "adag": (5, 6)})._replace(sources=("a",))
+    assert judge([a, b]).races.loc[0, "speed_ratio"] == 1

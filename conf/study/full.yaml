@@ -14,8 +14,6 @@ workloads:
   words_fast: experiment=study/words cluster=ethernet_10g stop.seconds=5 metric=suboptimality target=0.02
   words_stragglers: experiment=study/words cluster=stragglers stop.seconds=10 metric=suboptimality target=0.02
   words_wan: experiment=study/words cluster=wan stop.seconds=10 metric=suboptimality target=0.02
-  words_fast_32: experiment=study/words cluster=ethernet_10g workers=32 stop.seconds=5 metric=suboptimality target=0.02
-  words_stragglers_32: experiment=study/words cluster=stragglers workers=32 stop.seconds=10 metric=suboptimality target=0.02
   words_wan_32: experiment=study/words cluster=wan workers=32 stop.seconds=10 metric=suboptimality target=0.02
   mnist_fast: experiment=study/mnist cluster=ethernet_10g stop.seconds=10 target=0.92
   mnist_stragglers: experiment=study/mnist cluster=stragglers stop.seconds=12 target=0.92

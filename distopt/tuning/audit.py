@@ -11,6 +11,7 @@ from distopt.tuning.goal import GROWTH, SPAN, Goal
 from distopt.tuning.tuned import Tuned, by_label
 
 CLEAR = 1.25  # ratio of times from which a method has lost to its special case
+GROSS = 2.0  # the same for a loss in a single search
 DISAGREE = 1.5  # ratio of the slowest search's time to the fastest one's
 HOPELESS = 4.0  # a rival that is so many times slower would not win with a better search either
 #: findings that mean a contender could only do better, so that they do not speak against its own win
@@ -113,6 +114,12 @@ def _special(own: Sequence[Tuned], grouped: Mapping[str, Sequence[Tuned]], goal:
                 "special",
                 f"it loses to its special case {label} ({mine:.4g} against {theirs:.4g}); add trials or seeds",
             )
+        elif goal.target is not None:
+            times = [(goal.value(a.final), goal.value(b.final), a.search + 1) for a, b in pairs]
+            cap = goal.horizon or np.inf  # a miss proves no more than this
+            lost = [f"{a:.4g} against {b:.4g} in search {i}" for a, b, i in times if min(a, cap) > GROSS * b]
+            if lost:
+                yield "special", f"it loses to its special case {label} ({listed(lost)}); add trials or seeds"
 
 
 def _lost(one: Tuned, other: Tuned, goal: Goal) -> bool:

@@ -59,6 +59,16 @@ def test_no_winner_that_a_finding_undermines(kind, about, slower, wins):
     assert verdict(["a"], {"a": 1, "b": slower}, [Finding(kind, about, "")], 3)[0] == ("a" if wins else None)
 
 
+@pytest.mark.parametrize(
+    ("mine", "theirs", "lost"), [(21, 10, True), (19, 10, False), (INF, 10, True), (INF, 90, False)]
+)
+def test_a_large_loss_to_a_special_case_counts_in_a_single_search(mine, theirs, lost):
+    general = [each._replace(included={"b": WORDS}) for each in searches("a", 10, mine, 10)]
+    found = audit([*general, *searches("b", 10, theirs, 10)], TIME, defaultdict(int))
+    told = f"it loses to its special case b ({mine} against {theirs} in search 2); add trials or seeds"
+    assert [each.words for each in found if each.kind == "special"] == [told] * lost
+
+
 def test_an_edge_is_named_once_for_all_searches():
     found = [search("a", 10, edges=("x=1", "y=2")), search("a", 10, edges=("x=3",), number=1)]
     assert "(x=1 or 3, y=2)" in audit(found, TIME, {"a": 10})[0].words

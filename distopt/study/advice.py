@@ -1,5 +1,6 @@
 """What to try first: the predicted speed of some optimizers on a cluster, and how they did in a study."""
 
+import shlex
 from collections.abc import Sequence
 from pathlib import Path
 from typing import Any, NamedTuple
@@ -32,7 +33,7 @@ PACKAGED = Path(__file__).with_name("measured")  # the tables of the study `full
 COLUMNS = ["optimizer", "update_s", "samples_per_s", "staleness_mean", "bytes_per_s", "worker_wait", "server_busy"]
 COLUMNS += ["place", "why", "bounds"]
 MEASURED = ["slowdown", "findings", "setting"]  # on the nearest workload of a study
-TEXTS = ("workload", "optimizer", "other", "overrides", "setting", "kind", "model")  # columns of a study's tables
+TEXTS = ("workload", "optimizer", "other", "overrides", "setting", "kind", "model", "fixed")  # in a study's tables
 
 
 class Place(NamedTuple):
@@ -90,11 +91,18 @@ def nearest(words: Sequence[str], ranks: Ranks, folder: str | None = None) -> Ne
     name = min(theirs, key=lambda name: np.hypot(mine.distance(theirs[name]), 0 if same[name] else np.log(OTHER_MODEL)))
     rows = solved[name].sort_values("time_to_target_s", kind="stable")
     parts = rows["optimizer"].str.partition(" ")  # the name, and overrides of its own
-    setting = ("optimizer=" + rows["optimizer"] + " " + rows["setting"].fillna("")).str.strip()
+    setting = rows.fillna({"setting": ""}).apply(lambda row: _to_paste(row, config["local"]["name"]), axis=1)
     times = rows["time_to_target_s"]
     rows = rows.assign(optimizer=parts[0], slowdown=times / times.min(), setting=setting.where(np.isfinite(times), ""))
     rows = rows.drop_duplicates("optimizer").set_index("optimizer")[MEASURED]
     return Nearest(str(name), mine.factors(theirs[name]), rows, same[name])
+
+
+def _to_paste(row: "pd.Series[Any]", local: str) -> str:
+    """Return a best setting with what it presupposes; the inner optimizer only if it is not the user's `local`."""
+    own = {word.partition("=")[0] for word in f"{row['optimizer']} {row['setting']}".split()}
+    fixed = [word for word in row["fixed"] if word.partition("=")[0] not in own and word != f"local={local}"]
+    return " ".join(filter(None, [f"optimizer={row['optimizer']}", shlex.join(fixed), row["setting"]]))
 
 
 def measured(frame: pd.DataFrame, found: Nearest) -> pd.DataFrame:
@@ -198,6 +206,7 @@ def read(folder: Path) -> Ranks:
         places: dict[str, Place] = {}
         for i, name in enumerate(names, start=1):  # of variants of an optimizer the one with the best score counts
             places.setdefault(name.split()[0], Place(i, 1 + losers.count(name), len(names) - winners.count(name)))
+        rows["fixed"] = [shlex.split(each) for each in rows.get("fixed", pd.Series("", rows.index)).fillna("")]
         told = dict(zip(rows["workload"].astype(str), rows["overrides"].astype(str), strict=True))
         return Ranks(folder, told, places, len(names), _audited(rows, folder) if "inequality" in rows else None)
     except BROKEN as error:

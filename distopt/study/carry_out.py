@@ -36,6 +36,11 @@ class Result(NamedTuple):
     sources: tuple[str, ...] = ()  # the workloads whose best settings these have tried
 
     @property
+    def group(self) -> frozenset[str]:
+        """The workloads whose searches are not independent of these, with its own."""
+        return frozenset((self.workload.name, *self.sources))
+
+    @property
     def findings(self) -> list[Finding]:
         """What speaks against it."""
         return audit(self.tuned, self.goal, {each.label: each.min_rounds for each in self.workload.contenders})

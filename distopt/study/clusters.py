@@ -7,7 +7,7 @@ from typing import Any
 import numpy as np
 import pandas as pd
 
-from distopt.metrics.tiers import tiers
+from distopt.metrics.tiers import Array, tiers
 from distopt.study.carry_out import Result
 from distopt.tuning import outcome as tuning
 from distopt.tuning.contenders import as_point
@@ -65,7 +65,7 @@ def _rows(results: Sequence[Result]) -> list[dict[str, Any]]:
     times = {
         label: [np.array([goal.value(each.final) for each in own[label]]) for goal, own in pairs] for label in labels
     }
-    costs = {label: [*map(tuning.log_times, times[label], (each.goal for each in results))] for label in labels}
+    costs = {label: _strata(results, times[label]) for label in labels}
     findings = [finding for each in results for finding in each.findings]
     return [
         {"optimizer": label, "tier": place.tier}
@@ -76,6 +76,14 @@ def _rows(results: Sequence[Result]) -> list[dict[str, Any]]:
         | {"window": _window([tuned for own in grouped for tuned in own[label]])}
         for label, place in tiers(costs).items()
     ]
+
+
+def _strata(results: Sequence[Result], times: Sequence[Array]) -> list[Array]:
+    """Return independent strata of log times; workloads linked by transfer share one, of their common repetitions."""
+    groups: dict[frozenset[str], list[Array]] = {}
+    for result, own in zip(results, times, strict=True):
+        groups.setdefault(result.group, []).append(tuning.log_times(own, result.goal))
+    return [np.mean([*zip(*each, strict=False)], axis=1) for each in groups.values()]
 
 
 def _window(searches: Sequence[Tuned]) -> int | None:

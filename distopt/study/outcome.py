@@ -103,7 +103,7 @@ def _rows(seen: _Seen, reference: str) -> pd.DataFrame:
     ]
     frame = _corrected(pd.DataFrame(rows)).join(told[TAKEN], "optimizer")
     where = {"cluster": workload.cluster, **workload.conditions._asdict(), "searches": workload.settings.searches}
-    where["model"] = workload.model
+    where |= {"model": workload.model, "fixed": [workload.fixed.get(name, "") for name in frame["optimizer"]]}
     return frame.assign(**where).sort_values("time_to_target_s", kind="stable")
 
 
@@ -139,7 +139,7 @@ def _race(seen: Sequence[_Seen], one: str, other: str) -> dict[str, object]:
     units: dict[tuple[frozenset[str], int], list[float]] = {}  # searches that exchanged settings are one unit
     for result, times, _ in shared:
         for search, log in enumerate(_log_ratio(times[other], times[one])):
-            units.setdefault((frozenset((result.workload.name, *result.sources)), search), []).append(log)
+            units.setdefault((result.group, search), []).append(log)
     with np.errstate(invalid="ignore"):  # each missed where the other did not, which is a tie
         logs = np.nan_to_num([np.median(each) for each in units.values()], posinf=np.inf, neginf=-np.inf)
     interval, p_value = sign_test(logs)

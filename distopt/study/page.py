@@ -46,7 +46,7 @@ HEADERS = {
     "window": "median window",
 }
 HIDDEN = ["typical_worse_by", "workload", "metric", "better", "target", "overrides", "samples", "p_value"]
-HIDDEN += ["cluster", "searches", "model", *Conditions._fields]
+HIDDEN += ["cluster", "searches", "model", "fixed", *Conditions._fields]
 FIGURES = {
     "map": "Time to the target of every optimizer on every cluster over that of the best",
     "times": "Time to the target of the best optimizers on every workload over that of the fastest",
@@ -149,7 +149,7 @@ def _lines(study: Study, results: Sequence[Result], found: Outcome, drawn: Seque
         yield f"### {escaped(result.workload.name)}\n"
         yield f"{code(result.workload.words)}; target: {escaped(target)}{chosen}\n"
         if result.sources:
-            yield f"Each search also tried its best settings from {escaped(', '.join(result.sources))}.\n"
+            yield f"Best settings were transferred from {escaped(', '.join(result.sources))}, where they apply.\n"
         yield _table(rows[:LISTED].drop(columns=HIDDEN), found)
         if len(rows) > LISTED:
             yield f"The other {len(rows) - LISTED} are in `workloads.csv`.\n"

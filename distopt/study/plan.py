@@ -1,6 +1,7 @@
 """The workloads of a study, and who is tuned on each of them."""
 
 import json
+import shlex
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import NamedTuple
@@ -40,6 +41,7 @@ class Workload(NamedTuple):
     conditions: Conditions = Conditions(1, 0.0, 1.0)
     model: str = ""  # its name
     families: Mapping[str, str] = {}  # of the contenders, by label
+    fixed: Mapping[str, str] = {}  # by label, the overrides that a contender's best setting presupposes
 
 
 class Study(NamedTuple):
@@ -103,7 +105,8 @@ class Study(NamedTuple):
         where = config["cluster"] if is_virtual(config) else config["launcher"]
         cluster = f"{where['name']}, {config['workers']} workers", json.dumps([where, config["workers"]])
         families = {each.label: family(validate(each.config())) for each in _joined(found)}
-        described = *cluster, conditions(config), config["model"]["name"], families
+        fixed = {each.label: _fixed(each) for each in _joined(found)}
+        described = *cluster, conditions(config), config["model"]["name"], families, fixed
         return Workload(name, told, _joined(found), settings, goal, unfit, *described)
 
 
@@ -147,6 +150,12 @@ def _has(own: Sequence[str], word: str, folder: str | None) -> bool:
         return exists(compose_unchecked(own[:1], folder), key)
     except ConfigError:  # there is no such optimizer, which is told where it is tuned
         return True
+
+
+def _fixed(contender: Contender) -> str:
+    """Return the inner optimizer, also if an experiment chose it, and the hyperparameters that were not searched."""
+    given = [word for word in contender.words if word.lstrip("+").startswith(("optimizer.", "local", "schedule"))]
+    return shlex.join(last([f"local={contender.config().local.name}", *given]))
 
 
 def _joined(found: Mapping[str, list[Contender]]) -> list[Contender]:

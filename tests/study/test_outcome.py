@@ -187,3 +187,10 @@ def test_opposite_misses_on_linked_workloads_are_a_tie():
     a = result("a", WAN, {"agn": (5, 6), "adag": (INF, INF)})._replace(sources=("b",))
     b = result("b", FAST, {"agn": (INF, INF), "adag": (5, 6)})._replace(sources=("a",))
     assert judge([a, b]).races.loc[0, "speed_ratio"] == 1
+
+
+def test_a_linked_copy_of_a_workload_shortens_no_interval_of_the_tiers():
+    a, b = (result(name, WAN, {"agn": (5, 6, 7), "adag": (10, 8, 16)}) for name in "ab")
+    linked = [a._replace(sources=("b",)), b._replace(sources=("a",))]
+    alone, independent, together = (judge(each).tiers.loc[1, "slowdown_high"] for each in ([a], [a, b], linked))
+    assert independent < together == pytest.approx(alone)

@@ -8,6 +8,7 @@ from rich.console import Console
 
 from distopt.cli import main
 from distopt.errors import ConfigError
+from distopt.study import advice
 from distopt.study.carry_out import carry_out
 from distopt.study.file import read
 from distopt.study.plan import Study
@@ -56,8 +57,10 @@ def test_a_stuck_search_takes_the_setting_of_a_related_workload(tmp_path):
     assert after["setting"].tolist() == [before.loc["booth_tuned", "setting"]] * 2
     assert after.loc["booth_stuck", "time_to_target_s"] < 0.5
     pd.testing.assert_series_equal(after.loc["booth_tuned"], before.loc["booth_tuned"])
+    pasted = advice.nearest([], advice.read(output)).rows.loc["agn", "setting"]
+    assert pasted == f"optimizer=agn local=sgd optimizer.window=2 {after['setting'].iloc[0]}"
     page = (output / "study.md").read_text(encoding="utf-8")
-    assert page.count("Each search also tried its best settings from") == 2
+    assert page.count("Best settings were transferred from") == 2
 
     assert main(command) == 0
     assert not [*output.glob("booth_*")]

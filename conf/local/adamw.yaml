@@ -10,4 +10,4 @@ clip_norm: null  # a gradient with a larger norm is scaled down to this one; nul
 max_norm: null  # after a step, a unit whose incoming weights have a larger norm gets this one; null: none does
 decayed: null  # patterns of the names of parameters that decay, such as ['*/kernel']; null: all
 tune:
-  learning_rate: tag(log,interval(0.0001,0.01))
+  learning_rate: tag(log,interval(0.0001,0.03))

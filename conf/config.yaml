@@ -69,6 +69,7 @@ evaluate:
   average: null  # also evaluate an average of the center over its updates: ema, a moving one, or polyak, the mean of all
   decay: 0.999  # of ema, per local step
   clients: null  # also evaluate each client, and record their mean and their worst tenth; null: with dataset.partition=key
+  replicas: true  # gossip: also evaluate each replica, besides their average
 
 stop:  # the first criterion that is met ends the run, or epochs; null: not used
   updates: null

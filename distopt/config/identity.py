@@ -39,6 +39,7 @@ ABSENT = (
     ("clients.weighting", "equal"),
     ("clients.epochs", None),
     ("evaluate.clients", None),
+    ("evaluate.replicas", True),
     ("launcher.servers", 1),
     ("launcher.consistency", "snapshot"),
     ("launcher.exchange", "server"),

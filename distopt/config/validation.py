@@ -80,6 +80,7 @@ CHECKS: Mapping[str, Check] = {
     "evaluate.average": or_null(one_of("ema", "polyak")),
     "evaluate.decay": number(0, 1, below=True),
     "evaluate.clients": or_null(FLAG),
+    "evaluate.replicas": FLAG,
     "stop.updates": or_null(whole(1)),
     "stop.seconds": or_null(POSITIVE),
     "stop.accuracy": or_null(number(0, above=True, most=1)),

@@ -81,7 +81,9 @@ class Evaluator:
             if length(held_out):
                 self._splits["validation"] = _chunks(held_out, task, experiment.resident)
             self._batches = jax.device_put(statistics.batches(data, experiment.batch_size)) if refreshes else ()
-        self._replicas = Replicas(experiment, model_state, self._batches) if experiment.optimizer.peers else None
+        self._gossip = bool(experiment.optimizer.peers)
+        each = self._gossip and experiment.config["evaluate"]["replicas"]
+        self._replicas = Replicas(experiment, model_state, self._batches) if each else None
 
     def __call__(self, found: Params, *, update: int, time_s: float, samples: int) -> list[dict[str, Any]]:
         """Return one row per split, with the norm of the parameters; of an ensemble, the root mean square over members.
@@ -93,8 +95,8 @@ class Evaluator:
         rows = []
         params, given, average = found if isinstance(found, Evaluated) else (found, None, None)
         states = self._replicas.states(params) if self._replicas else None
-        replicas, params = params, mean_replica(params) if self._replicas else params
-        apart = {CONSENSUS: float(consensus_distance(replicas, params))} if self._replicas else {}
+        replicas, params = params, mean_replica(params) if self._gossip else params
+        apart = {CONSENSUS: float(consensus_distance(replicas, params))} if self._gossip else {}
         members = len(jax.tree.leaves(params)[0]) if self._ensemble else 1
         norm = float(self._norm(params)) / members**0.5
         state = self._state(params, members) if given is None else self._with(given)

@@ -56,5 +56,6 @@ def _models(experiment: Experiment) -> int:
     """Return how many sets of parameters one evaluation measures."""
     rules = experiment.optimizer
     several = (rules.result and rules.result.members) or (rules.carried and rules.carried.each)
-    beside = experiment.workers * bool(rules.peers) + per_client.wanted(experiment.config, rules)
+    replicas = bool(rules.peers) and experiment.config["evaluate"]["replicas"]
+    beside: int = experiment.workers * replicas + per_client.wanted(experiment.config, rules)
     return (experiment.workers if several else 1) * (2 if rules.average else 1) + beside

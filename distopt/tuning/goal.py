@@ -79,10 +79,12 @@ class Goal(NamedTuple):
         """Return the overrides that stop a trial once the target has held, or at a deadline without it.
 
         Evaluations long before the deadline are left out: a trial that is at the target by then leads in any case.
+        So are those of single gossip replicas, which no score depends on.
         """
         if self.target is None:
             return ()
-        stop = (f"stop.metric={self.metric.name}", f"stop.target={self.target}", f"stop.hold={HOLD}")
+        stop: tuple[str, ...] = (f"stop.metric={self.metric.name}", f"stop.target={self.target}", f"stop.hold={HOLD}")
+        stop += ("evaluate.replicas=false",)
         return (*stop, f"{DEADLINE}={deadline:.3g}", *self._spaced(deadline / WATCHED)) if deadline else stop
 
     def _spaced(self, after: float) -> tuple[str, ...]:

@@ -78,6 +78,12 @@ def test_an_evaluation_tells_of_the_mean_and_of_single_replicas() -> None:
         assert row["worst_replica_loss"] > row["mean_replica_loss"] > row["loss"]
 
 
+def test_leaving_out_single_replicas_changes_no_other_column():
+    words = ["optimizer=dpsgd", "topology=path", *BOOTH, "launcher.width=1"]
+    whole, short = (train([*words, f"evaluate.replicas={flag}"])[1] for flag in ("true", "false"))
+    assert short == [{key: value for key, value in row.items() if "_replica_" not in key} for row in whole] != whole
+
+
 def test_messages_to_all_neighbours_are_counted() -> None:
     commits, *_ = train(["optimizer=dpsgd", "topology=star", *BOOTH, "launcher.width=1"])
     sent = {row["worker"]: (row["bytes_up"], row["bytes_down"]) for row in commits}

@@ -22,13 +22,13 @@ def consensus_figure(configurations: Sequence[Configuration], x: Axis = "time") 
     """Draw `consensus_distance` over x: the mean over seeds, shaded between the extremes.
 
     Of a single run a second panel shows the primary metric of the workers' mean, and of single workers their mean and
-    their worst. None if no run recorded these.
+    their worst, if it evaluated them. None if no run recorded the distance.
     """
     shown = [c for c in configurations if all(CONSENSUS in run.evals and len(run.evals) for run in c.runs)]
     if not shown:
         return None
     runs = [run for configuration in shown for run in configuration.runs]
-    alone = len(runs) == 1
+    alone = len(runs) == 1 and any(name.startswith(MEAN_REPLICA) for name in runs[0].evals.columns)
     width = PAGE if alone else COLUMN
     figure, panels = row_of(2 if alone else 1, width, 2.5 + legend_height([c.label for c in shown], wide(width)))
     for configuration, shade, mark in appearance(shown):

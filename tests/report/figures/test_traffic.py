@@ -140,6 +140,11 @@ def test_a_run_alone_shows_its_workers_around_their_mean_and_a_comparison_only_h
     assert consensus_figure([served]) is None
 
 
+def test_a_run_that_evaluated_no_replicas_has_no_panel_for_them(tmp_path):
+    run = load(folders.write(tmp_path / "run", eval_rows=folders.evals().assign(**{CONSENSUS: 0.1})))
+    assert len(consensus_figure([alone(run)]).axes) == 1
+
+
 def test_updates_are_what_a_run_counts(tmp_path: Path) -> None:
     rounds = written(tmp_path / "rounds", {"name": "ring"}, 4)
     meetings = written(tmp_path / "meetings", {"name": "ring"}, 4, ROUNDS | {"meetings": True})

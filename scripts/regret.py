@@ -78,8 +78,8 @@ def reference(task: Task, count: int, found: list[Tuned], console: Terminal) -> 
 
 
 def measured(task: Task, settings: list[Words | None], console: Terminal) -> list[float]:
-    """Return the median time of each setting on the test half; infinite for a search that chose none."""
-    trials = Search(task, console).measure([*dict.fromkeys(filter(None, settings))], *MEASURING, "test")
+    """Return the median time of each setting on the reported half; infinite for a search that chose none."""
+    trials = Search(task, console).measure([*dict.fromkeys(filter(None, settings))], *MEASURING, task.goal.reported_on)
     times = {trial.words: task.goal.value(trial.scores) for trial in trials}
     return [times[words] if words else np.inf for words in settings]
 

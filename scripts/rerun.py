@@ -1,7 +1,7 @@
 """Whether the order of a study's rows holds on Ray: `python -m scripts.rerun mnist_wan adag diloco synchronous`.
 
 Each optimizer runs with the setting of its median search, on Ray and on a cluster model that is calibrated on one more
-Ray run of the first optimizer. Both use the same fresh seeds and the test half. It needs idle cores.
+Ray run of the first optimizer. Both use the same fresh seeds and held-out samples. It needs idle cores.
 """
 
 import argparse
@@ -33,7 +33,8 @@ def measured(result: Result, label: str, setting: str, folder: Path, where: str,
     (contender,) = (each for each in result.workload.contenders if each.label == label)
     words = (*contender.words, *where.split(), f"output={quoted(str(folder))}")
     task = Task(contender._replace(words=words, folder=str(folder)), result.workload.settings, result.goal)
-    (trial,) = Search(task, Terminal()).measure([tuple(setting.split())], seeds.start, len(seeds), "test")
+    part = task.goal.reported_on
+    (trial,) = Search(task, Terminal()).measure([tuple(setting.split())], seeds.start, len(seeds), part)
     return trial.scores
 
 

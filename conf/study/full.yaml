@@ -18,6 +18,6 @@ workloads:
   mnist_fast: experiment=study/mnist cluster=ethernet_10g stop.seconds=10 target=0.92
   mnist_stragglers: experiment=study/mnist cluster=stragglers stop.seconds=12 target=0.92
   mnist_wan: experiment=study/mnist cluster=wan stop.seconds=15 target=0.92
-  text_fast: experiment=study/text cluster=ethernet_10g stop.seconds=10 target=3.15 seeds=1 final_seeds=3
-  text_stragglers: experiment=study/text cluster=stragglers stop.seconds=20 target=3.15 seeds=1 final_seeds=3
-  text_wan: experiment=study/text cluster=wan stop.seconds=25 target=3.15 seeds=1 final_seeds=3
+  text_fast: experiment=study/text cluster=ethernet_10g stop.seconds=10 target=3.15 held_out=validation seeds=1 final_seeds=3
+  text_stragglers: experiment=study/text cluster=stragglers stop.seconds=15 target=3.15 held_out=validation seeds=1 final_seeds=3
+  text_wan: experiment=study/text cluster=wan stop.seconds=25 target=3.15 held_out=validation seeds=1 final_seeds=3

@@ -108,9 +108,8 @@ def _text(frame: "pd.DataFrame", goal: "Goal", settings: "Settings", format: str
         say(*audited, sep="\n", end="\n" * bool(audited), file=sys.stderr)
         return render(frame, format)
     held_out = goal.split == "validation"
-    chosen, reported = (
-        ("one half of the held-out samples", "the other half") if held_out else ("the training objective",) * 2
-    )
+    half = "the other half" if goal.reported_on == "test" else "the same half"
+    chosen, reported = ("one half of the held-out samples", half) if held_out else ("the training objective",) * 2
     unit = "those seeds" if settings.searches == 1 else f"{settings.searches} searches"
     lines = [
         f"chosen by {goal.words} on {chosen}: the best of {settings.trials} trials with {settings.seeds} seeds each",

@@ -169,10 +169,12 @@ def _how(optimizers: int, workloads: Sequence[Workload]) -> str:
         for each in workloads
     }
     tuned = " or ".join(sorted(told))
+    same = ", ".join(each.name for each in workloads if each.goal.reported_on == "validation")
+    but = f"; on {escaped(same)}, the validation half does both" if same else ""
     return (
         f"{_count(optimizers, 'optimizer')} took part. On every workload each had {tuned}. Where the metric is of "
-        "held-out samples, one half of them chose the settings, and the other half reports them. A target counts as "
-        f"reached at time t if it holds until {HOLD} t."
+        f"held-out samples, one half of them chose the settings, and the other half reports them{but}. "
+        f"A target counts as reached at time t if it holds until {HOLD} t."
     )
 
 

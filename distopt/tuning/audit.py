@@ -7,12 +7,14 @@ import numpy as np
 
 from distopt.errors import listed
 from distopt.metrics.statistics import paired_difference
+from distopt.tuning.contenders import NO_TEST
 from distopt.tuning.goal import GROWTH, SPAN, Goal
 from distopt.tuning.tuned import Tuned, by_label
 
 CLEAR = 1.25  # ratio of times from which a method has lost to its special case
 GROSS = 2.0  # the same for a loss in a single search
 DISAGREE = 1.5  # ratio of the slowest search's time to the fastest one's
+SHIFT = 2.0  # ratio of the times on the two held-out halves; selection bias alone gives about 1.3
 HOPELESS = 4.0  # a rival that is so many times slower would not win with a better search either
 #: findings that mean a contender could only do better, so that they do not speak against its own win
 UNDERTUNED = ("edge", "failed")
@@ -21,7 +23,7 @@ UNDERTUNED = ("edge", "failed")
 class Finding(NamedTuple):
     """A reason to doubt a result."""
 
-    kind: str  # edge, special, failed, rounds, repeats; or of the whole tuning: trivial, unreached, unequal
+    kind: str  # edge, special, failed, rounds, repeats; or of the whole tuning: trivial, unreached, unequal, shift
     optimizer: str | None  # None: it concerns all
     words: str
 
@@ -32,7 +34,7 @@ class Finding(NamedTuple):
 def audit(searches: Sequence[Tuned], goal: Goal, min_rounds: Mapping[str, int]) -> list[Finding]:
     """Return the findings; `min_rounds` are the contenders', by label."""
     grouped = by_label(searches)
-    found = [Finding(kind, None, words) for kind, words in _of_goal(searches, goal)]
+    found = [Finding(kind, None, words) for kind, words in (*_of_goal(searches, goal), *_shift(searches, goal))]
     for label, own in grouped.items():
         each = (*_of_search(own, goal, min_rounds[label]), *_special(own, grouped, goal), *_repeats(own, goal))
         found += [Finding(kind, label, words) for kind, words in each]
@@ -81,6 +83,21 @@ def _of_goal(searches: Sequence[Tuned], goal: Goal) -> Iterator[tuple[str, str]]
         )
     if not goal.equal:
         yield "unequal", "runs had equal samples, not equal time; with a schedule, set schedule.length and stop.seconds"
+
+
+def _shift(searches: Sequence[Tuned], goal: Goal) -> Iterator[tuple[str, str]]:
+    """Yield a finding if the target is another task on the test half than on the half that chose the settings."""
+    if goal.target is None or (goal.split, goal.reported_on) != ("validation", "test"):
+        return
+    cap = goal.horizon or np.inf  # a miss proves no more than this
+    pairs = [(min(goal.value(each.final), cap), goal.value(each.scores)) for each in searches if each.finished]
+    ratios = [test / validation for test, validation in pairs if 0 < validation < np.inf]
+    if ratios and not 1 / SHIFT <= (ratio := float(np.median(ratios))) <= SHIFT:
+        yield (
+            "shift",
+            f"the target takes {ratio:.2g} times as long on the test half as on the validation half; "
+            f"hold out more samples, add seeds, or report with {NO_TEST}",
+        )
 
 
 def _edges(own: Sequence[Tuned]) -> str:

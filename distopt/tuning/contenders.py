@@ -17,6 +17,8 @@ if TYPE_CHECKING:
 
 OWN = ("held_out", "name", "resume")
 """Settings of runs that a tuning sets itself."""
+NO_TEST = "held_out=validation"
+"""The override with which the final runs use the validation half too."""
 BUDGETS = {"epochs": True, "steps": False, "tokens": False, "stop.updates": False, "stop.seconds": True}
 """What ends a run by its length, and whether it may be a fraction."""
 SAME = {"model", "dataset", "launcher", "cluster", "experiment", "workers", "output", "evaluate", "stop", *BUDGETS}
@@ -126,7 +128,7 @@ def _check(given: Sequence["Override"]) -> None:
     problems = []
     for override in given:
         key, several = override.key_or_group, override.is_sweep_override()
-        if key in OWN:
+        if key in OWN and override.input_line != NO_TEST:
             problems.append(f"{override.input_line}: a tuning sets {key} itself; leave it out")
         elif key.partition(".")[0] in SAME and several:
             problems.append(f"{override.input_line}: all are tuned on the same {key}; give one")

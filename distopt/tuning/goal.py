@@ -43,6 +43,7 @@ class Goal(NamedTuple):
     horizon: float | None = None  # seconds that a run takes, if time is scored
     equal: bool = False  # whether every run has that time as its budget
     trivial: tuple[float, str] | None = None  # the metric of a trivial predictor, and its name
+    reported_on: str = "test"  # the half of the held-out samples that evaluates the final runs
 
     @property
     def lower(self) -> bool:

@@ -16,7 +16,7 @@ from distopt.launchers import reuse
 from distopt.runner.run import check, is_virtual
 from distopt.settings import problem
 from distopt.training import building, devices
-from distopt.tuning.contenders import Contender
+from distopt.tuning.contenders import NO_TEST, Contender
 from distopt.tuning.goal import Goal
 from distopt.tuning.journal import journal
 from distopt.tuning.pool import Pool
@@ -24,7 +24,7 @@ from distopt.tuning.search import Search, Task, conclude, explore, extend
 from distopt.tuning.settings import COORDINATE, QUASI_RANDOM, REFERENCE, Settings
 from distopt.tuning.special import special_cases
 from distopt.tuning.trials import earlier_space
-from distopt.tuning.trivial import trivial
+from distopt.tuning.trivial import baseline
 from distopt.tuning.tuned import Tuned, Words
 
 NON_NEGATIVE = ("suboptimality", "distance_to_optimum", "rmse", "mae", "bits_per_byte", "bits_per_token", "perplexity")
@@ -48,7 +48,7 @@ def goal_of(contenders: Sequence[Contender], settings: Settings) -> Goal:
     _reference_first(contenders, settings)
     data: Dataset | str | None = "load"
     for contender in contenders:
-        config = configuration.validate(contender.config())
+        config = configuration.validate(contender.config("held_out=null"))
         devices.ask(config)
         built = building.build(config, data)
         check([built])
@@ -69,7 +69,8 @@ def goal_of(contenders: Sequence[Contender], settings: Settings) -> Goal:
         raise ConfigError(f"target={value}: no run can reach it, as {metric.name} is positive; give a value > 0")
     split = "validation" if built.dataset and length(built.dataset.validation) else "train"
     within = None if isinstance(settings.within, str) else settings.within
-    return Goal(metric, split, target, within, trivial=trivial(built.dataset, metric.name))
+    goal = Goal(metric, split, target, within, reported_on="validation" if NO_TEST in contenders[0].words else "test")
+    return goal._replace(trivial=baseline(built.dataset, goal))
 
 
 def tune(contenders: Sequence[Contender], settings: Settings, goal: Goal, console: Console) -> Tuning:

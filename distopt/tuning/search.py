@@ -202,12 +202,12 @@ class Search:
         return ranked(doubled, self._goal)[0].words
 
     def report(self, chosen: Words | None, final: tuple[Score, ...] = ()) -> Tuned:
-        """Return the result. Final runs, unless given, take the whole budget, fresh seeds and the test samples."""
+        """Return the result. Final runs, unless given, take the whole budget and fresh seeds."""
         if chosen is None:
             return self.tuned
         if not final:
             seeds = self._seeds(self._settings.seeds, self._settings.final_seeds)
-            (final,) = self._make([chosen], seeds, self._goal, "test")
+            (final,) = self._make([chosen], seeds, self._goal, self._goal.reported_on)
         self._say("final", chosen, final)
         return self.tuned._replace(chosen=chosen, final=final, edges=self._edges(chosen))
 

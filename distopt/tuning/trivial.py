@@ -2,10 +2,21 @@
 
 import numpy as np
 
+from distopt.datasets import divided
 from distopt.datasets.dataset import Dataset, length
+from distopt.tuning.goal import Goal
 
 MOST = 100_000  # samples that are looked at
 PRIOR = 1.0  # pseudo-counts of the lower order in a smoothed n-gram model
+
+
+def baseline(data: Dataset | None, goal: Goal) -> tuple[float, str] | None:
+    """Return `trivial` on the easier of the halves that a tuning evaluates; `data` has all held-out samples."""
+    if data is None or not length(data.validation):
+        return trivial(data, goal.metric.name)
+    halves = {part: trivial(divided(data, part), goal.metric.name) for part in ("validation", goal.reported_on)}
+    found = [(each[0], f"{each[1]} on the {part} half") for part, each in halves.items() if each]
+    return min(found, key=lambda each: goal.sign * each[0], default=None)
 
 
 def trivial(data: Dataset | None, metric: str) -> tuple[float, str] | None:

@@ -7,9 +7,10 @@ import numpy as np
 import pytest
 
 from distopt.datasets.dataset import Dataset
+from distopt.records import LOSS
 from distopt.tuning.audit import Finding, audit
 from distopt.tuning.outcome import verdict
-from distopt.tuning.trivial import trivial
+from distopt.tuning.trivial import baseline, trivial
 from distopt.tuning.tuned import Trial
 from tests.tuning.made_up import FINAL, TIME, WORDS, score, search, searches
 
@@ -38,6 +39,14 @@ GOOD = Trial(WORDS, (score(10.0),))
         ([search("a", 1)], TIME, ["trivial"]),
         ([search("a", INF)], TIME, ["unreached", "failed"]),
         ([search("a", 10)], TIME._replace(equal=False), ["unequal"]),
+        ([search("a", 10, 4, 4)], TIME, ["shift"]),
+        ([search("a", 10, 21, 21)], TIME, ["shift"]),
+        ([search("a", 10, INF, INF)], TIME, ["shift"]),
+        ([search("a", 60, INF, INF)], TIME, []),
+        ([search("a", 10, 13, 13)], TIME, []),
+        ([search("a", 10, 4, 4), search("b", 10), search("c", 10)], TIME, []),
+        ([search("a", 10, 4, 4)], TIME._replace(reported_on="validation"), []),
+        ([search("a", 10, 4, 4)], TIME._replace(split="train"), []),
     ],
 )
 def test_findings(found, goal, kinds):
@@ -72,6 +81,14 @@ def test_a_large_loss_to_a_special_case_counts_in_a_single_search(mine, theirs, 
 def test_an_edge_is_named_once_for_all_searches():
     found = [search("a", 10, edges=("x=1", "y=2")), search("a", 10, edges=("x=3",), number=1)]
     assert "(x=1 or 3, y=2)" in audit(found, TIME, {"a": 10})[0].words
+
+
+def test_the_baseline_is_that_of_the_easier_half_in_use():
+    train, held_out = np.zeros((50, 8), int), np.array([[0, 1] * 4, [0] * 8])
+    data, goal = Dataset("", (train,), (held_out,), (7,), 2, "tokens"), TIME._replace(metric=LOSS)
+    assert baseline(data, goal) == (pytest.approx(0, abs=1e-4), "a bigram model on the test half")
+    loss, name = baseline(data, goal._replace(reported_on="validation"))
+    assert (loss > 1, name) == (True, "a bigram model on the validation half")
 
 
 def test_trivial_predictors():

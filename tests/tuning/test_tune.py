@@ -46,6 +46,16 @@ def test_halving_gives_two_thirds_of_the_trials_up_twice(capsys: pytest.CaptureF
     assert told["rows"][0]["samples"] == sum(run.summary["samples"] for run in runs if run.config["seed"] == 0)
 
 
+@pytest.mark.parametrize(
+    ("more", "part", "half"), [((), "test", "other"), (("held_out=validation",), "validation", "same")]
+)
+def test_the_half_of_the_final_runs(capsys, tmp_path, more, part, half):
+    words = ["model=logistic", "dataset=digits", "optimizer=agn", "trials=1", f"output={tmp_path}"]
+    assert main(["tune", *SMALL, *words, *more]) == 0
+    assert f"reported on the {half} half" in capsys.readouterr().out
+    assert {run.seed: run.config["held_out"] for run in results.load_all([tmp_path])[0]} == {0: "validation", 1: part}
+
+
 TIMED = [
     "launcher=sim",
     "model=booth",

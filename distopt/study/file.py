@@ -33,7 +33,7 @@ _TAG = "tag:yaml.org,2002:"
 
 
 class _Loader(getattr(yaml, "CSafeLoader", yaml.SafeLoader)):  # type: ignore[misc]
-    """Reads keys and the output folder as they are written, also `007` and `no`, and `1e-3` as a number."""
+    """Reads keys and the output folder as they are written, also `007` and `no`, and `1e-3` and `"5"` as numbers."""
 
     def construct_mapping(self, node: yaml.MappingNode, deep: bool = False) -> Any:
         self.flatten_mapping(node)
@@ -41,6 +41,8 @@ class _Loader(getattr(yaml, "CSafeLoader", yaml.SafeLoader)):  # type: ignore[mi
             for each in (key, value) if key.value == "output" and value.tag != f"{_TAG}null" else (key,):
                 if isinstance(each, yaml.ScalarNode):
                     each.tag = f"{_TAG}str"
+            if isinstance(value, yaml.ScalarNode) and str(key.value) in tuning.CHECKS:
+                value.tag = self.resolve(yaml.ScalarNode, value.value, (True, False))  # as if it had no quotes
         return super().construct_mapping(node, deep)
 
 
@@ -73,7 +75,7 @@ def read(name: str, words: Sequence[str] = ()) -> Asked:
     try:
         read_mapping(path)  # refuses what is too large, too deep, or no mapping
         content = decoded(path.read_bytes())
-        given, first = yaml.load(content, _Loader), content.partition("\n")[0].rstrip()
+        given, first = yaml.load(content, _Loader) or {}, content.partition("\n")[0].rstrip()
     except BROKEN as error:
         raise ConfigError(f"{path}: cannot be read ({reason(error)})") from None
     if problems := [f"{path.name}: {told}" for told in _problems(given)]:
@@ -117,7 +119,7 @@ def _path(name: str) -> Path:
     packaged = descriptions("study")
     if name in packaged:
         return Path(str(resources.files("distopt.conf").joinpath("study", f"{name}.yaml")))
-    if not name.endswith((".yaml", ".yml")):
+    if not name.lower().endswith((".yaml", ".yml")):
         raise ConfigError(unknown(f"study {name}", name, [*packaged, "FILE.yaml"]))
     return Path(name).expanduser()
 

@@ -30,3 +30,15 @@ def test_runs_lie_in_the_folder_of_their_workload(tmp_path: Path) -> None:
 def test_a_name_with_the_short_ending_is_a_file(tmp_path: Path) -> None:
     with pytest.raises(ConfigError, match=r"a\.yml: cannot be read \(no such file\)"):
         read(str(tmp_path / "a.yml"))
+
+
+def test_quoted_numbers_and_an_upper_case_extension(tmp_path: Path) -> None:
+    (tmp_path / "a.YAML").write_text(f"{HEAD}trials: '5'\ntarget: \"95%\"\nworkloads:\n  seeds: workers=2\n")
+    assert read(str(tmp_path / "a.YAML")).workloads["seeds"][:2] == ["trials=5", "target=95%"]
+
+
+@pytest.mark.parametrize("content", ["", "{}"])
+def test_an_empty_file_names_the_missing_keys(tmp_path: Path, content: str) -> None:
+    (tmp_path / "a.yaml").write_text(content)
+    with pytest.raises(ConfigError, match="optimizers: there are none"):
+        read(str(tmp_path / "a.yaml"))

@@ -75,7 +75,7 @@ thesis: $(READY)  ## the thesis at full size: makes the runs that results/thesis
 	$(BIN)/python -m scripts.thesis
 
 # Exit code 1 of a study: an optimizer has no setting that works, which its page says.
-study: $(READY)  ## 13 optimizers tuned on 10 workloads, and the others screened: about 12 hours on two cores; resumable
+study: $(READY)  ## 13 optimizers tuned on 9 workloads, and the others screened: about 10 hours on two cores; resumable
 	for name in full screening; do \
 	  $(BIN)/distopt study $$name processes=2 output=results/study/$$name --any-code || [ $$? = 1 ] || exit; \
 	done

@@ -6,8 +6,8 @@ final_seeds: 5  # other ones, with which the best setting is reported
 searches: 3
 reference: synchronous
 # A step takes 10 ms, so the fast network's budgets are the time for 500 steps per worker on words, and 1,000 on
-# MNIST and text; the other clusters get more. Synchronous SGD reaches the MNIST and text targets within about half of
-# the budget. A bigram model has 3.23 bits per byte.
+# MNIST and text; the other clusters get more. On the fast network, synchronous SGD reaches the targets within half of
+# the budget. Text is reported on its validation half, since most of the test half also occurs in the training text.
 settings: launcher=sim workers=8 epochs=null steps=null tokens=null
 transfer: [words_*, mnist_*, text_*]
 workloads:
@@ -19,5 +19,4 @@ workloads:
   mnist_stragglers: experiment=study/mnist cluster=stragglers stop.seconds=12 target=0.92
   mnist_wan: experiment=study/mnist cluster=wan stop.seconds=15 target=0.92
   text_fast: experiment=study/text cluster=ethernet_10g stop.seconds=10 target=3.15 held_out=validation seeds=1 final_seeds=3
-  text_stragglers: experiment=study/text cluster=stragglers stop.seconds=15 target=3.15 held_out=validation seeds=1 final_seeds=3
   text_wan: experiment=study/text cluster=wan stop.seconds=25 target=3.15 held_out=validation seeds=1 final_seeds=3

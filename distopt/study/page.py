@@ -163,9 +163,9 @@ def _lines(study: Study, results: Sequence[Result], found: Outcome, drawn: Seque
 def _how(optimizers: int, workloads: Sequence[Workload]) -> str:
     """Say how many optimizers there were, and how they were tuned and compared."""
     told = {
-        f"{each.settings.searches} × {_count(each.settings.trials, 'trial')} with "
-        f"{_count(each.settings.seeds, 'seed')} each, and each search is reported with "
-        f"{_count(each.settings.final_seeds, 'other seed')}"
+        f"{each.settings.searches} × {_count(each.settings.trials, 'trial')} "
+        f"({_count(each.settings.seeds, 'seed')} per trial, {_count(each.settings.final_seeds, 'other seed')} "
+        "for the report)"
         for each in workloads
     }
     tuned = " or ".join(sorted(told))

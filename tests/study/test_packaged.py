@@ -26,6 +26,7 @@ def test_the_packaged_tables_are_the_published_ones():
         ("model=logistic cluster=wan", "words_wan"),
         ("model=logistic cluster=stragglers", "words_stragglers"),
         ("model=mlp cluster=nvlink", "mnist_fast"),
+        ("model=gpt dataset=pydoc cluster=wan", "text_wan"),
     ],
 )
 def test_the_nearest_workload_has_the_conditions_and_the_model(words, expected):

@@ -7,10 +7,12 @@ many noisy times would flatter the reference. Regret is a search's median time t
 optimizers are clearly different if their references differ by more than 25 %.
 
 `--transfer` measures the settings after hyperparameter transfer instead, against the reference of a run without it.
+`--file scripts/regret.yaml` measures the defaults of `distopt tune`.
 """
 
 import argparse
 from itertools import combinations
+from pathlib import Path
 
 import numpy as np
 import pandas as pd
@@ -99,21 +101,23 @@ def main() -> None:
     study.add_arguments(parser)
     parser.add_argument("--dense", type=int, default=320, help="settings per optimizer")
     parser.add_argument("--transfer", action="store_true", help="measure the settings after hyperparameter transfer")
-    args = parser.parse_args()
+    parser.add_argument("--reference", type=Path, help="an earlier result, whose dense search is reused")
+    args = study.parse(parser)
     path = args.study / f"regret-{args.workload}.csv"
-    if args.transfer and not path.exists():
-        parser.error(f"--transfer: {path} is missing; run without --transfer first")
+    earlier = args.reference or (path if args.transfer else None)
+    if earlier and not earlier.exists():
+        parser.error(f"{earlier} is missing; run without --transfer and --reference first")
+    path = path.with_stem(f"{path.stem}-transfer") if args.transfer else path
     process.set_up()
-    workload, goal, searches, _ = study.result_of(args.workload, args.study, transfer=args.transfer)
+    workload, goal, searches, _ = study.result_of(args.workload, args.study, transfer=args.transfer, file=args.file)
     alone, grouped = workload.settings._replace(processes=1, sampler=tuning.COORDINATE), by_label(searches)
     tuned = [each for each in workload.contenders if each.label in OPTIMIZERS]
     tasks = {each.label: Task(each, alone, goal, alone.searches) for each in tuned}  # with seeds that no search had
     with Pool(2, Terminal()) as pool:
-        if args.transfer:
-            best = pd.read_csv(path, index_col="optimizer")["reference"]
+        if earlier:
+            best = pd.read_csv(earlier, index_col="optimizer")["reference"]
             found = pool.map(measured, [(tasks[label], [each.chosen for each in grouped[label]]) for label in tasks])
             rows = [[best[label], *own] for label, own in zip(tasks, found, strict=True)]
-            path = path.with_stem(f"{path.stem}-transfer")
         else:
             rows = pool.map(reference, [(task, args.dense, grouped[label]) for label, task in tasks.items()])
     columns = ["reference", *(f"search {i + 1}" for i in range(alone.searches))]

@@ -76,9 +76,9 @@ def main() -> None:
     study.add_arguments(parser)
     known = read(study.NAME).optimizers
     parser.add_argument("optimizers", nargs="+", choices=known, metavar="NAME", help="the first needs a server")
-    args = parser.parse_args()
+    args = study.parse(parser)
     process.set_up()
-    result = study.result_of(args.workload, args.study, transfer=True)
+    result = study.result_of(args.workload, args.study, transfer=True, file=args.file)
     chosen = outcome.table(result.tuned, result.goal).set_index("optimizer")["setting"]
     name = f"ray-{args.workload}"
     rows = rerun(result, {label: chosen[label] for label in args.optimizers}, (args.study / name).absolute())

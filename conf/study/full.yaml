@@ -4,6 +4,7 @@ trials: 30  # of every search
 seeds: 2  # of every trial
 final_seeds: 5  # other ones, with which the best setting is reported
 searches: 3
+restarts: 0
 reference: synchronous
 # A step takes 10 ms, so the fast network's budgets are the time for 500 steps per worker on words, and 1,000 on
 # MNIST and text; the other clusters get more. On the fast network, synchronous SGD reaches the targets within half of

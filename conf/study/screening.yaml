@@ -5,6 +5,7 @@ optimizers: [synchronous, ace, adpsgd, async_diloco, backup, ca2fl, choco, d2, d
 trials: 30
 seeds: 2
 final_seeds: 5
+restarts: 0
 reference: synchronous
 settings: launcher=sim workers=8 epochs=null
 workloads:

@@ -21,6 +21,7 @@ settings of the tuning, anywhere among the overrides:
   final_seeds=5     other ones, with which the chosen settings are reported
   searches=3        repeat the whole search, so that intervals cover its variance; default: 1
   sampler_seed=0    of the quasi-random points
+  restarts=1        of the coordinate search, from other quasi-random trials than the best
   metric=accuracy   of the held-out samples; default: the primary one of the data
   target=0.9        tune for the time to reach it; 95% is a share of the reference's best
   within=60         give every run so many seconds; reference: the time of its runs at its best setting
@@ -30,6 +31,7 @@ settings of the tuning, anywhere among the overrides:
   pruner=halving    prune two thirds of the trials after 1/9 of the budget, and again after 1/3
 
 `optimizer.window=5,10,20` and `'local.learning_rate=tag(log,interval(1e-4,1e-1))'` replace a search space.
+`held_out=validation` reports on the half that chose the settings, instead of the test half.
 """
 HEADERS = {
     "time_to_target_s": "time to\ntarget (s)",

@@ -13,7 +13,9 @@ FIRST, LAST = 2.0, 1.04  # factors of a step
 QUARTERS = 4  # a factor of 2 is this fraction of a range that is not logarithmic
 
 
-def refine(best: Callable[[], Point], space: Space, valid: Callable[[Point], bool]) -> Iterator[Point]:
+def refine(
+    best: Callable[[], Point], space: Space, valid: Callable[[Point], bool], finest: float = LAST
+) -> Iterator[Point]:
     """Yield points to try, until the step has become too small.
 
     A pass moves each setting up and down, and repeats a move for as long as it improves. If that gains nothing, each
@@ -23,9 +25,10 @@ def refine(best: Callable[[], Point], space: Space, valid: Callable[[Point], boo
         best: returns the best point so far; the caller has tried a point before it asks for the next.
         space: the settings to move. Lists of values are never left.
         valid: whether a run could have a point.
+        finest: the smallest factor of a step.
     """
     factor = FIRST
-    while factor >= LAST:
+    while factor >= finest:
         before = best()
         for moves in _moves(space, factor, valid):
             for move in moves:

@@ -15,7 +15,7 @@ from distopt.runs.results import Run
 from distopt.tuning.contenders import Contender, as_point, as_words, last
 from distopt.tuning.goal import SPAN, Goal, Score
 from distopt.tuning.journal import journal, turn
-from distopt.tuning.refine import FIRST, Point, neighbour, refine
+from distopt.tuning.refine import FIRST, LAST, RATE, Point, neighbour, refine
 from distopt.tuning.settings import COORDINATE, FINALISTS, KEPT, Settings
 from distopt.tuning.trials import AT_RANDOM, Trials
 from distopt.tuning.tuned import Trial, Tuned, Words, ranked
@@ -141,17 +141,34 @@ class Search:
         return [trial.words for trial in order[: -(-len(order) // KEPT)]]
 
     def refine(self) -> None:
-        """Use the rest of the trials for a coordinate search, with the inner optimizer of the best so far."""
-        contender = self._contender
+        """Use the rest of the trials for coarse coordinate searches from several starts, and a fine one from the best.
+
+        Starts are the best sampled trials, first those of another inner optimizer. They are ordered after a line search
+        of the learning rate, since a sample's rank mostly shows how close its rate is to the optimum.
+        """
+        first, *others = (trial.words for trial in ranked(self.trials.values(), self._goal))
+        others.sort(key=lambda words: as_point(words).get("local") == as_point(first).get("local"))
+        if rivals := others[: self._settings.restarts]:
+            leader, *rest = ranked([self._descend(words, FIRST, RATE) for words in (first, *rivals)], self._goal)
+            self._descend(leader.words, FIRST**0.5)
+            for trial in rest:
+                self._descend(trial.words, FIRST)
+        self._descend(ranked(self.trials.values(), self._goal)[0].words, LAST)
+
+    def _descend(self, start: Words, finest: float, only: str | None = None) -> Trial:
+        """Return the best trial of a coordinate search from a setting, along one key or all."""
+        contender, own = self._contender, [self.trials[start]]
 
         def best() -> Point:
-            return as_point(ranked(self.trials.values(), self._goal)[0].words)
+            return as_point(ranked(own, self._goal)[0].words)
 
-        space = contender.space_of(as_words(best()))
-        for point in refine(best, space, lambda point: contender.accepts(as_words(point))):
+        space = {key: each for key, each in contender.space_of(start).items() if only in (None, key)}
+        for words in map(as_words, refine(best, space, lambda point: contender.accepts(as_words(point)), finest)):
             if len(self.trials) >= self._settings.trials:
-                return
-            self.attempt([as_words(point)], "refined")
+                break
+            self.attempt([words], "refined")
+            own.append(self.trials[words])
+        return ranked(own, self._goal)[0]
 
     def attempt(self, asked: Sequence[Words], origin: str) -> None:
         """Make the trials of those settings that have none yet."""

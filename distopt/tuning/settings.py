@@ -39,6 +39,7 @@ class Settings(NamedTuple):
     processes: int = 1  # that train side by side, in virtual time
     searches: int = 1  # independent repetitions of the whole search, each with its own seeds
     sampler_seed: int = 0  # of the first of them
+    restarts: int = 1  # of the coordinate search, from other sampled trials than the best
 
     def tuned_for(self) -> str:
         """Return what tells the journal's studies of one goal from those of others."""
@@ -79,6 +80,7 @@ CHECKS: dict[str, Check] = {
     "final_seeds": count(1, MOST_SEEDS),
     "searches": count(1, MOST_SEARCHES),
     "sampler_seed": count(0, 2**31),
+    "restarts": count(0, MOST_TRIALS),
     "metric": or_null(WORD._replace(words="the name of a metric")),
     "target": Check("a number, or a share such as 95%", lambda v: or_null(number()).accepts(v) or bool(_share(v))),
     "within": Check("seconds > 0, or reference", lambda v: v == REFERENCE or or_null(number(0, above=True)).accepts(v)),

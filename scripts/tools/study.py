@@ -1,8 +1,9 @@
-"""One workload of the packaged study, for the scripts that check its results."""
+"""One workload of a study, for the scripts that check its results."""
 
 import argparse
 from pathlib import Path
 
+from distopt.errors import listed
 from distopt.runner.display import Terminal
 from distopt.study.carry_out import Result, carry_out
 from distopt.study.file import read
@@ -13,13 +14,24 @@ NAME = "full"
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     """Declare the arguments that choose a workload."""
-    parser.add_argument("workload", choices=read(NAME).workloads, metavar="workload", help=f"of conf/study/{NAME}.yaml")
-    parser.add_argument("--study", type=Path, default=Path("results/study", NAME), help="its output")
+    parser.add_argument("workload", help="its name in the study file")
+    parser.add_argument("--file", default=NAME, help=f"the study file; default: {NAME}")
+    parser.add_argument("--study", type=Path, help="its output; default: results/study/NAME")
 
 
-def result_of(workload: str, output: Path, *, transfer: bool) -> Result:
+def parse(parser: argparse.ArgumentParser) -> argparse.Namespace:
+    """Return the arguments with the study's folder; exits if the study has no such workload."""
+    args = parser.parse_args()
+    asked = read(args.file)
+    if args.workload not in asked.workloads:
+        parser.error(f"{args.workload}: no such workload; choose from {listed(asked.workloads)}")
+    args.study = args.study or Path("results/study", asked.name)
+    return args
+
+
+def result_of(workload: str, output: Path, *, transfer: bool, file: str = NAME) -> Result:
     """Return a workload's result before or after hyperparameter transfer; searches that are missing are made."""
-    asked = read(NAME, ["processes=2", f"output={output}"])
+    asked = read(file, ["processes=2", f"output={output}"])
     needed = next((group for group in asked.transfer if transfer and workload in group), (workload,))
     study = Study(asked._replace(workloads={name: asked.workloads[name] for name in needed}))
     return {each.workload.name: each for each in carry_out(study, Terminal(), any_code=True)}[workload]

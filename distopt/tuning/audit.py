@@ -14,7 +14,7 @@ from distopt.tuning.tuned import Tuned, by_label
 CLEAR = 1.25  # ratio of times from which a method has lost to its special case
 GROSS = 2.0  # the same for a loss in a single search
 DISAGREE = 1.5  # ratio of the slowest search's time to the fastest one's
-SHIFT = 2.0  # ratio of the times on the two held-out halves; selection bias alone gives about 1.3
+SHIFT = 2.0  # ratio of the times of final runs and chosen trials; selection bias typically gives up to 1.3
 HOPELESS = 4.0  # a rival that is so many times slower would not win with a better search either
 #: findings that mean a contender could only do better, so that they do not speak against its own win
 UNDERTUNED = ("edge", "failed")
@@ -86,7 +86,7 @@ def _of_goal(searches: Sequence[Tuned], goal: Goal) -> Iterator[tuple[str, str]]
 
 
 def _shift(searches: Sequence[Tuned], goal: Goal) -> Iterator[tuple[str, str]]:
-    """Yield a finding if the target is another task on the test half than on the half that chose the settings."""
+    """Yield a finding if the times of the chosen trials do not carry over to the test half and its fresh seeds."""
     if goal.target is None or (goal.split, goal.reported_on) != ("validation", "test"):
         return
     cap = goal.horizon or np.inf  # a miss proves no more than this
@@ -95,8 +95,8 @@ def _shift(searches: Sequence[Tuned], goal: Goal) -> Iterator[tuple[str, str]]:
     if ratios and not 1 / SHIFT <= (ratio := float(np.median(ratios))) <= SHIFT:
         yield (
             "shift",
-            f"the target takes {ratio:.2g} times as long on the test half as on the validation half; "
-            f"hold out more samples, add seeds, or report with {NO_TEST}",
+            f"the final runs take {ratio:.2g} times as long as the trials that chose their settings; add seeds, "
+            f"or if the validation and test halves differ, hold out more samples or report with {NO_TEST}",
         )
 
 

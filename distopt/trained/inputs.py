@@ -16,10 +16,8 @@ from distopt.datasets.own import finite
 from distopt.datasets.ratings import identifiers
 from distopt.datasets.roles import CATEGORIES, NUMBERS
 from distopt.datasets.svmlight import padded
-from distopt.datasets.tokenizer import Tokenizer
 from distopt.datasets.whitening import whiten
 from distopt.errors import DataError, listed
-from distopt.records import BYTES
 
 WHAT = "samples"  # how messages call the argument
 
@@ -75,18 +73,6 @@ def texts(samples: Any, encoding: Encoding) -> list[str]:
     if not all(isinstance(each, str) for each in found):
         raise DataError(f"{WHAT}: the model classifies texts; give strings, or a table with their column")
     return found
-
-
-def tokens(
-    samples: Any, context: int, vocabulary: int, tokenizer: Tokenizer | None = None
-) -> tuple[np.ndarray, np.ndarray]:
-    """Return blocks with the last `context` tokens of each sequence, padded at the end, and where each one ends."""
-    single = isinstance(samples, str | bytes) or (len(samples) > 0 and isinstance(samples[0], int | np.integer))
-    rows = [_sequence(each, vocabulary, tokenizer)[-context:] for each in ([samples] if single else samples)]
-    blocks = np.zeros((len(rows), context + 1), np.int32)
-    for block, row in zip(blocks, rows, strict=True):
-        block[: len(row)] = row
-    return blocks, np.array([len(row) - 1 for row in rows], np.int64)
 
 
 def rated(samples: Any, encoding: Encoding, settings: Mapping[str, Any]) -> tuple[np.ndarray, np.ndarray]:
@@ -151,22 +137,3 @@ def _shaped(x: np.ndarray, shape: tuple[int, ...]) -> np.ndarray:
     if not (fits(x.shape[1:]) or fits(x.shape)):
         raise DataError(f"{WHAT}: have the shape {x.shape}; the model takes (samples, {', '.join(map(str, shape))})")
     return x.reshape(-1, *shape)
-
-
-def _sequence(given: Any, vocabulary: int, tokenizer: Tokenizer | None) -> np.ndarray:
-    if tokenizer and isinstance(given, str):
-        (given,) = tokenizer.encode([given])
-    if isinstance(given, str | bytes):
-        if vocabulary != BYTES:
-            raise DataError(f"{WHAT}: are text, and the model learnt from tokens; give those of its tokenizer")
-        given = np.frombuffer(given.encode() if isinstance(given, str) else given, np.uint8)
-    found = np.asarray(given)
-    if (
-        found.ndim != 1
-        or not len(found)
-        or found.dtype.kind not in "iu"
-        or found.min() < 0
-        or found.max() >= vocabulary
-    ):
-        raise DataError(f"{WHAT}: each needs at least one token, and tokens are integers from 0 to {vocabulary - 1}")
-    return found

@@ -12,7 +12,7 @@ from distopt.errors import DataError, ResultsError
 from distopt.models import WORDS
 from distopt.rules import Params
 from distopt.tasks import Batch, ModelState, Task
-from distopt.trained import inputs
+from distopt.trained import inputs, text_inputs
 from distopt.trained.saved import Saved
 from distopt.training.loading import tokenizer
 from distopt.trees import Chunks
@@ -66,7 +66,7 @@ class Predictor:
         """Return a batch with placeholders for what is predicted, and of tokens the positions that predict."""
         saved, encoding = self._saved, self._saved.encoding
         if saved.kind == "tokens":
-            blocks, last = inputs.tokens(samples, self._shape[0], saved.run.info["classes"], self._tokenizer)
+            blocks, last = text_inputs.tokens(samples, self._shape[0], saved.run.info["classes"], self._tokenizer)
             return (blocks,), last
         if self._tokenizer:
             return (self._tokenizer.padded(inputs.texts(samples, encoding), self._shape[0]), None), None

@@ -2,6 +2,7 @@
 
 from collections.abc import Sequence
 
+from distopt.choices import packaged
 from distopt.config.composition import base
 from distopt.config.grammar import parse
 
@@ -23,7 +24,8 @@ def with_reader(overrides: Sequence[str], folder: str | None = None, name: str =
         return [*overrides]
     from distopt.datasets.readers import suiting
 
-    reader, model = suiting(path)
+    tabular = any(f"dataset.{key}" in given for key in packaged("dataset/csv").keys() - packaged("dataset/text").keys())
+    reader, model = suiting(path, given.get("dataset.label", "=null").partition("=")[2] != "null", tabular)
     model = "gpt" if "dataset.text" in given else model
     unchosen = model and name == "config" and not given.keys() & {"model", "experiment"}
     return [f"dataset={reader}", *[f"model={model}"] * bool(unchosen), *overrides]

@@ -9,6 +9,7 @@ from typing import Any, NamedTuple
 
 from distopt.datasets.dataset import Dataset
 from distopt.datasets.held_out import PARTS, divided
+from distopt.datasets.inherited import SOURCE, Source, matched
 from distopt.datasets.settings import LOADERS, check_settings
 from distopt.datasets.tokenizer import KEY, Tokenizer
 from distopt.errors import DataError
@@ -17,12 +18,15 @@ from distopt.records import Kind
 __all__ = ["PARTS", "SIZES", "Dataset", "Size", "check_settings", "divided", "found", "load", "size"]
 
 
-def load(settings: Mapping[str, Any], tokenizer: Tokenizer | None = None) -> Dataset | None:
+def load(
+    settings: Mapping[str, Any], tokenizer: Tokenizer | None = None, source: Source | None = None
+) -> Dataset | None:
     """Return the data set of the configuration group `dataset`; None for `none`.
 
     Args:
         settings: of the group.
         tokenizer: of a pretrained model; text becomes its tokens instead of bytes.
+        source: the preprocessing of a trained model, which is applied instead of one fitted to these data.
 
     Raises:
         DataError: invalid settings, or a file that is missing or damaged.
@@ -33,16 +37,21 @@ def load(settings: Mapping[str, Any], tokenizer: Tokenizer | None = None) -> Dat
     if tokenizer:
         tokenizer.check(settings["context"])
         settings, module = {**settings, KEY: tokenizer}, "texts" if module == "tables" else module
+    settings = {**settings, SOURCE: source} if source else settings
     data: Dataset | None = import_module(f"distopt.datasets.{module}").load(settings) if module else None
     other = settings.get("validation_file")
     if data and other and _files(settings["file"]) & _files(other):
         words = f"dataset.validation_file={other}: is also dataset.file, so the model is validated on no new samples"
         data = data._replace(warnings=(*data.warnings, words))
-    if data is None or settings.get("whiten") is None:
-        return data
-    from distopt.datasets.whitening import whitened
+    if data and settings["name"] == "text" and settings.get("encoding", "auto") == "auto":
+        from distopt.datasets.readers import no_prose
 
-    return whitened(data, settings["whiten"])
+        data = data._replace(warnings=(*data.warnings, *no_prose(settings["file"])))
+    if data and settings.get("whiten") is not None:
+        from distopt.datasets.whitening import whitened
+
+        data = whitened(data, settings["whiten"], source.encoding if source else None)
+    return matched(data, source) if data and source else data
 
 
 def _files(name: str) -> set[tuple[int, int]]:

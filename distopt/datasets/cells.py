@@ -4,6 +4,7 @@ import re
 import unicodedata
 from collections import Counter
 from collections.abc import Iterable
+from functools import lru_cache
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
@@ -69,14 +70,52 @@ def numbers(column: "pd.Series", decimal: str, gaps: frozenset[str] = GAPS) -> t
     import pandas as pd
 
     if pd.api.types.is_numeric_dtype(column):
-        return column.to_numpy(np.float64, na_value=np.nan), np.zeros(len(column), bool)
+        values = column.to_numpy(np.float64, na_value=np.nan)
+        return values if column.dtype == bool else _masked(values, gaps), np.zeros(len(column), bool)
     codes, texts = distinct(column)
     values = np.array(pd.to_numeric(pd.Series(texts, dtype=object), errors="coerce"), np.float64)
     for i in range(len(texts)) if decimal == "," else np.flatnonzero(np.isnan(values)):
         found = number(texts[i], decimal)
         values[i] = TRUTHS.get(texts[i].casefold(), values[i]) if found is None else found
     words = np.isnan(values) & np.array([text.casefold() not in gaps for text in texts])
-    return values[codes], words[codes]
+    values = values[codes]
+    if decimal == "," and column.dtype == object:  # a float among texts has no thousands separator
+        parsed = np.array([isinstance(cell, float) for cell in column], bool)
+        values[parsed] = column[parsed].to_numpy(np.float64)
+    return _masked(values, gaps), words[codes]
+
+
+def _masked(values: np.ndarray, gaps: frozenset[str]) -> np.ndarray:
+    return np.where(np.isin(values, codes), np.nan, values) if (codes := _sentinels(gaps)) else values
+
+
+@lru_cache(maxsize=8)
+def _sentinels(gaps: frozenset[str]) -> list[float]:
+    """Return the numbers, such as -999, that stand for a missing value."""
+    return [value for value in map(number, gaps) if value is not None]
+
+
+def places(given: Iterable[Any], names: Iterable[Any], *, cased: bool = False) -> np.ndarray:
+    """Return the place of each value among names, or -1.
+
+    A value matches the same name, or else the only one that differs in case or spaces, or is the same number: one
+    file's 007 is another's 7. With `cased`, as for identifiers, case counts.
+    """
+    asked, known = [*given], [*names]
+    found = np.full(len(asked), -1)
+    for spelled in (str, tidy if cased else folded, _value):
+        if not len(lacking := np.flatnonzero(found < 0)):
+            break
+        place: dict[Any, int] = {}
+        for i, name in enumerate(map(spelled, known)):
+            place[name] = -1 if name in place else i
+        found[lacking] = [place.get(spelled(asked[i]), -1) for i in lacking]
+    return found
+
+
+def _value(cell: Any) -> float | str:
+    value = TRUTHS.get(folded(cell), number(text := tidy(cell)))
+    return text if value is None or abs(value) >= 2**53 else value
 
 
 def no_number(values: Any) -> str:

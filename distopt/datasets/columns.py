@@ -51,11 +51,12 @@ class Parquet:
         """Yield columns by name in pieces of at most `rows` rows; raises one of `BROKEN`."""
         import pyarrow as pa
 
+        wanted = {*names}
         with self._opened(buffer_size=BUFFER) as file:
             for group in range(file.num_row_groups):
                 told = file.metadata.row_group(group)
                 columns = [told.column(i) for i in range(told.num_columns)]
-                sizes = [each.total_uncompressed_size for each in columns if each.path_in_schema in names]
+                sizes = [each.total_uncompressed_size for each in columns if each.path_in_schema in wanted]
                 need(max(sizes, default=0), self._path.name)
                 for batch in file.iter_batches(rows, [group], list(names), use_threads=False):
                     yield pa.Table.from_batches([batch])

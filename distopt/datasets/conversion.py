@@ -25,7 +25,7 @@ from distopt.files.untrusted import BROKEN, CSV_ROOM, in_words, need, read_mappi
 SHARE = 0.5  # of the free memory; a table that needs more by estimate is converted
 CACHE = "tables"
 NOTES = "notes.json"
-FORM = "2"  # of the files that are made; another one makes them anew
+FORM = "3"  # of the files that are made; another one makes them anew
 #: settings by which a table is read
 SAID = ("encoding", "skip_rows", "header", "sep", "decimal", "na_values", "keep_default_na", "clean", "kind")
 NUMBER = np.dtype("<f8")

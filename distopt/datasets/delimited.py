@@ -4,10 +4,11 @@ import io
 import re
 import warnings
 from collections import Counter
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterator, Mapping
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from distopt.datasets import arff
 from distopt.datasets.dialect import SEPARATORS, SPACE, UNIT, Dialect
 from distopt.files import text
 from distopt.files.untrusted import CSV_ROOM
@@ -35,7 +36,11 @@ def tables(
     with text.opened(path, dialect.encoding, CSV_ROOM, newline="") as file:
         for _ in range(dialect.first):
             file.readline()
-        source = _Joined(file) if dialect.sep == "::" else file
+        source: io.TextIOBase = file
+        if dialect.arff:
+            source = _Rewritten(file, lambda line: arff.as_csv(line, len(dialect.names)))
+        elif dialect.sep == "::":
+            source = _Rewritten(file, lambda line: line.replace("::", UNIT))
         reader = pd.read_csv(
             source, header=None, index_col=False, low_memory=False, skipinitialspace=True, iterator=True, **options
         )
@@ -80,11 +85,11 @@ def _gaps(settings: Mapping[str, Any]) -> dict[str, Any]:
     return {"na_values": [*own, *(PARSED_GAPS if defaults else [""])], "keep_default_na": False}
 
 
-class _Joined(io.TextIOBase):
-    """A text in which `::` is one character."""
+class _Rewritten(io.TextIOBase):
+    """A text whose lines are changed into what the parser reads."""
 
-    def __init__(self, file: io.TextIOWrapper) -> None:
-        self._file = file
+    def __init__(self, file: io.TextIOWrapper, change: Callable[[str], str]) -> None:
+        self._file, self._change = file, change
 
     def read(self, size: int | None = -1) -> str:
-        return (self._file.read(size) + self._file.readline()).replace("::", UNIT)
+        return "".join(map(self._change, self._file.readlines(size or -1)))

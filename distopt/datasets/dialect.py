@@ -3,11 +3,12 @@
 import csv
 import re
 from collections import Counter
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from itertools import pairwise
 from pathlib import Path
 from typing import Any, NamedTuple
 
+from distopt.datasets import arff
 from distopt.datasets.cells import GAPS, decimal_of, folded, number, tidy
 from distopt.files import text
 
@@ -32,6 +33,8 @@ class Dialect(NamedTuple):
     names: list[str]  # of the columns; empty where the header has none
     first: int  # lines before the first sample
     regular: float  # the share of the first lines that have as many columns as the table
+    skipped: int = 0  # lines before the first sample that look like samples
+    arff: bool = False
 
     @property
     def settings(self) -> dict[str, Any]:
@@ -43,6 +46,11 @@ class Dialect(NamedTuple):
 def detect(path: Path, settings: Mapping[str, Any]) -> Dialect:
     """Return the dialect of a file; raises one of `untrusted.BROKEN`."""
     given = {key: value for key in Dialect._fields[:5] if (value := settings.get(key, "auto")) != "auto"}
+    encoding = str(text.encoding(path, given.get("encoding", "auto")))
+    if given.get("header", True) and not given.get("skip_rows"):
+        with text.opened(path, given.get("encoding", "auto")) as file:
+            if attributes := arff.header(iter(lambda: file.readline(LONGEST), "")):
+                return Dialect(encoding, 0, True, ",", ".", *attributes, 1.0, arff=True)
     lines, skipped = _lines(path, given.get("encoding", "auto")), given.get("skip_rows", 0)
     if "skip_rows" not in given and lines and (declared := DECLARED.fullmatch(lines[0])):
         given, skipped = {"sep": declared[1]} | given, 1
@@ -57,8 +65,12 @@ def detect(path: Path, settings: Mapping[str, Any]) -> Dialect:
     decimal = given.get("decimal") or _decimal(body, sep)
     title, first = _layout(rows, body, decimal, given, _asked(settings))
     names = _names(rows[title], body, width) if title is not None else [*map(str, range(width))]
-    encoding = str(text.encoding(path, given.get("encoding", "auto")))
-    return Dialect(encoding, first if title is None else title, title is not None, sep, decimal, names, first, regular)
+    before = [row for line, row in rows.items() if line < first and line != title and len(row) == width]
+    lost = sum(2 * sum(number(cell, decimal) is not None for cell in row) > sum(map(bool, row)) for row in before)
+    if len(after := [row for line, row in rows.items() if line >= first]) >= FEWEST:
+        regular = _width(after)[1]
+    start = first if title is None else title
+    return Dialect(encoding, start, title is not None, sep, decimal, names, first, regular, lost)
 
 
 def _lines(path: Path, encoding: str) -> list[str]:
@@ -118,7 +130,8 @@ def _decimal(body: Sequence[Row], sep: str) -> str:
     commas = [cell for cell in open_ if "," in cell]
     if proven or sep == "," or not commas:
         return proven or "."
-    columns = [column for column in zip(*body, strict=True) if {*column} & {*commas}]
+    doubtful = {*commas}
+    columns = [column for column in zip(*body, strict=True) if not doubtful.isdisjoint(column)]
     if any(cell.lstrip("-").isdigit() for column in columns for cell in column):  # else both differ by a factor
         raise ValueError(f"{commas[0]} has a decimal comma or a thousands separator; set dataset.decimal=, or .")
     return ","
@@ -151,7 +164,7 @@ def _layout(
     top = max(
         leading or places[:1], key=lambda line: (bool(asked & {*map(folded, rows[line])}), len({*rows[line]} - {""}))
     )
-    if not given.get("header", bool(leading) or _names_columns(rows[top], columns, numeric, asked)):
+    if not given.get("header", bool(leading) or _names_columns(rows[top], columns, numeric, asked, decimal)):
         return None, top
     return top, next((line for line in rows if line > max([top, *leading])), max(rows) + 1)
 
@@ -164,13 +177,22 @@ def _belongs(row: Row, width: int, filled: int, asked: set[str]) -> bool:
     return not comment and (names or (abs(len(row) - width) <= 1 and cells >= max(min(2, filled), filled * 2 // 3 - 1)))
 
 
-def _names_columns(row: Row, columns: Sequence[Row], numeric: Sequence[bool], asked: set[str]) -> bool:
+def _names_columns(row: Row, columns: Sequence[Row], numeric: Sequence[bool], asked: set[str], decimal: str) -> bool:
     """Return whether a first row without words above numbers is a header all the same."""
     if len({*row}) < len(row):
         return False
     cells = [*zip(row, columns, numeric, strict=False)]
     alone = [cell for cell, column, it in cells if not it and column.count(cell) <= 1]  # as the name of categories is
-    if asked & {*map(folded, alone)}:
+    above = [
+        cell
+        for cell, column, it in cells
+        if it and _is_word(cell) and sum(map(_is_word, column)) == column.count(cell) <= 1
+    ]
+    if asked & {*map(folded, alone)} or (asked | {"y"}) & {*map(folded, above)}:
+        return True
+    if _is_axis(
+        [(cell, column) for cell, column, it in cells if it and not _is_word(cell)], decimal, bool(above or alone)
+    ):
         return True
     if not any(numeric):
         few = [cell for cell, column, _ in cells if 4 * len({*column}) <= len(column)]
@@ -180,6 +202,35 @@ def _names_columns(row: Row, columns: Sequence[Row], numeric: Sequence[bool], as
         return False
     fractions = any("." in cell for column in columns for cell in column)
     return bool(alone) or fractions or counted[:3] == [0, 1, 2]  # years, or pandas's positions
+
+
+def _is_word(cell: str) -> bool:
+    return cell[:1].isalpha() and cell.casefold() not in {*GAPS, "inf"} and number(cell) is None
+
+
+def _is_axis(cells: Sequence[tuple[str, Row]], decimal: str, named: bool) -> bool:
+    """Return whether first cells are sorted numbers unlike the columns below, as wavelengths, years or doses are.
+
+    Beside a cell that looks like a name (`named`), fewer of them are enough.
+    """
+
+    def parsed(texts: Iterable[str]) -> list[float]:
+        return [value for each in texts if (value := number(each, decimal)) is not None]
+
+    def ordered(values: Sequence[float]) -> bool:
+        return len({a < b for a, b in pairwise(values)}) == 1
+
+    axis = parsed(cell for cell, _ in cells)
+    if len(axis) < max(len(cells), 3 if named else 6) or not ordered(axis):
+        return False
+    below = [parsed(column[1:][-FEWEST:]) for _, column in cells]
+    if min(map(len, below)) < 5:
+        return False
+    ranges = [(2 * min(each) - max(each), 2 * max(each) - min(each)) for each in (parsed(c[1:]) for _, c in cells)]
+    far = 2 * sum(not low <= value <= high for value, (low, high) in zip(axis, ranges, strict=True)) > len(axis)
+    unsorted = 4 * sum(map(ordered, zip(*below, strict=False))) < min(map(len, below))
+    even = len({f"{b - a:.3g}" for a, b in pairwise(axis)}) == 1
+    return (named and far and (even or unsorted or len(axis) >= 6)) or (even and unsorted and (far or named))
 
 
 def _asked(settings: Mapping[str, Any]) -> set[str]:

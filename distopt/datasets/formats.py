@@ -17,6 +17,8 @@ MAGIC = {
     b"\xd0\xcf\x11\xe0": "workbook",
     b"\x89HDF": "hdf5",
     b"SQLite format 3": "sqlite",
+    **dict.fromkeys((b"<stata_dta>", b"$FL2@", b"$FL3@", b"RDX2\n", b"RDX3\n", b"MATLAB 5", b"MATLAB 7"), "statistics"),
+    **dict.fromkeys((b"X\n\0\0\0\2", b"X\n\0\0\0\3", b"HEADER RECORD*", bytes(12) + b"\xc2\xea\x81\x60"), "statistics"),
 }
 TABLES = ("parquet", "arrow", "jsonl")  # formats with named columns, besides delimited text
 #: what to do with a format that is given to another reader
@@ -27,12 +29,13 @@ REMEDIES = {
     "tar": "is a tar archive; unpack it",
     "hdf5": "is HDF5; save its arrays with numpy.savez",
     "sqlite": "is a database; save its table as CSV or Parquet",
+    "statistics": "is a file of R, MATLAB, SAS, SPSS or Stata; save its table as CSV or Parquet",
     "pickle": "is a pickle, which can run code and is never read; save its content as Parquet, .npz or .npy",
     "binary": "is no text; for tokens set dataset=tokens",
     "text": "is text; set dataset=csv for a table, or dataset=text",
 }
 _JSON = re.compile(r'\s*(\[\s*)?\{\s*"[^"\n]*"\s*:')
-_SPARSE = re.compile(r"[-+\d.,eE]*(\s+qid:\d+)?(\s+\d+:[-+\w.]+)+\s*(#.*)?")
+_SPARSE = re.compile(r"[ \t]{0,8}[-+\d.,eE]*(?:(?<=,) +[-+\d.,eE]+)*(\s+qid:\d+)?(\s+\d+:[-+\w.]+)+\s*(#.*)?")
 
 
 def sources(name: str) -> list[Path]:
@@ -50,6 +53,8 @@ def format_of(path: Path) -> str:
     head = text.head(path)
     if found := next((name for magic, name in MAGIC.items() if head.startswith(magic)), None):
         return found
+    if path.suffix.lower() == ".dta" and re.match(rb"[n-s][\1\2]\1", head):
+        return "statistics"
     if head[257:262] == b"ustar":
         return "tar"
     if re.match(rb"\x80[\x04\x05]\x95|\x80[\x02\x03][c\]}(]", head):

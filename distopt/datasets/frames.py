@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from distopt.datasets import delimited, formats, jsonl
-from distopt.datasets.cells import decimal_of, folded, tidy
+from distopt.datasets.cells import decimal_of, folded, places, tidy
 from distopt.datasets.columns import ROOM, Parquet, kind, opened
 from distopt.datasets.dialect import detect
 from distopt.datasets.reading import reading
@@ -31,6 +31,7 @@ class Frame(NamedTuple):
     apart: dict[str, str]  # columns that are features only if they are named, and why
     unread: dict[str, str]  # columns of other types, and what they are
     detected: dict[str, Any]  # its format, and of delimited text the settings that read it
+    skipped: int = 0  # see `Dialect`
 
     @property
     def texts(self) -> list[str]:
@@ -40,11 +41,15 @@ class Frame(NamedTuple):
     @property
     def decimal(self) -> str:
         """The decimal sign of numbers that are kept as text."""
+        if "decimal" in self.detected:
+            return str(self.detected["decimal"])
         cells = (tidy(cell) for name in self.texts for cell in self.table[name].head(SAMPLED).dropna())
-        return str(self.detected.get("decimal") or decimal_of(cells)[0] or ".")
+        return decimal_of(cells)[0] or "."
 
     def find(self, name: Any) -> str | None:
         """Return the column of a name, of the only name that differs in case or spaces, or at a position."""
+        if self.table.columns.is_unique and str(name) in self.table.columns:
+            return str(name)
         names = [*self.table.columns, *self.unread]
         alike = [each for each in names if each == str(name)] or [
             each for each in names if folded(each) == folded(name)
@@ -52,6 +57,11 @@ class Frame(NamedTuple):
         if len(alike) == 1:
             return str(alike[0])
         return str(names[name]) if isinstance(name, int) and -len(names) <= name < len(names) else None
+
+    def find_all(self, names: Collection[str]) -> list[str | None]:
+        """Return the column of each name, in linear time also where their spelling differs."""
+        own = self.table.columns.tolist()
+        return [own[i] if i >= 0 else None for i in places(names, own)]
 
     def column(self, name: Any, setting: str, file: str) -> str:
         """Return the same; raise DataError if there is none, or it holds neither numbers nor text."""
@@ -134,7 +144,7 @@ def _frames(path: Path, settings: Mapping[str, Any], texts: Collection[str], roo
         dialect = detect(path, settings)
         own = [name for name in dialect.names if folded(name) in texts]
         for table in delimited.tables(path, dialect, settings, own, rows(len(dialect.names))):
-            yield _of_csv(table, {"format": form, **dialect.settings})
+            yield _of_csv(table, {"format": form, **dialect.settings})._replace(skipped=dialect.skipped)
     elif form == "jsonl":
         records = jsonl.records(path, kept=not room)
         while some := [*islice(records, rows(SAMPLED // 10))]:
@@ -151,7 +161,7 @@ def _like(first: Frame, frame: Frame, path: Path) -> Frame:
     """Return a shard with the columns of the first; a record may lack some, and other shards may not."""
     if frame.table.columns.equals(first.table.columns):
         return frame
-    found = {frame.find(name): name for name in first.table.columns}
+    found = dict(zip(frame.find_all(names := first.table.columns.tolist()), names, strict=True))
     if None in found and frame.detected["format"] != "jsonl":
         raise ValueError(f"{path.name} lacks the column {found[None]} of the first file")
     return frame._replace(table=frame.table.rename(columns=found).reindex(columns=first.table.columns))

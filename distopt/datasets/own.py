@@ -1,5 +1,6 @@
 """Common steps for the user's own files: labels become classes, a part is held out, values are checked."""
 
+import re
 from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any
@@ -15,6 +16,7 @@ VALIDATION_FRACTION = 0.2
 STRATA = "strata"  # in the settings: groups that are divided alike, in place of the classes
 NAMED = 8  # classes that are told by name
 FEW, SMALL = 20, 10  # more classes than the first, with fewer samples each than the second, are a doubtful label
+CLASS_NAME = re.compile(r"(?i:label|class|categ|type|code|cluster|digit|(\b|_)id$)|[a-z]I[dD]$")
 WORDS_OF_NUMBERS = ("0", "1", "0.0", "1.0", "False", "True")  # that columns of 0 and 1 become beside one of words
 Part = tuple[Any, np.ndarray]  # features, which may be a tuple of arrays, and labels
 
@@ -222,7 +224,7 @@ def _classes(settings: Mapping[str, Any], labels: list[np.ndarray]) -> tuple[np.
     if raw.dtype.kind == "f" and not (np.isfinite(raw).all() and np.array_equal(raw, np.floor(raw))):
         raise DataError(
             f"{file}: a label is missing or no whole number; classes are integers or strings, other numbers need "
-            "dataset.kind=numbers"
+            f"dataset.kind=numbers ({_label(settings)})"
         )
     names, codes = np.unique(raw, return_inverse=True)
     if len(names) < 2:
@@ -253,13 +255,31 @@ def _word(name: Any) -> str:
     return f"{name:g}" if isinstance(name, float) and abs(name) < 1e6 else str(name)
 
 
+def _measured(names: np.ndarray, counts: np.ndarray, column: Any) -> bool:
+    """Return whether many classes look like a quantity: codes of classes count from 0 or 1, and have no thin tail."""
+    if names.dtype.kind not in "fiu" or len(names) <= SMALL:
+        return False
+    coded = names[0] in (0, 1) and names[-1] - names[0] == len(names) - 1
+    tail = SMALL * counts[-3:].mean() < counts.max()
+    if column is None or CLASS_NAME.search(str(column)):
+        return len(names) > FEW and not coded and (tail or len(names) > 5 * FEW)
+    balanced = counts.max() < 1.5 * counts.min()
+    return bool(not coded or tail or (len(names) > FEW and not balanced and column not in ("target", "y")))
+
+
 def _warnings(settings: Mapping[str, Any], names: np.ndarray, train: np.ndarray, validation: np.ndarray) -> list[str]:
     """Return what looks wrong about the classes."""
     label, found = _label(settings), []
     total = int((train + validation).sum())
     if len(names) > FEW and total < SMALL * len(names):
         found.append(
-            f"{label}: {len(names)} classes in {total:,} samples; is it a number to predict, or an identifier?"
+            f"{label}: {len(names)} classes in {total:,} samples; is it a number to predict, or an identifier? "
+            "For regression set dataset.kind=numbers"
+        )
+    elif _measured(names, train + validation, settings.get("label")):
+        found.append(
+            f"{label}: {len(names)} whole numbers from {_word(names[0])} to {_word(names[-1])} are taken as classes; "
+            "for a count or a measurement set dataset.kind=numbers"
         )
     if (validation == 0).any():
         absent = listed([_word(name) for name in names[validation == 0]], NAMED)

@@ -91,7 +91,9 @@ def load(settings: Mapping[str, Any]) -> Dataset:
     detected = {key: frame.detected for key, frame in zip(keys, frames, strict=True)}
     held_out = np.where(np.isin(parts[1][0], parts[0][0]), parts[1][0], -1).astype(np.int32)
     data = data._replace(validation_keys=held_out, key_names=identifiers(users), detected=detected).encoded(
-        users=identifiers(users), items=identifiers(items)
+        users=identifiers(users),
+        items=identifiers(items),
+        columns=[column_of(frames[0], settings, name) for name in names[:2]],
     )
     return data if ranking else data.encoded(target=[mean, 1.0])
 
@@ -138,6 +140,14 @@ def recognized(frame: Frame) -> bool:
     return table.shape[1] == 4 and not frame.texts and table["2"].nunique() <= 10 and bool(table["3"].min() > 1e8)
 
 
+def column_of(frame: Frame, settings: Mapping[str, Any], name: str) -> str | None:
+    """Return the column of the `user`, the `item` or the `rating`."""
+    given = settings.get(name, name)
+    if isinstance(given, int) and given < frame.table.shape[1]:
+        return str(frame.table.columns[given])  # a position, also where a column has a number for its name
+    return frame.find(given) or (_usual(frame, name) if given == name else None)
+
+
 def _usual(frame: Frame, name: str) -> str | None:
     """Return the column that has one of the usual names, or without a header the usual place."""
     if frame.detected.get("header") is False:
@@ -153,11 +163,7 @@ def _table(frame: Frame, settings: Mapping[str, Any], key: str, names: tuple[str
     file, clean, found = settings[key], settings.get("clean", True), {}
     for name in names:
         given = settings.get(name, name)
-        if isinstance(given, int) and given < frame.table.shape[1]:
-            given = frame.table.columns[given]  # a position, also where a column has a number for its name
-        column = frame.table[
-            frame.find(given) or (given == name and _usual(frame, name)) or frame.column(given, name, file)
-        ]
+        column = frame.table[column_of(frame, settings, name) or frame.column(given, name, file)]
         if name == "rating":
             values, words = numbers(column, frame.decimal)
             if words.any():

@@ -1,17 +1,28 @@
 """The reader, and the model, that suit a file which is given without `dataset=`."""
 
+import re
+
 from distopt.datasets import formats, ratings
+from distopt.datasets.cells import number
 from distopt.datasets.dialect import detect
-from distopt.datasets.frames import head
-from distopt.datasets.roles import documents_in, is_labelled
+from distopt.datasets.frames import SAMPLED, head
+from distopt.datasets.roles import documents_in, has_classes, is_labelled
 from distopt.errors import DataError
+from distopt.files import text
 from distopt.files.untrusted import BROKEN, reason
 
-TABULAR = (".csv", ".tsv", ".data", ".tab")
+TABULAR = (".csv", ".tsv", ".data", ".tab", ".arff")
+MARKUP = re.compile(r'\s*(<\?xml|<table|\[\s*\[|\{\s*")')
+SAMPLE = 1 << 16  # characters of a text that are examined
 
 
-def suiting(file: str) -> tuple[str, str | None]:
+def suiting(file: str, labelled: bool = False, tabular: bool = False) -> tuple[str, str | None]:
     """Return the choice of `dataset`, and that of `model` if the default one cannot take the data.
+
+    Args:
+        file: a path or a pattern.
+        labelled: whether a setting names a label.
+        tabular: whether a setting is given that only tables have.
 
     Raises:
         DataError: the file cannot be read, or has a format without a reader.
@@ -25,27 +36,60 @@ def suiting(file: str) -> tuple[str, str | None]:
         return "tokens", "gpt"
     if form in ("npz", "svmlight"):
         return form, None
-    if form == "text" and not ({*TABULAR} & {suffix.lower() for suffix in path.suffixes} or _delimited(file)):
+    if form == "text" and not (
+        tabular or {*TABULAR} & {suffix.lower() for suffix in path.suffixes} or _delimited(file)
+    ):
         return "text", "gpt"
     settings = {"name": "csv" if form == "text" else form, "file": file}
     try:
         frame = head(settings, "file")
     except DataError:  # its reader tells why, unless the settings that are given help
         return settings["name"], None
-    if not is_labelled(frame, settings) and ratings.recognized(frame):
+    if labelled or is_labelled(frame, settings):
+        return settings["name"], None
+    if ratings.recognized(frame):
         return "ratings", "factorisation"
-    return settings["name"], "gpt" if not is_labelled(frame, settings) and documents_in(frame, settings) else None
+    return settings["name"], "gpt" if documents_in(frame, settings) else None
+
+
+def no_prose(file: str) -> list[str]:
+    """Warn if a file that is read as a corpus seems to hold records."""
+    try:
+        with text.opened(formats.sources(file)[0]) as opened:
+            start = opened.read(SAMPLE)
+    except BROKEN:
+        return []
+    words = re.findall(r"[^\s,;|]+", start)
+    numeric = 2 * sum(number(word) is not None for word in words) > len(words)
+    rows = [line.split() for line in start.splitlines()[:-1] if line.strip()]
+    aligned = len({*map(len, rows)}) == 1 and len(rows[0]) > 2 and rows[0][-1][-1].isalnum()
+    categories = aligned and all(1 < len({*column}) < len(rows) / 4 for column in zip(*rows, strict=True))
+    if not (numeric or categories or MARKUP.match(start) or start.startswith("__label__")):
+        return []
+    return [
+        f"dataset.file={file}: holds {'mostly numbers' if numeric else 'records'}, and is read as a corpus for a "
+        "language model; read a table with dataset=csv, or confirm the corpus by setting dataset.encoding"
+    ]
 
 
 def _delimited(file: str) -> bool:
+    """Return whether a text is a table. Prose, too, may have equally many commas or spaces in its lines."""
     try:
         found = detect(formats.sources(file)[0], {})
-        frame = head({"name": "csv", "file": file}, "file")
-    except (DataError, *BROKEN):
+    except BROKEN:
         return False
-    mostly_numbers = 2 * len(frame.texts) <= len(found.names)
-    return (
-        len(found.names) > 1
-        and found.regular > 0.8
-        and (mostly_numbers or found.sep not in (" ", ",") or is_labelled(frame, {}))
-    )
+    if found.arff or len(found.names) < 2 or found.regular <= 0.8:
+        return found.arff
+    try:
+        frame = head({"name": "csv", "file": file}, "file")
+    except DataError:  # a damaged table, of which its reader tells
+        return found.sep != " " and len(found.names) > 2 and found.regular > 0.95
+    if found.sep not in (" ", ",") or 2 * len(frame.texts) <= len(found.names) or is_labelled(frame, {}):
+        return True
+    table = frame.table.head(SAMPLED)
+    phrases = sum(table[name].astype(str).str.count(" ").mean() > 2 for name in frame.texts)
+    classes = sum(has_classes(table[name]) for name in table)
+    if found.sep == ",":
+        return classes > 0 and 2 * phrases <= len(found.names)
+    sentences = table.iloc[:, -1].astype(str).str.contains(r"\w[.!?]$").mean() > 0.5
+    return 2 * classes > len(found.names) and not sentences and found.header

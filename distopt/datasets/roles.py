@@ -9,6 +9,7 @@ import numpy as np
 from distopt.datasets.cells import GAPS, distinct, folded, numbers
 from distopt.datasets.dialect import LABELS
 from distopt.datasets.frames import Frame
+from distopt.datasets.inherited import source_in
 from distopt.errors import DataError, listed
 
 if TYPE_CHECKING:
@@ -38,16 +39,18 @@ def gaps_of(settings: Mapping[str, Any], defaults: frozenset[str] = GAPS) -> fro
     return frozenset({"", *own, *(defaults if settings.get("keep_default_na", True) else ())})
 
 
-def roles_of(frame: Frame, settings: Mapping[str, Any]) -> Roles:
-    """Return the roles of a training table's columns; raises DataError."""
+def roles_of(frame: Frame, settings: Mapping[str, Any], trained: Mapping[str, str] | None = None) -> Roles:
+    """Return the roles of a training table's columns; `trained`: the features of the source. Raises DataError."""
     file, chosen = settings["file"], settings.get("features")
     labels, key = labels_in(frame, settings), key_in(frame, settings)
+    if trained:
+        return _as_trained(frame, settings, Roles({**trained}, labels, key, {}))
     if chosen is not None:
         names = [frame.column(name, "features", file) for name in chosen]
         if both := [name for name in names if name in labels]:
             raise DataError(f"dataset.label={both[0]}: is also one of dataset.features")
     else:
-        names = [name for name in frame.table.columns if name not in (*labels, key, *frame.apart)]
+        names = _besides(frame, *labels, key, *frame.apart)
     decimal = frame.decimal
     found = {name: _type(frame.table[name], decimal, settings, named=chosen is not None) for name in names}
     features = {name: what for name, what in found.items() if what in (NUMBERS, CATEGORIES)}
@@ -55,13 +58,31 @@ def roles_of(frame: Frame, settings: Mapping[str, Any]) -> Roles:
     if left_out and chosen is not None:
         name, why = next(iter(left_out.items()))
         raise DataError(f"dataset.features={name}: cannot be a feature in {file} ({why}); leave it out")
-    unasked = [name for name in frame.table.columns if name not in (*names, *labels, key)]
+    unasked = _besides(frame, *names, *labels, key)
     left_out |= {name: frame.apart.get(name, "not in dataset.features") for name in unasked} | frame.unread
     if not features:
         has = listed([f"{name} ({why})" for name, why in left_out.items()], 5) or "none"
         way = "; to classify texts, set model=hf" * ("text" in has)
         raise DataError(f"dataset.file={file}: no feature besides the label {', '.join(labels)}; others: {has}{way}")
     return Roles(features, labels, key, left_out)
+
+
+def _as_trained(frame: Frame, settings: Mapping[str, Any], roles: Roles) -> Roles:
+    """Return roles with the features of a trained model, and all other columns left out."""
+    source, file, own = source_in(settings), settings["file"], frame.find_all(roles.features)
+    if lacking := [name for name, found in zip(roles.features, own, strict=True) if found is None]:
+        raise source.refusal(f"has the feature {listed(lacking, 5)}, which {file} lacks", "add or rename the column")
+    if both := [name for name in roles.labels if name in own]:
+        raise source.refusal(f"has the label {both[0]} as a feature", "choose another dataset.label")
+    if (chosen := settings.get("features")) and {frame.column(name, "features", file) for name in chosen} != {*own}:
+        raise source.refusal(f"has the features {listed(roles.features, 5)}", "leave out dataset.features")
+    others = dict.fromkeys(_besides(frame, *own, *roles.labels, roles.key), "no feature of the trained model")
+    return roles._replace(left_out=others | frame.unread)
+
+
+def _besides(frame: Frame, *names: str | None) -> list[str]:
+    taken = {*names}
+    return [name for name in frame.table.columns if name not in taken]
 
 
 def key_in(frame: Frame, settings: Mapping[str, Any]) -> str | None:
@@ -86,8 +107,10 @@ def labels_in(frame: Frame, settings: Mapping[str, Any]) -> list[str]:
         ]
     if named := next(filter(frame.find, LABELS), None):
         return [frame.column(named, "label", settings["file"])]
-    names = [name for name in frame.table.columns if name not in (*frame.apart, key_in(frame, settings))]
-    fitting = [name for name in names if _has_classes(frame.table[name])]
+    names = _besides(frame, *frame.apart, key_in(frame, settings))
+    if (features := source_in(settings).encoding.columns) is not None:
+        names = _besides(frame, *frame.apart, key_in(frame, settings), *frame.find_all(features.tolist())) or names
+    fitting = [name for name in names if has_classes(frame.table[name])]
     ends = [name for name in dict.fromkeys(names[:1] + names[-1:]) if name in fitting]  # where labels are by custom
     if frame.detected.get("header") is False:
         fitting = ends = [name for name in ends if name in frame.texts] or ends
@@ -109,7 +132,8 @@ def counts_rows(values: np.ndarray) -> bool:
     return len(values) >= COUNTING and bool((np.diff(np.sort(values)) == 1).all() and values[0] == np.floor(values[0]))
 
 
-def _has_classes(column: "pd.Series") -> bool:
+def has_classes(column: "pd.Series") -> bool:
+    """Return whether a column has few different words or whole numbers."""
     values, words = numbers(column, ".")
     whole = words.any() or (values[~np.isnan(values)] % 1 == 0).all()
     return bool(whole) and 2 <= column.nunique() <= min(CLASSES, len(column) / 2)

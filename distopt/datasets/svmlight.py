@@ -1,6 +1,8 @@
 """Sparse features in the format of SVMlight and LIBSVM: a line `label index:value index:value ...` per sample."""
 
+import codecs
 import io
+import re
 from collections.abc import Mapping, Sequence
 from typing import Any
 
@@ -8,6 +10,7 @@ import numpy as np
 
 from distopt.datasets import formats
 from distopt.datasets.dataset import Dataset
+from distopt.datasets.inherited import source_in
 from distopt.datasets.mapped import Lazy
 from distopt.datasets.own import assemble
 from distopt.datasets.reading import reading
@@ -20,6 +23,8 @@ ROOM, LINE_ROOM = 12, 150  # most bytes of memory per byte and per line of text,
 PADDED = 8  # bytes of an index and a value
 SMALL = 1 << 25  # bytes up to which all samples are padded beforehand, however uneven
 UNEVEN = 8  # a longest sample that is this many times as long as half of them is told
+COUNTS = re.compile(rb"\A[ \t]*\d+[ \t]+\d+[ \t]+\d+[ \t]*$", re.MULTILINE)  # of samples, features and labels
+LABELS = re.compile(rb"^[ \t]*[-+.\d]++(?:[ \t]*,[ \t]*[-+.\d]++(?!:))+", re.MULTILINE)
 
 
 def load(settings: Mapping[str, Any]) -> Dataset:
@@ -35,9 +40,10 @@ def load(settings: Mapping[str, Any]) -> Dataset:
     keys = [key for key in ("file", "validation_file") if settings.get(key)]
     contents = [_content(settings, key) for key in keys]
     matrices, labels = _parsed(contents, settings, keys)
+    base, size = _indices(matrices, settings)
     for key, matrix in zip(keys, matrices, strict=True):
+        matrix.indices -= base
         _check(matrix, settings, key)
-    size = settings.get("features") or matrices[0].shape[1]
     counts = [np.diff(matrix.indptr) for matrix in matrices]
     longest = max(1, *(int(count.max()) for count in counts))
     room = PADDED * longest * sum(map(len, counts))
@@ -57,16 +63,38 @@ def load(settings: Mapping[str, Any]) -> Dataset:
     warnings = dataset.warnings
     if longest > UNEVEN * max(1, middle):
         warnings = (f"dataset.file: {lengths}; batches are padded to the longest, which slows every step", *warnings)
-    return dataset._replace(told=(told, *dataset.told), warnings=warnings)
+    return dataset._replace(told=(told, *dataset.told), warnings=warnings).encoded(indices=[base, size])
+
+
+def _indices(matrices: Sequence[Any], settings: Mapping[str, Any]) -> tuple[int, int]:
+    """Return the index of the first feature, and the number of features; raises DataError."""
+    given, size, source = settings.get("zero_based", "auto"), settings.get("features"), source_in(settings)
+    end = max(int(matrix.indices.max(initial=0)) for matrix in matrices) + 1
+    base = int(all(matrix.nnz and matrix.indices.min() > 0 for matrix in matrices) if given == "auto" else not given)
+    if source.encoding.indices is not None:
+        first, count = map(int, source.encoding.indices)
+        if (given == "auto" and base < first) or end - (base := first if given == "auto" else base) > count:
+            cause = f"has the indices {first} to {first + count - 1}, and the data have others"
+            raise source.refusal(cause, "remove these or set dataset.zero_based")
+        size = size or count
+    return base, size or max(1, end - base)
 
 
 def _content(settings: Mapping[str, Any], key: str) -> bytes:
     with reading(settings, key):
         paths = files_of(settings[key])
         formats.require(paths[0], "svmlight", "text")
-        content = b"\n".join(b"".join(text.as_utf8(path, per_byte=ROOM)) for path in paths)
+        content = b"\n".join(_plain(b"".join(text.as_utf8(path, per_byte=ROOM))) for path in paths)
         need(LINE_ROOM * content.count(b"\n"), paths[0].name)
     return content
+
+
+def _plain(content: bytes) -> bytes:
+    """Return a file without a byte-order mark, a first line of counts, and spaces between labels."""
+    content = content.removeprefix(codecs.BOM_UTF8)
+    if (counts := COUNTS.match(content)) and b":" in content:
+        content = content[counts.end() :]
+    return LABELS.sub(lambda labels: b"".join(labels[0].split()), content) if b"," in content else content
 
 
 def _parsed(contents: list[bytes], settings: Mapping[str, Any], keys: list[str]) -> tuple[list[Any], list[Any]]:
@@ -91,8 +119,10 @@ def _parse(contents: list[bytes], settings: Mapping[str, Any]) -> list[Any]:
         [io.BytesIO(content) for content in contents],
         dtype=np.float32,
         multilabel=settings.get("kind") == "labels",
-        zero_based=settings.get("zero_based", "auto"),
+        zero_based=True,
     )
+    if settings.get("zero_based") is False and any(0 in matrix.indices for matrix in found[::2]):
+        raise ValueError("Invalid index 0")
     return found
 
 
@@ -117,6 +147,8 @@ def _refuse(content: bytes, settings: Mapping[str, Any], key: str) -> None:
     way = (
         "; set dataset.zero_based=auto" if settings.get("zero_based") is False and "Invalid index 0" in f"{why}" else ""
     )
+    if settings.get("kind") != "labels" and LABELS.match(lines[first]):
+        way = "; for several labels per sample set dataset.kind=labels"
     raise DataError(
         f"dataset.{key}={settings[key]}: line {first + 1} is not `label index:value index:value ...` ({why}){way}"
     )

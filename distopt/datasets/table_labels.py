@@ -21,11 +21,12 @@ def labelled(frame: Frame, labels: Sequence[str], settings: Mapping[str, Any], k
     """Return the rows that have their labels, and the number of the others; without `clean` those raise DataError."""
     file, gaps, absent = settings[key], gaps_of(settings, UNLABELLED), np.zeros(len(frame.table), bool)
     for label in labels:
-        column = frame.table[name := frame.column(label, "label", file)]
-        absent |= column.isna().to_numpy()
+        column = frame.table[frame.column(label, "label", file)]
+        worded = column.dtype.kind not in "fiub"
+        absent |= column.isna().to_numpy() if worded else np.isnan(numbers(column, ".", gaps)[0])
         if not settings.get("clean", True) and absent.any():
             raise DataError(f"dataset.label={label}: missing in {absent.sum()} rows of {file}; set dataset.clean=true")
-        if settings.get("clean", True) and name in frame.texts:
+        if settings.get("clean", True) and worded:
             places, texts = distinct(column)
             absent |= np.array([text.casefold() in gaps for text in texts])[places]
     return frame._replace(table=frame.table[~absent]) if absent.any() else frame, int(absent.sum())
@@ -33,11 +34,11 @@ def labelled(frame: Frame, labels: Sequence[str], settings: Mapping[str, Any], k
 
 def labels_of(frame: Frame, first: Frame, labels: Sequence[str], settings: Mapping[str, Any], key: str) -> np.ndarray:
     """Return the labels of labelled rows, shape (N,) or (N, labels); they are text if they are in the `first` table."""
-    found = []
+    found, decimals = [], (first.decimal, frame.decimal)
     for label in labels:
-        worded = numbers(first.table[label], first.decimal, gaps_of(settings, UNLABELLED))[1].any()
+        worded = numbers(first.table[label], decimals[0], gaps_of(settings, UNLABELLED))[1].any()
         column = frame.table[frame.column(label, "label", settings[key])]
-        found.append(_values(column, None if worded else frame.decimal, settings, settings[key]))
+        found.append(_values(column, None if worded else decimals[1], settings, settings[key]))
     return found[0] if len(found) == 1 else np.stack(found, axis=1)
 
 

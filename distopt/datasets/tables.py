@@ -5,19 +5,21 @@ from typing import Any, NamedTuple
 
 import numpy as np
 
-from distopt.datasets import conversion, documents, table_labels
+from distopt.datasets import conversion, documents, doubts, leaks, table_labels
 from distopt.datasets.conversion import Columns
 from distopt.datasets.dataset import Dataset
-from distopt.datasets.features import Coder, Expanded, fit
+from distopt.datasets.features import Coder, Expanded, Fitted, fit, imputed, unseen
 from distopt.datasets.frames import Frame, head, pieces, read
-from distopt.datasets.mapped import Rowed, Rows, chunks, extent, moments, scaled
+from distopt.datasets.inherited import FAR, SOURCE, source_in
+from distopt.datasets.mapped import Rows, extent, moments, scaled
 from distopt.datasets.own import assemble
 from distopt.datasets.reading import reading
-from distopt.datasets.roles import Roles, counts_rows, documents_in, gaps_of, is_labelled, roles_of
+from distopt.datasets.roles import NUMBERS, Roles, documents_in, gaps_of, is_labelled, roles_of
 from distopt.errors import DataError, listed
 from distopt.files.untrusted import need
 
 NAMED = 5  # columns that are told by name
+UNSEEN = 0.05  # share of the rows that may have rare categories, which training lacks, without a warning
 
 
 class _Taken(NamedTuple):
@@ -38,20 +40,22 @@ def load(settings: Mapping[str, Any]) -> Dataset:
     """
     if settings.get("text") is not None:
         return documents.load(settings)
+    settings = _with_gaps(settings)
     keys = [key for key in ("file", "validation_file") if settings.get(key)]
     small = [key for key in keys if not conversion.large(settings, key)]
     whole = dict(zip(small, read(settings, small), strict=True))
     frames = {key: whole.get(key) or head(settings, key) for key in keys}
     if not is_labelled(frames["file"], settings) and documents_in(frames["file"], settings):
-        return documents.load(settings)
-    roles, guessed = roles_of(frames["file"], settings), not is_labelled(frames["file"], settings)
+        dataset = documents.load(settings)
+        return dataset._replace(warnings=(*doubts.of_documents(frames["file"], settings), *dataset.warnings))
+    trained = _trained(frames["file"], settings)
+    settings = settings if trained else {**settings, SOURCE: None}
+    roles = roles_of(frames["file"], settings, trained)
+    guessed = doubts.of_label(frames["file"], roles.labels[0], settings)
     settings = {**settings, "label": roles.labels[0] if len(roles.labels) == 1 else roles.labels}
     taken = {key: _taken(frames, roles, settings, key, large=key not in small) for key in keys}
     values = [each.values for each in taken.values()]
-    labels, warnings = [each.y for each in values], _doubts(taken, roles, settings)
-    warnings += [
-        f"dataset.label: column {roles.labels[0]} is taken, as it looks like classes; set it to be sure"
-    ] * guessed
+    labels, warnings = [each.y for each in values], [*_doubts(frames, taken, roles, settings), *guessed]
     if settings.get("clean", True):
         labels, merged = table_labels.unified(labels, roles.labels[0])
         warnings += merged
@@ -62,21 +66,51 @@ def load(settings: Mapping[str, Any]) -> Dataset:
         f"{settings[key]}: {len(taken[key].values.y):,} rows ({frame.described()})" for key, frame in frames.items()
     ]
     told[0] += filled
-    dataset = _standardized(dataset) if settings.get("standardize", True) else _single(dataset)
+    dataset = _standardized(dataset, settings) if settings.get("standardize", True) else _single(dataset)
+    if settings.get("clean", True):
+        words = {*_strays(settings), *(word for each in taken.values() for word in each.notes["words"])}
+        encoding = dataset.encoding.with_cells(settings, {"decimal": frames["file"].decimal})
+        dataset = dataset._replace(encoding=encoding).encoded(strays=np.array(sorted(words), str))
     detected = {key: frame.detected for key, frame in frames.items()}
     return dataset._replace(told=(*told, *dataset.told), warnings=(*warnings, *dataset.warnings), detected=detected)
 
 
+def _with_gaps(settings: Mapping[str, Any]) -> Mapping[str, Any]:
+    """Return settings in which the source says what is missing, where they have their defaults."""
+    if not (its := source_in(settings).encoding.cells):
+        return settings
+    defaults = settings.get("keep_default_na", True) and its.get("keep_default_na", True)
+    own = settings.get("na_values")
+    return {**settings, "na_values": its.get("na_values") if own is None else own, "keep_default_na": defaults}
+
+
+def _strays(settings: Mapping[str, Any]) -> list[str]:
+    words = source_in(settings).encoding.strays
+    return [] if words is None else [*map(str, words)]
+
+
+def _trained(frame: Frame, settings: Mapping[str, Any]) -> dict[str, str] | None:
+    """Return the types of the source's features, if a table has any of them; raises DataError."""
+    source = source_in(settings)
+    if (columns := source.encoding.columns) is None or not any(frame.find_all(columns.tolist())):
+        return None
+    if settings.get("standardize", True) != (was := source.encoding.std is not None):
+        raise source.refusal(f"was trained with dataset.standardize={str(was).lower()}", "set that")
+    fitted = Fitted.of(source.encoding)
+    return fitted.types if fitted else dict.fromkeys(columns.tolist(), NUMBERS)
+
+
 def _taken(frames: Mapping[str, Frame], roles: Roles, settings: Mapping[str, Any], key: str, *, large: bool) -> _Taken:
     """Take the features, labels and keys of a table; a large one, of which the frame is a piece, is converted."""
-    frame, first, coder = frames[key], frames["file"], Coder(roles.features, gaps_of(settings))
+    frame, first, coder = frames[key], frames["file"], Coder(roles.features, gaps_of(settings), _strays(settings))
     file, decimal = settings[key], frame.decimal
     notes = coder.notes | {"unlabelled": 0}
 
     def values(piece: Frame) -> Columns:
         piece, absent = table_labels.labelled(piece, roles.labels, settings, key)
         notes["unlabelled"] += absent
-        columns = [piece.table[piece.column(name, "features", file)] for name in roles.features]
+        names = zip(roles.features, piece.find_all(roles.features), strict=True)
+        columns = [piece.table[found or piece.column(name, "features", file)] for name, found in names]
         x = coder.raw(columns, decimal, file)
         for name, column in zip(roles.features, x.T, strict=True):
             _check(column, f"{file}: column {name}", imputed=settings.get("clean", True))
@@ -105,8 +139,13 @@ def _check(values: np.ndarray, where: str, *, imputed: bool) -> None:
 def _encoded(dataset: Dataset, roles: Roles, levels: list[Any], settings: Mapping[str, Any]) -> tuple[Dataset, str]:
     """Return a data set with features in place of raw values, and in words which they are."""
     fitted, missing = fit(dataset.train[0], [*roles.features], levels[0])
-    parts = []
-    for (raw, y), own in zip((dataset.train, dataset.validation), (levels[0], levels[-1]), strict=True):
+    trained = Fitted.of(source_in(settings).encoding)
+    fitted, parts, warnings = trained or fitted, [], [*dataset.warnings]
+    keys = "file" if trained else None, "validation_file" if len(levels) > 1 else None  # those that were not fitted
+    for (raw, y), own, key in zip((dataset.train, dataset.validation), (levels[0], levels[-1]), keys, strict=True):
+        way = "spell them alike, or leave the column out with dataset.features" if not trained else "spell them alike"
+        strange = unseen(raw, fitted, own, UNSEEN) if key else []
+        warnings += doubts.first([f"dataset.{key}: {words}; {way}" for words in strange])
         x: Any = Expanded(raw, fitted, own)
         with reading(settings):
             need(3 * x.nbytes * isinstance(raw, np.ndarray), f"{x.shape[1]:,} features of {len(x):,} samples")
@@ -124,49 +163,23 @@ def _encoded(dataset: Dataset, roles: Roles, levels: list[Any], settings: Mappin
     }
     words = f", {len(names)} feature{'s' * (len(names) > 1)}: {listed(roles.features, NAMED)}"
     words += "".join(f"; {what}: {listed(each, NAMED)}" for what, each in said.items() if each)
-    found = dataset._replace(train=parts[0], validation=parts[1], shape=(len(names),)).encoded(columns=fitted.columns)
-    if settings.get("clean", True):
-        owners = np.array(fitted.owners, np.int32)
-        found = found.encoded(fill=fitted.fill, categories=np.array(fitted.categories, str), owners=owners)
+    found = dataset._replace(train=parts[0], validation=parts[1], shape=(len(names),), warnings=tuple(warnings))
+    found = found.encoded(**fitted.parts if trained or settings.get("clean", True) else {"columns": fitted.columns})
     return found._replace(relative=found.relative or bool(counts.any() or missing.any())), words
 
 
-def _doubts(taken: Mapping[str, _Taken], roles: Roles, settings: Mapping[str, Any]) -> list[str]:
-    """Return what was left out of the tables, and what may make a feature worthless."""
+def _doubts(
+    frames: Mapping[str, Frame], taken: Mapping[str, _Taken], roles: Roles, settings: Mapping[str, Any]
+) -> list[str]:
+    """Return what was lost in reading the tables, and what may make a feature worthless."""
     found = []
     for key, each in taken.items():
         found += table_labels.dropped(each.notes["unlabelled"], roles.labels, settings, key)
-        found += [
-            f"dataset.{key}: column {name} has {count:,} values that are no numbers, such as {word!r}; they are imputed"
-            for name, (count, word) in each.notes["strays"].items()
-        ]
-    x, y, _ = taken["file"].values
-    judged, (least, most) = settings.get("features") is None and settings.get("index_col") is None, extent(x)
-    for i, name in enumerate(roles.features):  # extremes first: a column of a large table takes a while to read
-        if name in taken["file"].notes["levels"]:
-            if y.ndim == 1 and _same_classes(_column(x, i), y):
-                found.append(f"dataset.file: column {name} is the label once more; leave it out of dataset.features")
-            continue
-        alike = y.ndim == 1 and y.dtype.kind in "iuf" and bool(least[i] == y.min() and most[i] == y.max())
-        if alike and np.array_equal(_column(x, i), y):
-            found.append(f"dataset.file: column {name} is the label once more; leave it out of dataset.features")
-        elif judged and most[i] - least[i] == len(x) - 1 and counts_rows(_column(x, i)):
-            found.append(
-                f"dataset.file: column {name} numbers the rows; leave it out with dataset.index_col={name}, "
-                "or keep it with dataset.index_col=false"
-            )
-    return found
-
-
-def _same_classes(codes: np.ndarray, y: np.ndarray) -> bool:
-    """Return whether categories and labels determine each other."""
-    levels, first, places = np.unique(codes, return_index=True, return_inverse=True)
-    return len({*y[first].tolist()}) == len(levels) and np.array_equal(y[first][places], y)
-
-
-def _column(x: Rowed, i: int) -> np.ndarray:
-    """Return a column of an array of which the whole may be too large."""
-    return np.concatenate([rows[:, i] for _, rows in chunks(x)])
+        lost = [*doubts.first(imputed(each.notes)), *doubts.of_rows(frames[key], roles.labels)]
+        lost += doubts.of_values(each.values, roles, settings)
+        found += [f"dataset.{key}: {words}" for words in lost]
+    columns = doubts.of_types(frames["file"], roles, settings), leaks.found(taken["file"].values, roles, settings)
+    return found + [f"dataset.file: {words}" for each in columns for words in doubts.first(each)]
 
 
 def _single(dataset: Dataset) -> Dataset:
@@ -177,10 +190,23 @@ def _single(dataset: Dataset) -> Dataset:
     return dataset._replace(train=train, validation=validation)
 
 
-def _standardized(dataset: Dataset) -> Dataset:
+def _standardized(dataset: Dataset, settings: Mapping[str, Any]) -> Dataset:
     mean, spread = moments(dataset.train[0])
     least, most = extent(dataset.train[0])
     constant = least == most  # rounding may leave a spread of 1e-15
     mean[constant], spread[constant] = least[constant], np.inf  # also where others are not: nothing was learnt of it
+    source, fitted, warnings = source_in(settings), Fitted.of(dataset.encoding), [*dataset.warnings]
+    names = np.array(fitted.features if fitted else dataset.encoding.columns)
+    means = {"validation_file": moments(dataset.validation[0])[0]} if settings.get("validation_file") else {}
+    if source.encoding.mean is not None and source.encoding.std is not None:
+        means["file"], mean, spread = mean, source.encoding.mean, source.encoding.std
+        if len(unused := names[np.isinf(spread) & ~constant]):
+            cause = f"{listed(unused, NAMED)} did not vary in its data, and so stays 0"
+            warnings.append(f"{source.setting}: {cause}; to learn from it, set refit_preprocessing=true")
+    for key, own in means.items():
+        if len(far := names[np.abs(own - mean) > FAR * spread]):
+            cause = f"the mean of {listed(far, NAMED)} is over {FAR} standard deviations from that in training"
+            warnings.append(f"dataset.{key}: {cause}; check the unit, dataset.decimal and dataset.na_values")
     train, validation = ((scaled(x, mean, spread), y) for x, y in (dataset.train, dataset.validation))
-    return dataset._replace(train=train, validation=validation, relative=True).encoded(mean=mean, std=spread)
+    dataset = dataset._replace(train=train, validation=validation, relative=True, warnings=tuple(warnings))
+    return dataset.encoded(mean=mean, std=spread)

@@ -13,6 +13,7 @@ from contextlib import suppress
 import numpy as np
 
 from distopt.datasets.dataset import Dataset
+from distopt.datasets.encoding import Encoding
 from distopt.datasets.mapped import chunks
 from distopt.errors import DataError
 from distopt.files import digest
@@ -25,12 +26,13 @@ KEPT = 1024  # features from which on the matrix is kept in the cache: it takes 
 MOST = 10_000  # features; the matrix has their square
 
 
-def whitened(data: Dataset, epsilon: float) -> Dataset:
+def whitened(data: Dataset, epsilon: float, fitted: Encoding | None = None) -> Dataset:
     """Return data with whitened features; the training part decides how.
 
     Args:
         data: with features in memory.
         epsilon: ε > 0, in units of the variance of a feature; directions of less variance are left small.
+        fitted: of a trained model; its whitening is taken, if it has one of these features.
 
     Raises:
         DataError: features that are sparse, too many, or stay in their file.
@@ -40,7 +42,9 @@ def whitened(data: Dataset, epsilon: float) -> Dataset:
         raise DataError(f"dataset.whiten={epsilon:g}: needs dense features in memory; set it to null")
     if (features := int(np.prod(data.shape))) > MOST:
         raise DataError(f"dataset.whiten={epsilon:g}: {features:,} features are more than {MOST:,}; set it to null")
-    mean, matrix = _matrix(x, epsilon)
+    mean, matrix = (fitted.whitening_mean, fitted.whitening) if fitted else (None, None)
+    if mean is None or matrix is None or matrix.shape != (features, features):
+        mean, matrix = _matrix(x, epsilon)
     train, validation = (whiten(part, mean, matrix) for part in (x, validation))
     data = data._replace(train=(train, *rest), validation=(validation, *others), relative=True)
     return data.encoded(whitening_mean=mean, whitening=matrix)

@@ -1,6 +1,7 @@
 """New samples, as users have them, preprocessed into a batch as in training. All raise DataError."""
 
 import math
+import warnings
 from collections.abc import Mapping
 from typing import Any
 
@@ -8,18 +9,19 @@ import numpy as np
 import pandas as pd
 from scipy import sparse
 
-from distopt.datasets.cells import GAPS
+from distopt.datasets.cells import decimal_of, places, tidy
 from distopt.datasets.encoding import Encoding
-from distopt.datasets.features import Coder, Expanded, Fitted
-from distopt.datasets.frames import Frame
+from distopt.datasets.features import Coder, Expanded, Fitted, imputed, unseen
+from distopt.datasets.frames import SAMPLED, Frame
 from distopt.datasets.own import finite
-from distopt.datasets.ratings import identifiers
-from distopt.datasets.roles import CATEGORIES, NUMBERS
+from distopt.datasets.ratings import column_of, identifiers
+from distopt.datasets.roles import NUMBERS, gaps_of
 from distopt.datasets.svmlight import padded
 from distopt.datasets.whitening import whiten
 from distopt.errors import DataError, listed
 
 WHAT = "samples"  # how messages call the argument
+SIDES = ("user", "item")
 
 
 def dense(samples: Any, encoding: Encoding, shape: tuple[int, ...]) -> np.ndarray:
@@ -47,12 +49,16 @@ def dense(samples: Any, encoding: Encoding, shape: tuple[int, ...]) -> np.ndarra
 
 def _features(table: pd.DataFrame, encoding: Encoding) -> Any:
     """Return the features of a table that has the run's columns in order."""
-    if encoding.columns is None or encoding.fill is None or encoding.categories is None or encoding.owners is None:
+    if (fitted := Fitted.of(encoding)) is None:
         return table
-    fitted = Fitted(encoding.columns.tolist(), encoding.fill, encoding.categories.tolist(), encoding.owners.tolist())
-    types = {name: CATEGORIES if np.isnan(fill) else NUMBERS for name, fill in zip(*fitted[:2], strict=True)}
-    coder, decimal = Coder(types, GAPS), Frame(table, {}, {}, {}).decimal
-    raw = coder.raw([column for _, column in table.items()], decimal, WHAT)
+    strays = {*map(str, () if encoding.strays is None else encoding.strays)}
+    coder, columns = Coder(fitted.types, gaps_of(encoding.cells), strays), [column for _, column in table.items()]
+    written = [c for c, it in zip(columns, fitted.types.values(), strict=True) if it == NUMBERS and c.dtype.kind == "O"]
+    proven, _ = decimal_of(tidy(cell) for column in written for cell in column.head(SAMPLED) if isinstance(cell, str))
+    raw = coder.raw(columns, proven or encoding.cells.get("decimal", "."), WHAT)
+    lost = [] if strays.issuperset(coder.notes["words"]) else imputed(coder.notes)
+    for words in (*unseen(raw, fitted, coder.notes["levels"]), *lost):
+        warnings.warn(f"{WHAT}: {words}", stacklevel=7)  # the caller of `predict`
     return Expanded(raw, fitted, coder.notes["levels"])[:]
 
 
@@ -77,22 +83,40 @@ def texts(samples: Any, encoding: Encoding) -> list[str]:
 
 def rated(samples: Any, encoding: Encoding, settings: Mapping[str, Any]) -> tuple[np.ndarray, np.ndarray]:
     """Return the numbers of the users and items of a table, or of pairs (user, item)."""
-    names = [str(settings.get(side, side)) for side in ("user", "item")]
-    table = _table(samples)
-    both = np.atleast_2d(np.asarray(samples if table is None else _columns(table, names), object))
+    if (table := _table(samples)) is not None:
+        samples = np.stack([_side(table, encoding, settings, side) for side in SIDES], axis=1)
+    both = np.atleast_2d(np.asarray(samples, object))
     if both.ndim != 2 or both.shape[1] != 2:
         raise DataError(f"{WHAT}: have the shape {both.shape}; give pairs (user, item), or a table with these columns")
     return known(both[:, 0], encoding.users, "user"), known(both[:, 1], encoding.items, "item")
 
 
+def users(samples: Any, encoding: Encoding, settings: Mapping[str, Any]) -> np.ndarray:
+    """Return the numbers of the users of a table, of a list, or of a single one."""
+    table = None if isinstance(samples, pd.Series) else _table(samples)
+    wide = table is not None and table.shape[1] > 1
+    given = samples if table is None else _side(table, encoding, settings, "user") if wide else table
+    return known(given, encoding.users, "user")
+
+
+def _side(table: pd.DataFrame, encoding: Encoding, settings: Mapping[str, Any], side: str) -> np.ndarray:
+    """Return the users or items of a table: by the name in the run's file, or else as training finds them."""
+    header = not all(isinstance(name, int) for name in table.columns)
+    frame = Frame(table.rename(columns=str), {}, {}, {"header": header})
+    name = str(settings.get(side, side) if encoding.columns is None else encoding.columns[SIDES.index(side)])
+    usual = column_of(frame, {}, side) if header and name.isdecimal() else None
+    found = frame.find(name) or usual or column_of(frame, settings, side) or column_of(frame, {}, side)
+    return _columns(table, [found or name]).iloc[:, 0].to_numpy(object)
+
+
 def known(given: Any, names: np.ndarray | None, side: str) -> np.ndarray:
     """Return the places of users or items among those of the run."""
     asked = identifiers(np.asarray(given, object).ravel())
-    places = pd.Index([] if names is None else names).get_indexer(pd.Index(asked))
-    if (places < 0).any():
-        strangers = listed(dict.fromkeys(asked[places < 0].tolist()), 3)
+    found = places(asked.tolist(), [] if names is None else names.tolist(), cased=True)
+    if (found < 0).any():
+        strangers = listed(dict.fromkeys(asked[found < 0].tolist()), 3)
         raise DataError(f"{WHAT}: the run's data have no {side} {strangers}, and so no factors; leave these out")
-    return places.astype(np.int32)
+    return found.astype(np.int32)
 
 
 def _table(samples: Any) -> pd.DataFrame | None:
@@ -114,9 +138,10 @@ def _table(samples: Any) -> pd.DataFrame | None:
 
 def _columns(table: pd.DataFrame, names: list[str]) -> pd.DataFrame:
     frame = Frame(table := table.rename(columns=str), {}, {}, {})
-    if missing := [name for name in names if frame.find(name) is None]:
+    found = frame.find_all(names)
+    if missing := [name for name, own in zip(names, found, strict=True) if own is None]:
         raise DataError(f"{WHAT}: lack the column {listed(missing, 5)}; they have {listed(table.columns, 5)}")
-    return table[[*map(frame.find, names)]]
+    return table[found]
 
 
 def _numbers(samples: Any) -> np.ndarray:

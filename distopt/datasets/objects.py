@@ -1,6 +1,7 @@
 """The user's own objects: anything with a length and samples by number, made by a factory in each process."""
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from functools import cached_property
 from typing import Any
 
 import numpy as np
@@ -14,7 +15,40 @@ from distopt.files.untrusted import need, reason
 from distopt.settings import MOST
 
 TOGETHER = 1024  # samples that are asked for at once
+REREAD = 32  # samples that are read a second time; a random flip leaves half of them as they were
 PAIR = ("x", "y")
+
+
+class _Source:
+    """The object that a setting names; it is made when it is first read."""
+
+    def __init__(self, settings: Mapping[str, Any], key: str) -> None:
+        self.name, self.where = settings[key], f"dataset.{key}={settings[key]}"
+        self._key, self._arguments = key, settings.get("arguments") or {}
+
+    @cached_property
+    def _object(self) -> Any:
+        if (make := plugins.find("datasets", self.name, f"dataset.{self._key}")) is None:
+            way = "name it as module:factory, or by an entry point distopt.datasets"
+            raise DataError(f"{self.where}: no such factory; {way}")
+        return _asked(f"{self.where}: cannot be made", make, **self._arguments)
+
+    def read(self, numbers: list[int]) -> list[Any]:
+        """Return some samples."""
+        many = getattr(self._object, "__getitems__", None) or (lambda numbers: [self._object[i] for i in numbers])
+        told = f"{self.where}: samples {numbers[0]} to {numbers[-1]} cannot be read"
+        found: list[Any] = _asked(told, lambda: list(many(numbers)))
+        if len(found) != len(numbers):
+            raise DataError(f"{told} (asked for {len(numbers)}, __getitems__ returned {len(found)})")
+        return found
+
+    def __iter__(self) -> Iterator[tuple[int, int, Any]]:
+        """Yield each sample with its number, and how many there are."""
+        if not (size := _asked(f"{self.where}: has no length", len, self._object)):
+            raise DataError(f"{self.where}: holds no samples")
+        for first in range(0, size, TOGETHER):
+            for i, sample in enumerate(self.read([*range(first, min(first + TOGETHER, size))]), first):
+                yield i, size, sample
 
 
 def load(settings: Mapping[str, Any]) -> Dataset:
@@ -27,23 +61,43 @@ def load(settings: Mapping[str, Any]) -> Dataset:
         DataError: the factory or the object fails, or samples do not fit each other; the message names the first.
     """
     keys = [key for key in ("factory", "validation_factory") if settings.get(key)]
-    if settings.get("kind") == "tokens":
-        data = _blocks(settings, [_tokens(settings, key) for key in keys])
+    sources, tokens = [_Source(settings, key) for key in keys], settings.get("kind") == "tokens"
+    stack: Callable[[_Source], Any] = _tokens if tokens else _pairs
+    parts = [*map(stack, sources)]
+    if tokens:
+        data = _blocks(settings, parts)
     else:
-        train, validation = ([_pairs(settings, key) for key in keys] + [None])[:2]
+        train, validation = (*parts, None)[:2]
         assert train is not None
         data = assemble({**settings, "file": settings["factory"]}, train, validation)
         shape = "x".join(map(str, data.shape))
         data = data._replace(told=(f"{settings['factory']}: {len(train[1]):,} samples of {shape} numbers", *data.told))
-    return data._replace(content=digest.of_arrays([*data.train, *data.validation]))
+    frozen = [
+        f"{source.where}: two reads of a sample differ. Each is read once, so random augmentation is frozen: all "
+        "epochs see the same draw. Remove it, or seed it in the factory so that the run can be repeated"
+        for source, part in zip(sources, parts, strict=True)
+        if _varies(source, part if tokens else part[0], (lambda it: it) if tokens else (lambda it: _pair(it)[0]))
+    ]
+    return data._replace(content=digest.of_arrays([*data.train, *data.validation]), warnings=(*data.warnings, *frozen))
 
 
-def _pairs(settings: Mapping[str, Any], key: str) -> Part:
+def _varies(source: _Source, stacked: np.ndarray, inputs: Callable[[Any], Any]) -> bool:
+    """Return whether some samples have other inputs when they are read again."""
+    numbers = np.unique(np.linspace(0, len(stacked) - 1, REREAD, dtype=int)).tolist()
+    again = (np.asarray(inputs(sample)).astype(stacked.dtype).ravel() for sample in source.read(numbers))
+    return not all(np.array_equal(each, stacked[i].ravel()) for i, each in zip(numbers, again, strict=True))
+
+
+def _pair(sample: Any) -> Any:
+    return [sample[name] for name in PAIR if name in sample] if isinstance(sample, Mapping) else sample
+
+
+def _pairs(source: _Source) -> Part:
     """Return features, float32 of shape (N, *shape), and raw labels, shape (N,)."""
-    where, x = f"dataset.{key}={settings[key]}", np.empty(0)
+    where, x = source.where, np.empty(0)
     labels: list[Any] = []
-    for i, size, sample in _samples(settings, key):
-        pair = [sample[name] for name in PAIR if name in sample] if isinstance(sample, Mapping) else sample
+    for i, size, sample in source:
+        pair = _pair(sample)
         if not isinstance(pair, Sequence) or len(pair) != len(PAIR):
             raise DataError(f"{where}: sample {i} is {_what(sample)}; return (x, y), or a mapping with x and y")
         values = np.atleast_1d(_array(pair[0], f"{where}: x of sample {i}", "fiub"))
@@ -60,13 +114,13 @@ def _pairs(settings: Mapping[str, Any], key: str) -> Part:
                 f"{where}: y of sample {i} is {label.item()!r}, that of sample 0 {labels[0]!r}; text or not"
             )
         labels.append(label.item())
-    return finite(x, settings[key], "x: a value"), np.array(labels)
+    return finite(x, source.name, "x: a value"), np.array(labels)
 
 
-def _tokens(settings: Mapping[str, Any], key: str) -> np.ndarray:
+def _tokens(source: _Source) -> np.ndarray:
     """Return blocks of tokens, shape (N, T + 1)."""
-    where, blocks = f"dataset.{key}={settings[key]}", np.empty(0, np.int32)
-    for i, size, sample in _samples(settings, key):
+    where, blocks = source.where, np.empty(0, np.int32)
+    for i, size, sample in source:
         values = _array(sample, f"{where}: sample {i}", "iu")
         if i == 0:
             blocks = _room((size, *values.shape), values.dtype if values.itemsize < 4 else np.int32, where)
@@ -108,27 +162,6 @@ def _blocks(settings: Mapping[str, Any], parts: list[np.ndarray]) -> Dataset:
     context = train.shape[1] - 1
     told = f"{factory}: tokens 0 to {largest}; {len(parts[0]):,} blocks of {context} tokens to train on, {how}"
     return Dataset("object", (parts[0],), (parts[1],), (context,), vocabulary, kind="tokens", told=(told,))
-
-
-def _samples(settings: Mapping[str, Any], key: str) -> Iterator[tuple[int, int, Any]]:
-    """Yield each sample with its number, and how many there are."""
-    where, name = f"dataset.{key}={settings[key]}", settings[key]
-    make = plugins.find("datasets", name, f"dataset.{key}")
-    if make is None:
-        raise DataError(f"{where}: no such factory; name it as module:factory, or by an entry point distopt.datasets")
-    source = _asked(f"{where}: cannot be made", make, **(settings.get("arguments") or {}))
-    size = _asked(f"{where}: has no length", len, source)
-    if not size:
-        raise DataError(f"{where}: holds no samples")
-    many = getattr(source, "__getitems__", None) or (lambda numbers: [source[i] for i in numbers])
-    for first in range(0, size, TOGETHER):
-        numbers = list(range(first, min(first + TOGETHER, size)))
-        told = f"{where}: samples {first} to {numbers[-1]} cannot be read"
-        found = _asked(told, lambda numbers=numbers: list(many(numbers)))
-        if len(found) != len(numbers):
-            raise DataError(f"{told} (asked for {len(numbers)}, __getitems__ returned {len(found)})")
-        for i, sample in zip(numbers, found, strict=True):
-            yield i, size, sample
 
 
 def _asked(told: str, function: Any, *arguments: Any, **more: Any) -> Any:

@@ -31,7 +31,8 @@ def text(content: Rowed, what: str, more: str = "") -> Stream:
 
 def _tokenized(stream: Stream, tokenizer: Tokenizer) -> Stream:
     tokens = tokenizer.stream(stream.tokens)
-    return Stream(tokens, stream.what, f"{stream.told}; {len(tokens):,} tokens of {tokenizer.model}")
+    told = f"{stream.told}; {len(tokens):,} tokens of {tokenizer.model}"
+    return Stream(tokens, stream.what, told + ", whose BOS token begins each block" * bool(tokenizer.start))
 
 
 def cut(
@@ -48,35 +49,40 @@ def cut(
     Block i is tokens[iT : iT + T + 1], so that every token is predicted once. Without a stream to validate on, the last
     `validation_fraction` of the blocks is held out: blocks from between the others would flatter every model. The
     tokens of `documents` have a separator between two of them, and weights as a second leaf. With a tokenizer in
-    the settings, bytes become its tokens.
+    the settings, bytes become its tokens, and each block begins with its BOS token in place of the shared one.
 
     Raises:
         DataError: a stream is too short for a block.
     """
+    context, fraction, started = settings["context"], settings["validation_fraction"], None
     if tokenizer := settings.get(KEY):
         if tokenizer.task == "classification":
             raise DataError(f"model.task=classification: {train.what} has no labels; set dataset=csv with a table")
         if unit == "bytes":
             train, validation = _tokenized(train, tokenizer), validation and _tokenized(validation, tokenizer)
+            started = tokenizer.blocks if tokenizer.start else None
         elif vocabulary > tokenizer.vocabulary:
             has = f"has {vocabulary:,} different tokens, and {tokenizer.model} {tokenizer.vocabulary:,}"
             raise DataError(f"dataset.file={train.what}: {has}; make it with that model's tokenizer")
         vocabulary, unit = tokenizer.vocabulary, "tokens"
-    context, fraction = settings["context"], settings["validation_fraction"]
-    count, ways = (len(train.tokens) - 1) // context, ""
+    whole = [(started or Blocks)(each.tokens, context) for each in (train, validation) if each]
+    count, ways = len(whole[0]), ""
     if validation is None:
         held_out = int(count * fraction)
         places = ((train, 0, count - held_out), (train, count - held_out, held_out))
         ways = f" to train on and one to validate on (dataset.validation_fraction={fraction:g})"
     else:
-        places = ((train, 0, count), (validation, 0, (len(validation.tokens) - 1) // context))
+        places = ((train, 0, count), (validation, 0, len(whole[1])))
     for (tokens, what, _), _, blocks in places:
         if blocks < 1:
             raise DataError(
                 f"dataset.context={context}: {what} has {len(tokens):,} {unit}, too few for a block of {context} "
                 f"tokens{ways}"
             )
-    found = [Blocks(tokens, context, *place) for (tokens, *_), *place in places]
+    found: list[Any] = [
+        each[first : first + size] if started else Blocks(stream.tokens, context, first, size)
+        for each, (stream, first, size) in zip((whole[0], whole[-1]), places, strict=True)
+    ]
     parts = [(each, Weights(each)) if documents else (each,) for each in found]
     words = [f"{train.told}; {places[0][2]:,} blocks of {context} {unit} to train on"]
     if validation:

@@ -3,7 +3,7 @@
 from collections.abc import Mapping
 from typing import Any
 
-from distopt.datasets import documents, table_labels
+from distopt.datasets import documents, heads, table_labels
 from distopt.datasets.dataset import Dataset
 from distopt.datasets.frames import head, read
 from distopt.datasets.own import assemble
@@ -41,4 +41,4 @@ def load(settings: Mapping[str, Any]) -> Dataset:
         told += f"; {full:,} are truncated to dataset.context or fill it"
     detected = {key: frame.detected for key, frame in zip(keys, frames, strict=True)}
     found = found._replace(told=(told, *found.told), warnings=(*warnings, *merged, *found.warnings), detected=detected)
-    return found.encoded(columns=[column])
+    return heads.matched(found, tokenizer.labels, tokenizer.model).encoded(columns=[column])

@@ -25,15 +25,41 @@ class Tokenizer(NamedTuple):
     vocabulary: int  # of the model, which may have more entries than the tokenizer
     context: int  # most tokens of a sample
     end: int  # the token between two documents
+    start: tuple[int, ...] = ()  # what the tokenizer puts before a text: usually BOS, or nothing
+    labels: tuple[str, ...] = ()  # of the outputs of a pretrained classifier
 
     def check(self, context: int) -> None:
         """Raise DataError if samples would be longer than the model can read."""
         if context > self.context:
             raise DataError(f"dataset.context={context}: {self.model} reads at most {self.context} tokens; set that")
+        if context < len(self.start):
+            raise DataError(f"dataset.context={context}: {self.model} begins with {len(self.start)} tokens; set more")
 
     def encode(self, texts: Sequence[str]) -> list[list[int]]:
         """Return the tokens of texts, without special ones."""
         return [each.ids for each in _backend(self.tokenizer, None).encode_batch_fast(texts, add_special_tokens=False)]
+
+    def prompt(self, text: str, context: int) -> list[int]:
+        """Return `start` and the last tokens of a text, at most `context` in all."""
+        tokens = self._unstarted(self.encode([text])[0])
+        return [*self.start, *tokens[max(0, len(tokens) + len(self.start) - context) :]]
+
+    def _unstarted(self, tokens: list[int]) -> list[int]:
+        """Return tokens without a `start` that their text spells out, as chat templates do."""
+        return tokens[len(self.start) :] if tuple(tokens[: len(self.start)]) == self.start else tokens
+
+    def blocks(self, tokens: np.ndarray, context: int) -> np.ndarray:
+        """Return a stream in blocks of `context` + 1 tokens, of which each begins with one `start`."""
+        size, firsts, first = len(self.start), [], 0
+        width = context + 1 - size
+        while (first := first + size * (tuple(tokens[first : first + size]) == self.start)) + width <= len(tokens):
+            firsts.append(first)
+            first += width
+        found = np.empty((len(firsts), context + 1), tokens.dtype)
+        found[:, :size] = self.start
+        for block, first in zip(found, firsts, strict=True):
+            block[size:] = tokens[first : first + width]
+        return found
 
     def padded(self, texts: Sequence[str], context: int) -> np.ndarray:
         """Return texts as a classifier reads them: with special tokens, truncated, and filled up with `PADDING`."""
@@ -46,13 +72,15 @@ class Tokenizer(NamedTuple):
         return rows
 
     def stream(self, content: Rowed) -> np.ndarray:
-        """Return the tokens of a text in UTF-8, with `end` for each separator of documents."""
+        """Return the tokens of a text in UTF-8, with `end` and `start` for each separator of documents."""
         dtype, pieces, found = np.min_scalar_type(self.vocabulary - 1), _pieces(content), []
         while some := [*islice(pieces, AT_ONCE)]:
             encoded = iter(self.encode([document for piece in some for document in piece]))
             for piece in some:
-                joined = [token for _ in piece for token in (*next(encoded), self.end)]
-                found.append(np.array(joined[:-1], dtype))
+                joined = next(encoded)
+                for document in islice(encoded, len(piece) - 1):
+                    joined += [self.end, *self.start, *self._unstarted(document)]
+                found.append(np.array(joined, dtype))
         return np.concatenate([np.empty(0, dtype), *found])
 
 

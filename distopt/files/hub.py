@@ -48,11 +48,23 @@ def identified(settings: Mapping[str, Any]) -> dict[str, Any]:
     return found
 
 
-def file(settings: Mapping[str, Any], name: str) -> Path | None:
-    """Return a file of a pinned model, downloaded if need be; None if it has no such file."""
+def file(settings: Mapping[str, Any], *names: str) -> Path | None:
+    """Return the first of some files that a pinned model has, downloaded if need be; None if it has none.
+
+    Without a connection, a file that does not exist looks like one that is not cached, so the others are still tried.
+    """
     if is_folder(settings):
-        return path if (path := Path(settings["id"], name)).is_file() else None
-    return _downloaded(settings["id"], settings["revision"], name)
+        return next((path for name in names if (path := Path(settings["id"], name)).is_file()), None)
+    problems = []
+    for name in names:
+        try:
+            if found := _downloaded(settings["id"], settings["revision"], name):
+                return found
+        except ConfigError as error:
+            problems.append(error)
+    if problems:
+        raise problems[0]
+    return None
 
 
 @cache

@@ -13,10 +13,12 @@ from collections.abc import Callable, Mapping
 from typing import Any
 
 from distopt import compat, plugins
+from distopt.adapters import layouts
 from distopt.compat.models import as_task
 from distopt.errors import ConfigError, listed
 from distopt.files.untrusted import reason
-from distopt.models import foreign, hf
+from distopt.models import foreign, hf, outputs
+from distopt.models.adapter import DEFAULT, Adapter
 from distopt.records import ANALYTIC, Kind
 from distopt.tasks import Task, labels, precision, tokens
 from distopt.tasks.converted import Converted
@@ -52,6 +54,7 @@ TRAINABLE: dict[str, tuple[Kind, ...]] = {
     "factorisation": ("ratings", "ranking"),
     "quadratics": ("quadratics",),
 }  # and the kinds of data they take
+CONVOLUTIONAL = ("cnn", "resnet")  # which take images with their channels last
 
 OTHERS_READ = {"name", "statistics", "sharding", "precision"}  # of the group `model`, but not read by factories
 
@@ -62,6 +65,7 @@ def build(
     classes: int | None,
     kind: Kind = "classes",
     sparse: bool = False,
+    adapter: Adapter = DEFAULT,
 ) -> Task:
     """Build the model that the configuration group `model` describes.
 
@@ -71,6 +75,7 @@ def build(
         classes: number of classes, or of different tokens, 1 for numbers; None for `dataset=none`.
         kind: of the data.
         sparse: features are pairs (index, value), which models take whose factories have a parameter of this name.
+        adapter: how the model gets its samples, and what it returns.
 
     Raises:
         ConfigError: unknown name, settings that are unknown to the model or refused, or a data set that does not fit
@@ -87,25 +92,37 @@ def build(
         raise ConfigError(f"model={name} needs data: choose a dataset other than none")
     else:
         made = (
-            _trained(make, settings, shape, classes, kind, sparse)
+            _trained(make, settings, shape, classes, kind, sparse, adapter)
             if make
             else hf.converted(settings, shape, classes, kind)
         )
     if isinstance(made, Converted):
-        return of_converted(made.rounded() if settings.get("precision") == "bf16" else made, settings)
-    return _completed(made, settings, shape, classes, kind)
+        return of_converted(made.rounded() if settings.get("precision") == "bf16" else made, settings, adapter)
+    return _completed(made, settings, shape, classes, kind, sparse, adapter)
 
 
-def of_converted(converted: Converted, settings: Mapping[str, Any]) -> Task:
+def is_foreign(name: str) -> bool:
+    """Return whether a model is code of the user or of another package."""
+    return name not in (*TRAINABLE, *ANALYTIC, "hf")
+
+
+def of_converted(converted: Converted, settings: Mapping[str, Any], adapter: Adapter = DEFAULT) -> Task:
     """Build the model of a conversion that `build` made, perhaps in another process; this imports no torch."""
     from distopt.adapters.graphs import graph_task
 
     told = converted.description
-    return _completed(graph_task(converted), settings, tuple(told["shape"]), told["classes"], converted.kind)
+    task = graph_task(converted).noting(*told.get("warnings", ()), **told.get("notes", {}))
+    return _completed(task, settings, tuple(told["shape"]), told["classes"], converted.kind, False, adapter)
 
 
 def _trained(
-    make: Any, settings: Mapping[str, Any], shape: tuple[int, ...], classes: int, kind: Kind, sparse: bool
+    make: Any,
+    settings: Mapping[str, Any],
+    shape: tuple[int, ...],
+    classes: int,
+    kind: Kind,
+    sparse: bool,
+    adapter: Adapter,
 ) -> Any:
     """Return what the factory of a trainable model makes for some data."""
     name = settings["name"]
@@ -113,42 +130,66 @@ def _trained(
         fitting = listed(other for other, takes in TRAINABLE.items() if kind in takes)
         taken = " or ".join(f"{WORDS[each]} ({EXAMPLES[each]})" for each in TRAINABLE[name])
         raise ConfigError(f"model={name} takes {taken}; the data set has {WORDS[kind]}, for model={fitting}")
-    make = make if foreign.is_factory(make) else _of_module(make)
+
+    def given(make: Any) -> dict[str, Any]:
+        asked = {key: value for key, value in (("kind", kind), ("sparse", sparse)) if _takes(make, key)}
+        return {"shape": shape, "classes": classes, **asked}
+
+    make = make if foreign.is_factory(make, _own(settings) | given(make)) else _of_module(make, adapter)
     if sparse and not _takes(make, "sparse"):
         fitting = listed(
             other for other, takes in TRAINABLE.items() if kind in takes and _takes(_trainable(other), "sparse")
         )
         raise ConfigError(f"model={name} takes no sparse features; the data set has them, for model={fitting}")
-    given = {key: value for key, value in (("kind", kind), ("sparse", sparse)) if _takes(make, key)}
-    return _made(make, settings, {"shape": shape, "classes": classes, **given}, kind)
+    if name not in CONVOLUTIONAL or len(shape) != 3:
+        return _made(make, settings, given(make), kind, adapter)
+    if layouts.channel_axis(shape, adapter.channels) == 0:
+        return foreign.with_layout(
+            _made(make, settings, given(make) | {"shape": (*shape[1:], shape[0])}), layouts.TO_LAST
+        )
+    return _made(make, settings, given(make)).noting(*layouts.doubts(shape, adapter.channels, shape[-1]))
 
 
-def _made(make: Any, settings: Mapping[str, Any], given: Mapping[str, Any], kind: Kind = "classes") -> Any:
+def _own(settings: Mapping[str, Any]) -> dict[str, Any]:
+    return {key: value for key, value in settings.items() if key not in OTHERS_READ}
+
+
+def _made(
+    make: Any, settings: Mapping[str, Any], given: Mapping[str, Any], kind: Kind = "classes", adapter: Adapter = DEFAULT
+) -> Any:
     """Call a factory with the settings and what is given of the data; a module that it returns is adapted."""
     name = settings["name"]
-    arguments = {key: value for key, value in settings.items() if key not in OTHERS_READ} | dict(given)
+    arguments = _own(settings) | dict(given)
     try:
         inspect.signature(make).bind(**arguments)
         made = make(**arguments)
         if given and (which := foreign.framework(type(made))):
             again = (lambda: make(**arguments)) if which == "torch" else made  # whose weights are drawn as it is made
-            made = foreign.task_of(again, {}, given["shape"], given["classes"], kind)
+            made = foreign.task_of(again, {}, given["shape"], given["classes"], kind, adapter)
         return made if isinstance(made, Converted) else as_task(made)
     except (TypeError, ValueError) as error:
         raise ConfigError(f"model={name}: {error}") from None
     except Exception as error:  # code of others may fail in any way
-        if name in (*TRAINABLE, *ANALYTIC):
+        if not is_foreign(name):
             raise
         raise ConfigError(f"model.name={name}: it fails with {type(error).__name__}: {reason(error)}") from error
 
 
 def _completed(
-    task: Any, settings: Mapping[str, Any], shape: tuple[int, ...] | None, classes: int | None, kind: Kind
+    task: Any,
+    settings: Mapping[str, Any],
+    shape: tuple[int, ...] | None,
+    classes: int | None,
+    kind: Kind,
+    sparse: bool,
+    adapter: Adapter,
 ) -> Task:
     """Return a task with what follows from the data and the precision."""
     if not isinstance(task, Task):
         told = "make one with `distopt.adapters.linen.linen_task`, or see `docs/extending.md` for other frameworks"
         raise ConfigError(f"model={settings['name']}: the factory returns {type(task)}, no Task; {told}")
+    if shape and is_foreign(settings["name"]):
+        task = outputs.as_logits(task, adapter.outputs, shape, kind, sparse)
     if task.measure is labels.measure and classes:
         task = task._replace(arrays=labels.arrays(classes))
     if settings.get("precision", "float32") != "float32":
@@ -158,9 +199,9 @@ def _completed(
     return task
 
 
-def _of_module(make: Any) -> Callable[..., Any]:
+def _of_module(make: Any, adapter: Adapter) -> Callable[..., Any]:
     """Return a factory of a module, its class, or a function with other arguments than those of a factory."""
-    return lambda *, shape, classes, kind, **settings: foreign.task_of(make, settings, shape, classes, kind)
+    return lambda *, shape, classes, kind, **settings: foreign.task_of(make, settings, shape, classes, kind, adapter)
 
 
 def _mixed(task: Task, settings: Mapping[str, Any], kind: Kind) -> Task:
@@ -178,7 +219,7 @@ def _mixed(task: Task, settings: Mapping[str, Any], kind: Kind) -> Task:
 
 
 def _takes(make: Any, name: str) -> bool:
-    return name in inspect.signature(make).parameters
+    return callable(make) and name in inspect.signature(make).parameters
 
 
 def _trainable(name: str) -> Callable[..., Task] | None:

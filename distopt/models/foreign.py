@@ -5,6 +5,7 @@ Arguments with customary names get the data's sizes, and samples get the first l
 
 import inspect
 import math
+import re
 import sys
 from collections.abc import Callable, Iterator, Mapping
 from typing import Any
@@ -12,15 +13,18 @@ from typing import Any
 import jax
 import jax.numpy as jnp
 
+from distopt.adapters import layouts
 from distopt.errors import listed
-from distopt.files.untrusted import reason
+from distopt.models.adapter import Adapter
 from distopt.records import Kind
 from distopt.tasks import Batch, Task
+from distopt.tasks.converted import Converted
 
 OUTPUTS = (
     *("classes", "num_classes", "n_classes", "num_labels", "outputs", "num_outputs", "n_outputs", "out_features"),
-    *("out_dim", "output_dim", "out_size", "output_size", "dout", "d_out", "vocab_size", "vocabulary"),
+    *("out_dim", "output_dim", "out_size", "output_size", "dout", "d_out"),
 )
+VOCABULARY = ("vocab_size", "vocabulary")
 INPUTS = (
     *("inputs", "num_inputs", "n_inputs", "in_features", "n_features", "in_dim", "input_dim", "in_size"),
     *("input_size", "din", "d_in"),
@@ -29,14 +33,7 @@ CONTEXT = ("context", "context_length", "block_size", "seq_len", "max_len", "max
 RANDOM = ("key", "rngs")
 FRAMEWORKS = {"flax.linen.module": "linen", "flax.nnx.module": "nnx", "torch.nn.modules.module": "torch"}
 PROBED = 3  # samples of the batch that a layout is traced with
-Layout = Callable[[jax.Array], jax.Array]
-LAYOUTS: dict[str, Layout] = {
-    "as they are": lambda x: x,
-    "flattened": lambda x: x.reshape(len(x), -1),
-    "with a last channel axis": lambda x: x[..., None],
-    "with a first channel axis": lambda x: x[:, None],
-    "with their channels first": lambda x: jnp.moveaxis(x, -1, 1),
-}
+LIGHTNING = ("training_step", "configure_optimizers")  # methods that a module may expect to be called
 
 
 def framework(kind: type) -> str | None:
@@ -46,17 +43,32 @@ def framework(kind: type) -> str | None:
     return next(filter(None, found), None)
 
 
-def is_factory(make: Any) -> bool:
-    """Return whether something is called as packaged factories are, with `shape` and `classes`."""
+def is_factory(make: Any, arguments: Mapping[str, Any]) -> bool:
+    """Return whether something is called as packaged factories are, with `shape` and `classes` among these arguments.
+
+    Of a function with `**kwargs` only a call tells: it may read them, or pass them on to a module that takes neither.
+    """
     if not callable(make) or framework(make if inspect.isclass(make) else type(make)):
         return False
     names = inspect.signature(make).parameters
-    takes_all = any(each.kind is each.VAR_KEYWORD for each in names.values())
-    unkeyed = all(name not in names or names[name].default is not names[name].empty for name in RANDOM)
-    return unkeyed and (takes_all or {"shape", "classes"} <= names.keys())
+    if any(name in names and names[name].default is names[name].empty for name in RANDOM):
+        return False
+    if (named := {"shape", "classes"} <= names.keys()) or not _takes_all(names):
+        return named
+    try:
+        make(**arguments)
+    except Exception as error:  # any other is reported when the factory is called
+        return not (isinstance(error, TypeError) or re.search("'(shape|classes)'", str(error)))
+    return True
 
 
-def task_of(make: Any, settings: Mapping[str, Any], shape: tuple[int, ...], classes: int, kind: Kind) -> Any:
+def _takes_all(parameters: Mapping[str, inspect.Parameter]) -> bool:
+    return any(each.kind is each.VAR_KEYWORD for each in parameters.values())
+
+
+def task_of(
+    make: Any, settings: Mapping[str, Any], shape: tuple[int, ...], classes: int, kind: Kind, adapter: Adapter
+) -> Any:
     """Return the task of a module, its class or a function; of PyTorch's the conversion; else what is returned.
 
     Raises:
@@ -71,59 +83,84 @@ def task_of(make: Any, settings: Mapping[str, Any], shape: tuple[int, ...], clas
         raise ValueError(
             f"it is {type(make).__name__}; name a Flax, Equinox or PyTorch class, or a function that makes one"
         )
-    build = _builder(make, settings, _offered(shape, classes, kind))
+    build, inferred = _builder(make, settings, _offered(shape, classes, kind, adapter))
     made = [make] if inspect.isclass(make) else []
     if not made:
         results: list[Any] = []
-        jax.eval_shape(lambda: results.append(build(jax.random.key(0))))
+        jax.eval_shape(lambda: results.append(build(None)))
         made = [type(results[0])]
     if (which := framework(made[0])) is None:
-        return build(jax.random.key(0))
-    if which == "torch":
-        from distopt.adapters.pytorch import convert
+        return build(None)
+    try:
+        found: Task | Converted = (
+            _converted(made[0], build, shape, classes, kind, adapter.channels)
+            if which == "torch"
+            else _laid_out(lambda own: _adapted(which, build, own, kind), shape, classes, kind, adapter.channels)
+        )
+    except ValueError as error:
+        raise ValueError(f"{error}{f' (it was built with {inferred})' * bool(inferred)}") from None
+    return found.noting(arguments=inferred) if inferred else found
 
-        print(f"converting {made[0].__name__} with torch.export", file=sys.stderr, flush=True)
-        return convert(lambda: build(jax.random.key(0)), shape, classes, kind)
-    return _laid_out(lambda own: _adapted(which, build, own, kind), shape, classes, kind)
+
+def _converted(
+    made: type, build: Callable[[Any], Any], shape: tuple[int, ...], classes: int, kind: Kind, channels: str | None
+) -> Converted:
+    from distopt.adapters.pytorch import convert
+
+    print(f"converting {made.__name__} with torch.export", file=sys.stderr, flush=True)
+    converted = convert(lambda: build(None), shape, classes, kind, channels=channels)
+    if unused := [name for name in LIGHTNING if hasattr(made, name)]:
+        instead = "only forward is called, dataset.kind chooses the loss, and local the optimizer"
+        return converted.noting(f"{made.__name__}: the run ignores its {' and '.join(unused)}; {instead}")
+    return converted
 
 
-def _offered(shape: tuple[int, ...], classes: int, kind: Kind) -> dict[str, Any]:
+def _offered(shape: tuple[int, ...], classes: int, kind: Kind, adapter: Adapter) -> dict[str, Any]:
     """Return what the data say, by the names of the arguments that may ask for it."""
     sizes = dict.fromkeys(CONTEXT, shape[0]) if kind == "tokens" else dict.fromkeys(INPUTS, math.prod(shape))
-    sizes["in_channels"] = shape[-1] if len(shape) == 3 else 1
-    return sizes | dict.fromkeys(OUTPUTS, classes) | {"shape": shape, "input_shape": shape, "kind": kind}
+    sizes["in_channels"] = layouts.channel_count(shape, adapter.channels)
+    outputs = OUTPUTS + VOCABULARY * (kind == "tokens" or adapter.classes_as_vocabulary)
+    return sizes | dict.fromkeys(outputs, classes) | {"shape": shape, "input_shape": shape, "kind": kind}
 
 
-def _builder(make: Any, settings: Mapping[str, Any], offered: Mapping[str, Any]) -> Callable[[Any], Any]:
-    """Return a function that calls `make` with its arguments, given a key or an nnx `Rngs`."""
+def _builder(make: Any, settings: Mapping[str, Any], offered: Mapping[str, Any]) -> tuple[Callable[[Any], Any], str]:
+    """Return a function that calls `make` given a key, an nnx `Rngs` or None, and in words what the data set of it."""
     parameters = inspect.signature(make.__init__ if inspect.isclass(make) else make).parameters
     named = {
         name: each for name, each in parameters.items() if each.kind not in (each.VAR_KEYWORD, each.VAR_POSITIONAL)
     }
     own = [name for name in named if name not in ("self", "parent", "name", *RANDOM)]
-    takes_all = any(each.kind is each.VAR_KEYWORD for each in parameters.values())
-    if strange := [f"model.{key}" for key in settings if key not in own and not takes_all]:
+    if strange := [f"model.{key}" for key in settings if key not in own and not _takes_all(parameters)]:
         raise ValueError(f"it takes no {listed(strange)}; its arguments are {listed(own) or 'none'}")
-    given = {name: offered[name] for name in own if name in offered}
+    given = {name: offered[name] for name in own if name in offered and name not in settings}
+    inferred = ", ".join(_replacing(named[name], value) for name, value in given.items())
     given |= {key: tuple(value) if isinstance(value, list) else value for key, value in settings.items()}
     if missing := [name for name in own if name not in given and named[name].default is named[name].empty]:
         raise ValueError(f"it needs {listed(missing)}; add {' '.join(f'model.{name}=VALUE' for name in missing)}")
 
     def build(random: Any) -> Any:
+        if not named.keys() & RANDOM:  # making a key would start JAX's backends
+            return make(**given)
         from flax import nnx
 
+        random = jax.random.key(0) if random is None else random
         rngs = random if isinstance(random, nnx.Rngs) else nnx.Rngs(random)
         streams = {"rngs": lambda: rngs, "key": lambda: rngs() if random is rngs else random}
         return make(**given, **{name: streams[name]() for name in RANDOM if name in named})
 
-    return build
+    return build, inferred
+
+
+def _replacing(parameter: inspect.Parameter, value: Any) -> str:
+    same = parameter.default is parameter.empty or repr(parameter.default) == repr(value)
+    return f"{parameter.name}={value!r}" + f" instead of {parameter.default!r}" * (not same)
 
 
 def _adapted(which: str, build: Callable[[Any], Any], shape: tuple[int, ...], kind: Kind) -> Task:
     if which == "linen":
         from distopt.adapters.linen import linen_task
 
-        return linen_task(build(jax.random.key(0)), shape, kind)
+        return linen_task(build(None), shape, kind)
     if which == "nnx":
         from flax import nnx
 
@@ -135,31 +172,32 @@ def _adapted(which: str, build: Callable[[Any], Any], shape: tuple[int, ...], ki
     return equinox_task(build, shape, kind)
 
 
-def _laid_out(adapt: Callable[[tuple[int, ...]], Task], shape: tuple[int, ...], classes: int, kind: Kind) -> Task:
+def _laid_out(
+    adapt: Callable[[tuple[int, ...]], Task], shape: tuple[int, ...], classes: int, kind: Kind, channels: str | None
+) -> Task:
     """Return the task that gives samples the first layout with which the module has one output per class."""
     if kind == "tokens":
         return adapt(shape)
-    x, problems = jax.ShapeDtypeStruct((PROBED, *shape), jnp.float32), dict[tuple[int, ...], str]()
-    for words, layout in LAYOUTS.items():
-        own = jax.eval_shape(layout, x).shape[1:]
-        if own in problems:
-            continue
-        try:
-            task = _with_layout(adapt(own), layout)
-            _check(task, x, classes)
-        except Exception as error:  # code of others may fail in any way
-            problems[own] = f"{words}, {own}: {reason(error)}"
-        else:
-            return task
-    tried = "; ".join(dict.fromkeys(list(problems.values())[:3]))
-    raise ValueError(f"it does not map samples to {classes} outputs each ({tried}); change its first or last layer")
+    x = jax.ShapeDtypeStruct((PROBED, *shape), jnp.float32)
+
+    def attempt(layout: str) -> tuple[Task, int | None]:
+        task = with_layout(adapt(jax.eval_shape(lambda x: layouts.LAYOUTS[layout](x, jnp), x).shape[1:]), layout)
+        return task, _check(task, x, classes)
+
+    try:
+        task, _, warnings = layouts.chosen(attempt, layouts.candidates(shape, channels, pytorch=False), shape, channels)
+    except ValueError as error:
+        raise layouts.unsuited(shape, classes, kind, error) from None
+    return task.noting(*warnings)
 
 
-def _with_layout(task: Task, layout: Layout) -> Task:
+def with_layout(task: Task, layout: str) -> Task:
+    """Return a task whose model gets its samples in one of `layouts.LAYOUTS`."""
+    task = task.noting(input=layout)
     forward, refresh = task.forward, task.refresh
 
     def laid(batch: Batch) -> Batch:
-        return layout(batch[0]), *batch[1:]
+        return layouts.LAYOUTS[layout](batch[0], jnp), *batch[1:]
 
     def rows(params: Any, state: Any, batch: Batch, key: Any) -> tuple[Any, Any]:
         outputs, state = forward(params, state, laid(batch), key)
@@ -168,17 +206,20 @@ def _with_layout(task: Task, layout: Layout) -> Task:
     return task._replace(forward=rows, refresh=refresh and (lambda params, state, it: refresh(params, state, laid(it))))
 
 
-def _check(task: Task, x: jax.ShapeDtypeStruct, classes: int) -> None:
-    """Raise ValueError unless a task maps each sample by itself to its outputs."""
+def _check(task: Task, x: jax.ShapeDtypeStruct, classes: int) -> int | None:
+    """Return the input channels of the first 2-D convolution; raise ValueError unless each sample has its outputs."""
     trace = jax.make_jaxpr(lambda params, state, batch: task.forward(params, state, batch, None)[0], return_shape=True)
     traced, outputs = trace(*task.initial, (x,))
     if (found := getattr(outputs, "shape", type(outputs).__name__)) != (PROBED, classes):
         raise ValueError(f"outputs {found} for {PROBED} samples")
+    convolved = []
     for equation in _equations(traced.jaxpr):  # Flax takes a batch without channels for one image
         if equation.primitive.name == "conv_general_dilated":
-            batch = equation.params["dimension_numbers"].lhs_spec[0]
+            batch, channels, *spatial = equation.params["dimension_numbers"].lhs_spec
             if equation.invars[0].aval.shape[batch] % PROBED:
                 raise ValueError("a convolution runs across samples")
+            convolved += [equation.invars[0].aval.shape[channels]] * (len(spatial) == 2)
+    return next(iter(convolved), None)
 
 
 def _equations(jaxpr: Any) -> Iterator[Any]:

@@ -60,6 +60,7 @@ class Task(NamedTuple):
     - `minimum` is the point where the function is smallest, None if it is unknown. With a minimum, the parameters are
       the coordinates `{"x": array of shape (d,)}` of a point, and runs record the paths of center and workers.
     - `converted` is the PyTorch module that the task runs, with its initial and frozen weights.
+    - `notes` are what was inferred about a user's model, as pairs of a topic and words; `warnings` what is doubtful.
     """
 
     init: Callable[[jax.Array], tuple[Params, ModelState]]
@@ -78,6 +79,12 @@ class Task(NamedTuple):
     arrays: tuple[tuple[str, tuple[int, ...]], ...] = ()
     optimum: Callable[[Any], Any] | None = None
     converted: Converted | None = None
+    notes: tuple[tuple[str, str], ...] = ()
+    warnings: tuple[str, ...] = ()
+
+    def noting(self, *warnings: str, **notes: str) -> "Task":
+        """Return the task with more warnings and notes."""
+        return self._replace(notes=(*(dict(self.notes) | notes).items(),), warnings=(*self.warnings, *warnings))
 
     @property
     def frozen(self) -> Mapping[str, Any]:

@@ -29,6 +29,7 @@ class Converted:
             `fresh`: arrays that a pretrained model lacks, such as a new head; they start at random.
             `largest`: numbers of the largest activation of one sample.
             `shape`, `classes`, `kind`: of the data.
+            `notes`, `warnings`: those of its task, if it has any.
         frozen: frozen parameters, other buffers and constants.
         initial: from a seed to the initial parameters and state. It stays in the process that converted.
     """
@@ -55,6 +56,12 @@ class Converted:
     def digest(self) -> str:
         """A hash of the frozen arrays."""
         return digest.of_arrays(np.ravel(self.frozen[name]).view(np.uint8) for name in sorted(self.frozen))[:32]
+
+    def noting(self, *warnings: str, **notes: str) -> "Converted":
+        """Return the same with more warnings and notes for its task."""
+        told = self.description
+        more = {"notes": told.get("notes", {}) | notes, "warnings": [*told.get("warnings", ()), *warnings]}
+        return replace(self, description={**told, **more})
 
     def rounded(self) -> "Converted":
         """Return the same with frozen parameters in bfloat16."""

@@ -5,11 +5,12 @@ import os
 from pathlib import Path
 
 import numpy as np
+from safetensors import safe_open
 from safetensors.numpy import save
 
 from distopt.errors import ResultsError
 from distopt.files.atomic import write_atomically
-from distopt.trained import pretrained
+from distopt.trained import pretrained, usage
 from distopt.trained.saved import Saved
 from distopt.training.statistics import STATE
 from distopt.training.weights import of_state
@@ -37,6 +38,16 @@ def export(saved: Saved, path: str | Path | None, *, average: bool, member: int 
     return _written(saved, arrays, path)
 
 
+def usage_of(path: Path) -> str | None:
+    """Return the lines of Python with which an export predicts from raw samples, if it has them."""
+    if path.is_dir():
+        metadata: dict[str, str] = json.loads((path / pretrained.METADATA).read_bytes())
+    else:
+        with safe_open(path, "numpy") as file:
+            metadata = file.metadata()
+    return metadata.get(usage.USAGE)
+
+
 def _written(saved: Saved, arrays: dict[str, np.ndarray], path: str | Path | None) -> Path:
     run = saved.run
     target = Path(run.folder if path is None else path).expanduser()
@@ -44,9 +55,7 @@ def _written(saved: Saved, arrays: dict[str, np.ndarray], path: str | Path | Non
         target /= FILE
     if target.suffix != Path(FILE).suffix:  # nor can it then replace a run's own files
         raise ResultsError(f"{target}: is no folder, and a file needs the suffix .safetensors")
-    metadata = {"distopt.model": json.dumps(run.config["model"]), "distopt.run": run.folder.name}
-    if saved.encoding.storable:
-        metadata["distopt.preprocessing"] = json.dumps({name: _plain(a) for name, a in saved.encoding.arrays.items()})
+    metadata = usage.metadata(saved)
     target.parent.mkdir(parents=True, exist_ok=True)
     write_atomically(target, save({name: np.asarray(a, order="C") for name, a in arrays.items()}, metadata))
     return target
@@ -73,8 +82,3 @@ def _member(saved: Saved, member: int) -> dict[str, np.ndarray]:
         raise ResultsError(f"member={member}: {saved.run.folder} has the members 0 to {saved.members - 1}")
     params, state = saved.values
     return {name: np.asarray(array[member]) for name, array in (named(params) | of_state(state)).items()}
-
-
-def _plain(array: np.ndarray) -> object:
-    """Return an array for JSON, which has null for what is infinite."""
-    return (np.where(np.isfinite(array), array, np.array(None)) if array.dtype.kind == "f" else array).tolist()

@@ -1,5 +1,6 @@
 """A fine-tuned Hugging Face model as a folder for `from_pretrained`."""
 
+import json
 import tempfile
 from collections.abc import Mapping
 from pathlib import Path
@@ -11,9 +12,11 @@ from distopt.errors import ResultsError
 from distopt.files import hub
 from distopt.models.hf import jobs
 from distopt.models.hf.layout import WEIGHTS
+from distopt.trained import usage
 from distopt.trained.saved import Saved
 
 FOLDER = "huggingface"  # in the run's folder
+METADATA = "distopt.json"  # in an export
 
 
 def export(saved: Saved, arrays: Mapping[str, np.ndarray], path: str | Path | None) -> Path:
@@ -30,6 +33,7 @@ def export(saved: Saved, arrays: Mapping[str, np.ndarray], path: str | Path | No
         save_file(dict(arrays), Path(name, WEIGHTS))
         arguments = {"classes": saved.run.info["classes"], "kind": saved.kind, "labels": labels}
         jobs.run("export", settings, Path(name), arguments)
+        Path(name, METADATA).write_text(json.dumps(usage.metadata(saved), indent=2), encoding="utf-8")
         for file in Path(name).iterdir():
             file.replace(target / file.name)
     return target

@@ -15,16 +15,16 @@ def tokens(
 ) -> tuple[np.ndarray, np.ndarray]:
     """Return blocks with the last `context` tokens of each sequence, padded at the end, and where each one ends."""
     single = isinstance(samples, str | bytes) or (len(samples) > 0 and isinstance(samples[0], int | np.integer))
-    rows = [_sequence(each, vocabulary, tokenizer)[-context:] for each in ([samples] if single else samples)]
+    rows = [_sequence(each, context, vocabulary, tokenizer)[-context:] for each in ([samples] if single else samples)]
     blocks = np.zeros((len(rows), context + 1), np.int32)
     for block, row in zip(blocks, rows, strict=True):
         block[: len(row)] = row
     return blocks, np.array([len(row) - 1 for row in rows], np.int64)
 
 
-def _sequence(given: Any, vocabulary: int, tokenizer: Tokenizer | None) -> np.ndarray:
+def _sequence(given: Any, context: int, vocabulary: int, tokenizer: Tokenizer | None) -> np.ndarray:
     if tokenizer and isinstance(given, str):
-        (given,) = tokenizer.encode([given])
+        given = tokenizer.prompt(given, context)
     if isinstance(given, str | bytes):
         if vocabulary != BYTES:
             raise DataError(f"{WHAT}: are text, and the model learnt from tokens; give those of its tokenizer")

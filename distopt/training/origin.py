@@ -11,6 +11,7 @@ import numpy as np
 from distopt import models
 from distopt.files import digest
 from distopt.files.untrusted import BROKEN, read_mapping
+from distopt.models.adapter import Adapter
 from distopt.tasks import Task
 from distopt.tasks.converted import Converted, aligned
 from distopt.training import weights
@@ -25,20 +26,22 @@ def task_of(config: Mapping[str, Any], sizes: tuple[Any, ...], converted: Conver
     """Return the model of a configuration; `init_from` may replace its frozen weights.
 
     Args:
-        config: with `model` and `init_from`.
+        config: with `model`, `dataset`, `adapter` and `init_from`.
         sizes: of the data, as `models.build` takes them.
         converted: the model as another process has converted it.
 
     Raises:
         ConfigError: it cannot be built.
     """
+    adapter = Adapter.of(config)
     if converted is None:
-        task: Task = once(models.build, config["model"], *sizes)
+        given = (*sizes, adapter) if sizes[0] else sizes
+        task: Task = once(models.build, config["model"], *given)
         if not (task.converted and task.converted.frozen and (source := config.get("init_from"))):
             return task
         with weights.reading(source):
             converted = _refrozen(task.converted, file := weights.file_of(source), digest.of_file(file))
-    found: Task = once(models.of_converted, converted, config["model"])
+    found: Task = once(models.of_converted, converted, config["model"], adapter)
     return found
 
 

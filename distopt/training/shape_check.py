@@ -8,16 +8,15 @@ import jax.numpy as jnp
 from distopt import models
 from distopt.errors import ConfigError
 from distopt.files.untrusted import reason
+from distopt.models.outputs import LOSSES
 from distopt.optimizers import factory
 from distopt.records import RECORDED
 from distopt.rules import Params
-from distopt.tasks import ModelState, Outputs, Sums, classes, labels, numbers, tokens
+from distopt.tasks import ModelState, Outputs, Sums
 from distopt.training.experiment import Experiment
 from distopt.training.teacher import batch_shapes
 from distopt.training.trial import Exchange, exchange
 from distopt.trees import name_of
-
-STANDARD = (classes.measure, numbers.measure, labels.measure, tokens.measure)  # of outputs with an entry for each class
 
 
 def check(experiment: Experiment) -> None:
@@ -54,7 +53,7 @@ def _model(experiment: Experiment) -> None:
     if problem := difference(state, after):
         raise ConfigError(f"model={name}: it changes the model state: {problem}")
     expected = (size, *context, data.classes)
-    if task.measure in STANDARD and getattr(outputs, "shape", None) != expected:
+    if task.measure in LOSSES and getattr(outputs, "shape", None) != expected:
         raise ConfigError(f"model={name}: its outputs for a batch are {_told(outputs)}, the data need {expected}")
     if problem := difference(task.no_sums(), sums):
         raise ConfigError(f"model={name}: what it measures is not as its metrics say: {problem}")

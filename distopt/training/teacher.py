@@ -10,9 +10,9 @@ import jax.numpy as jnp
 import numpy as np
 
 from distopt import models
-from distopt.datasets import Dataset
+from distopt.datasets import Dataset, encoding
 from distopt.datasets.dataset import Samples
-from distopt.errors import ConfigError, ResultsError
+from distopt.errors import ConfigError, ResultsError, listed
 from distopt.files import digest
 from distopt.files.npz import read_arrays
 from distopt.files.untrusted import BROKEN, reason
@@ -62,6 +62,7 @@ def bring(data: Dataset | None, folder: str, settings: Mapping[str, Any], truste
         trust.require(teacher.folder, {"model": teacher.config["model"]}, "trust_code=true")
     _check_samples(teacher, info, data)
     _check_terms(teacher, info, data, settings)
+    _check_order(teacher, data)
     if not origin.same_frozen(info.get("contents"), task := _task(teacher, data)):
         raise ConfigError(f"teacher={folder}: its frozen weights have changed since; restore their source")
     return data._replace(teacher=teacher._replace(arrays=_members(teacher, data), converted=task.converted))
@@ -157,6 +158,20 @@ def _check_terms(teacher: Teacher, info: Mapping[str, Any], data: Dataset, setti
             raise ConfigError(
                 f"teacher={teacher.folder}: learnt with dataset.{key}={its}, and here it is {mine}; make them equal"
             )
+
+
+def _check_order(teacher: Teacher, data: Dataset) -> None:
+    """Refuse a teacher with the same classes in another order, as that of a pretrained head."""
+    try:
+        its = [*map(str, read_arrays(teacher.folder / encoding.FILE)["classes"])]
+    except BROKEN:
+        return
+    mine = its if data.encoding.classes is None else [*map(str, data.encoding.classes)]
+    if its != mine and sorted(its) == sorted(mine):
+        raise ConfigError(
+            f"teacher={teacher.folder}: its outputs are {listed(its)}, and the student's {listed(mine)}; train both "
+            "with adapter.id2label=false"
+        )
 
 
 def _value(settings: Mapping[str, Any], key: str) -> Any:

@@ -75,7 +75,7 @@ def test_many_are_asked_for_at_once(kept: list[Any]) -> None:
 
     kept += zip(X, CLASSES, strict=True)
     made(arguments={"kind": "Many"})
-    assert somebodys_data.Many.asked == -(-3000 // objects.TOGETHER)
+    assert somebodys_data.Many.asked == -(-3000 // objects.TOGETHER) + 1, "some are read twice"
 
 
 def test_numbers_and_words_to_predict(kept: list[Any]) -> None:
@@ -170,3 +170,15 @@ def test_factories_that_are_not_there() -> None:
     for name in ("nobodys_data:rows", "json:rows"):
         with pytest.raises(ConfigError, match=rf"dataset.factory={name}: .*; install its package or put its folder on"):
             made(factory=name)
+
+
+def test_random_augmentation_is_told_to_be_frozen(kept: list[Any]) -> None:
+    class Flipped:
+        def __array__(self, dtype: Any = None, copy: Any = None) -> np.ndarray:
+            return X[0, :, :: rng.choice([1, -1])]
+
+    rng = np.random.default_rng(0)
+    kept += zip(X[:99], CLASSES, strict=False)
+    assert not made().warnings
+    kept[:] = [(Flipped(), y) for _, y in kept]
+    assert "augmentation is frozen" in made().warnings[0]

@@ -169,7 +169,7 @@ def test_files_and_packaged_models_are_swept_together():
         ("model=others.py", "it defines LinenConv, Nnx, EquinoxConv; write model=others.py:NAME"),
         ("model=model.py model.widht=3", "takes no model.widht; its arguments are num_classes, width"),
         ("model=others.py:Nnx", "it needs hidden; add model.hidden=VALUE"),
-        ("model=others.py:narrow", r"does not map samples to 10 outputs each .*flattened, \(64,\): outputs \(3, 3\)"),
+        ("model=others.py:narrow", r"does not map samples to 10 outputs each .*given x.reshape.*: outputs \(3, 3\)"),
         ("model=others.py:number", "it is int; name a"),
     ],
 )

@@ -25,6 +25,7 @@ def convert(
     tokens: int = 0,
     call: Call | None = None,
     progress: Callable[[str], None] = lambda words: None,
+    channels: str | None = "auto",
 ) -> Converted:
     """Return the conversion of what `make` returns; a run's seed is PyTorch's when its initial weights are made.
 
@@ -39,13 +40,14 @@ def convert(
         tokens: the size of the vocabulary, if a classifier's samples are tokens.
         call: how it is called; None: with the samples alone, in the first layout that it can take.
         progress: is told each step.
+        channels: the setting `adapter.channels`.
 
     Raises:
         ValueError: with the cause and remedy, if it does not suit the data, cannot be converted, or fails the check.
     """
     x = example(shape, 1 if kind == "tokens" else CHECKED, classes if kind == "tokens" else tokens)
     with _seeded(0):
-        wrapped = laid_out(make, x, classes, kind, call)
+        wrapped, layout, warnings = laid_out(make, x, classes, kind, call, channels)
     weights = {name: to_numpy(tensor) for name, tensor in held(wrapped.module).items()}
     modes = ("eval", "train")
     expected = {mode: check.reference(wrapped, x, training=mode == "train") for mode in modes}
@@ -73,7 +75,8 @@ def convert(
             tensors = held(Wrapped(make(), called).materialized(x).module)
         return {name: to_numpy(tensors[name]) for name in first}
 
-    return Converted(description, frozen, initial)
+    converted = Converted(description, frozen, initial)
+    return converted if call else converted.noting(*warnings, input=layout)
 
 
 def _described(wrapped: Wrapped, weights: Arrays, trained: list[str], state: list[str]) -> dict[str, Any]:

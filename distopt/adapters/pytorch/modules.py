@@ -1,24 +1,19 @@
 """A PyTorch module as a function from a batch of distopt's samples to its outputs, and the tensors that it holds."""
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import ExitStack, contextmanager
 from functools import partial
 from typing import Any
 
 import numpy as np
 import torch
 
-from distopt.files.untrusted import reason
+from distopt.adapters import layouts
 from distopt.records import PADDING, Kind
 from distopt.tasks.converted import aligned
 
 Call = Callable[[Any, torch.Tensor], Any]
 """Calls a module with a batch."""
-LAYOUTS: tuple[Callable[[torch.Tensor], torch.Tensor], ...] = (
-    lambda x: x.movedim(-1, 1) if x.ndim == 4 else x,  # images have their channels first
-    lambda x: x.flatten(1),
-    lambda x: x[:, None],
-    lambda x: x,
-)
 NARROW = {torch.int64: torch.int32, **dict.fromkeys((torch.float64, torch.float16, torch.bfloat16), torch.float32)}
 
 
@@ -45,33 +40,47 @@ class Wrapped(torch.nn.Module):
         return self
 
 
-def laid_out(make: Callable[[], Any], x: torch.Tensor, classes: int, kind: Kind, call: Call | None) -> Wrapped:
-    """Return a module with the first layout in which it has one output per class; raises ValueError without any."""
-    wanted, problems = (*(x.shape if kind == "tokens" else x.shape[:1]), classes), dict[tuple[int, ...], str]()
-    layouts = LAYOUTS if x.is_floating_point() else LAYOUTS[-1:]
+def laid_out(
+    make: Callable[[], Any], x: torch.Tensor, classes: int, kind: Kind, call: Call | None, channels: str | None
+) -> tuple[Wrapped, str, list[str]]:
+    """Return a module in a layout with one output per class, as `layouts.chosen`; raises ValueError without any."""
+    wanted, shape = (*(x.shape if kind == "tokens" else x.shape[:1]), classes), tuple(x.shape[1:])
     seed = torch.get_rng_state()
-    for layout in layouts:
-        if (own := tuple(layout(x).shape[1:])) in problems:
-            continue
-        torch.set_rng_state(seed)
-        module = make()  # anew, as a failed call may have fixed the sizes of lazy layers
-        wrapped = Wrapped(module, call or partial(_in_layout, layout))
-        try:
-            with torch.no_grad():
-                found = tuple(wrapped.materialized(x).eval()(x).shape)
-        except Exception as error:  # code of others may fail in any way
-            problems[own] = f"{own}: {reason(error)}"
-            continue
-        if found == wanted:
-            return wrapped
-        problems[own] = f"{own}: outputs {found} instead of {wanted}"
-    tried = "; ".join(f"samples of shape {each}" for each in list(problems.values())[:3])
-    remedy = "check its vocabulary and dataset.context" if kind == "tokens" else "change its first or last layer"
-    raise ValueError(f"it does not map samples to {classes} outputs each ({tried}); {remedy}")
+    unused = [make()]  # an error of the constructor is none of a layout
+
+    def attempt(layout: str) -> tuple[Wrapped, int | None]:
+        if not unused:  # anew, as a failed call may have fixed the sizes of lazy layers
+            torch.set_rng_state(seed)
+            unused.append(make())
+        wrapped = Wrapped(unused.pop(), call or partial(_in_layout, layout, channels is not None))
+        with torch.no_grad(), _convolved(wrapped) as seen:
+            found = tuple(wrapped.materialized(x.clone()).eval()(x.clone()).shape)
+        if found != wanted:
+            raise ValueError(f"outputs {found} instead of {wanted}")
+        return wrapped, next(iter(seen), None)
+
+    names = layouts.candidates(shape, channels, pytorch=True) if x.is_floating_point() else [layouts.SAME]
+    try:
+        return layouts.chosen(attempt, names, shape, channels)
+    except ValueError as error:
+        raise layouts.unsuited(shape, classes, kind, error) from None
 
 
-def _in_layout(layout: Callable[[torch.Tensor], torch.Tensor], module: Any, x: torch.Tensor) -> Any:
-    return module(layout(x))
+def _in_layout(layout: str, contiguous: bool, module: Any, x: torch.Tensor) -> Any:
+    """Call a module. `view` needs a contiguous batch, as a DataLoader gives."""
+    x = layouts.LAYOUTS[layout](x, torch)
+    return module(x.contiguous() if contiguous else x)
+
+
+@contextmanager
+def _convolved(module: torch.nn.Module) -> Iterator[list[int]]:
+    """Collect the input channels of 2-D convolutions, in the order of their calls."""
+    seen: list[int] = []
+    with ExitStack() as hooks:
+        for layer in module.modules():
+            if isinstance(layer, torch.nn.Conv2d):
+                hooks.enter_context(layer.register_forward_hook(lambda it, *_: seen.append(it.in_channels)))
+        yield seen
 
 
 def example(shape: tuple[int, ...], size: int, vocabulary: int) -> torch.Tensor:

@@ -13,6 +13,7 @@ from distopt.choices import packaged
 from distopt.errors import ConfigError
 from distopt.files import hub, memory
 from distopt.files.untrusted import BROKEN, in_words, reason
+from distopt.models.adapter import DEFAULT, Adapter
 from distopt.models.hf import jobs
 from distopt.models.hf.layout import RESULT
 from distopt.records import Kind
@@ -47,12 +48,12 @@ def check_settings(settings: Mapping[str, Any]) -> list[str]:
     return problems
 
 
-def described(settings: Mapping[str, Any]) -> dict[str, Any]:
-    """Return a model's `tokenizer` as JSON, its `vocabulary`, `context`, `end` token and `parameters`."""
+def described(settings: Mapping[str, Any], adapter: Adapter = DEFAULT) -> dict[str, Any]:
+    """Return a model's `tokenizer` as JSON, its `vocabulary`, `context`, `end`, `start`, `labels` and `parameters`."""
     pinned = hub.pinned(settings)
     source = {key: pinned[key] for key in hub.SOURCE}
     found: dict[str, Any] = _result(jobs.cached("describe", source))
-    return found
+    return found | {"start": (*found["start"],) * adapter.bos, "labels": (*found["labels"],) * adapter.id2label}
 
 
 def converted(settings: Mapping[str, Any], shape: tuple[int, ...], classes: int, kind: Kind) -> Converted:

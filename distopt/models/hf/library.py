@@ -58,7 +58,21 @@ def describe(settings: Settings, folder: Path) -> None:
     found = {"tokenizer": backend.to_str(), "vocabulary": text.vocab_size, "context": min(filter(None, limits))}
     ends = tokenizer.eos_token_id, tokenizer.sep_token_id, tokenizer.pad_token_id, 0
     found |= {"end": next(each for each in ends if each is not None), "parameters": parameters}
+    found |= {"start": _start(tokenizer), "labels": _labels(config)}
     (folder / RESULT).write_text(json.dumps(found), encoding="utf-8")
+
+
+def _start(tokenizer: Any) -> list[int]:
+    """Return the special tokens that a tokenizer puts before a text."""
+    found = tokenizer("a", return_special_tokens_mask=True)
+    return [*found.input_ids[: [*found.special_tokens_mask, 0].index(0)]]
+
+
+def _labels(config: Any) -> list[str]:
+    """Return the names of the outputs of a pretrained text classifier; none for another model."""
+    if not any(name.endswith("ForSequenceClassification") for name in config.architectures or ()):
+        return []
+    return [str(config.id2label.get(i, f"LABEL_{i}")) for i in range(max(config.id2label, default=-1) + 1)]
 
 
 def convert(settings: Settings, folder: Path, shape: list[int], classes: int, kind: Kind) -> None:

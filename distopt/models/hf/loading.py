@@ -1,6 +1,7 @@
 """Loads a pinned Hugging Face model without remote code or pickles. All functions raise ValueError or ConfigError."""
 
 from collections.abc import Callable, Mapping
+from contextlib import suppress
 from fnmatch import fnmatchcase
 from pathlib import Path
 from typing import Any, NamedTuple
@@ -16,6 +17,7 @@ from distopt.records import PADDING, Kind
 
 Settings = Mapping[str, Any]
 SINGLE, INDEX = "model.safetensors", "model.safetensors.index.json"
+GENERATION = "generation_config.json"  # stop tokens and sampling defaults, which an export keeps
 NAMED = 3  # arrays that a message names
 
 
@@ -108,10 +110,12 @@ def _pretrained(settings: Settings, classes: int, kind: Kind) -> tuple[Any, set[
 
 def _weights(settings: Settings) -> Path:
     """Return the folder with the weights, after downloading them."""
-    if single := hub.file(settings, SINGLE):
-        return single.parent
-    if (index := hub.file(settings, INDEX)) is None:
+    with suppress(ConfigError):  # training does not need it, and offline it may not be cached
+        hub.file(settings, GENERATION)
+    if (index := hub.file(settings, SINGLE, INDEX)) is None:
         raise ValueError("has no safetensors weights, and pickles can run code; convert them, or choose another model")
+    if index.name == SINGLE:
+        return index.parent
     for shard in sorted({*read_mapping(index)["weight_map"].values()}):
         if not shard.endswith(".safetensors") or hub.file(settings, shard) is None:
             raise ValueError(f"{INDEX} names {shard}, which is missing or no safetensors file; save it again")

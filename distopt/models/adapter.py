@@ -1,0 +1,26 @@
+"""The configuration group `adapter`: how a model of somebody else gets its data, and what it returns."""
+
+from collections.abc import Mapping
+from typing import Any, NamedTuple
+
+OWN_ARRAYS = ("npz", "object")  # the images of other data sets are channels-last
+
+
+class Adapter(NamedTuple):
+    """The settings of the group, which `conf/config.yaml` describes."""
+
+    channels: str | None = "auto"
+    outputs: str = "auto"
+    classes_as_vocabulary: bool = False
+    bos: bool = True
+    id2label: bool = True
+
+    @classmethod
+    def of(cls, config: Mapping[str, Any]) -> "Adapter":
+        """Return those of a configuration, with what is known of its data set."""
+        found = cls(**config.get("adapter", {}))
+        known = found.channels == "auto" and config["dataset"]["name"] not in OWN_ARRAYS
+        return found._replace(channels="last") if known else found
+
+
+DEFAULT = Adapter()

@@ -32,8 +32,11 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 def main(args: argparse.Namespace) -> int:
     """Print the advice."""
+    from distopt.config import compose, validate
     from distopt.config.overrides import canonical
     from distopt.errors import ConfigError
+    from distopt.launchers import step_time
+    from distopt.launchers.workload import experiment_from_config
     from distopt.report.table import render
     from distopt.study import advice
 
@@ -50,6 +53,9 @@ def main(args: argparse.Namespace) -> int:
     frame = advice.measured(frame, near) if near else frame
     for name, why in unfit.items():
         say(f"left out: {name}: {why}", file=sys.stderr)
+    first = validate(compose([*words, f"optimizer={frame['optimizer'][0]}"], args.config_dir))
+    for warning in step_time.warnings(experiment_from_config(first), words):
+        say(f"warning: {warning}", file=sys.stderr)
     if args.format in ("csv", "json"):
         say(render(frame.assign(**near.extrapolation) if near else frame, args.format), end="")
         return 0
@@ -60,7 +66,9 @@ def main(args: argparse.Namespace) -> int:
         lines += [
             f"time and settings: measured on the study's nearest workload, {near.name}: {ranks.workloads[near.name]}",
             f"extrapolation: your conditions over its own are {factors}; it has {model}",
-            "the settings are a starting point: confirm them on your problem with `distopt tune`",
+            "the settings were tuned for your model, data, batch size and worker count"
+            if near.same_problem
+            else "no learning rate is given, since the study did not train your problem; find one with `distopt tune`",
         ]
     else:
         lines += [

@@ -31,7 +31,7 @@ def main(args: argparse.Namespace) -> int:
     from distopt import datasets
     from distopt.cluster import predict
     from distopt.config import compose, recorded, validate
-    from distopt.launchers import footprint
+    from distopt.launchers import footprint, step_time
     from distopt.launchers.workload import cluster as cluster_of
     from distopt.launchers.workload import experiment_from_config, workload
     from distopt.training import devices, statistics, suitability
@@ -51,6 +51,8 @@ def main(args: argparse.Namespace) -> int:
         say("training decides when windows end: predicted with full ones, of optimizer.window steps", file=sys.stderr)
     if (which := statistics.chosen(config)) != "recompute":
         say(f"model.statistics={which}: predicted without the statistics that commits carry", file=sys.stderr)
+    for warning in step_time.warnings(experiment, args.overrides):
+        say(f"warning: {warning}", file=sys.stderr)
     found = {"cluster": str(cluster), **predict(cluster, load, stop["updates"], stop["seconds"])}
     if load.regions is None:  # these have no real workers and servers
         known = args.memory and args.parameters is None

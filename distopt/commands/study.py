@@ -52,6 +52,8 @@ def main(args: argparse.Namespace) -> int:
     latest = {}
     try:
         for result in carry_out(study, Terminal(), any_code=args.any_code):
+            if result.workload.name in study.asked.unreported:
+                continue
             latest[result.workload.name] = result
             results = [*latest.values()]
             written = page.write(study, results)

@@ -20,13 +20,20 @@ ACTOR, DRIVER, RAY, SIMULATOR = 225_000_000, 250_000_000, 180_000_000, 400_000_0
 STORED = 2  # copies of the parameters in Ray's object store: the initial or final center, and a snapshot
 
 
+def inputs(data: Size, rows: int) -> jax.ShapeDtypeStruct | None:
+    """Return the shape of the inputs of a batch; None where only the samples would tell."""
+    if data.sparse or data.kind == "ratings":
+        return None
+    if data.kind == "tokens":
+        return jax.ShapeDtypeStruct((rows, data.shape[0] + 1), jnp.int32)
+    return jax.ShapeDtypeStruct((rows, *data.shape), jnp.float32)
+
+
 def activation_bytes(experiment: Experiment, data: Size | None) -> int:
     """Return what the gradient of one batch takes besides its result, by XLA's analysis; 0 if the batch is unknown."""
     task, rows = experiment.model, experiment.config["micro_batch_size"] or experiment.batch_size
-    if data is None or data.sparse or data.kind == "ratings":
+    if data is None or (x := inputs(data, rows)) is None:
         return 0
-    tokens = data.kind == "tokens"
-    x = jax.ShapeDtypeStruct(*((rows, data.shape[0] + 1), jnp.int32) if tokens else ((rows, *data.shape), jnp.float32))
 
     def loss(params: Any, frozen: Any, state: Any, x: Any, key: jax.Array) -> jax.Array:
         outputs, _ = task.holding(frozen).forward(params, state, (x,), key)

@@ -7,10 +7,11 @@ from typing import Any, NamedTuple
 
 import numpy as np
 import pandas as pd
+from omegaconf import OmegaConf
 
 from distopt.cluster import predict
 from distopt.config import compose, validate
-from distopt.errors import ConfigError, ResultsError
+from distopt.errors import ConfigError, DistoptError, ResultsError
 from distopt.files import formats
 from distopt.files.spreadsheet import read_csv
 from distopt.files.untrusted import BROKEN, reason
@@ -28,6 +29,8 @@ SLOW = 0.5  # of the samples per second of the quickest one
 WAITING = 0.5  # share of the workers' time that is worth a word
 BUSY = 0.9  # share of the server's time, or of its port's, likewise
 OTHER_MODEL = 4.0  # a workload of another model is as far away as one whose conditions differ by this factor
+PROBLEM = ("model", "dataset", "batch_size", "workers")  # a learning rate is tuned for these
+PORTABLE = ("optimizer", "optimizer.window", "topology", "compression")  # they follow the cluster more than the model
 PACKAGED = Path(__file__).with_name("measured")  # the tables of the study `full`
 
 COLUMNS = ["optimizer", "update_s", "samples_per_s", "staleness_mean", "bytes_per_s", "worker_wait", "server_busy"]
@@ -68,13 +71,14 @@ class Nearest(NamedTuple):
     name: str
     factors: dict[str, float]  # the user's conditions over its own
     rows: pd.DataFrame  # `MEASURED` by optimizer, the fastest first
-    same_model: bool = False
+    same_model: bool = False  # the same family
+    same_problem: bool = False  # equal in all of `PROBLEM`, so that tuned learning rates apply
 
     @property
     def extrapolation(self) -> dict[str, Any]:
         """The columns that say where the measurements come from, and how far that is from the user's conditions."""
         ratios = {f"{name}_ratio": factor for name, factor in self.factors.items()}
-        return {"workload": self.name, "same_model": self.same_model, **ratios}
+        return {"workload": self.name, "same_model": self.same_model, "same_problem": self.same_problem, **ratios}
 
 
 def nearest(words: Sequence[str], ranks: Ranks, folder: str | None = None) -> Nearest | None:
@@ -92,10 +96,26 @@ def nearest(words: Sequence[str], ranks: Ranks, folder: str | None = None) -> Ne
     rows = solved[name].sort_values("time_to_target_s", kind="stable")
     parts = rows["optimizer"].str.partition(" ")  # the name, and overrides of its own
     setting = rows.fillna({"setting": ""}).apply(lambda row: _to_paste(row, config["local"]["name"]), axis=1)
+    if not (same_problem := _same_problem(words, ranks.workloads[str(name)], folder)):
+        setting = setting.map(_portable)
     times = rows["time_to_target_s"]
     rows = rows.assign(optimizer=parts[0], slowdown=times / times.min(), setting=setting.where(np.isfinite(times), ""))
     rows = rows.drop_duplicates("optimizer").set_index("optimizer")[MEASURED]
-    return Nearest(str(name), mine.factors(theirs[name]), rows, same[name])
+    return Nearest(str(name), mine.factors(theirs[name]), rows, same[name], same_problem)
+
+
+def _same_problem(words: Sequence[str], overrides: str, folder: str | None) -> bool:
+    """Return whether a workload of a study trains what the user does."""
+    try:
+        both: list[Any] = [OmegaConf.to_container(compose(each, folder)) for each in (words, overrides)]
+    except DistoptError:  # it names files that are not here
+        return False
+    return all(both[0][key] == both[1][key] for key in PROBLEM)
+
+
+def _portable(setting: str) -> str:
+    """Return a setting without what was tuned together with its learning rate."""
+    return shlex.join(word for word in shlex.split(setting) if word.partition("=")[0] in PORTABLE)
 
 
 def _to_paste(row: "pd.Series[Any]", local: str) -> str:

@@ -25,10 +25,12 @@ CHECKS: Mapping[str, Check] = {
     "workloads": Check("workloads by name", lambda value: NAMED.accepts(value) and bool(value)),
     "settings": or_null(TEXT._replace(words="overrides for all workloads, such as launcher=sim epochs=4")),
     "transfer": or_null(list_of(TEXT, "a list of patterns of workloads' names, such as [mnist_*, text_*]")),
+    "unreported": or_null(list_of(TEXT, "a list of workloads' names")),
     "output": PATH,
     **tuning.CHECKS,
 }
 NEEDED = ("optimizers", "workloads")
+RELATIONS = ("transfer", "unreported")
 _TAG = "tag:yaml.org,2002:"
 
 
@@ -58,6 +60,7 @@ class Asked(NamedTuple):
     workloads: dict[str, list[str]]  # the words of `distopt tune` for each, without the optimizers
     output: Path
     transfer: tuple[tuple[str, ...], ...] = ()  # disjoint groups of workloads that try each other's best settings
+    unreported: tuple[str, ...] = ()  # workloads that are tuned for transfer, and left out of tables and figures
 
 
 def read(name: str, words: Sequence[str] = ()) -> Asked:
@@ -68,7 +71,7 @@ def read(name: str, words: Sequence[str] = ()) -> Asked:
     Raises:
         ConfigError: no such file, unknown keys, missing ones, or wrong values.
     """
-    if alone := [word for word in words if word.partition("=")[0] in (*NEEDED, "settings", "transfer")]:
+    if alone := [word for word in words if word.partition("=")[0] in (*NEEDED, "settings", *RELATIONS)]:
         ways = "give optimizer=adag,agn, output=FOLDER, words of `distopt tune` such as trials=4, or settings of runs"
         raise ConfigError(f"{alone[0]}: only the file has this key; {ways}")
     path = _path(name)
@@ -89,6 +92,12 @@ def read(name: str, words: Sequence[str] = ()) -> Asked:
         optimizers = [chosen] if " " in chosen else chosen.split(",")
         if told := problem("optimizer", optimizers, CHECKS["optimizers"]):
             raise ConfigError(told)
+    unreported = tuple(given.get("unreported") or ())
+    if not {*unreported} < {*given["workloads"]}:
+        raise ConfigError(
+            f"{path.name}: unreported={shown([*unreported])} must name some, but not all, of the workloads "
+            f"{listed(given['workloads'])}"
+        )
     return Asked(
         path.stem,
         first.lstrip("# ") if first.startswith("#") else path.stem,
@@ -96,6 +105,7 @@ def read(name: str, words: Sequence[str] = ()) -> Asked:
         {name: single([*common, *split(text), *words]) for name, text in given["workloads"].items()},
         Path(own.get("output") or given.get("output") or f"study/{path.stem}").expanduser(),
         _groups(given.get("transfer") or (), [*given["workloads"]], path),
+        unreported,
     )
 
 

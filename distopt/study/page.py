@@ -125,7 +125,7 @@ def summary(results: Sequence[Result]) -> list[str]:
 
 def _lines(study: Study, results: Sequence[Result], found: Outcome, drawn: Sequence[str]) -> Iterator[str]:
     """Yield the page as Markdown: the answers first, then what they rest on."""
-    question, workloads = study.asked.question, len(study.asked.workloads)
+    question, workloads = study.asked.question, len({*study.asked.workloads} - {*study.asked.unreported})
     yield f"# {escaped(question[:1].upper() + question[1:])}\n"
     if len(results) < workloads:
         yield f"**Incomplete: {len(results)} of {workloads} workloads are done.**\n"

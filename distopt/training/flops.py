@@ -27,7 +27,9 @@ def step_flops(experiment: Experiment) -> int:
     without matrix products has 0.
     """
     name = f"flops of {_batch(experiment)}"
-    return int(shared(experiment, name, lambda: (_count(_gradient(experiment).jaxpr.jaxpr),), on=experiment.model)[0])
+    return int(
+        shared(experiment, name, lambda: (operations(_gradient(experiment).jaxpr.jaxpr),), on=experiment.model)[0]
+    )
 
 
 def forward_flops(experiment: Experiment) -> int:
@@ -37,7 +39,9 @@ def forward_flops(experiment: Experiment) -> int:
     def count() -> tuple[int]:
         try:
             like = *task.initial, batch_shapes(experiment.dataset, 1)
-            return (_count(jax.make_jaxpr(lambda p, state, batch: task.forward(p, state, batch, None))(*like).jaxpr),)
+            return (
+                operations(jax.make_jaxpr(lambda p, state, batch: task.forward(p, state, batch, None))(*like).jaxpr),
+            )
         except Exception:  # models from other packages may raise anything
             return (0,)
 
@@ -67,12 +71,12 @@ def _gradient(experiment: Experiment) -> Any:
     return jax.jit(lambda frozen, *given: value_and_grad(task.holding(frozen), micro)(*given)).trace(frozen, *like)
 
 
-def _count(jaxpr: Any) -> int:
+def operations(jaxpr: Any) -> int:
     """Return the operations of a traced function, with those of the functions that it calls."""
     total = 0
     for equation in jaxpr.eqns:
         times = equation.params.get("length", 1) if equation.primitive.name == "scan" else 1
-        total += times * sum(map(_count, jaxprs_in_params(equation.params)))
+        total += times * sum(map(operations, jaxprs_in_params(equation.params)))
         if equation.primitive.name == "dot_general":
             (contracted, _), _ = equation.params["dimension_numbers"]
             left = equation.invars[0].aval.shape

@@ -42,3 +42,10 @@ def test_an_empty_file_names_the_missing_keys(tmp_path: Path, content: str) -> N
     (tmp_path / "a.yaml").write_text(content)
     with pytest.raises(ConfigError, match="optimizers: there are none"):
         read(str(tmp_path / "a.yaml"))
+
+
+@pytest.mark.parametrize("names", ["[c]", "[a, b]"])
+def test_unreported_workloads_exist_and_leave_one_to_report(tmp_path, names):
+    (tmp_path / "a.yaml").write_text(f"{HEAD}unreported: {names}\nworkloads: {{a: workers=2, b: workers=3}}\n")
+    with pytest.raises(ConfigError, match="must name some, but not all, of the workloads a, b"):
+        read(str(tmp_path / "a.yaml"))

@@ -16,7 +16,8 @@ def test_the_packaged_tables_are_the_published_ones():
     packaged = {path.name: path.read_bytes() for path in advice.PACKAGED.iterdir()}
     assert "workloads.csv" in packaged
     assert packaged == {name: (PUBLISHED / name).read_bytes() for name in packaged}, "`make study` copies them"
-    assert {*advice.read(advice.PACKAGED).workloads} == {path.stem for path in PUBLISHED.glob("searches/*.json")}
+    searched = {path.stem for path in PUBLISHED.glob("searches/*.json")}
+    assert {*advice.read(advice.PACKAGED).workloads} == searched - {"words_wan_32"}
 
 
 @pytest.mark.parametrize(
@@ -48,3 +49,34 @@ def test_advice_as_json_says_how_far_it_extrapolates(capsys):
     assert main(["advise", *words, "--format", "json"]) == 0
     (row,) = json.loads(capsys.readouterr().out)
     assert (row["workload"], row["same_model"], row["workers_ratio"]) == ("words_stragglers", True, 0.5)
+
+
+@pytest.mark.parametrize(
+    ("words", "tuned"),
+    [
+        ("experiment=study/words workers=8", True),
+        ("experiment=study/words workers=32", False),
+        ("experiment=study/words workers=8 batch_size=3", False),
+        ("model=logistic workers=8", False),
+        ("model=mlp workers=32", False),
+    ],
+)
+def test_only_the_studys_own_problem_gets_its_learning_rates(words, tuned):
+    found = advice.nearest([*words.split(), "cluster=wan"], advice.read(advice.PACKAGED))
+    assert found.same_problem == tuned
+    assert {"learning_rate" in setting for setting in found.rows["setting"] if setting} == {tuned}
+
+
+@pytest.mark.parametrize(
+    ("words", "warned"),
+    [
+        ("predict", False),
+        ("predict --parameters 1e9", True),
+        ("predict --parameters 1e9 cluster.step.seconds=0.01", False),
+        ("predict --parameters 1e9 cluster=thesis", False),
+        ("advise optimizer=agn model=gpt dataset=pydoc model.width=512", True),
+    ],
+)
+def test_a_presets_step_time_is_doubted_for_a_large_model(capsys, words, warned):
+    assert main([*words.split(), "steps=20"]) == 0
+    assert ("cluster.step.seconds=0.01 is the preset's" in capsys.readouterr().err) == warned

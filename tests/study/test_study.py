@@ -63,9 +63,7 @@ def test_a_study_ends_with_an_answer_and_goes_on_where_it_stopped(
         ("1 (1 to 2)", "–"),
         ("2 (1 to 2)", "–"),
     )  # two pairs are never sure
-    assert rows["synchronous"]["setting"].startswith(
-        "optimizer=synchronous local=sgd optimizer.window=2 local.learning_rate="
-    )
+    assert rows["synchronous"]["setting"] == "optimizer=synchronous optimizer.window=2"
     assert rows["synchronous"]["worker_wait"] > rows["downpour"]["worker_wait"]
 
 

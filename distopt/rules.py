@@ -180,7 +180,9 @@ class Steps(NamedTuple):
         """Return the same steps for a worker in whose state `inner` finds that of the rule."""
         steps = self
         if isinstance(until := self.until, Judged):
-            steps = steps._replace(until=Judged(lambda window, g, state: until.ends(window, g, inner(state))))
+            steps = steps._replace(
+                until=Judged(lambda window, g, state: until.ends(window, g, inner(state)), until.plan)
+            )
         if correct := self.correct:
             steps = steps._replace(correct=lambda g, params, start, state: correct(g, params, start, inner(state)))
         if passes := self.passes:
@@ -378,6 +380,8 @@ class DistributedOptimizer(NamedTuple):
     weighs: bool = False  # its server rule weights commits by `Commits.share` itself
     sampled: "DistributedOptimizer | None" = None  # its rules where clients are sampled, if these are others
     visits: Visits | None = None  # set by the group `clients`, see `distopt.training.visits`
+    after_loss: str | None = None
+    """How a worker that has left still distorts training, in words for a warning; None: the others forget it."""
 
     @property
     def pulls_apart(self) -> bool:

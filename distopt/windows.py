@@ -18,14 +18,22 @@ class Judged(NamedTuple):
     """A window ends after the step at which the worker's rule decides so, at the latest after λ."""
 
     ends: Callable[[Any, Any, Any], Any]  # the window so far, the gradient of its last step, the rule's state → bool
+    plan: Planned | None = None  # the latest end of each window, in place of λ
 
 
 class WhenFree(NamedTuple):
     """A window ends after the first step at whose end no commit waits at the server, at the latest after λ."""
 
+    plan: Planned | None = None  # the latest end of each window, in place of λ
+
 
 Until = Planned | Judged | WhenFree | None
 """When a window ends; None: after λ steps."""
+
+
+def plan_of(until: Until) -> Planned | None:
+    """Return what gives the most steps of each window; None: these are λ."""
+    return until.plan if isinstance(until, Judged | WhenFree) else until
 
 
 def length(until: Until, window: int, sequence: int, speed: float, remaining: int) -> int:
@@ -38,7 +46,7 @@ def length(until: Until, window: int, sequence: int, speed: float, remaining: in
         speed: of the worker.
         remaining: local steps of its budget.
     """
-    return min(until.steps(window, sequence, speed) if isinstance(until, Planned) else window, remaining)
+    return min(plan.steps(window, sequence, speed) if (plan := plan_of(until)) else window, remaining)
 
 
 def lengths(until: Until, window: int, speed: float, budget: int) -> Iterator[int]:
@@ -53,6 +61,6 @@ def lengths(until: Until, window: int, speed: float, budget: int) -> Iterator[in
 
 def count(until: Until, window: int, speed: float, budget: int) -> int:
     """Return the number of windows in a worker's budget; see `length`."""
-    if isinstance(until, Planned):
+    if plan_of(until):
         return sum(1 for _ in lengths(until, window, speed, budget))
     return -(-budget // window)

@@ -12,7 +12,7 @@ from distopt.cluster.settings import Cluster
 from distopt.peering import Peering
 from distopt.synchrony import ASYNCHRONOUS, Synchrony
 from distopt.training.cohorts import BLOCK, Cohorts
-from distopt.windows import Planned, Until, lengths
+from distopt.windows import Until, lengths, plan_of
 
 #: draws made at a time: enough to hide the cost of a call, few enough for 100,000 workers
 CHUNK = 32
@@ -65,7 +65,7 @@ class Draws:
         self.load = load
         self.streams = Streams(load.seed)
         self.slowness = self._slowness().tolist()
-        self.speeds = self._speeds() if isinstance(load.until, Planned) else [1.0] * load.workers
+        self.speeds = self._speeds() if plan_of(load.until) else [1.0] * load.workers
 
     def _slowness(self) -> NDArray[np.floating]:
         """Draw the factor on each worker's step times, shape (n,): lognormal with mean 1, times the stragglers'."""
@@ -104,7 +104,7 @@ class Draws:
             for block, first in enumerate(range(0, cohorts.rounds, BLOCK)):
                 yield cohorts.windows[cohorts.block(block)[: cohorts.rounds - first, worker]]
             return
-        if not isinstance(until, Planned):
+        if not plan_of(until):
             for first in range(0, budget, CHUNK * window):
                 left = budget - np.arange(first, min(first + CHUNK * window, budget), window)
                 yield np.minimum(window, left)

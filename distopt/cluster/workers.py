@@ -7,7 +7,7 @@ from typing import NamedTuple
 from distopt.cluster.draws import Draws, Workload
 from distopt.cluster.settings import Cluster
 from distopt.training.trips import Trip
-from distopt.windows import WhenFree
+from distopt.windows import WhenFree, length
 
 
 class Commit(NamedTuple):
@@ -102,6 +102,8 @@ class Workers:
         self.returned = [False] * load.workers  # whether the window under way follows a failure: no reply travels then
         single = self.when_free or steps_of is not None  # then each step is drawn by itself
         draws = Draws(cluster, load._replace(window=1, until=None) if single else load)
+        self.until, self.sequence = load.until, [1] * load.workers  # the number of the window under way
+        self.speeds = Draws(cluster, load).speeds if self.when_free else draws.speeds
         self.compute = [draws.windows(k) for k in ids]
         self.factors = [draws.factors(k) for k in ids]
         self.factor = [1.0] * load.workers  # on the seconds of the window under way
@@ -139,7 +141,8 @@ class Workers:
 
     def full(self, worker: int) -> bool:
         """Return whether the window under way has all its steps, each drawn by itself."""
-        return len(self.taken[worker]) >= min(self.window, self.left[worker])
+        most = length(self.until, self.window, self.sequence[worker], self.speeds[worker], self.left[worker])
+        return len(self.taken[worker]) >= most
 
     def commit(self, worker: int, now: float) -> Event:
         """End the window at time `now`, and send the commit."""
@@ -147,6 +150,7 @@ class Workers:
         seconds = sum(self.factor[worker] * seconds for _, seconds in self.taken[worker])
         waited = self.began[worker] - self.ended[worker]
         self.left[worker] -= steps
+        self.sequence[worker] += 1
         self.returned[worker] = False
         self.ended[worker] = now
         work = next(self.service[worker])

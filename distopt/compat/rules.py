@@ -26,6 +26,7 @@ from distopt.rules import (
     WhenFree,
     WorkerRule,
 )
+from distopt.windows import plan_of
 
 Fields = dict[str, Any]
 SYNCHRONY = {name: name for name in ("quorum", "start_after", "groups", "max_staleness", "bound", "whole")}
@@ -51,7 +52,10 @@ OLD: Mapping[type, Mapping[str, tuple[str, Callable[[Any], Any]]]] = {
     DistributedOptimizer: {
         **{old: (f"synchrony=Synchrony({new}=...)", attrgetter(f"synchrony.{new}")) for old, new in SYNCHRONY.items()},
         "fetch": ("synchrony=Synchrony(fetch=...)", attrgetter("synchrony.fetch")),
-        "windows": ("Steps(until=Planned(...))", lambda rules: getattr(rules.worker.steps.until, "steps", None)),
+        "windows": (
+            "Steps(until=Planned(...))",
+            lambda rules: getattr(plan_of(rules.worker.steps.until), "steps", None),
+        ),
         "ensemble": ("result=Result(..., members=True)", lambda rules: bool(rules.result and rules.result.members)),
         "portions": ("Steps(passes=Pass(...))", lambda rules: getattr(rules.worker.steps.passes, "portions", None)),
     },
@@ -155,9 +159,9 @@ def _optimizer(fields: Fields, old: Fields, base: Fields) -> None:
     if numbers:
         fields["synchrony"] = fields.get("synchrony", ASYNCHRONOUS)._replace(**numbers)
     if old.get("windows"):
-        if not isinstance(worker.steps.until, Planned | None):
-            raise ValueError("windows cannot be combined with ends or eager; let one `Steps(until=...)` decide")
-        worker = fields["worker"] = worker._replace(steps=worker.steps._replace(until=Planned(old["windows"])))
+        early, plan = worker.steps.until, Planned(old["windows"])
+        until = early._replace(plan=plan) if isinstance(early, Judged | WhenFree) else plan
+        worker = fields["worker"] = worker._replace(steps=worker.steps._replace(until=until))
     if old.get("portions") and (passes := worker.steps.passes):
         fields["worker"] = worker._replace(steps=worker.steps._replace(passes=Pass(old["portions"], passes.portion)))
     if callable(fields.get("result")):

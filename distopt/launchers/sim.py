@@ -23,7 +23,7 @@ from distopt.training.shapes import shapes
 from distopt.training.warnings import uneven
 from distopt.training.worker_programs import Replica
 from distopt.trees import tree_bytes
-from distopt.windows import Judged, Planned
+from distopt.windows import Judged, plan_of
 
 CLOCK = "virtual"
 TOGETHER = True
@@ -123,7 +123,7 @@ def judged(experiment: Experiment) -> bool:
 
 def paced(experiment: Experiment) -> Experiment:
     """Return an experiment with its workers' speeds on its cluster, if its windows depend on them."""
-    if not isinstance(experiment.optimizer.worker.steps.until, Planned):
+    if not plan_of(experiment.optimizer.worker.steps.until):
         return experiment
     return experiment._replace(speeds=tuple(Draws(cluster(experiment), workload(experiment)).speeds))
 

@@ -9,9 +9,10 @@ import optax
 from distopt import local, optimizers, schedules
 from distopt.errors import ConfigError
 from distopt.optimizers.parts import scheduled
-from distopt.rules import DistributedOptimizer, Planned
+from distopt.rules import DistributedOptimizer
 from distopt.schedules import Schedule
 from distopt.training.factories import Build, once, rules_of
+from distopt.windows import plan_of
 
 Followed = tuple[optax.GradientTransformation, DistributedOptimizer, Schedule | None]
 
@@ -70,8 +71,8 @@ def follow(
 
 def _by_speed(config: Mapping[str, Any], optimizer: DistributedOptimizer) -> bool:
     """Return whether the length of windows depends on how fast a worker is."""
-    until, window = optimizer.worker.steps.until, config["optimizer"]["window"]
-    return isinstance(until, Planned) and until.steps(window, 1, 1.0) != until.steps(window, 1, 0.5)
+    plan, window = plan_of(optimizer.worker.steps.until), config["optimizer"]["window"]
+    return plan is not None and plan.steps(window, 1, 1.0) != plan.steps(window, 1, 0.5)
 
 
 def _length(schedule: Schedule, clock: str, budget: float) -> float:

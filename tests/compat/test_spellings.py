@@ -147,3 +147,16 @@ def test_a_warning_points_at_the_caller_and_leaves_its_globals_alone():
         exec(compile("\nfrom distopt.results import load", "mine.py", "exec"), names)
     assert (caught[0].filename, caught[0].lineno) == ("mine.py", 2)
     assert names.keys() == {"__name__", "__builtins__", "load"}
+
+
+def shortened(*, early):
+    worker = WorkerRule(*HALVES, **{early: early == "eager" or (lambda window, gradient, state: window.steps >= 2)})
+    return DistributedOptimizer(worker, additive(), windows=lambda window, number, speed: min(number, 3))
+
+
+@pytest.mark.parametrize(("early", "steps"), [("ends", [1, 2, 2, 2]), ("eager", [1, 2, 3, 3])])
+def test_planned_windows_bound_those_that_end_early(tmp_path, early, steps):
+    words = f"launcher=sim model=booth dataset=none steps=30 cluster.server.seconds=1 output={tmp_path}"
+    optimizer = {"name": f"{__name__}:shortened", "window": 10, "early": early}
+    commits = distopt.run(validate(compose(words)) | {"optimizer": optimizer}).commits
+    assert commits.loc[commits["worker"] == 0, "steps"].tolist()[:4] == steps

@@ -6,6 +6,7 @@ functions import what they need.
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -18,6 +19,9 @@ if TYPE_CHECKING:
     from distopt.trained.run import TrainedRun
 
 __all__ = ["compare", "load", "run"]
+
+if sys.platform == "win32":  # an ImportError would bury this in a traceback of the command's script
+    raise SystemExit("distopt: Windows is not supported; run it in WSL, the Windows Subsystem for Linux")
 
 
 def run(config: str | Sequence[str] | Mapping[str, Any] | DictConfig) -> TrainedRun:

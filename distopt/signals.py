@@ -14,6 +14,8 @@ from distopt import process
 STOP_SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP, signal.SIGUSR1, signal.SIGUSR2)
 ECHO_S = 0.25  # signals this close together count as one: `timeout` signals the command, then its process group
 
+_received: list[int] = []  # every stop signal that was handled, for `passed_on`
+
 
 @contextmanager
 def _handled(react: Callable[[int], None]) -> Iterator[None]:
@@ -22,6 +24,7 @@ def _handled(react: Callable[[int], None]) -> Iterator[None]:
 
     def handle(number: int, frame: FrameType | None) -> None:
         nonlocal last
+        _received.append(number)
         if time.monotonic() - last >= ECHO_S:
             last = time.monotonic()
             process.mute_unread_output()
@@ -39,6 +42,16 @@ def as_keyboard_interrupt() -> Iterator[None]:
     """Treat every stop signal like Ctrl-C, so that locks are released and child processes are waited for."""
     with _handled(lambda number: signal.default_int_handler(number, None)):
         yield
+
+
+@contextmanager
+def passed_on() -> Iterator[None]:
+    """After a block, give the stop signals that it handled to the program's own handlers: submitit's requeues a job."""
+    _received.clear()
+    yield
+    for number in dict.fromkeys(_received):
+        if number != signal.SIGINT and callable(handler := signal.getsignal(number)):
+            handler(number, None)
 
 
 class Interrupt(ExitStack):

@@ -83,3 +83,9 @@ def test_what_is_mounted_is_there(group: str) -> None:
     pod = (found if isinstance(found, dict) else found[0])["template"]["spec"]
     mounted = {mount["name"] for container in pod["containers"] for mount in container["volumeMounts"]}
     assert mounted == {volume["name"] for volume in pod["volumes"]}
+
+
+def test_the_image_keeps_ray_from_contacting_outside_services():
+    last = dict(instructions())
+    assert last["ENV"] == ["RAY_USAGE_STATS_ENABLED=0", "RAY_USAGE_STATS_REPORT_URL="]
+    assert (last["WORKDIR"], last["RUN"]) == (["/home/ray"], ["echo", "{}", ">", "ray_bootstrap_config.yaml"])

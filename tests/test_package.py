@@ -70,3 +70,9 @@ def test_importing_the_package_is_light(tmp_path: Path) -> None:
         "import sys, distopt, distopt.cli; print(sorted({'jax', 'ray', 'pandas', 'matplotlib'} & set(sys.modules)))"
     )
     assert python("-c", program, cwd=tmp_path).strip() == "[]"
+
+
+def test_windows_gets_one_sentence():
+    program = "import sys; sys.platform = 'win32'; import distopt.cli"
+    (line,) = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True).stderr.splitlines()
+    assert "WSL" in line

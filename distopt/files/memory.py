@@ -15,11 +15,13 @@ class _Files(NamedTuple):
 
     limit: str
     used: str
-    cache: str  # the entry of `memory.stat` for memory that the kernel frees when it is short
+    cache: tuple[
+        str, str
+    ]  # the entries of `memory.stat` for the page cache, which the kernel reclaims when it is short
 
 
-V2 = _Files("memory.max", "memory.current", "inactive_file")
-V1 = _Files("memory.limit_in_bytes", "memory.usage_in_bytes", "total_inactive_file")
+V2 = _Files("memory.max", "memory.current", ("inactive_file", "active_file"))
+V1 = _Files("memory.limit_in_bytes", "memory.usage_in_bytes", ("total_inactive_file", "total_active_file"))
 
 
 def free(root: Path = CGROUPS, own: Path = OWN) -> int:
@@ -43,6 +45,6 @@ def _left(folder: Path, files: _Files) -> int | None:
     try:
         limit, used = (folder / files.limit).read_text().strip(), int((folder / files.used).read_text())
         stat = dict(line.split() for line in (folder / "memory.stat").read_text().splitlines())
-        return None if limit == "max" else int(limit) - used + int(stat.get(files.cache, 0))
+        return None if limit == "max" else int(limit) - used + sum(int(stat.get(name, 0)) for name in files.cache)
     except (OSError, ValueError):
         return None

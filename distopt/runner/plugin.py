@@ -11,7 +11,7 @@ from typing import Any, NamedTuple
 from omegaconf import DictConfig, OmegaConf
 from rich.console import Console
 
-from distopt import process
+from distopt import process, signals
 from distopt.config.overrides import composing
 from distopt.config.quoting import quoted
 from distopt.errors import ConfigError, DistoptError
@@ -72,7 +72,13 @@ class Plugin(NamedTuple):
 
 
 def _run(place: str, working: str, config: DictConfig) -> None:
-    """Make one run in a job, and write down how it ended."""
+    """Make one run in a job. If a signal stops it, the launcher may requeue the job, which then resumes."""
+    with signals.passed_on():
+        _attempt(place, working, config)
+
+
+def _attempt(place: str, working: str, config: DictConfig) -> None:
+    """Make the run, and write down how it ended."""
     process.set_up()
     label, settings = json.loads(Path(place, f"{config.job}.json").read_text())
     with chdir(working):

@@ -45,7 +45,7 @@ def require(experiment: Experiment, needed: int, steps: int = 1) -> None:
             f"{in_words(needed)} of memory, and {in_words(free)} are free; take fewer workers{lora}{simulated} or a "
             "smaller model"
         )
-    if step_flops(experiment) >= COSTLY and needed + (activations := steps * step_bytes(experiment)) > free:
+    if steps and step_flops(experiment) >= COSTLY and needed + (activations := steps * step_bytes(experiment)) > free:
         key = "micro_batch_size" if config["micro_batch_size"] else "batch_size"
         raise ConfigError(
             f"{key}={config[key]}: gradients and activations need {in_words(activations)} of memory, and "

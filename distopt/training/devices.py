@@ -116,10 +116,18 @@ def multiplying(config: Mapping[str, Any]) -> Iterator[None]:
         jax.config.update("jax_default_matmul_precision", before)
 
 
+_reported = 0  # the peak of this process's device when its last run ended
+
+
 def told() -> dict[str, Any]:
-    """Return what `run.json` says of this process's device: its kind, and the most memory it has held, if it tells."""
+    """Return what `run.json` says of this process's device when a run ends: its kind, and its peak memory, if it tells.
+
+    A device keeps one peak for the life of the process. It is this run's only if it has risen since the run before.
+    """
+    global _reported
     device = jax.local_devices()[0]
-    return {"device": device.device_kind, "peak_device_bytes": (device.memory_stats() or {}).get("peak_bytes_in_use")}
+    before, _reported = _reported, (device.memory_stats() or {}).get("peak_bytes_in_use", 0)
+    return {"device": device.device_kind, "peak_device_bytes": _reported if _reported > before else None}
 
 
 def claim(experiment: Experiment) -> None:

@@ -15,7 +15,8 @@ def group(folder: Path, limit: str, used: int, names: memory._Files) -> None:
     folder.mkdir(parents=True, exist_ok=True)
     (folder / names.limit).write_text(f"{limit}\n")
     (folder / names.used).write_text(f"{used}\n")
-    (folder / "memory.stat").write_text(f"anon 1\n{names.cache} {2 * MIB}\n")
+    total = "total_" * (names is memory.V1)
+    (folder / "memory.stat").write_text(f"anon 1\n{total}inactive_file {MIB}\n{total}active_file {MIB}\n")
 
 
 @pytest.fixture

@@ -1,5 +1,10 @@
 """Sweeps through Hydra's joblib and submitit launchers, with their local executors."""
 
+import signal
+import time
+from concurrent.futures import ThreadPoolExecutor
+
+import psutil
 import pytest
 
 import distopt
@@ -40,3 +45,18 @@ def test_a_launcher_that_cannot_start_is_one_line(tmp_path):
 def test_a_tuning_does_not_ignore_a_launcher():
     with pytest.raises(ConfigError, match="hydra/launcher: only `distopt run -m` uses it"):
         combine(["seed=0,1", "hydra/launcher=joblib"])
+
+
+@pytest.mark.thorough
+def test_a_preempted_job_is_requeued_and_resumes(tmp_path):
+    words = [*TASK[:-1], "stop.updates=3000", "launcher.width=1", "checkpoint.every=100", "name=job"]
+    with ThreadPoolExecutor(1) as pool:
+        sweep = pool.submit(command, "run", "-m", *words, "hydra/launcher=submitit_local", cwd=tmp_path)
+        while not (sweep.done() or any(tmp_path.glob("results/job/checkpoints/*.json"))):
+            time.sleep(0.01)
+        for each in psutil.process_iter(["cmdline"]):
+            if "submitit.core._submit" in (line := each.info["cmdline"] or ()) and str(tmp_path) in line[-1]:
+                each.send_signal(signal.SIGUSR2)
+    assert sweep.result().returncode == 0, sweep.result().stderr
+    run = distopt.load(tmp_path / "results" / "job")
+    assert (run.summary["updates"], len(run.info["resumed"])) == (3000, 1)

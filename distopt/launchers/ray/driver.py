@@ -14,7 +14,7 @@ from distopt.launchers.ray.control.checkpointer import split
 from distopt.launchers.ray.evaluation import Evaluation
 from distopt.launchers.ray.hosts.calls import POLL_S, Calls, Lost, call_all
 from distopt.launchers.ray.hosts.idle import Idle
-from distopt.launchers.ray.hosts.layout import layout, unlike, unused
+from distopt.launchers.ray.hosts.layout import layout, nvidia_gpus, unlike, unused
 from distopt.launchers.ray.hosts.liveness import Attendance, Group
 from distopt.launchers.ray.hosts.placement import Placement, require_room
 from distopt.launchers.ray.hosts.versions import difference, has_cuda, installed
@@ -27,7 +27,7 @@ from distopt.training.experiment import Experiment
 from distopt.training.shapes import shapes
 from distopt.training.statistics import kept
 from distopt.training.targets import Targets
-from distopt.windows import Planned
+from distopt.windows import plan_of
 
 SETTLE_S = 10.0  # after the end, for what is still under way
 REPLACEMENTS = 3  # of a worker in a row without a commit: after these, the next one would most likely die too
@@ -108,7 +108,9 @@ class Driver:
         gpus = resources.get("GPU", 0)
         lacking = self._lacking_cuda() if gpus else None
         self.layout = layout(experiment, resources.get("CPU", 0), gpus, lacking)
-        self.warnings = unused(self.layout, experiment.config["launcher"], gpus, lacking or ())
+        self.warnings = unused(
+            self.layout, experiment.config["launcher"], nvidia_gpus(self._ray.nodes()), lacking or ()
+        )
         strategy = experiment.config["launcher"]["placement"]
         require_room(strategy, self.layout, self._ray.nodes())
         self._actors = Actors(self._ray, experiment, self.layout, self._mode.client, self._idle)
@@ -142,7 +144,7 @@ class Driver:
         preparing = call_all(servers, "prepare", shapes(experiment), local_state.layout(experiment))
         paths = self._wait([*preparing, *call_all(self._workers, "prepare", servers, self._epoch)])[: len(servers)]
         center = self._workers[0].call.remote("initial")
-        if isinstance(experiment.optimizer.worker.steps.until, Planned):
+        if plan_of(experiment.optimizer.worker.steps.until):
             speeds = self.checkpoint.numbers["speeds"] if self.checkpoint else self._speeds()
             experiment = self._experiment = experiment._replace(speeds=tuple(speeds))
         afar = {*self._placement.workers, *nodes} != {self._placement.driver}

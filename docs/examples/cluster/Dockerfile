@@ -19,4 +19,7 @@ RUN pip install --no-cache-dir --constraint constraints.txt ".[$EXTRAS]"
 
 USER 1000
 WORKDIR /home/ray
+# Without these three, `ray start` queries cloud metadata addresses and reports usage statistics
+ENV RAY_USAGE_STATS_ENABLED=0 RAY_USAGE_STATS_REPORT_URL=""
+RUN echo '{}' > ray_bootstrap_config.yaml
 CMD ["distopt", "doctor"]

@@ -1,15 +1,18 @@
 """How workers share GPUs, as far as it can be told without one."""
 
 import os
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
 
 import distopt
 from distopt.errors import ConfigError
+from distopt.launchers.ray import launch
 from distopt.launchers.ray.hosts import layout as module
 from distopt.launchers.ray.hosts.host import environment
 from distopt.launchers.ray.hosts.layout import Layout, layout, unlike, unused
+from distopt.training import devices
 from scripts.tools.processes import ACCESS, Cluster, Launched
 from tests.small import experiment
 
@@ -99,3 +102,22 @@ def test_the_nodes_decide_whether_logical_gpus_are_used(tmp_path, plugin):
         assert warning == "2 of 2 actors hold a GPU that JAX does not find; see `distopt doctor`"
     else:
         assert warning.startswith("training on CPUs, although Ray has 2 GPUs: JAX on 127.0.0.1 has no CUDA support")
+
+
+@pytest.mark.parametrize(("kind", "count"), [("M2-Pro", 0), ("AMD-Instinct-MI300X-OAM", 0), ("M60", 1), ("H100", 1)])
+def test_only_gpus_of_nvidia_count_as_unused(kind, count):
+    assert module.nvidia_gpus([{"Alive": True, "Resources": {"GPU": 1, f"accelerator_type:{kind}": 1}}]) == count
+
+
+def test_the_server_must_fit_on_the_host_also_with_cuda(monkeypatch):
+    monkeypatch.setattr(module, "has_cuda", lambda: True)
+    monkeypatch.setattr("distopt.files.memory.free", lambda: 10)
+    with pytest.raises(ConfigError, match="of memory"):
+        launch.check(experiment("downpour", workers=2))
+
+
+def test_the_peak_of_an_earlier_run_is_not_recorded_again(monkeypatch):
+    peaks = iter([{"peak_bytes_in_use": each} for each in (5, 5, 8)])
+    monkeypatch.setattr("jax.local_devices", lambda: [SimpleNamespace(device_kind="H100", memory_stats=peaks.__next__)])
+    monkeypatch.setattr(devices, "_reported", 0)
+    assert [devices.told()["peak_device_bytes"] for _ in range(3)] == [5, None, 8]

@@ -2,6 +2,7 @@
 
 import math
 import os
+import re
 from collections.abc import Mapping, Sequence
 from itertools import pairwise
 from typing import Any, NamedTuple
@@ -10,6 +11,9 @@ from distopt.errors import ConfigError, listed
 from distopt.launchers.ray.hosts.versions import has_cuda
 from distopt.training.experiment import Experiment
 from distopt.training.support import spelled
+
+#: the resources by which Ray labels nodes with GPUs of Apple, AMD, Intel and MetaX
+OTHER_VENDOR = re.compile(r"accelerator_type:(M\d(?!\d)|Apple|AMD|Intel|MXC)", re.IGNORECASE)
 
 
 class Layout(NamedTuple):
@@ -63,6 +67,12 @@ def layout(experiment: Experiment, cpus: float, gpus: float | None, lacking: Seq
     ends = [min(n, i * each if each else math.ceil(i * n / actors)) for i in range(actors + 1)]
     spare = bool(per_actor and gpus) and _places(gpus or 0, per_actor) > actors
     return Layout([list(range(*pair)) for pair in pairwise(ends)], settings["cpus_per_actor"], per_actor, spare)
+
+
+def nvidia_gpus(nodes: Sequence[Mapping[str, Any]]) -> float:
+    """Return how many GPUs of `ray.nodes()` CUDA could use; Ray counts those of every vendor."""
+    alive = [node["Resources"] for node in nodes if node["Alive"]]
+    return sum(each.get("GPU", 0) for each in alive if not any(map(OTHER_VENDOR.match, each)))
 
 
 def unused(planned: Layout, settings: Mapping[str, Any], gpus: float, lacking: Sequence[str]) -> list[str]:

@@ -2,12 +2,13 @@
 
 import difflib
 import re
-from collections.abc import Collection, Mapping
+from collections.abc import Callable, Collection, Mapping
 from functools import cache
 from importlib import resources
 from typing import Any
 
 DEEPEST = 5  # folders within a group
+SUFFIXES = (".yaml", ".yml")
 
 
 @cache
@@ -16,15 +17,15 @@ def descriptions(group: str) -> Mapping[str, str]:
     return described(resources.files("distopt.conf").joinpath(group))
 
 
-def described(folder: Any, prefix: str = "") -> dict[str, str]:
+def described(folder: Any, prefix: str = "", decode: Callable[[bytes], str] = bytes.decode) -> dict[str, str]:
     """Return the first comment of each file below a folder, by file name without suffix (nested files as `a/b`)."""
     found: dict[str, str] = {}
     for entry in sorted(folder.iterdir(), key=lambda e: e.name) if folder.is_dir() else ():
         if entry.is_dir() and not entry.name.startswith("_") and prefix.count("/") < DEEPEST:
-            found |= described(entry, f"{prefix}{entry.name}/")
-        elif entry.name.endswith(".yaml"):
-            lines = [line for line in entry.read_text(encoding="utf-8").splitlines() if not line.startswith("# @")]
-            found[prefix + entry.name.removesuffix(".yaml")] = lines[0].lstrip("# ") if lines else ""
+            found |= described(entry, f"{prefix}{entry.name}/", decode)
+        elif entry.name.endswith(SUFFIXES):
+            lines = [line for line in decode(entry.read_bytes()).splitlines() if not line.startswith("# @")]
+            found[prefix + entry.name.rpartition(".")[0]] = lines[0].lstrip("# ") if lines else ""
     return found
 
 

@@ -86,13 +86,16 @@ def _inform(arguments: list[str]) -> int:
         raise ConfigError(f"{several[0]}: Hydra shows one configuration; leave it out and give every key one value")
     import hydra
 
+    from distopt.config import own_files
+
     @hydra.main(version_base="1.3", config_path="pkg://distopt.conf", config_name="config")
     def refuse(config: Any) -> None:
         options = " ".join(argument for argument in arguments if argument.startswith("-"))
         raise SystemExit(f"distopt: {options}: starts no run; see `distopt run --help`")
 
     sys.argv = ["distopt run", *arguments]
-    refuse()
+    with own_files.registered():
+        refuse()
     return 0
 
 

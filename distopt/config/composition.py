@@ -5,7 +5,7 @@ import os
 import pickle
 import tempfile
 from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from functools import lru_cache
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -13,12 +13,13 @@ from typing import TYPE_CHECKING, Any
 from omegaconf import DictConfig, OmegaConf, open_dict
 from omegaconf.errors import OmegaConfBaseException
 
+from distopt.choices import SUFFIXES
 from distopt.compat import ADDED
 from distopt.compat.settings import completed
 from distopt.config import model_files
 from distopt.config.grammar import parse
 from distopt.config.kinds import GROUPS, PLACES
-from distopt.config.quoting import in_grammar, quoted
+from distopt.config.quoting import in_grammar
 from distopt.errors import ConfigError
 from distopt.files import formats
 from distopt.files.untrusted import BROKEN, reason
@@ -83,14 +84,11 @@ def composing(chosen: Sequence[str], folder: str | None) -> Iterator[list[str]]:
     from hydra.core.global_hydra import GlobalHydra
     from hydra.errors import HydraException
 
-    overrides = in_grammar(chosen)
-    if folder is not None:
-        overrides.append(f"hydra.searchpath=[{quoted(f'file://{Path(folder).absolute()}')}]")
     callers = GlobalHydra.instance().hydra  # of an application that uses Hydra itself
     GlobalHydra.instance().clear()
     try:
-        with initialize_config_module("distopt.conf", version_base="1.3"), _preferring(folder):
-            yield overrides
+        with initialize_config_module("distopt.conf", version_base="1.3"), _searching(folder):
+            yield in_grammar(chosen)
     except HydraException as error:
         raise ConfigError(_told(error)) from None
     finally:
@@ -98,18 +96,24 @@ def composing(chosen: Sequence[str], folder: str | None) -> Iterator[list[str]]:
 
 
 @contextmanager
-def _preferring(folder: str | None) -> Iterator[None]:
-    """Let Hydra find the user's files that have a name of `ADDED` before the packaged ones."""
+def _searching(folder: str | None) -> Iterator[None]:
+    """Let Hydra find the user's files: those with a name of `ADDED` before the packaged ones, the others after."""
+    from hydra.core.config_search_path import SearchPathQuery
     from hydra.core.global_hydra import GlobalHydra
 
-    if folder is None or not (own := [f"{name}.yaml" for name in ADDED if Path(folder, f"{name}.yaml").is_file()]):
-        yield
-        return
-    with tempfile.TemporaryDirectory(prefix="distopt-") as first:
-        for name in own:
-            Path(first, name).parent.mkdir(parents=True, exist_ok=True)
-            Path(first, name).symlink_to(Path(folder, name).absolute())
-        GlobalHydra.instance().config_loader().get_search_path().prepend("own", f"file://{first}")
+    from distopt.config import own_files
+
+    with ExitStack() as stack:
+        if folder is not None:
+            stack.enter_context(own_files.registered())
+            places = GlobalHydra.instance().config_loader().get_search_path()
+            places.prepend("own", f"file://{Path(folder).absolute()}", SearchPathQuery(provider="schema"))  # stays last
+            if own := [name + end for name in ADDED for end in SUFFIXES if Path(folder, name + end).is_file()]:
+                first = stack.enter_context(tempfile.TemporaryDirectory(prefix="distopt-"))
+                for name in own:
+                    Path(first, name).parent.mkdir(parents=True, exist_ok=True)
+                    Path(first, name).symlink_to(Path(folder, name).absolute())
+                places.prepend("own", f"file://{first}")
         yield
 
 

@@ -10,13 +10,14 @@ from typing import TYPE_CHECKING, Any
 from omegaconf import DictConfig, OmegaConf
 from omegaconf.errors import OmegaConfBaseException
 
-from distopt.choices import described, descriptions, suggest
+from distopt.choices import SUFFIXES, described, descriptions, suggest
 from distopt.compat import ADDED
 from distopt.config import model_files
 from distopt.config.composition import compose_unchecked
 from distopt.config.grammar import parse
 from distopt.config.kinds import GROUPS
 from distopt.errors import ConfigError, listed
+from distopt.files.encodings import decoded
 from distopt.files.untrusted import BROKEN, read_mapping, reason, regular
 from distopt.settings import flat, shown
 
@@ -155,13 +156,10 @@ def choices(group: str, folder: str | None = None) -> tuple[str, ...]:
 
 def _own(folder: Path) -> dict[str, str]:
     """Return the choices in a folder of the user; raises ConfigError if a file is no mapping of settings."""
-    for path in sorted(folder.glob("**/*.yaml")):
+    for path in sorted(path for suffix in SUFFIXES for path in folder.glob(f"**/*{suffix}")):
         try:
             if regular(path).stat().st_size:
                 read_mapping(path)
-                path.read_text(encoding="utf-8")  # Hydra reads no other encoding
-        except UnicodeDecodeError:
-            raise ConfigError(f"{path}: is not UTF-8, which Hydra requires; save it as UTF-8") from None
         except BROKEN as error:
             raise ConfigError(f"{path}: cannot be read ({reason(error)}); fix or remove it") from None
-    return described(folder)
+    return described(folder, decode=decoded)

@@ -237,9 +237,10 @@ def test_the_fingerprint_counts_what_decides_the_numbers(plain: dict[str, Any]) 
     assert len({mark, fingerprint(plain | {"seed": 1}), fingerprint(validate(compose(["optimizer.gamma=1"])))}) == 3
 
 
-@pytest.mark.parametrize("encoding", ["cp1252", "utf-16"])
-def test_a_file_in_the_config_dir_that_is_not_utf_8_is_named(tmp_path, encoding):
-    (tmp_path / "optimizer").mkdir()
-    (tmp_path / "optimizer" / "mine.yaml").write_text("# café\nname: agn\nwindow: 5\n", encoding=encoding)
-    with pytest.raises(ConfigError, match=r"mine\.yaml: is not UTF-8.*save it as UTF-8"):
-        compose(["optimizer=mine"], str(tmp_path))
+@pytest.mark.parametrize("encoding", ["cp1252", "utf-16", "utf-8-sig"])
+@pytest.mark.parametrize("file", ["conf/experiment/mine.yaml", "lab's [1], ${x}/experiment/mine.yml"])
+def test_a_file_in_the_config_dir_is_read_as_it_was_saved(tmp_path, encoding, file):
+    (path := tmp_path / file).parent.mkdir(parents=True)
+    path.write_text("# @package _global_\r\nworkers: 7\r\nname: café\r\n", encoding=encoding)
+    config = compose(["experiment=mine"], str(path.parents[1]))
+    assert (config.workers, config.name) == (7, "café")

@@ -50,10 +50,20 @@ clients:  # federated learning: there are `workers` clients, or with dataset.par
   share: 1.0  # of the clients, drawn anew for each round by the seed; rounded down; for optimizers with a barrier
   weighting: equal  # of the commits in a round: equal, or samples: by the size of each client's shard
   epochs: null  # local epochs: passes over a client's shard in each round, in place of optimizer.window; null: not used
+  legacy: false  # set in runs of 0.3, so that they replay: local epochs share batches, schedules count a client's own steps, and batch statistics are unweighted
 
 init_from: null  # initial weights: the folder of a run, or a safetensors file; null: random, by the seed
+refit_preprocessing: false  # true: fit scaling, categories and class order to this run's data, instead of taking those of init_from
+conversion_check: error  # if a converted PyTorch module differs from eager PyTorch: error or warn
 
 teacher: null  # the folder of a finished run, whose model or ensemble teaches this one
+
+adapter:  # how a model of your own, or a pretrained one, gets its data
+  channels: auto  # axis of images in dataset=npz and object: first or last; auto: by their shape; null: as in release 0.3
+  outputs: auto  # what your model returns: logits or probabilities; auto: probabilities after a final softmax or sigmoid
+  classes_as_vocabulary: false  # true: a classifier's argument vocab_size gets the number of classes, as in release 0.3
+  bos: true  # model=hf: blocks, documents and prompts begin with the BOS token, if the tokenizer adds one
+  id2label: true  # model=hf: classes are matched by name to the outputs of a pretrained head; false: in sorted order
 
 distillation:  # how much is learnt from a teacher
   temperature: 4  # by which its classes are softened

@@ -163,3 +163,13 @@ def test_adamw_decays_the_named_parameters_alone() -> None:
 def test_decays_that_make_no_sense(key: str, value: Any) -> None:
     with pytest.raises(ConfigError, match=rf"local\.{key}="):
         local.build({"name": "sgd", "learning_rate": 0.1, key: value})
+
+
+def test_coupled_weight_decay_passes_through_the_momentum():
+    settings = {"name": "momentum", "learning_rate": 0.1, "momentum": 0.9, "weight_decay": 0.5, "coupled_decay": True}
+    method, x = local.build(settings), jnp.ones(())
+    state = method.init(x)
+    for _ in range(2):
+        step, state = method.update(jnp.ones(()), state, x)
+        x += step
+    assert float(x) == pytest.approx(0.85 - 0.1 * (0.9 * 1.5 + 1 + 0.5 * 0.85))

@@ -29,6 +29,7 @@ def main(args: argparse.Namespace) -> int:
 
     process.set_up()
     from distopt.runs import results
+    from distopt.trained.export import usage_of
     from distopt.trained.run import TrainedRun
 
     run = TrainedRun.of(results.load(args.folder), args.trust_code)
@@ -36,4 +37,6 @@ def main(args: argparse.Namespace) -> int:
     if not run.finished:
         say(f"warning: the run is {run.status}; this is the last model that it saved", file=sys.stderr)
     say(f"wrote {written}")
+    if usage := usage_of(written):
+        say(usage, file=sys.stderr)
     return 0

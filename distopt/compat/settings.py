@@ -4,6 +4,9 @@ from collections.abc import Mapping
 from copy import deepcopy
 from typing import Any
 
+from distopt.choices import descriptions, packaged
+from distopt.settings import flat
+
 TOP: dict[str, Any] = {
     "on_bad_commit": "stop",
     "compression": {"name": "none"},
@@ -37,7 +40,13 @@ IMAGES = {"resident": "auto", "whiten": None}
 MODEL = {"activation": "relu", "norm": "none", "dropout_input": 0.0, "statistics": "recompute"}
 SERVERS = {"servers": 1, "consistency": "snapshot", "exchange": "server", "on_server_loss": "restore"}
 OF: dict[tuple[str, str | None], dict[str, Any]] = {  # by group, and by name in it; None: any
-    ("local", None): {"weight_decay": 0.0, "clip_norm": None, "max_norm": None, "decayed": None},
+    ("local", None): {
+        "weight_decay": 0.0,
+        "clip_norm": None,
+        "max_norm": None,
+        "decayed": None,
+        "coupled_decay": False,
+    },
     ("local", "rmsprop"): {"eps_in_sqrt": True},
     ("optimizer", "fedopt"): {"server": {"bias_correction": "none"}},
     ("cluster", None): {
@@ -81,6 +90,15 @@ FIRST: dict[tuple[str, str | None], dict[str, Any]] = {
     ("dataset", "csv"): {"index_col": False},
     ("local", "adamw"): {"weight_decay": 1e-4},
 }
+_UNDETECTED = {"sep": ",", "encoding": ..., "skip_rows": ..., "clean": ...}
+#: by reader, the defaults of 0.2 that are others now; `...`: it had no such key
+SECOND: dict[str, dict[str, Any]] = {
+    "csv": {**_UNDETECTED, "label": "label", "decimal": ".", "header": ..., "text": ..., "context": ...},
+    "ratings": {**_UNDETECTED, "header": True, "decimal": ...},
+    **{name: {"label": "label", "clean": ...} for name in ("arrow", "parquet")},
+    "text": {"encoding": ...},
+    "tokens": {"dtype": "uint16"},
+}
 
 
 def completed(config: Mapping[str, Any]) -> dict[str, Any]:
@@ -90,7 +108,42 @@ def completed(config: Mapping[str, Any]) -> dict[str, Any]:
         settings = config.get(group)
         if isinstance(settings, Mapping) and name in (None, settings.get("name")):
             found[group] = _filled(found[group], values)
-    return found
+    return _filled(found, _before_corrections(flat(found)))
+
+
+def uncorrected(stored: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the settings, by dotted key, that a repeated command needs to continue an older run as it began."""
+    had = flat(stored)
+    return {key: value for key, value in flat(_before_corrections(had)).items() if key not in had}
+
+
+def with_second_reader(config: Mapping[str, Any]) -> dict[str, Any]:
+    """Return what 0.2 made of the same overrides: its defaults for reading files, without the keys that it lacked."""
+    data = dict(config["dataset"])
+    for key, then in SECOND.get(data["name"], {}).items():
+        if data[key] in (packaged(f"dataset/{data['name']}")[key], OF.get(("dataset", data["name"]), {}).get(key)):
+            data[key] = then
+    return {**config, "dataset": {key: value for key, value in data.items() if value is not ...}}
+
+
+def _before_corrections(settings: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the settings that undo the corrections of 0.4 where they affect a run; elsewhere these are defaults."""
+    carried = settings.get("model.statistics", "recompute") != "recompute"
+    weighted, model = settings.get("clients.weighting") == "samples", str(settings.get("model.name"))
+    own = model not in descriptions("model")
+    images = model in ("cnn", "resnet") and settings.get("dataset.name") in ("npz", "object")
+    return {
+        "adapter": {
+            "channels": None if own or images else "auto",
+            "outputs": "logits" if own else "auto",
+            "classes_as_vocabulary": own,
+            "bos": model != "hf",
+            "id2label": model != "hf",
+        },
+        "clients": {"legacy": settings.get("clients.epochs") is not None or (carried and weighted)},
+        "refit_preprocessing": bool(settings.get("init_from")),
+        "conversion_check": "warn" if own or model == "hf" else "error",
+    }
 
 
 def _filled(settings: Mapping[str, Any], values: Mapping[str, Any]) -> dict[str, Any]:

@@ -7,14 +7,14 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
-from distopt.compat.settings import completed
+from distopt.compat.settings import completed, uncorrected
 from distopt.files import digest, hub
 from distopt.settings import flat, numbers
 
 #: settings that do not change what a run computes, only where it is written and how it is watched and kept
 IRRELEVANT = {"output", "name", "seeds", "trackers", "trackers_output", "launcher.log_to_driver", "launcher.timeout"}
 IRRELEVANT |= {"resume", "checkpoint.every", "checkpoint.seconds", "launcher.on_server_loss", "dataset.resident"}
-IRRELEVANT |= {"trust_code"}
+IRRELEVANT |= {"trust_code", "conversion_check"}
 #: settings that do, and may all the same be changed when a run is resumed
 ADJUSTABLE = {"launcher.on_worker_loss", "launcher.address"}
 DISTILLATION = {"distillation.temperature", "distillation.share"}
@@ -38,6 +38,8 @@ ABSENT = (
     ("clients.share", 1.0),
     ("clients.weighting", "equal"),
     ("clients.epochs", None),
+    ("clients.legacy", False),
+    ("local.coupled_decay", False),
     ("evaluate.clients", None),
     ("evaluate.replicas", True),
     ("launcher.servers", 1),
@@ -56,6 +58,12 @@ ABSENT = (
     ("stop.deadline", None),
     ("held_out", None),
     ("init_from", None),
+    ("adapter.channels", "auto"),
+    ("adapter.outputs", "auto"),
+    ("adapter.classes_as_vocabulary", False),
+    ("adapter.bos", True),
+    ("adapter.id2label", True),
+    ("refit_preprocessing", False),
     ("matmul_precision", None),
     ("local.eps_in_sqrt", True),
     ("optimizer.server.bias_correction", "none"),
@@ -91,7 +99,7 @@ def continues(plain: Mapping[str, Any], stored: Mapping[str, Any], recorded: Any
     """
     had = flat(stored)
     now = flat(plain) | {key: had[key] for key in ADJUSTABLE & had.keys()}
-    implied = flat(completed(stored))
+    implied, now = flat(completed(stored)), now | uncorrected(stored)
     if any(now[key] != implied.get(key) for key in now.keys() - had.keys() - IRRELEVANT - DISTILLATION):
         return False
     then = {key: now.get(key) for key in had}

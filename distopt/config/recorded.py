@@ -8,7 +8,7 @@ from pathlib import Path
 
 from omegaconf import DictConfig, OmegaConf
 
-from distopt.compat.settings import completed
+from distopt.compat.settings import completed, uncorrected
 from distopt.config.identity import ADJUSTABLE, IRRELEVANT
 from distopt.config.overrides import GROUPS, parse
 from distopt.config.validation import from_plain
@@ -64,7 +64,10 @@ def resuming(folder: Path, given: dict[str, object] | None = None) -> DictConfig
 
 
 def continuing(config: DictConfig, folder: Path) -> DictConfig:
-    """Return a configuration that resumes an earlier attempt at itself; no setting is taken from the folder."""
+    """Return a configuration that resumes an earlier attempt at itself; an older run keeps its behaviour."""
     resumed = copy.deepcopy(config)
+    with suppress(*BROKEN):  # `pick_up` says so
+        for key, value in uncorrected(read_mapping(folder / "config.yaml")).items():
+            OmegaConf.update(resumed, key, value)
     resumed["resume"] = str(folder)
     return resumed

@@ -9,6 +9,7 @@ import jax.numpy as jnp
 from distopt import datasets, local, models, modes, optimizers
 from distopt.cluster import Cluster, Regions, Workload
 from distopt.errors import ConfigError
+from distopt.models.adapter import Adapter
 from distopt.records import LOSS
 from distopt.rules import Params
 from distopt.tasks import Task
@@ -127,5 +128,5 @@ def _model(config: Mapping[str, Any], data: datasets.Size | None, parameters: in
     """Return the task, or a stand-in with the right number of parameters that is never evaluated."""
     if parameters is None:
         given = (data.shape, data.classes, data.kind, data.sparse) if data else (None, None)
-        return models.build(config["model"], *given)
+        return models.build(config["model"], *given, adapter=Adapter.of(config))
     return Task(lambda key: (jnp.zeros(parameters), {}), lambda *_: ((), {}), lambda *_: {}, (LOSS,))

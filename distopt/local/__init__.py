@@ -14,7 +14,7 @@ from distopt.local.muon import muon, orthogonalised
 from distopt.local.names import mask
 from distopt.local.schedule_free import averages, paired, schedule_free_adamw, schedule_free_sgd
 from distopt.rules import Params
-from distopt.settings import TEXT, Check, list_of, number, or_null, present, problem
+from distopt.settings import FLAG, TEXT, Check, list_of, number, or_null, present, problem
 
 __all__ = ["MAKERS", "averages", "build", "coupling", "has_units", "orthogonalised", "paired"]
 
@@ -38,6 +38,7 @@ COMMON: dict[str, Check] = {
     "clip_norm": or_null(number(0, above=True)),
     "max_norm": or_null(number(0, above=True)),
     "weight_decay": number(0),
+    "coupled_decay": FLAG,
     "decayed": or_null(list_of(TEXT, "a list of patterns of parameters' names, such as ['*/kernel']", least=1)),
 }
 """What every method takes besides its own settings."""
@@ -47,7 +48,8 @@ def build(settings: Mapping[str, Any], scheduled: bool = False) -> optax.Gradien
     """Build the local optimizer that the configuration group `local` describes.
 
     A step is θ ← θ + f (U(g') − η w m ⊙ θ), where U is the method's step with the learning rate η, f the factor of a
-    schedule, w the decoupled weight decay and m 1 for the parameters that decay.
+    schedule, w the decoupled weight decay and m 1 for the parameters that decay. With `coupled_decay` it is
+    θ ← θ + f U(g' + w m ⊙ θ), as in `torch.optim.SGD` and `Adam`.
 
     Args:
         settings: `name`, `learning_rate` η, `on_pull` (read by the worker), `clip_norm` c, with which a gradient g
@@ -72,6 +74,9 @@ def build(settings: Mapping[str, Any], scheduled: bool = False) -> optax.Gradien
     clip, weight, patterns = settings.get("clip_norm"), settings.get("weight_decay", 0), settings.get("decayed")
     try:
         parts = [] if clip is None else [optax.clip_by_global_norm(clip)]
+        if settings.get("coupled_decay"):
+            parts.append(optax.add_decayed_weights(weight, mask(patterns)))
+            weight = 0
         if name == "adamw":
             arguments |= {"weight_decay": weight, "mask": mask(patterns)}
         elif name in DECAYING:

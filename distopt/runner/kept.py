@@ -159,6 +159,7 @@ def _info(experiment: Experiment, clock: str) -> dict[str, Any]:
         "kind": data.kind if data else None,
         "shape": list(data.shape) if data else None,
         "data": list(data.told) if data else [],
+        "adapter": dict(experiment.model.notes),
         "detected": dict(data.detected) if data else {},
         "metrics": [metric._asdict() for metric in experiment.evaluated],
         "optimum": Known(experiment).optimum.value if experiment.model.optimum else None,

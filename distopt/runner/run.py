@@ -18,7 +18,7 @@ from distopt.runner.kept import Records
 from distopt.runner.resume import Cut, earlier_attempt, pick_up
 from distopt.runs.checkpoints import wanted
 from distopt.signals import Interrupt
-from distopt.training import adding, building, devices, shape_check
+from distopt.training import adding, building, devices, probes, shape_check
 from distopt.training.experiment import Experiment
 from distopt.training.warnings import warnings_of
 
@@ -108,7 +108,7 @@ def _prepare(
         Records(experiment, launcher.CLOCK, len(built), console, cut)
         for experiment, cut in zip(built, cuts, strict=True)
     ]
-    for line in first.dataset.told if first.dataset else ():
+    for line in (*(first.dataset.told if first.dataset else ()), *probes.told(first)):
         if line not in said:
             console.print(line, markup=False, soft_wrap=True, highlight=False)
             said.add(line)
@@ -127,7 +127,9 @@ def check(built: Sequence[Experiment]) -> list[list[str]]:
     shape_check.check(built[0])
     adding.check(built[0])
     launcher = launcher_of(built[0].config)
-    return [warnings_of(experiment) + launcher.check(experiment) for experiment in built]
+    found = [warnings_of(experiment) + launcher.check(experiment) for experiment in built]
+    doubts = probes.warnings(built[0])  # last, as it computes
+    return [doubts + each for each in found]
 
 
 def is_virtual(config: Mapping[str, Any]) -> bool:

@@ -89,6 +89,10 @@ def _check(draft: Experiment) -> None:
     support.require(draft.config, draft.mode)  # for programs that have changed a configuration since `validate`
     if problems := unsuited(draft.config, draft.dataset, draft.model, draft.optimizer):
         raise ConfigError(problems)
+    differences = draft.model.converted.description.get("differences") if draft.model.converted else None
+    if differences and draft.config["conversion_check"] == "error":
+        name = draft.config["model"]["name"]
+        raise ConfigError(f"model={name}: {differences[0]}, or accept the difference with conversion_check=warn")
     _check_ends(draft)
 
 

@@ -14,6 +14,7 @@ from optuna.storages import BaseStorage
 from optuna.trial import FrozenTrial, TrialState
 
 from distopt import config as configuration
+from distopt.compat.settings import with_second_reader
 from distopt.config.spaces import Choices, Range, Space
 from distopt.files import formats
 from distopt.settings import shown
@@ -32,7 +33,9 @@ class Trials:
 
         A study is of one configuration, space, sampler with its seed, and `goal`. A journal may hold many.
         """
-        self._name = _name(contender, contender.space, f"{sampler} {seed}" if seed else sampler, goal)
+        names = _names(contender, contender.space, f"{sampler} {seed}" if seed else sampler, goal)
+        there = {study.study_name for study in storage.get_all_studies()} if len(names) > 1 else ()
+        self._name = next((name for name in names if name in there), names[0])
         self.contender, self._space, self._storage = contender, contender.space, storage
         self._study = optuna.create_study(storage=storage, study_name=self._name, load_if_exists=True)
         if not self._study.get_trials(deepcopy=False):
@@ -82,15 +85,17 @@ def earlier_space(contender: Contender, storage: BaseStorage, sampler: str, goal
         for trial in storage.get_all_trials(study._study_id, deepcopy=False)[:1]:
             space = {key: _dimension(distribution) for key, distribution in trial.distributions.items()}
             same = all(space.get(key) == contender.space[key] for key in contender.given)
-            if same and study.study_name == _name(contender, space, sampler, goal):
+            if same and study.study_name in _names(contender, space, sampler, goal):
                 return space
     return None
 
 
-def _name(contender: Contender, space: Space, sampler: str, goal: str) -> str:
-    family = configuration.fingerprint({**configuration.validate(contender.config()), "seed": None})
-    mark = json.dumps([family, repr(sorted(space.items())), sampler, goal])
-    return f"{contender.label} {hashlib.sha256(mark.encode()).hexdigest()[:12]}"
+def _names(contender: Contender, space: Space, sampler: str, goal: str) -> list[str]:
+    """Return the name of a contender's study, and the one that 0.2 gave it if that is another."""
+    config = {**configuration.validate(contender.config()), "seed": None}
+    families = dict.fromkeys(map(configuration.fingerprint, (config, with_second_reader(config))))
+    marks = [json.dumps([family, repr(sorted(space.items())), sampler, goal]) for family in families]
+    return [f"{contender.label} {hashlib.sha256(mark.encode()).hexdigest()[:12]}" for mark in marks]
 
 
 def _sampler(name: str, seed: int, done: int) -> BaseSampler:

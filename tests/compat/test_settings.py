@@ -8,8 +8,8 @@ import yaml
 
 import distopt
 from distopt.cli import main
-from distopt.compat.settings import completed
-from distopt.config import compose, validate
+from distopt.compat.settings import completed, with_second_reader
+from distopt.config import compose, fingerprint, validate
 from distopt.report.comparison.grouping import group
 from distopt.runs import results
 from distopt.settings import flat
@@ -29,6 +29,7 @@ def test_what_is_there_stays() -> None:
         "clip_norm": None,
         "max_norm": None,
         "decayed": None,
+        "coupled_decay": False,
     }
     assert found["model"] == {"name": "gpt", "sharding": "none", "precision": "float32"}
 
@@ -85,3 +86,18 @@ def test_a_users_file_keeps_a_name_that_was_packaged_later(tmp_path):
     own = compose(["optimizer=fedavg"], str(tmp_path)).optimizer
     assert (own.name, own.window) == ("averaging", 7)
     assert compose(["optimizer=fedavg"]).optimizer.name == "fedavg"
+
+
+@pytest.mark.parametrize(("third", "problems"), [("0123", 1), ("abcd", 2)])
+def test_a_table_is_the_same_problem_if_both_readers_make_the_same_of_it(tmp_path, third, problems):
+    (tmp_path / "t.csv").write_text("a,b,label\n" + "".join(f"{i % 7}.5,{third[i % 4]},{i % 3}\n" for i in range(60)))
+    words = f"launcher=sim model=logistic steps=10 dataset.file={tmp_path}/t.csv output={tmp_path}"
+    old, new = distopt.run(f"{words} dataset.clean=false"), distopt.run(f"{words} seed=1")
+    (old.folder / "config.yaml").write_text(yaml.safe_dump(with_second_reader(old.config)))
+    found = group([results.load(old.folder), new])
+    assert [len(each.configurations) for each in found] == [1] * problems
+
+
+def test_a_tuning_on_a_table_finds_the_fingerprint_that_the_second_release_gave_it():
+    config = validate(compose("launcher=sim dataset=csv dataset.file=absent.csv"))
+    assert fingerprint(with_second_reader(config)) == "c2249aec586a1304"

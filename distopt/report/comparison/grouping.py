@@ -15,12 +15,15 @@ from distopt.runs.results import Run
 IRRELEVANT = (
     *("seed", "seeds", "output", "name", "experiment", "evaluate", "trackers", "hydra", "diagnostics"),
     *("resume", "checkpoint", "trackers_output", "dataset.root", "dataset.download", "dataset.resident"),
-    *("launcher.on_server_loss", "trust_code"),
+    *("launcher.on_server_loss", "trust_code", "conversion_check"),
     *("launcher.address", "launcher.log_to_driver", "launcher.object_store_bytes", "launcher.timeout"),
     *("launcher.trace", "launcher.width"),
 )
 PROBLEM = ("dataset", "model", "batch_size", "held_out", "clock")
 SHARDING = ("dataset.partition", "dataset.alpha")
+#: how a file is parsed; runs that got equally many samples, classes and features from it have read it alike
+PARSING = tuple(f"dataset.{key}" for key in ("encoding", "skip_rows", "header", "sep", "clean", "dtype"))
+SIZES = ("train_samples", "classes", "parameters")
 Settled = tuple[dict[str, str], Run]
 _SETTINGS: WeakKeyDictionary[Run, dict[str, str]] = WeakKeyDictionary()  # of runs that were asked for them
 CLIENTS = {"clients.share": "client share", "clients.epochs": "local epochs"}  # named in a caption if they are set
@@ -100,6 +103,10 @@ def _settings(run: Run) -> dict[str, str]:
     flat |= _contents(run)  # what was read, not where it lay or what it was called
     if "teacher" not in flat:  # how it would have been heard makes no difference
         flat |= flatten({"distillation": TOP["distillation"]})
+    if flat.get("dataset.decimal") == "auto":
+        flat["dataset.decimal"] = str((run.info.get("detected") or {}).get("file", {}).get("decimal") or ".")
+    if flat.get("dataset.label") == "label":  # the default takes the column of this name, if there is one
+        del flat["dataset.label"]
     kept = {key: value for key, value in flat.items() if not _within(key, ignored)}
     return {"clock": str(run.info["clock"])} | kept
 
@@ -127,10 +134,14 @@ def group(runs: Sequence[Run]) -> list[Group]:
     teachers = [(run.info.get("teacher") or {}) for run in runs]
     common = {told.get("settings") for run, told in zip(runs, teachers, strict=True) if told.get("seed") != run.seed}
     problems: dict[tuple[tuple[str, str], ...], list[Settled]] = {}
+    spelled: dict[str, dict[str, str]] = {}  # each problem as its first run has it
     for run, mine, told in zip(runs, with_names(runs), teachers, strict=True):
         if told.get("settings") not in common:
             mine["teacher"] = f"{told.get('optimizer')}@{str(told['settings'])[:8]}"
         problem = {k: v for k, v in mine.items() if _within(k, PROBLEM) and not _within(k, SHARDING)}
+        read = str([sorted(each for each in problem.items() if each[0] not in PARSING), *map(run.info.get, SIZES)])
+        problem = spelled.setdefault(read, problem)
+        mine |= problem
         problems.setdefault(tuple(sorted(problem.items())), []).append((mine, run))
     apart = differing([dict(problem) for problem in problems])
     return [

@@ -18,7 +18,7 @@ old counts as zero, with the mean still over n.
 import jax
 
 from distopt.optimizers.parts import DELTA
-from distopt.optimizers.parts.table import Table
+from distopt.optimizers.parts.table import LASTING, UNLESS, Table
 from distopt.rules import Commits, DistributedOptimizer, Params, ServerRule, Update
 from distopt.settings import require_number, require_whole
 
@@ -39,4 +39,8 @@ def ace(*, learning_rate: float, forget_after: int | None) -> DistributedOptimiz
         mean = table.mean(forget_after)
         return Update(jax.tree.map(lambda c, d: c + learning_rate * d, center, mean), table)
 
-    return DistributedOptimizer(DELTA, ServerRule(Table.empty, update).declare(mean_only=False, elementwise=True))
+    return DistributedOptimizer(
+        DELTA,
+        ServerRule(Table.empty, update).declare(mean_only=False, elementwise=True),
+        after_loss=None if forget_after else LASTING + UNLESS,
+    )

@@ -44,4 +44,5 @@ def adpsgd(*, order: str) -> DistributedOptimizer:
     Args:
         order: `paper` or `code`.
     """
-    return in_meetings(DELTA._replace(sends=None), require_choice("order", order, ORDERS))
+    rules = in_meetings(DELTA._replace(sends=None), require_choice("order", order, ORDERS))
+    return rules._replace(after_loss="its last replica stays in the evaluated mean")

@@ -23,7 +23,7 @@ import jax
 import jax.numpy as jnp
 
 from distopt.optimizers.parts import DELTA, zeros
-from distopt.optimizers.parts.table import Table
+from distopt.optimizers.parts.table import LASTING, Table
 from distopt.rules import Commits, DistributedOptimizer, Params, ServerRule, Synchrony, Update
 from distopt.settings import require_number, require_whole
 
@@ -66,5 +66,8 @@ def ca2fl(*, buffer: int, learning_rate: float) -> DistributedOptimizer:
         return Update(center, Calibrated(table, mean, rest, jnp.where(moves, 0, held)))
 
     return DistributedOptimizer(
-        DELTA, ServerRule(init, update).declare(mean_only=False, elementwise=True), Synchrony(period=buffer)
+        DELTA,
+        ServerRule(init, update).declare(mean_only=False, elementwise=True),
+        Synchrony(period=buffer),
+        after_loss=LASTING,
     )

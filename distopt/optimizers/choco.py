@@ -85,4 +85,5 @@ def choco(*, gamma: float, order: str, encoder: Mapping[str, Any]) -> Distribute
         return nearer(window.end, after if late else state), after
 
     worker = WorkerRule(commit, adopt, init, sends="encoded")
-    return compression.warned(in_rounds(worker, Heard, needs=graphs.constant, decode=method.decode), method)
+    rules = in_rounds(worker, Heard, needs=graphs.constant, decode=method.decode)
+    return compression.warned(rules._replace(after_loss="its neighbours keep their last estimate of it"), method)

@@ -24,6 +24,8 @@ import jax.numpy as jnp
 from distopt.optimizers.parts import graphs, in_rounds, zeros
 from distopt.rules import DistributedOptimizer, Message, Params, Reply, State, Window, WorkerRule
 
+UNBALANCED = "the corrections of the others no longer sum to zero, which biases every later round"
+
 
 def commit_corrected(window: Window, c: State) -> tuple[Message, State]:
     """Send where the window ended, corrected: θᵏ + uᵏ + cᵏ."""
@@ -42,4 +44,5 @@ def _adopt(reply: Reply, window: Window, c: State) -> tuple[Params, State]:
 
 def d2() -> DistributedOptimizer:
     """Build D²."""
-    return in_rounds(WorkerRule(commit_corrected, _adopt, zeros, sends="parameters"), needs=graphs.above_a_third)
+    rules = in_rounds(WorkerRule(commit_corrected, _adopt, zeros, sends="parameters"), needs=graphs.above_a_third)
+    return rules._replace(after_loss=UNBALANCED)

@@ -15,7 +15,7 @@ round are not refused; tests reach the optimum of a quadratic on such graphs, wh
 
 import jax
 
-from distopt.optimizers.d2 import commit_corrected, correction
+from distopt.optimizers.d2 import UNBALANCED, commit_corrected, correction
 from distopt.optimizers.parts import in_rounds, zeros
 from distopt.rules import DistributedOptimizer, Params, Reply, State, Window, WorkerRule
 
@@ -27,4 +27,4 @@ def _adopt(reply: Reply, window: Window, c: State) -> tuple[Params, State]:
 
 def exact_diffusion() -> DistributedOptimizer:
     """Build exact diffusion."""
-    return in_rounds(WorkerRule(commit_corrected, _adopt, zeros, sends="parameters"))
+    return in_rounds(WorkerRule(commit_corrected, _adopt, zeros, sends="parameters"))._replace(after_loss=UNBALANCED)

@@ -57,4 +57,5 @@ def _adopt(reply: Reply, window: Window, state: Tracked) -> tuple[Params, State]
 
 def gradient_tracking() -> DistributedOptimizer:
     """Build gradient tracking."""
-    return in_rounds(WorkerRule(_commit, _adopt, _init))
+    biased = "its share stays in the tracked gradient, which biases every later round"
+    return in_rounds(WorkerRule(_commit, _adopt, _init))._replace(after_loss=biased)

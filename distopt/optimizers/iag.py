@@ -21,7 +21,7 @@ import optax
 
 from distopt.declarations import is_elementwise
 from distopt.optimizers.parts import GRADIENT
-from distopt.optimizers.parts.table import Table
+from distopt.optimizers.parts.table import LASTING, UNLESS, Table
 from distopt.rules import Commits, DistributedOptimizer, Params, ServerRule, State, Update
 from distopt.settings import require_whole
 
@@ -45,5 +45,7 @@ def iag(*, local: optax.GradientTransformation, forget_after: int | None) -> Dis
         return Update(optax.apply_updates(center, step), (optimizer, table))
 
     return DistributedOptimizer(
-        GRADIENT, ServerRule(init, update).declare(mean_only=False, elementwise=is_elementwise(local))
+        GRADIENT,
+        ServerRule(init, update).declare(mean_only=False, elementwise=is_elementwise(local)),
+        after_loss=None if forget_after else LASTING + UNLESS,
     )

@@ -31,6 +31,7 @@ import optax
 
 from distopt.declarations import is_elementwise
 from distopt.optimizers.parts import GRADIENT, weighted_sum
+from distopt.optimizers.parts.table import UNLESS
 from distopt.rules import Commits, DistributedOptimizer, Params, ServerRule, State, Update
 from distopt.settings import require_whole
 
@@ -110,7 +111,9 @@ def ringleader(*, local: optax.GradientTransformation, forget_after: int | None)
         return Update(center, (optimizer, state), metrics={"delay": delay})
 
     return DistributedOptimizer(
-        GRADIENT, ServerRule(init, update).declare(mean_only=False, elementwise=is_elementwise(local))
+        GRADIENT,
+        ServerRule(init, update).declare(mean_only=False, elementwise=is_elementwise(local)),
+        after_loss=None if forget_after else f"the center waits for it and stops moving{UNLESS}",
     )
 
 

@@ -13,7 +13,7 @@ from distopt.records import SHOWN, Metric
 from distopt.report.order import round_robin
 from distopt.report.table import render
 from distopt.runs.results import Run
-from distopt.runs.unconverged import still_improving
+from distopt.runs.unconverged import ended_early
 
 if TYPE_CHECKING:
     from distopt.runner.sweep import End
@@ -45,7 +45,7 @@ def summary(run: Run, *, figures: bool = True) -> str:
         if f"{split}_loss_final" in numbers:
             finals = [_final(metric, numbers.get(f"{split}_{metric.name}_final")) for metric in reversed(run.metrics)]
             rows[split] = f"{', '.join(finals)} (of the {run.evaluated})"
-    rows["budget"] = still_improving(run)
+    rows["budget"] = ended_early(run)
     rows["devices"] = _devices(run)
     rows["parameters"] = f"{info['parameters']:,}" if info.get("parameters") else None
     if flops := info.get("step_flops"):

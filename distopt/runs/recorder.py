@@ -208,7 +208,7 @@ class Recorder:
             self.info |= ended
             run.info.update(ended)
             self._write_info()
-        elif warning := unconverged.still_improving(run):
+        elif warning := unconverged.ended_early(run):
             run.info["warnings"] = self.info["warnings"] = [*self.info.get("warnings", ()), warning]
             self._write_info()
         write_atomically(self.folder / "summary.json", json.dumps(run.summary, indent=2).encode())

@@ -1,13 +1,26 @@
-"""The warning for a run whose budget ran out while its loss was still falling fast."""
+"""The warning for a run whose budget ran out too early."""
 
 import numpy as np
 
+from distopt.choices import packaged
 from distopt.metrics.convergence import curve
 from distopt.runs.results import Run
 
 LAST = 0.25  # share of the updates that is looked at
 FAST = 0.05  # share of the whole decrease of the loss that happened in them
 FEWEST = 4  # evaluations
+
+
+def ended_early(run: Run) -> str | None:
+    """Return a warning if the default budget ended a run before a limit that the user set, else `still_improving`."""
+    stop = run.config.get("stop", {}) if run.info.get("local_steps") and run.info.get("launcher") != "replay" else {}
+    limits = [f"stop.{key}={stop[key]}" for key in ("updates", "seconds") if stop.get(key)]
+    default, updates = f"epochs={packaged('config')['epochs']}", run.summary.get("updates")
+    if not limits or _exhausted(run) != default or updates == stop["updates"]:
+        return still_improving(run)
+    return (
+        f"the default {default} ended the run after {updates:,} updates, before {' or '.join(limits)}: add epochs=null"
+    )
 
 
 def still_improving(run: Run) -> str | None:

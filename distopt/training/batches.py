@@ -64,7 +64,7 @@ class Itinerary:
     def next(self, steps: int = 0) -> Batches:
         """Return the next window's batches and advance; `steps`, if not 0, overrides its length."""
         steps, first, number = steps or self.ahead, self.step, self._windows
-        clock, samples = self._experiment.clock(self.worker, first), None
+        clock, samples = self._experiment.clock(self.worker, first, number), None
         if self._gatherer:
             indices, samples = self._gatherer.take((first, steps), lambda: self._indices(first, steps, number))
         else:
@@ -94,7 +94,7 @@ class Itinerary:
             whose = np.array([self._whose(number) for number in (*numbers, numbers.stop)], np.int32)
             client = Client(whose[:-1], shares[whose[:-1]], whose[1:])
         if self._experiment.schedule is not None:
-            clocks = [self._experiment.clock(self.worker, first) for first in firsts.tolist()]
+            clocks = [self._experiment.clock(self.worker, *each) for each in zip(firsts.tolist(), numbers, strict=True)]
             clock = jax.tree.map(lambda *leaves: np.array(leaves), *clocks)
         self.step += total
         self._windows += len(steps)

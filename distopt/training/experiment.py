@@ -225,15 +225,23 @@ class Experiment(NamedTuple):
         """Return a worker's local steps per second relative to the fastest worker's, in (0, 1]."""
         return self.speeds[worker] if self.speeds else 1.0
 
-    def clock(self, worker: int, step: int) -> Clock | None:
-        """Return the clock of the local method's schedule before a step of a worker's budget; None without one."""
+    def clock(self, worker: int, step: int, number: int = 0) -> Clock | None:
+        """Return the clock of the local method's schedule at a worker's window `number`, which begins at a step.
+
+        None without a schedule. With local epochs the default clock follows the rounds, so that small and large clients
+        pass through the same learning rates in each.
+        """
         if self.schedule is None:
             return None
-        now, pace, length = step, 1, self.schedule.length or self.reach[str(self.schedule.clock)]
+        now, pace, length = float(step), 1.0, self.schedule.length or self.reach[str(self.schedule.clock)]
+        by_rounds = self.config["schedule"]["clock"] is None and not self.config["clients"]["legacy"]
         if self.schedule.clock == "share":
             now, pace, length = step / self.budget[worker], 1 / self.budget[worker], self.schedule.length or 1
         elif self.schedule.clock == "samples":
             now, pace = 0, self.workers * self.batch_size
+        elif self.cohorts and self.cohorts.windows is not None and by_rounds:
+            of_round = self.budget.max() / self.cohorts.rounds if self.limited else self.window
+            now, pace = number * of_round, of_round / self.steps(worker, number + 1, UNLIMITED)
         return Clock(np.float32(now), np.float32(pace), np.float32(length))
 
     @property

@@ -57,7 +57,7 @@ def plan(config: Mapping[str, Any], sizes: Sequence[int], steps: np.ndarray, wor
     if epochs is None:
         budget = np.full(workers, min(UNLIMITED, -(-total // workers)), np.int64)
         return Plan(window, budget, cohorts if sampled(config) else None, shares)
-    windows = np.array([max(1, steps_for(size, epochs, config["batch_size"])) for size in sizes], np.int64)
+    windows = np.array([max(1, _local_steps(config, size)) for size in sizes], np.int64)
     longest = int(windows.max())
     if longest > MOST_STEPS:
         raise ConfigError(
@@ -71,6 +71,13 @@ def plan(config: Mapping[str, Any], sizes: Sequence[int], steps: np.ndarray, wor
         return Plan(longest, np.full(workers, UNLIMITED, np.int64), cohorts._replace(windows=windows), shares)
     cohorts = cohorts._replace(windows=windows, rounds=rounds)
     return Plan(longest, _steps(cohorts, windows), cohorts, shares)
+
+
+def _local_steps(config: Mapping[str, Any], size: int) -> int:
+    """Return the steps of a client's round: each whole epoch has its own last batch, as in McMahan's Algorithm 1."""
+    epochs, batch = config["clients"]["epochs"], config["batch_size"]
+    whole = 0 if config["clients"]["legacy"] else int(epochs)
+    return whole * steps_for(size, 1, batch) + steps_for(size, epochs - whole, batch)
 
 
 def _steps(cohorts: Cohorts, windows: np.ndarray) -> np.ndarray:

@@ -3,7 +3,7 @@
 | `model.statistics` | an evaluation uses |
 |---|---|
 | `recompute` | statistics computed anew at the parameters, of which they are a function |
-| `average` | the mean of all workers', which their commits carry |
+| `average` | the mean of all workers', which their commits carry, with the weights of the commits |
 | `local` | those of each worker in turn, for the mean of each metric |
 """
 
@@ -21,6 +21,7 @@ from distopt.optimizers.parts.carried import carrying
 from distopt.rules import DistributedOptimizer, Evaluated, Params, Statistic
 from distopt.tasks import ModelState, Task
 from distopt.training.factories import Build, once
+from distopt.training.rounds import weighted
 from distopt.trees import named, paths
 
 SAMPLES = 1024  # training samples whose statistics are taken
@@ -127,7 +128,8 @@ def carried(
     build: Build = once,
 ) -> DistributedOptimizer:
     """Return the optimizer whose commits carry statistics with these initial values; without any, the optimizer."""
-    return build(carrying, optimizer, initial, chosen(config) == "local") if initial else optimizer
+    by_samples = weighted(config) and config["fold"]["name"] == "mean" and not config["clients"]["legacy"]
+    return build(carrying, optimizer, initial, chosen(config) == "local", by_samples) if initial else optimizer
 
 
 def pick(state: ModelState, names: Iterable[str]) -> dict[str, jax.Array]:

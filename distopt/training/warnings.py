@@ -10,6 +10,7 @@ from distopt.training.experiment import Experiment
 from distopt.training.rounds import weighted
 
 LEAST_MASS = 0.05
+EARLY = 0.9  # share of the longest budget before which a worker counts as leaving early
 MISPLACED = 0.2  # share of the weight that equal weights give to other clients than weights by samples would
 
 
@@ -35,6 +36,9 @@ def warnings_of(experiment: Experiment) -> list[str]:
     words += uneven(experiment) + _apart(experiment) + _undeclared(experiment) + _drained(experiment)
     words += _uncovered(experiment) + _noisy(experiment) + _unforeseen(experiment) + _unsent(experiment)
     words += _weights(experiment) + _unowned(experiment) + evaluation_budget.warnings(experiment)
+    words += _departed(experiment) + _converted(experiment)
+    if experiment.config["refit_preprocessing"] and not experiment.config["init_from"]:
+        words.append("refit_preprocessing=true has no effect without init_from")
     return words + experiment.optimizer.warnings(experiment.workers, experiment.window)
 
 
@@ -53,6 +57,26 @@ def uneven(experiment: Experiment) -> list[str]:
         f"workers have {windows[0]} to {windows[-1]} windows: the last {alone} of {updates} updates are of fewer "
         f"than {experiment.workers}; with dataset.partition=iid, or epochs=null stop.updates={windows[0]}, none is"
     ]
+
+
+def _departed(experiment: Experiment) -> list[str]:
+    """Return a warning if workers may leave before the end, and the rules do not forget them."""
+    config, effect = experiment.config, experiment.optimizer.after_loss
+    if effect is None:
+        return []
+    told = f"optimizer={config['optimizer']['name']} does not forget a worker that leaves: {effect}"
+    if config["launcher"].get("on_worker_loss") == "continue":
+        return [f"launcher.on_worker_loss=continue: {told}; set launcher.on_worker_loss=replace"]
+    if experiment.limited and (fewest := min(experiment.windows)) + 1 < EARLY * (most := max(experiment.windows)):
+        return [f"workers end after {fewest} to {most} windows, and {told}; set epochs=null and stop.updates"]
+    return []
+
+
+def _converted(experiment: Experiment) -> list[str]:
+    """Return a warning for each way in which a converted module differs from PyTorch in this run."""
+    told, config = experiment.model.converted.description if experiment.model.converted else {}, experiment.config
+    single = told.get("single") if (config["micro_batch_size"] or experiment.batch_size) == 1 else None
+    return [f"model={config['model']['name']}: {each}" for each in (*told.get("differences", ()), single) if each]
 
 
 def _weights(experiment: Experiment) -> list[str]:

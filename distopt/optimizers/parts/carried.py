@@ -27,14 +27,17 @@ class Held(NamedTuple):
     rule: State
     latest: dict[str, jax.Array]  # of every worker's last commit, with a leading axis n
     heard: jax.Array  # whether a worker has sent any; bool, shape (n,)
+    share: jax.Array | None = None  # the weight of each, once it is heard; float32, shape (n,); None: all are equal
 
 
-def carrying(optimizer: DistributedOptimizer, statistics: tuple[Statistic, ...], each: bool) -> DistributedOptimizer:
+def carrying(
+    optimizer: DistributedOptimizer, statistics: tuple[Statistic, ...], each: bool, weighted: bool = False
+) -> DistributedOptimizer:
     """Return the optimizer whose commits carry the statistics of the worker's model, at one byte more.
 
     What is evaluated is given the mean over the workers, or with `each` the statistics of each, where a worker without
     a commit counts with the mean of the others'. Before all commits that is the initial value. A commit whose
-    statistics are not finite is not finite.
+    statistics are not finite is not finite. A `weighted` mean has the weights of the commits, `Commits.share`.
     """
     worker, server, result = optimizer.worker, optimizer.server, optimizer.result
 
@@ -44,7 +47,9 @@ def carrying(optimizer: DistributedOptimizer, statistics: tuple[Statistic, ...],
 
     def init(params: Params, workers: int) -> State:
         latest = {one.name: jnp.broadcast_to(one.array, (workers, *one.shape)) for one in statistics}
-        return Held(server.init(params, workers), latest, jnp.zeros(workers, bool))
+        return Held(
+            server.init(params, workers), latest, jnp.zeros(workers, bool), jnp.ones(workers) if weighted else None
+        )
 
     def update(commits: Commits, state: State, center: Params) -> Update:
         sent = commits.message
@@ -54,7 +59,9 @@ def carrying(optimizer: DistributedOptimizer, statistics: tuple[Statistic, ...],
         # Beyond the end `at` drops the write.
         row = jnp.where(sent.given & jnp.isfinite(norm), commits.worker, len(state.heard))
         latest = {name: held.at[row].set(sent.statistics[name], mode="drop") for name, held in state.latest.items()}
-        held = Held(inner.state, latest, state.heard.at[row].set(True, mode="drop"))
+        held = Held(inner.state, latest, state.heard.at[row].set(True, mode="drop"), state.share)
+        if weighted and commits.share is not None:
+            held = held._replace(share=state.share.at[row].set(commits.share, mode="drop"))
         return inner._replace(state=held, norm=norm)
 
     @jax.jit
@@ -63,7 +70,10 @@ def carrying(optimizer: DistributedOptimizer, statistics: tuple[Statistic, ...],
 
         def whole(latest: jax.Array) -> jax.Array:
             weight, known = (a.reshape(-1, *[1] * (latest.ndim - 1)) for a in (counts, state.heard))
-            mean = jnp.sum(jnp.where(weight, latest, 0), axis=0) / jnp.sum(counts)
+            if state.share is None:
+                mean = jnp.sum(jnp.where(weight, latest, 0), axis=0) / jnp.sum(counts)
+            else:
+                mean = jnp.average(latest, axis=0, weights=counts * state.share)
             if not jnp.issubdtype(latest.dtype, jnp.floating):
                 mean = jnp.round(mean)  # a number of batches
             mean = mean.astype(latest.dtype)
@@ -78,4 +88,6 @@ def carrying(optimizer: DistributedOptimizer, statistics: tuple[Statistic, ...],
         server=server._replace(init=init, update=update),
         result=result and result.within(lambda state: state.rule),
         carried=Carried(statistics, of, each),
+        after_loss=optimizer.after_loss
+        or "evaluations keep its last batch statistics, unless model.statistics=recompute",
     )

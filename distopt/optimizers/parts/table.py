@@ -8,6 +8,9 @@ import jax.numpy as jnp
 from distopt.optimizers.parts.server import weighted_sum
 from distopt.rules import Commits, Message, Params
 
+LASTING = "its last update moves the center for ever"
+UNLESS = ", unless optimizer.forget_after is set"
+
 
 class Table(NamedTuple):
     """The rows; one without a commit, or whose last is too old, counts as zero. Memory: n copies of the parameters."""

@@ -1,0 +1,56 @@
+"""Small and large clients: their local epochs, their schedule, and the weight of their batch statistics."""
+
+import numpy as np
+import pytest
+import yaml
+
+import distopt
+from distopt.cli import main
+from tests.clients.tools import SIZES, built, trained
+
+
+@pytest.mark.parametrize(
+    ("words", "steps"),
+    [
+        ("clients.epochs=5 batch_size=64", [5, 5, 5]),
+        ("clients.epochs=2", [2, 22, 4]),
+        ("clients.epochs=1.5", [2, 17, 3]),
+        ("clients.epochs=5 batch_size=64 clients.legacy=true", [1, 4, 1]),
+    ],
+)
+def test_every_local_epoch_has_its_own_steps(words, steps):
+    assert built(f"optimizer=fedavg {words}").cohorts.windows[:3].tolist() == steps
+
+
+@pytest.mark.parametrize("share", [1, 0.25])
+def test_all_clients_of_a_round_have_its_learning_rate(share):
+    cosine = "schedule=cosine schedule.warmup=0 schedule.final=0 local.learning_rate=0.1"
+    words = f"optimizer=fedavg clients.epochs=1 clients.share={share} epochs={8 * share} stop.updates=null {cosine}"
+    commits = trained(built(words)).commits
+    np.testing.assert_allclose(commits["rate"], 0.05 * (1 + np.cos(np.pi * (commits["update"] - 1) / 8)), rtol=1e-4)
+
+
+def test_batch_statistics_have_the_weights_of_the_parameters():
+    words = "optimizer=fedavg model=mlp model.norm=batch model.hidden=[3] evaluate.clients=false model.statistics="
+    each, mean = (trained(built(words + which)).center for which in ("local", "average"))
+    name = next(name for name in mean if name.endswith("mean"))
+    np.testing.assert_allclose(mean[name], np.average(each[name], axis=0, weights=SIZES), atol=1e-6)
+    assert np.abs(mean[name] - each[name].mean(axis=0)).max() > 1e-3
+
+
+def test_a_run_from_before_these_rules_replays(tmp_path):
+    words = "launcher=sim launcher.width=1 model=logistic optimizer=fedavg dataset.partition=dirichlet schedule=cosine"
+    run = distopt.run(f"{words} clients.epochs=3 epochs=9 batch_size=500 clients.legacy=true output={tmp_path}")
+    config = yaml.safe_load((run.folder / "config.yaml").read_text())
+    del config["clients"]["legacy"]
+    (run.folder / "config.yaml").write_text(yaml.safe_dump(config))
+    assert main(["replay", str(run.folder)]) == 0
+
+
+@pytest.mark.parametrize(
+    ("words", "told"), [("stop.updates=9", True), ("stop.seconds=99", True), ("stop.updates=2", False)]
+)
+def test_a_run_says_when_the_default_epochs_end_it_before_the_users_limit(tmp_path, words, told):
+    run = distopt.run(f"launcher=sim model=logistic optimizer=fedavg clients.epochs=20 {words} output={tmp_path}")
+    expected = f"the default epochs=40 ended the run after 2 updates, before {words}: add epochs=null"
+    assert (expected in run.info["warnings"]) == told

@@ -3,9 +3,10 @@
 from collections.abc import Mapping
 from typing import Any
 
-from distopt.datasets import documents, heads, table_labels
+from distopt.datasets import documents, doubts, heads, table_labels
 from distopt.datasets.dataset import Dataset
 from distopt.datasets.frames import head, read
+from distopt.datasets.inherited import source_in
 from distopt.datasets.own import assemble
 from distopt.datasets.roles import is_labelled, key_in, labels_in
 from distopt.datasets.tokenizer import KEY, Tokenizer
@@ -32,6 +33,7 @@ def load(settings: Mapping[str, Any]) -> Dataset:
         ys.append(table_labels.labels_of(frame, frames[0], labels, settings, key))
         shards.append(table_labels.keys_of(frame, by, settings, key))
         warnings += table_labels.dropped(absent, labels, settings, key)
+    warnings += doubts.of_label(frames[0], labels[0], settings)
     ys, merged = table_labels.unified(ys, labels[0])
     longest = max(int((each != PADDING).sum(axis=1).max(initial=1)) for each in rows)
     train, *other = [(x[:, :longest], y) for x, y in zip(rows, ys, strict=True)]
@@ -41,4 +43,6 @@ def load(settings: Mapping[str, Any]) -> Dataset:
         told += f"; {full:,} are truncated to dataset.context or fill it"
     detected = {key: frame.detected for key, frame in zip(keys, frames, strict=True)}
     found = found._replace(told=(told, *found.told), warnings=(*warnings, *merged, *found.warnings), detected=detected)
-    return heads.matched(found, tokenizer.labels, tokenizer.model).encoded(columns=[column])
+    if source_in(settings).encoding.classes is None:  # else the head is that of a trained model
+        found = heads.matched(found, tokenizer.labels, tokenizer.model)
+    return found.encoded(columns=[column])

@@ -108,7 +108,7 @@ def _converted(
     from distopt.adapters.pytorch import convert
 
     print(f"converting {made.__name__} with torch.export", file=sys.stderr, flush=True)
-    converted = convert(lambda: build(None), shape, classes, kind, channels=channels)
+    converted = convert(lambda: build(None), shape, classes, kind, channels=channels, strict=False)
     if unused := [name for name in LIGHTNING if hasattr(made, name)]:
         instead = "only forward is called, dataset.kind chooses the loss, and local the optimizer"
         return converted.noting(f"{made.__name__}: the run ignores its {' and '.join(unused)}; {instead}")

@@ -29,6 +29,7 @@ class Converted:
             `fresh`: arrays that a pretrained model lacks, such as a new head; they start at random.
             `largest`: numbers of the largest activation of one sample.
             `shape`, `classes`, `kind`: of the data.
+            `differences`: from eager PyTorch, as the check found them. `single`: a warning for batches of one sample.
             `notes`, `warnings`: those of its task, if it has any.
         frozen: frozen parameters, other buffers and constants.
         initial: from a seed to the initial parameters and state. It stays in the process that converted.

@@ -74,7 +74,7 @@ class Predictor:
             user, item = inputs.rated(samples, encoding, saved.run.config["dataset"])
             return (user, item, np.zeros(len(user), np.float32)), None
         if saved.kind == "ranking":
-            user = inputs.known(samples, encoding.users, "user")
+            user = inputs.users(samples, encoding, saved.run.config["dataset"])
             return (user, np.zeros((len(user), 1), np.int32), np.zeros((len(user), 0), np.int32)), None
         x = inputs.pairs(samples, self._shape) if saved.sparse else inputs.dense(samples, encoding, self._shape)
         return (x, None), None

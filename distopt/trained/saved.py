@@ -19,7 +19,7 @@ from distopt.rules import Params
 from distopt.runs import trust
 from distopt.runs.results import Run
 from distopt.tasks import ModelState, Task
-from distopt.training import origin, statistics, weights
+from distopt.training import origin, preprocessing, statistics, weights
 from distopt.training.loading import loaded
 from distopt.training.statistics import KEPT_AVERAGE, STATE
 from distopt.trees import paths, unnamed
@@ -64,10 +64,11 @@ class Saved:
         """The run's preprocessing."""
         if self.run.config["dataset"]["name"] == "none":
             return Encoding()
-        if not (self.run.folder / encoding.FILE).is_file():
-            return self._data.encoding
-        stored = self._read(encoding.FILE)
-        return Encoding(*map(stored.get, Encoding._fields))
+        try:
+            stored = preprocessing.of_run(self.run.folder)
+        except BROKEN as error:
+            raise self._unreadable(encoding.FILE, error) from None
+        return stored or self._data.encoding
 
     @cached_property
     def classes(self) -> np.ndarray | None:
@@ -165,4 +166,7 @@ class Saved:
         try:
             return read_arrays(self.run.folder / name)
         except BROKEN as error:
-            raise ResultsError(f"{self.run.folder / name}: cannot be read ({reason(error)}); repeat the run") from None
+            raise self._unreadable(name, error) from None
+
+    def _unreadable(self, name: str, error: BaseException) -> ResultsError:
+        return ResultsError(f"{self.run.folder / name}: cannot be read ({reason(error)}); repeat the run")

@@ -8,15 +8,16 @@ from typing import Any
 
 import numpy as np
 
-from distopt.adapters.layouts import SAME
+from distopt.adapters.layouts import FLAT, SAME
+from distopt.datasets.whitening import CONTRAST
 from distopt.trained.saved import Saved
+from distopt.training.preprocessing import METADATA as PREPROCESSING
 
-USAGE, PREPROCESSING = "distopt.usage", "distopt.preprocessing"
+USAGE = "distopt.usage"
 #: by the part of the preprocessing that calls for it, a step from raw samples to a model's inputs
 STEPS = {
     "brightest": 'x = x / p["brightest"]',
     "std": 'x = (x - np.array(p["mean"])) / np.array([std or np.inf for std in p["std"]])',
-    "whitening": 'x = ((x.reshape(len(x), -1) - p["whitening_mean"]) @ np.array(p["whitening"])).reshape(x.shape)',
 }
 TABLE = """features = []
 for i, (name, fill) in enumerate(zip(p["columns"], p["fill"])):
@@ -24,7 +25,7 @@ for i, (name, fill) in enumerate(zip(p["columns"], p["fill"])):
         words = x[name].astype(str).str.split().str.join(" ").str.normalize("NFKC").str.casefold()
         features += [words == word for word, owner in zip(p["categories"], p["owners"]) if owner == i]
     else:
-        features.append(x[name].fillna(fill))
+        features.append(pd.to_numeric(x[name], errors="coerce").fillna(fill))
 x = np.stack(features, axis=1).astype(float)"""
 
 
@@ -50,8 +51,13 @@ def _usage(saved: Saved, parts: Mapping[str, np.ndarray]) -> list[str]:
         lines += [f'x = tokenizer(x, padding=True, truncation=True, max_length={saved.shape[0]}, return_tensors="pt")']
         lines += ["y = model(**x).logits.detach().numpy()"]
     else:
-        given = "a DataFrame" if "columns" in parts else f"an array of raw samples of shape {saved.shape}"
-        lines = [f"# x: {given}; p: {source}", *_inputs(parts, notes.get("input", SAME))]
+        cells = "".join(f", {name}={value!r}" for name, value in saved.encoding.cells.items())
+        given = (
+            f"a DataFrame, as of pd.read_csv(file{cells})"
+            if "columns" in parts
+            else f"an array of raw samples of shape {saved.shape}"
+        )
+        lines = [f"# x: {given}; p: {source}", *_inputs(parts, saved.shape, notes.get("input", SAME))]
         built = f", built with {notes['arguments']}" if "arguments" in notes else ""
         lines += [f"y = model(x.astype(np.float32))  # in evaluation mode{built}"]
     if "target" in parts:
@@ -61,14 +67,19 @@ def _usage(saved: Saved, parts: Mapping[str, np.ndarray]) -> list[str]:
     return [*lines, 'y = np.array(p["classes"])[y.argmax(-1)]' if "classes" in parts else "y = y.argmax(-1)"]
 
 
-def _inputs(parts: Mapping[str, np.ndarray], layout: str) -> list[str]:
+def _inputs(parts: Mapping[str, np.ndarray], shape: tuple[int, ...], layout: str) -> list[str]:
     lines = []
     if len(parts.get("owners", ())):
         lines.append(TABLE)
     elif "columns" in parts:
-        lines.append('x = x[p["columns"]].to_numpy(float)')
+        lines.append('x = x[p["columns"]].apply(pd.to_numeric, errors="coerce").to_numpy(float)')
         lines += ['x = np.where(np.isnan(x), p["fill"], x)'] * ("fill" in parts)
-    return [*lines, *(step for part, step in STEPS.items() if part in parts), *[f"x = {layout}"] * (layout != SAME)]
+    lines += [step for part, step in STEPS.items() if part in parts]
+    if "whitening" in parts:
+        contrast = f"x = (x - x.mean(1, keepdims=True)) / np.sqrt(x.var(1, keepdims=True) + {CONTRAST})"
+        lines += [f"x = {FLAT}", contrast] * (len(shape) > 1)
+        lines.append(f'x = ((x - p["whitening_mean"]) @ np.array(p["whitening"])).reshape{(-1, *shape)}')
+    return lines + [f"x = {layout}"] * (layout != SAME)
 
 
 def _without_folders(value: Any) -> Any:

@@ -22,6 +22,7 @@ from distopt.trees import tree_bytes
 SAMPLES = 3  # of a batch: one with a neighbour on each side
 TOLERANCE = 1e-4  # of the largest output; a smaller change may be rounding
 COPIES = 3  # of the parameters, for which a probe needs memory
+HASTY = {"xla_backend_optimization_level": 0}  # compiles ten times as fast, for a program that runs once
 MIXES = (
     "in evaluation mode its output for a sample depends on the other samples of the batch; check the axis of each "
     "softmax and normalization, and batch_first=True of recurrent and attention layers"
@@ -138,4 +139,4 @@ def _evaluator(task: Task, start: Weights | None) -> Callable[[Batch], np.ndarra
 @lru_cache(maxsize=4)
 def _programs(task: Task) -> tuple[Callable[..., Any], Callable[..., Any]]:
     """Return initialization and evaluation, compiled once for all runs of a model."""
-    return jax.jit(task.init), task.jit(lambda task, *given: task.forward(*given, None)[0])
+    return jax.jit(task.init, compiler_options=HASTY), task.jit(lambda task, *given: task.forward(*given, None)[0])

@@ -12,7 +12,7 @@ import numpy as np
 from distopt import models
 from distopt.datasets import Dataset, encoding
 from distopt.datasets.dataset import Samples
-from distopt.errors import ConfigError, ResultsError, listed
+from distopt.errors import ConfigError, ResultsError
 from distopt.files import digest
 from distopt.files.npz import read_arrays
 from distopt.files.untrusted import BROKEN, reason
@@ -22,7 +22,7 @@ from distopt.runs import trust
 from distopt.tasks import ModelState, Task
 from distopt.tasks.converted import Converted
 from distopt.tasks.distillation import LESSONS
-from distopt.training import origin, statistics
+from distopt.training import loading, origin, statistics
 from distopt.trees import Chunks, paths, repeated, unnamed
 
 # settings that say which samples of a source are meant
@@ -37,6 +37,7 @@ class Teacher(NamedTuple):
     config: Mapping[str, Any]  # of its run
     arrays: Mapping[str, np.ndarray]  # by name, with a leading axis of members; of a center, one
     converted: Converted | None = None  # a PyTorch model, which workers cannot build
+    order: tuple[int, ...] = ()  # its output for each class of the student, if they number them differently
 
 
 def bring(data: Dataset | None, folder: str, settings: Mapping[str, Any], trusted: bool = False) -> Dataset:
@@ -62,7 +63,10 @@ def bring(data: Dataset | None, folder: str, settings: Mapping[str, Any], truste
         trust.require(teacher.folder, {"model": teacher.config["model"]}, "trust_code=true")
     _check_samples(teacher, info, data)
     _check_terms(teacher, info, data, settings)
-    _check_order(teacher, data)
+    teacher, names = teacher._replace(order=_order(teacher, data)), np.asarray(data.encoding.classes)
+    loading.require_preprocessing(
+        data.encoded(classes=names[np.argsort(teacher.order)]) if teacher.order else data, folder
+    )
     if not origin.same_frozen(info.get("contents"), task := _task(teacher, data)):
         raise ConfigError(f"teacher={folder}: its frozen weights have changed since; restore their source")
     return data._replace(teacher=teacher._replace(arrays=_members(teacher, data), converted=task.converted))
@@ -92,6 +96,7 @@ def hear(data: Dataset, temperature: float) -> Dataset:
         states = repeated(state, members)
     says = task.jit(lambda task, *given: _says(task, data.kind, temperature, *given))
     told = [_outputs(partial(says, params, states), part, task.at_once) for part in (data.train, data.validation)]
+    told = [outputs.take(teacher.order, axis=1) for outputs in told] if teacher.order else told
     if not all(np.isfinite(outputs).all() for outputs in told):
         raise ConfigError(f"teacher={teacher.folder}: its outputs on dataset={data.name} are not finite; give another")
     return data._replace(train=(*data.train, told[0]), validation=(*data.validation, told[1]), teacher=None)
@@ -160,18 +165,14 @@ def _check_terms(teacher: Teacher, info: Mapping[str, Any], data: Dataset, setti
             )
 
 
-def _check_order(teacher: Teacher, data: Dataset) -> None:
-    """Refuse a teacher with the same classes in another order, as that of a pretrained head."""
+def _order(teacher: Teacher, data: Dataset) -> tuple[int, ...]:
+    """Return `Teacher.order`: a pretrained head has its own order of classes."""
     try:
-        its = [*map(str, read_arrays(teacher.folder / encoding.FILE)["classes"])]
+        its = read_arrays(teacher.folder / encoding.FILE)["classes"].tolist()
     except BROKEN:
-        return
-    mine = its if data.encoding.classes is None else [*map(str, data.encoding.classes)]
-    if its != mine and sorted(its) == sorted(mine):
-        raise ConfigError(
-            f"teacher={teacher.folder}: its outputs are {listed(its)}, and the student's {listed(mine)}; train both "
-            "with adapter.id2label=false"
-        )
+        return ()
+    mine = its if data.encoding.classes is None else data.encoding.classes.tolist()
+    return (*map(its.index, mine),) if its != mine and {*its} == {*mine} else ()
 
 
 def _value(settings: Mapping[str, Any], key: str) -> Any:

@@ -3,8 +3,11 @@
 import numpy as np
 import pytest
 
+import distopt
 from distopt.datasets.dataset import Dataset
 from distopt.datasets.heads import matched
+from distopt.training import teacher
+from distopt.training.loading import loaded
 
 LEVELS = ("low", "medium", "high")
 
@@ -41,3 +44,13 @@ def test_columns_of_labels_are_reordered():
     found = matched(data_of(["high", "low", "medium"], "labels"), LEVELS, "model")
     assert found.encoding.classes.tolist() == [*LEVELS]
     assert found.train[1].argmax(axis=1).tolist() == [2, 0, 1]
+
+
+def test_a_teacher_with_another_order_of_classes_teaches_them_by_name(tmp_path):
+    y = np.arange(60) % 3
+    np.savez(tmp_path / "mine.npz", train_x=np.eye(3)[y], train_y=np.array(LEVELS)[y])
+    words = "model=logistic launcher=sim optimizer=sequential workers=1 steps=30 local.learning_rate=0.3"
+    run = distopt.run(f"{words} evaluate.points=1 dataset.file={tmp_path}/mine.npz output={tmp_path}")
+    data = matched(loaded(run.config), LEVELS, "model")
+    _, classes, taught = teacher.hear(teacher.bring(data, str(run.folder), run.config["dataset"]), 1).train
+    assert (taught.argmax(axis=1) == classes).all()

@@ -1,7 +1,5 @@
 """An export, evaluated on raw samples by PyTorch or transformers alone, has the score of its run."""
 
-import json
-import shutil
 import subprocess
 import sys
 from pathlib import Path
@@ -22,7 +20,6 @@ import distopt
 from distopt.adapters import layouts
 from distopt.adapters.pytorch.modules import laid_out
 from distopt.config import compose, validate
-from distopt.errors import ConfigError
 from distopt.training.loading import loaded
 from tests.marks import slow
 from tests.pytorch import tiny
@@ -113,6 +110,7 @@ def test_an_mlp_with_a_softmax_learns_a_channels_first_file_and_a_stored_run_pre
     assert (found == expected.argmax(1)).all()
 
 
+@pytest.mark.slow
 def test_a_binary_classifier_may_end_in_a_sigmoid():
     x, y = samples().tensors
     np.savez("mine.npz", train_x=x.numpy(), train_y=(y := y[:, None] % 2).numpy())
@@ -245,10 +243,6 @@ def test_a_pretrained_classifier_keeps_its_outputs_also_for_some_of_its_classes(
     found = predictions(folder, [*table.text], model=model, tokenizer=tokenizer)
     assert score(run, "accuracy") == pytest.approx((found == table.label).mean())
     assert not any(tmp_path.name.encode() in file.read_bytes() for file in folder.iterdir())
-    other = shutil.copytree("bert", tmp_path / "other") / "config.json"
-    other.write_text(json.dumps(json.loads(other.read_text()) | {"id2label": dict(enumerate(sorted(names.tolist())))}))
-    with pytest.raises(ConfigError, match="its outputs are low, medium, high"):
-        distopt.run(f"{SMALL} {ROWS} model.id=./other teacher={run.folder}")
 
 
 @pytest.mark.slow

@@ -3,6 +3,7 @@
 import json
 
 import numpy as np
+import pandas as pd
 from safetensors import safe_open
 
 
@@ -13,7 +14,7 @@ def predictions(path, x, **names):
     else:
         with safe_open(path, "numpy") as file:
             metadata = file.metadata()
-    names |= {"np": np, "x": x, "p": json.loads(metadata["distopt.preprocessing"])}
+    names |= {"np": np, "pd": pd, "x": x, "p": json.loads(metadata["distopt.preprocessing"])}
     exec(metadata["distopt.usage"], names)
     return names["y"]
 

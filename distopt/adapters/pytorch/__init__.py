@@ -26,6 +26,7 @@ def convert(
     call: Call | None = None,
     progress: Callable[[str], None] = lambda words: None,
     channels: str | None = "auto",
+    strict: bool = True,
 ) -> Converted:
     """Return the conversion of what `make` returns; a run's seed is PyTorch's when its initial weights are made.
 
@@ -40,6 +41,7 @@ def convert(
         tokens: the size of the vocabulary, if a classifier's samples are tokens.
         call: how it is called; None: with the samples alone, in the first layout that it can take.
         progress: is told each step.
+        strict: refuse a module that fails the check; otherwise the description lists its `differences`.
         channels: the setting `adapter.channels`.
 
     Raises:
@@ -50,8 +52,8 @@ def convert(
         wrapped, layout, warnings = laid_out(make, x, classes, kind, call, channels)
     weights = {name: to_numpy(tensor) for name, tensor in held(wrapped.module).items()}
     modes = ("eval", "train")
-    expected = {mode: check.reference(wrapped, x, training=mode == "train") for mode in modes}
-    if not (trained := [*expected["train"].gradient]):
+    checked = check.Check(wrapped, x)
+    if not (trained := checked.trained):
         raise ValueError("no parameter gets a gradient; unfreeze some")
     progress("exporting its graphs")
     exported = {mode: export.exported(wrapped, torch.cat([x, x])[:2], training=mode == "train") for mode in modes}
@@ -60,11 +62,12 @@ def convert(
         raise ValueError(f"its ATen operator {listed(lacking)} is not supported; replace the layer that uses it")
     arrays = weights | exported["eval"].constants | exported["train"].constants
     progress("checking them against PyTorch")
-    for mode in modes:
-        check.compare(graphs[mode], arrays, to_numpy(x), expected.pop(mode), mode)
+    findings = checked.findings(exported, arrays)
+    if strict and findings["differences"]:
+        raise ValueError(findings["differences"][0])
     state = [*graphs["train"]["mutations"]]
     frozen = {name: array for name, array in arrays.items() if name not in (*trained, *state)}
-    description = graphs | _described(wrapped, weights, trained, state)
+    description = graphs | findings | _described(wrapped, weights, trained, state)
     description |= {"largest": exported["eval"].largest, "shape": [*shape], "classes": classes, "kind": kind}
     called, first = wrapped.call, {name: weights[name] for name in (*trained, *state)}
 

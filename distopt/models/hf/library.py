@@ -84,7 +84,7 @@ def convert(settings: Settings, folder: Path, shape: list[int], classes: int, ki
     progress("loading and converting it, once for these settings")
     loaded = loading.model(settings, classes, kind)
     tokens, call = loaded.module.config.get_text_config().vocab_size, loading.CALLS[kind == "tokens"]
-    found = convert_module(lambda: loaded.module, tuple(shape), classes, kind, tokens, call, progress)
+    found = convert_module(lambda: loaded.module, tuple(shape), classes, kind, tokens, call, progress, strict=False)
     assert found.initial is not None
     arrays = {loading.plain(name): array for name, array in {**found.frozen, **found.initial(0)}.items()}
     told = json.loads(loading.plain(json.dumps(found.description))) | {"fresh": loaded.fresh}

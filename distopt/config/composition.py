@@ -106,7 +106,8 @@ def _searching(folder: str | None) -> Iterator[None]:
     with ExitStack() as stack:
         if folder is not None:
             stack.enter_context(own_files.registered())
-            places = GlobalHydra.instance().config_loader().get_search_path()
+            loader = GlobalHydra.instance().config_loader()
+            places = loader.get_search_path()
             places.prepend("own", f"file://{Path(folder).absolute()}", SearchPathQuery(provider="schema"))  # stays last
             if own := [name + end for name in ADDED for end in SUFFIXES if Path(folder, name + end).is_file()]:
                 first = stack.enter_context(tempfile.TemporaryDirectory(prefix="distopt-"))
@@ -114,6 +115,7 @@ def _searching(folder: str | None) -> Iterator[None]:
                     Path(first, name).parent.mkdir(parents=True, exist_ok=True)
                     Path(first, name).symlink_to(Path(folder, name).absolute())
                 places.prepend("own", f"file://{first}")
+            loader.repository.initialize_sources(places)
         yield
 
 

@@ -6,11 +6,13 @@ import jax
 import numpy as np
 import pytest
 import torch
+from jax.flatten_util import ravel_pytree
 from torch import nn
 from torch.nn import functional as f
 
 from distopt.adapters import aten
-from distopt.adapters.pytorch import check, export
+from distopt.adapters.aten.evaluation import Point, Program
+from distopt.adapters.pytorch import eager, export
 from distopt.adapters.pytorch.modules import Wrapped, held, to_numpy
 
 pytestmark = pytest.mark.thorough
@@ -114,18 +116,30 @@ KINDS = {
 }
 
 
+def results(module, x, mode="train"):
+    """Return what the conversion computes, and what PyTorch does."""
+    wrapped = Wrapped(module, lambda module, x: module(x))
+    found = export.exported(wrapped, x[:2], training=mode == "train")
+    graph = json.loads(json.dumps(found.graph))
+    assert not [*aten.unsupported(graph)]
+    assert found.invalid_size is None
+    arrays = {name: to_numpy(tensor) for name, tensor in held(module).items()} | found.constants
+    point = Point(x.numpy(), {})
+    expected = eager.reference(wrapped, point, training=mode == "train").result
+    (ours,) = Program(graph, arrays, [*expected.gradients], expected.outputs.shape).at(point)
+    return ours._replace(buffers={name: arrays[name] for name in expected.buffers} | ours.buffers), expected
+
+
 @pytest.mark.parametrize("kind", KINDS)
 def test_outputs_gradients_and_buffers_equal_pytorchs(kind):
     torch.manual_seed(0)
-    wrapped, x = Wrapped(Branches(KINDS[kind]()), lambda module, x: module(x)), torch.randn(3, 4, 7, 6)
-    for training in (True, False) if kind in ("normalization", "sequences") else (True,):
-        found = export.exported(wrapped, x[:2], training=training)
-        graph = json.loads(json.dumps(found.graph))
-        assert not [*aten.unsupported(graph)]
-        arrays = {name: to_numpy(tensor) for name, tensor in held(wrapped.module).items()} | found.constants
-        expected = check.reference(wrapped, x, training=training)
-        assert ("scale" in expected.gradient) == training
-        assert max(check.errors(graph, arrays, x.numpy(), expected).values()) < 2e-5
+    module, x = Branches(KINDS[kind]()), torch.randn(3, 4, 7, 6)
+    for mode in ("train", "eval") if kind in ("normalization", "sequences") else ("train",):
+        found, expected = results(module, x, mode)
+        assert ("scale" in expected.gradients) == (mode == "train")
+        for part in ("outputs", "gradients", "buffers"):
+            ours, theirs = (ravel_pytree(getattr(each, part))[0] for each in (found, expected))
+            assert np.linalg.norm(ours - theirs) <= 2e-5 * np.linalg.norm(theirs), part
 
 
 def test_dropout_follows_its_key_and_keeps_the_mean():

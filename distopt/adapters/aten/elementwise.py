@@ -7,10 +7,12 @@ from typing import Any
 import jax
 import jax.numpy as jnp
 
+from distopt.adapters.aten import singular
+
 Function = Callable[..., Any]
-UNARY = "abs acos acosh asin asinh atan atanh ceil cos cosh exp exp2 expm1 floor isinf isnan log log10 log1p log2"
-UNARY += " reciprocal sign sin sinh sqrt tan tanh trunc logical_not bitwise_not"
-BINARY = "atan2 fmod remainder maximum minimum logical_and logical_or logical_xor bitwise_and bitwise_or bitwise_xor"
+UNARY = "acos acosh asin asinh atan atanh ceil cos cosh exp2 floor isinf isnan log log10 log1p log2"
+UNARY += " reciprocal sign sin sinh tan tanh trunc logical_not bitwise_not"
+BINARY = "fmod remainder maximum minimum logical_and logical_or logical_xor bitwise_and bitwise_or bitwise_xor"
 RENAMED = {"mul": "multiply", "eq": "equal", "ne": "not_equal", "lt": "less", "le": "less_equal", "gt": "greater"}
 RENAMED |= {"ge": "greater_equal", "floor_divide": "floor_divide"}
 OF_SIZES = "getitem add sub mul floordiv truediv mod neg pow eq ne lt le gt ge"
@@ -39,7 +41,7 @@ def _pow(x: Any, y: Any) -> Any:
     """Whole exponents are products, which are faster; a float exponent makes a float all the same."""
     if isinstance(y, float) and y.is_integer():
         return jnp.power(jnp.asarray(x, jnp.result_type(x, y)), int(y))
-    return jnp.power(x, y)
+    return singular.power(x, y)
 
 
 def _clamp(x: Any, min: Any = None, max: Any = None) -> Any:
@@ -53,7 +55,7 @@ def _hardtanh(x: Any, min_val: float = -1.0, max_val: float = 1.0) -> Any:
 
 
 def _elu(x: Any, alpha: float = 1, scale: float = 1, input_scale: float = 1) -> Any:
-    return scale * jnp.where(x > 0, x, alpha * jnp.expm1(jnp.minimum(x, 0) * input_scale))
+    return scale * jnp.where(x > 0, x, alpha * jnp.expm1(jnp.where(x > 0, 0, x) * input_scale))
 
 
 def _reduction(function: Function) -> Function:
@@ -81,8 +83,12 @@ def _var(x: Any, dim: Any = None, *, correction: float | None = None, keepdim: b
     return jnp.var(x, axes(dim), ddof=1 if correction is None else correction, keepdims=keepdim)  # type: ignore[arg-type]
 
 
+def _var_mean(x: Any, dim: Any = None, *, correction: float | None = None, keepdim: bool = False) -> tuple[Any, Any]:
+    return _var(x, dim, correction=correction, keepdim=keepdim), jnp.mean(x, axes(dim), keepdims=keepdim)
+
+
 def _norm(x: Any, ord: float = 2, dim: Any = None, keepdim: bool = False) -> Any:
-    return jnp.linalg.vector_norm(x, axis=axes(dim), keepdims=keepdim, ord=ord)  # type: ignore[arg-type]
+    return singular.norm(x, ord, axes(dim), keepdim)
 
 
 def _sort(x: Any, dim: int = -1, descending: bool = False, *, stable: bool | None = None) -> tuple[Any, Any]:
@@ -105,6 +111,15 @@ OPERATORS: dict[str, Function] = {
     "sub": lambda x, y, alpha=1: jnp.subtract(x, y if alpha == 1 else alpha * y),
     "div": _div,
     "pow": _pow,
+    "abs": singular.absolute,
+    "sqrt": singular.sqrt,
+    "atan2": singular.atan2,
+    "binary_cross_entropy": singular.binary_cross_entropy,
+    "exp": lambda x: jnp.exp(singular.exponent(x)),
+    "expm1": lambda x: jnp.expm1(singular.exponent(x)),
+    "xlogy": lambda x, y: singular.times_log(x, jnp.log(y)),
+    "special_xlog1py": lambda x, y: singular.times_log(x, jnp.log1p(y)),
+    "sinc": _unary(jnp.sinc),
     "neg": _unary(jnp.negative),
     "round": lambda x, decimals=0: jnp.round(x, decimals),
     "rsqrt": lambda x: jax.lax.rsqrt(jnp.asarray(x, jnp.result_type(x, 1.0))),
@@ -128,6 +143,7 @@ OPERATORS: dict[str, Function] = {
     "argmax": _place(jnp.argmax),
     "argmin": _place(jnp.argmin),
     "var.correction": _var,
+    "var_mean.correction": _var_mean,
     "linalg_vector_norm": _norm,
     "cumsum": lambda x, dim, dtype=None: jnp.cumsum(x, dim, dtype),
     "cumprod": lambda x, dim, dtype=None: jnp.cumprod(x, dim, dtype),

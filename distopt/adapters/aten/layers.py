@@ -13,6 +13,8 @@ import jax
 import jax.numpy as jnp
 import numpy as np
 
+from distopt.adapters.aten import singular
+
 Sizes = Sequence[int]
 SLICED = 49  # positions of a kernel up to which a CPU convolves by slices, as in `distopt.models.convolution`
 
@@ -224,6 +226,6 @@ OPERATORS: dict[str, Callable[..., Any]] = {
     "_native_batch_norm_legit_functional": _batch_norm,
     "_native_batch_norm_legit_no_training": _normalized,
     "_native_batch_norm_legit.no_stats": lambda x, weight, bias, *rest: _batch_norm(x, weight, bias, None, None, *rest),
-    "_softmax": _in_float32(jax.nn.softmax),
+    "_softmax": _in_float32(singular.softmax),
     "_log_softmax": _in_float32(jax.nn.log_softmax),
 }

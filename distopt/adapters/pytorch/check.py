@@ -1,108 +1,209 @@
-"""Compares a converted graph with eager PyTorch on a batch: outputs, gradients and buffers.
+"""Compares converted graphs with eager PyTorch, tensor by tensor: outputs, gradients and buffers.
 
 On both sides random operators give their expected values, so the training mode is checked with its dropout in place.
 """
 
-from collections.abc import Mapping
-from typing import Any, NamedTuple
+import math
+from collections.abc import Iterator, Mapping
+from itertools import chain, islice
+from typing import Any
 
-import jax
-import jax.numpy as jnp
 import numpy as np
 import torch
-from torch.utils._python_dispatch import TorchDispatchMode
 
-from distopt.adapters import aten
-from distopt.adapters.pytorch.modules import Wrapped, to_numpy
-from distopt.files.untrusted import reason
+from distopt.adapters.aten.evaluation import Point, Program, Result
+from distopt.adapters.pytorch import eager, side_effects
+from distopt.adapters.pytorch.export import Exported
+from distopt.adapters.pytorch.modules import Wrapped
 from distopt.tasks.converted import Arrays
 
-TOLERANCE = 0.02  # relative L2 error; rounding alone reaches 1e-3 in pretrained transformers
-EXPECTED: dict[str, Any] = {
-    "native_dropout": lambda x, *_: (x.clone(), torch.ones_like(x, dtype=torch.bool)),
-    "bernoulli_": lambda x, p=0.5: x.copy_(torch.as_tensor(p)),
-    "bernoulli": lambda x, p=None: x.clone() if p is None else torch.full_like(x, p),
-    "uniform_": lambda x, low=0.0, high=1.0: x.fill_((low + high) / 2),
-    "normal_": lambda x, mean=0.0, std=1.0: x.fill_(mean),
+TOLERANCE = 0.02  # relative L2 error of a tensor; rounding alone reaches 1e-3 in pretrained transformers
+CUSTOM = 1e-4  # the same for gradients if an `autograd.Function` defines some, whose backward pass an export drops
+FLOOR = 1e-7  # of the norm of the whole gradient; float32 does not resolve less
+JITTER = 1e-6  # relative change of the inputs that changes little but the rounding
+TRIALS, NOISE = 3, 3.0  # jittered evaluations, and the multiple of their effect that counts as rounding noise
+JITTERED = 2**18  # entries up to which a parameter is jittered; copies of larger ones would only cost memory
+GATE = 0.1  # a constant parameter up to this size hides the layers before it
+REMEDIES = {
+    "outputs": "make the forward pass a function of the batch, parameters and buffers alone",
+    "gradients": "a conversion cannot follow a custom autograd.Function, a backward hook or torch.no_grad(); "
+    "use `.detach()`, as in `x + (x.round() - x).detach()`",
+    "buffers": "update buffers in place, as with `self.mean.copy_(new)`",
 }
-CONSTANT = {"rand": 0.5, "rand_like": 0.5, "randn": 0.0, "randn_like": 0.0}
+Tensors = dict[tuple[str, str], np.ndarray]
+"""The tensors of a result, by kind and name."""
 
 
-class Reference(NamedTuple):
-    """What PyTorch computes. The gradient is of the outputs' product with `direction`, in training mode only."""
+class Check:
+    """Runs a module before its export, and judges the graphs afterwards; raises ValueError if either cannot be run.
 
-    outputs: np.ndarray
-    direction: np.ndarray
-    gradient: Arrays
-    buffers: Arrays
+    Attributes:
+        trained: the parameters that get a gradient.
+    """
 
+    def __init__(self, wrapped: Wrapped, x: torch.Tensor) -> None:
+        self._wrapped, self._x = wrapped, x.numpy().copy()
+        params = dict(wrapped.module.named_parameters())
+        before = {name: side_effects.checksum(each) for name, each in params.items()}
+        self._shapes = {}
+        for mode in ("eval", "train"):
+            found = eager.reference(wrapped, Point(self._x, {}), training=mode == "train").result
+            if not np.isfinite(found.outputs).all():
+                raise ValueError(f"its outputs in {mode} mode are not finite; check its initial weights")
+            self._shapes[mode] = found.outputs.shape
+        self.trained = [*found.gradients]
+        self._written = [name for name, each in params.items() if side_effects.checksum(each) != before[name]]
 
-class _Expected(TorchDispatchMode):
-    def __torch_dispatch__(self, func: Any, types: Any, args: Any = (), kwargs: Any = None) -> Any:
-        name = func.__name__.partition(".")[0]
-        if name in EXPECTED:
-            return EXPECTED[name](*args)
-        found = func(*args, **(kwargs or {}))
-        return found.fill_(CONSTANT[name]) if name in CONSTANT else found
+    def findings(self, exported: Mapping[str, Exported], arrays: Arrays) -> dict[str, Any]:
+        """Return `differences`, only the first as others mostly follow from it, and `single` of a description."""
+        found = chain(
+            (f"its forward pass changes the parameter {name}; set it in the constructor" for name in self._written),
+            *(self._differences(each, arrays, mode) for mode, each in exported.items()),
+        )
+        return {"differences": [*islice(found, 1)], "single": _single(self._wrapped, self._x)}
 
-
-def reference(wrapped: Wrapped, x: torch.Tensor, *, training: bool) -> Reference:
-    """Run a module, and leave its buffers as they were; raises ValueError if it fails."""
-    before = {name: buffer.clone() for name, buffer in wrapped.module.named_buffers()}
-    params = {name: each for name, each in wrapped.module.named_parameters() if each.requires_grad}
-    try:
-        with _Expected(), torch.set_grad_enabled(training):
-            outputs = wrapped.train(training)(x)
-        direction = np.random.default_rng(1).standard_normal(outputs.shape, np.float32)
-        found: Any = ()
-        if outputs.requires_grad and params:
-            found = torch.autograd.grad(outputs, [*params.values()], torch.from_numpy(direction), allow_unused=True)
-    except Exception as error:  # code of others may fail in any way
-        raise ValueError(f"it fails in {'training' if training else 'evaluation'} mode ({reason(error)})") from None
-    gradient = {name: each.to_dense().numpy() for name, each in zip(params, found, strict=False) if each is not None}
-    buffers = {name: to_numpy(buffer) for name, buffer in wrapped.module.named_buffers()}
-    for name, buffer in wrapped.module.named_buffers():
-        buffer.detach().copy_(before[name])
-    return Reference(to_numpy(outputs), direction, gradient, buffers)
-
-
-def errors(graph: aten.Graph, arrays: Arrays, x: np.ndarray, expected: Reference) -> dict[str, float]:
-    """Return the relative L2 errors of a graph's outputs, gradients and buffers."""
-
-    def computed(arrays: Mapping[str, Any], x: jax.Array, direction: jax.Array) -> Any:
-        trained = {name: arrays[name] for name in expected.gradient}
-        outputs, pull, changed = jax.vjp(lambda own: aten.run(graph, {**arrays, **own}, x, None), trained, has_aux=True)
-        return outputs, pull(direction)[0], changed
-
-    with jax.default_matmul_precision("highest"):
-        given = jax.device_put((dict(arrays), x, expected.direction), may_alias=True)
-        outputs, gradient, changed = jax.jit(computed)(*given)
-    buffers = {name: changed.get(name, arrays[name]) for name in expected.buffers}
-    return {
-        "outputs": _relative({"": outputs}, {"": expected.outputs}),
-        "gradients": _relative(gradient, expected.gradient),
-        "buffers": _relative(buffers, {name: each for name, each in expected.buffers.items() if name in changed}),
-    }
-
-
-def compare(graph: aten.Graph, arrays: Arrays, x: np.ndarray, expected: Reference, mode: str) -> None:
-    """Raise ValueError unless a graph computes what PyTorch does."""
-    if not np.isfinite(expected.outputs).all():
-        raise ValueError(f"its outputs in {mode} mode are not finite; check its initial weights")
-    try:
-        found = errors(graph, arrays, x, expected)
-    except (TypeError, ValueError, IndexError, NotImplementedError) as error:
-        raise ValueError(f"its conversion cannot be run ({reason(error)}); replace the layer that does this") from None
-    for what, difference in found.items():
-        if not difference <= TOLERANCE:
-            causes = "a custom autograd.Function, a hook, torch.no_grad() within it, or Python's random numbers"
-            raise ValueError(
-                f"after conversion its {what} in {mode} mode differ from PyTorch's by {difference:.0%}; "
-                f"a conversion cannot follow {causes}"
+    def _differences(self, exported: Exported, arrays: Arrays, mode: str) -> Iterator[str]:
+        if size := exported.invalid_size:
+            yield (
+                f"it treats a batch of {size} samples unlike one of 2, as with `x.split(8)` or `if x.shape[0] >= 8`, "
+                "and a conversion has one graph for all sizes; remove that dependence (micro_batch_size splits batches)"
             )
+        yield from side_effects.found(self._wrapped, self._x, training=mode == "train")
+        program = Program(exported.graph, arrays, self.trained if mode == "train" else [], self._shapes[mode])
+        params = {name: arrays[name] for name in self.trained}
+        yield from _Comparison(self._wrapped, program, params, mode).differences(self._x)
 
 
-def _relative(found: Mapping[str, Any], expected: Arrays) -> float:
-    wanted = [np.asarray(each, jnp.float32) for each in expected.values()]
-    apart = [np.linalg.norm(np.asarray(found[name]) - each) for name, each in zip(expected, wanted, strict=True)]
-    return float(np.linalg.norm(apart) / max(float(np.linalg.norm([*map(np.linalg.norm, wanted)])), 1e-30))
+def _opened(params: Arrays) -> Arrays:
+    """Return random values for the parameters that start at or near zero, such as a LayerScale or LoRA's B."""
+    rng = np.random.default_rng(2)
+    gates = {name: a for name, a in params.items() if a.size and -GATE <= a.min() == a.max() <= GATE}
+    noise = {name: rng.uniform(0.2, 0.5, a.shape) for name, a in gates.items()}
+    for each in noise.values():
+        if each.squeeze().ndim > 1:
+            each *= rng.choice((-1, 1), each.shape) / max(len(each), each[0].size) ** 0.5
+    return {name: np.asarray(a + noise[name], a.dtype) for name, a in gates.items()}
+
+
+def _single(wrapped: Wrapped, x: np.ndarray) -> str | None:
+    """Return a warning if training treats a batch of one sample specially; an export assumes at least two."""
+    if len(x) == 1:  # the graphs were checked at this size
+        return None
+    try:
+        one, two = (eager.outputs(wrapped, x[[0] * size], training=True)[:1] for size in (1, 2))
+    except ValueError as error:
+        return f"with a batch of one sample in PyTorch, {error}; use larger batches"
+    if one.shape == two.shape and _distance(one, two) <= TOLERANCE * _norm(two):
+        return None
+    return "it treats a batch of one sample specially, which a conversion may not follow; use larger batches"
+
+
+class _Comparison:
+    """A module and its graph in one mode."""
+
+    def __init__(self, wrapped: Wrapped, program: Program, params: Arrays, mode: str) -> None:
+        self._wrapped, self._program, self._params, self._mode = wrapped, program, params, mode
+
+    def differences(self, x: np.ndarray) -> Iterator[str]:
+        """Yield what differs at the initial weights, with gates opened, and with a sample of zeros."""
+        points = Point(x, {}), Point(x, _opened(self._params), 1024.0)  # large gradients show their clipping
+        zeros = [Point(np.concatenate([np.zeros_like(x[:1]), x[1:]]), {})] if x.dtype.kind == "f" else []
+        results = self._program.at(*points, *zeros)
+        for point in points:
+            yield from self._beyond_rounding(point, *self._apart(point, next(results)))
+        for point in zeros:
+            yield from self._not_finite(point, next(results))
+
+    def _both(self, point: Point, converted: Result) -> tuple[Tensors, Tensors, float]:
+        """Return the graph's tensors, PyTorch's, and the tolerance of gradients."""
+        try:
+            expected, custom = eager.reference(self._wrapped, point, training=self._mode == "train")
+        except ValueError:
+            if point.x[0].any() and not point.params:  # a module may reject only zeros and changed parameters
+                raise
+            return {}, {}, 0
+        buffers = {name: self._program.arrays.get(name, each) for name, each in expected.buffers.items()}
+        gradients = {name: converted.gradients.get(name, np.empty(0)) for name in expected.gradients}
+        found = Result(converted.outputs, gradients, {**buffers, **converted.buffers})
+        return _tensors(found), _tensors(expected), CUSTOM if custom else TOLERANCE
+
+    def _beyond_rounding(self, point: Point, found: Tensors, expected: Tensors) -> Iterator[str]:
+        """Yield the largest of some differences that rounding does not explain.
+
+        Some gradients are all rounding noise, such as that of a bias before batch normalization, and rounding may move
+        an activation across a ReLU's kink. Unlike a real difference, neither persists when the inputs are jittered.
+        """
+        if not found:
+            return
+        trials = [self._jittered(point, seed) for seed in range(TRIALS)]
+        for moved, wanted in map(self._apart, trials, self._program.at(*trials)):
+            for key in [*found]:
+                if key not in moved:
+                    del found[key]
+                elif key[0] != "outputs":
+                    noise = _distance(moved[key], found[key]) + _distance(wanted[key], expected[key])
+                    if _distance(found[key], expected[key]) <= NOISE * noise < np.inf:
+                        del found[key]
+            if not found:
+                return
+        errors = {key: _distance(found[key], expected[key]) / (_norm(expected[key]) or 1) for key in found}
+        kind, name = key = max(errors, key=lambda key: (key[0] == "outputs", errors[key]))
+        digits = 2 if errors[key] < TOLERANCE else 0
+        size = f" by {errors[key]:.{digits}%}" if math.isfinite(errors[key]) else ""
+        yield f"{self._differ(kind)}{size}{name and f' for {name}'}; {REMEDIES[kind]}"
+
+    def _not_finite(self, point: Point, converted: Result) -> Iterator[str]:
+        """Yield what is finite only in PyTorch at a sample of zeros, where ties leave the values themselves open."""
+        found, expected, _ = self._both(point, converted)
+        for (kind, name), wanted in expected.items():
+            if np.isfinite(wanted).all() and not np.isfinite(found[kind, name]).all():
+                yield (
+                    f"{self._differ(kind)} at a sample of zeros, and are not finite{name and f' for {name}'}; "
+                    "add an epsilon before a division or logarithm"
+                )
+
+    def _apart(self, point: Point, converted: Result) -> tuple[Tensors, Tensors]:
+        """Return both sides' tensors that differ by more than the tolerance."""
+        found, expected, tolerance = self._both(point, converted)
+        updated = converted.buffers
+        norms = {key: _norm(each) for key, each in expected.items()}
+        floor = FLOOR * math.hypot(*(norm for (kind, _), norm in norms.items() if kind == "gradients"))
+
+        def allowed(kind: str, name: str) -> float:
+            if kind == "gradients":
+                return tolerance * norms[kind, name] + floor
+            return TOLERANCE * norms[kind, name] if kind == "outputs" or name in updated else 0
+
+        keys = [key for key, each in expected.items() if _distance(found[key], each) > allowed(*key)]
+        return {key: found[key] for key in keys}, {key: expected[key] for key in keys}
+
+    def _differ(self, kind: str) -> str:
+        return f"after conversion its {kind} in {self._mode} mode differ from PyTorch's"
+
+    def _jittered(self, point: Point, seed: int) -> Point:
+        rng = np.random.default_rng(seed)
+
+        def moved(a: np.ndarray) -> np.ndarray:
+            return np.asarray(a * rng.normal(1, JITTER, a.shape), a.dtype) if a.dtype.kind == "f" else a
+
+        small = {name: moved(a) for name, a in {**self._params, **point.params}.items() if a.size <= JITTERED}
+        return Point(moved(point.x), {**point.params, **small}, point.scale * rng.normal(1, JITTER))
+
+
+def _tensors(result: Result) -> Tensors:
+    kinds = {"outputs": {"": result.outputs}, "gradients": result.gradients, "buffers": result.buffers}
+    return {(kind, name): np.asarray(a, np.float32) for kind, arrays in kinds.items() for name, a in arrays.items()}
+
+
+def _distance(found: np.ndarray, expected: np.ndarray) -> float:
+    """Return the L2 distance over the entries at which `expected` is finite; infinity in place of NaN."""
+    if found.shape != expected.shape:
+        return np.inf
+    with np.errstate(all="ignore"):
+        apart = np.subtract(found, expected, out=np.zeros_like(expected), where=np.isfinite(expected)).ravel()
+        total = float(np.einsum("i,i", apart, apart, dtype=np.float64))
+    return np.inf if np.isnan(total) else math.sqrt(total)
+
+
+def _norm(array: np.ndarray) -> float:
+    return _distance(np.broadcast_to(np.float32(0), array.shape), array)

@@ -18,14 +18,20 @@ from distopt.files.untrusted import reason
 
 #: keywords that say where a tensor lies, not what it holds
 PLACEMENT = {"device", "layout", "memory_format", "pin_memory", "non_blocking"}
-#: operators whose decomposition would lose a gradient's end or an expected value
-WHOLE = ("aten::detach", "aten::bernoulli", "aten::uniform", "aten::normal_functional")
+#: operators whose decomposition would lose a gradient's end, its limit at zero, or an expected value
+WHOLE = {"detach", "bernoulli", "uniform", "normal_functional"}
+WHOLE |= {"sinc", "xlogy", "special_xlog1py", "binary_cross_entropy"}
 #: operators whose result has a size or a Python value that depends on the data
 BY_VALUE = ("_local_scalar_dense", "item", "nonzero", "masked_select", "_unique2")
 DEPENDENT = (
     "its control flow or a tensor's shape depends on the data, as with `if x.sum() > 0`, `.item()` or `x[mask]`; "
     "use torch.where and masks"
 )
+UNTRACED = (
+    "torch.export loses track of a tensor, as with `.data`; read it with `.detach()`, update buffers in place, "
+    "and leave parameters to the optimizer"
+)
+LARGEST_BATCH = 2**16 - 1  # up to which a graph must hold; beyond, PyTorch's own limits on kernels begin
 
 
 class Exported(NamedTuple):
@@ -34,11 +40,12 @@ class Exported(NamedTuple):
     graph: dict[str, Any]
     constants: dict[str, np.ndarray]  # tensors that are neither parameters nor buffers
     largest: int  # numbers of the largest activation of one sample
+    invalid_size: int | None  # a batch size at which the module takes another path than the graph
 
 
 def exported(wrapped: Wrapped, x: torch.Tensor, *, training: bool) -> Exported:
     """Return the graph for batches of any size; `x` has two samples. Raises ValueError with cause and remedy."""
-    program = _program(wrapped.train(training), x)
+    program = _program(wrapped.train(training), x.clone())
     signature, mode = program.graph_signature, "train" if training else "eval"
     own = {id(tensor): name for name, tensor in held(wrapped.module).items()}
     tensors = [*wrapped.named_parameters(remove_duplicate=False), *wrapped.named_buffers(remove_duplicate=False)]
@@ -56,12 +63,13 @@ def exported(wrapped: Wrapped, x: torch.Tensor, *, training: bool) -> Exported:
                 constants[name] = to_numpy(program.constants[spec.target])
     calls = [node for node in nodes if node.op == "call_function"]
     graph = {"inputs": inputs, "x": signature.user_inputs[0], "output": output, "mutations": mutations}
-    return Exported(graph | {"nodes": [*map(_node, calls)]}, constants, max([1, *map(_per_sample, calls)]))
+    graph["nodes"] = [*map(_node, calls)]
+    return Exported(graph, constants, max([1, *map(_per_sample, calls)]), _invalid_size(program))
 
 
 def _program(wrapped: Wrapped, x: torch.Tensor) -> Any:
     table = torch.export.default_decompositions()
-    for operator in [each for each in table if each.name().partition(".")[0] in WHOLE]:
+    for operator in [each for each in table if each.name().removeprefix("aten::").partition(".")[0] in WHOLE]:
         del table[operator]
     try:
         with _quiet():
@@ -72,7 +80,20 @@ def _program(wrapped: Wrapped, x: torch.Tensor) -> Any:
     except Exception as error:  # code of others may fail in any way
         if "specialized" in str(error).lower():
             raise ValueError("it fixes the batch size; use `x.shape[0]` or -1, and no loop over samples") from None
+        if "fake tensor in the exported program" in str(error):
+            raise ValueError(UNTRACED) from None
         raise ValueError(f"torch.export fails ({reason(error)}); see PyTorch's notes on its limitations") from None
+
+
+def _invalid_size(program: Any) -> int | None:
+    """Return a batch size that violates a guard, which is a condition on sizes that the export has assumed."""
+    (batch,) = [node for node in program.graph.nodes if node.name == program.graph_signature.user_inputs[0]]
+    size = batch.meta["val"].shape[0].node
+    guards = {guard.expr for guard in size.shape_env.guards if guard.expr.free_symbols == {size.expr}}
+    numbers = {abs(int(atom)) for guard in guards for atom in guard.atoms() if atom.is_Integer}
+    tried = {*range(130), *(2**n for n in range(16)), *numbers, *(n + 1 for n in numbers)}
+    sizes = sorted(n for n in tried if 2 < n <= LARGEST_BATCH)
+    return next((n for n in sizes if not all(guard.subs(size.expr, n) for guard in guards)), None)
 
 
 @contextmanager
@@ -128,4 +149,6 @@ def _per_sample(node: Any) -> int:
     sizes = getattr(node.meta.get("val"), "shape", ())
     if all(isinstance(size, int) for size in sizes):
         return 0
+    if any(not isinstance(size, int) and size.node.hint is None for size in sizes):
+        raise ValueError(DEPENDENT)
     return int(math.prod(size if isinstance(size, int) else size.node.hint for size in sizes)) // 2

@@ -181,6 +181,9 @@ def _names_columns(row: Row, columns: Sequence[Row], numeric: Sequence[bool], as
     """Return whether a first row without words above numbers is a header all the same."""
     if len({*row}) < len(row):
         return False
+    index = columns[0]
+    if not row[0] and all(row[1:]) and len(index) > 2 and all(map(str.isdecimal, index)) and _counts_up(index):
+        return True  # R and pandas give row numbers no name
     cells = [*zip(row, columns, numeric, strict=False)]
     alone = [cell for cell, column, it in cells if not it and column.count(cell) <= 1]  # as the name of categories is
     above = [
@@ -197,11 +200,15 @@ def _names_columns(row: Row, columns: Sequence[Row], numeric: Sequence[bool], as
     if not any(numeric):
         few = [cell for cell, column, _ in cells if 4 * len({*column}) <= len(column)]
         return len(alone) == len(row) or bool({*alone} & {*few})
-    counted = [int(cell) for cell, _, it in cells if it and cell.isdecimal()]
-    if len(counted) < max(2, sum(numeric)) or any(b != a + 1 for a, b in pairwise(counted)):
+    counted = [cell for cell, _, it in cells if it and cell.isdecimal()]
+    if len(counted) < max(2, sum(numeric)) or not _counts_up(counted):
         return False
     fractions = any("." in cell for column in columns for cell in column)
-    return bool(alone) or fractions or counted[:3] == [0, 1, 2]  # years, or pandas's positions
+    return bool(alone) or fractions or [*map(int, counted[:3])] == [0, 1, 2]  # years, or pandas's positions
+
+
+def _counts_up(cells: Row) -> bool:
+    return all(b == a + 1 for a, b in pairwise(map(int, cells)))
 
 
 def _is_word(cell: str) -> bool:
@@ -228,7 +235,7 @@ def _is_axis(cells: Sequence[tuple[str, Row]], decimal: str, named: bool) -> boo
         return False
     ranges = [(2 * min(each) - max(each), 2 * max(each) - min(each)) for each in (parsed(c[1:]) for _, c in cells)]
     far = 2 * sum(not low <= value <= high for value, (low, high) in zip(axis, ranges, strict=True)) > len(axis)
-    unsorted = 4 * sum(map(ordered, zip(*below, strict=False))) < min(map(len, below))
+    unsorted = 2 * sum(map(ordered, zip(*below, strict=False))) < min(map(len, below))
     even = len({f"{b - a:.3g}" for a, b in pairwise(axis)}) == 1
     return (named and far and (even or unsorted or len(axis) >= 6)) or (even and unsorted and (far or named))
 

@@ -61,6 +61,19 @@ def of_documents(frame: Frame, settings: Mapping[str, Any]) -> list[str]:
     ]
 
 
+def of_header(frame: Frame, settings: Mapping[str, Any]) -> list[str]:
+    """Warn if the first sample of a table without a header has words that no other sample has, as names would be."""
+    if frame.detected.get("header") is not False or settings.get("header", "auto") != "auto":
+        return []
+    columns = [column for name in frame.texts if has_classes(column := frame.table[name])]
+    words = [str(column.iloc[0]) for column in columns if (column == column.iloc[0]).sum() == 1]
+    if 2 * len(words) <= len(columns):
+        return []
+    return [
+        f"the first row is taken as a sample, but only it has {listed(words, MOST)}; set dataset.header=true or false"
+    ]
+
+
 def of_rows(frame: Frame, labels: Sequence[str]) -> list[str]:
     """Warn of rows that are lost, before the table or inside quotes, and of a last row that summarizes the others."""
     found, table = [], frame.table

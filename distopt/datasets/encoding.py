@@ -31,6 +31,7 @@ class Encoding(NamedTuple):
     na_values: np.ndarray | None = None  # with the next two, the settings by which cells were read
     keep_default_na: np.ndarray | None = None
     decimal: np.ndarray | None = None
+    whitening_epsilon: np.ndarray | None = None
     indices: np.ndarray | None = None  # of sparse features: the first index in the file, and their number
 
     @property

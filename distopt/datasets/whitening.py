@@ -45,9 +45,12 @@ def whitened(data: Dataset, epsilon: float, fitted: Encoding | None = None) -> D
     mean, matrix = (fitted.whitening_mean, fitted.whitening) if fitted else (None, None)
     if mean is None or matrix is None or matrix.shape != (features, features):
         mean, matrix = _matrix(x, epsilon)
+    elif fitted and fitted.whitening_epsilon is not None and (its := float(fitted.whitening_epsilon)) != epsilon:
+        words = f"dataset.whiten={epsilon:g} is not used: the trained model has {its:g}; set refit_preprocessing=true"
+        data, epsilon = data._replace(warnings=(*data.warnings, words)), its
     train, validation = (whiten(part, mean, matrix) for part in (x, validation))
     data = data._replace(train=(train, *rest), validation=(validation, *others), relative=True)
-    return data.encoded(whitening_mean=mean, whitening=matrix)
+    return data.encoded(whitening_mean=mean, whitening=matrix, whitening_epsilon=epsilon)
 
 
 def _flat(x: np.ndarray) -> np.ndarray:

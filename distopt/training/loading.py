@@ -46,7 +46,7 @@ def loaded(config: Mapping[str, Any]) -> Dataset | None:
     if (kept := _last.get()) is None:
         return _load(config)
     contents, last = kept
-    settings = [config.get(name) for name in ("dataset", "held_out", "refit_preprocessing")]
+    settings = _as_recorded(config), config["held_out"], config.get("refit_preprocessing")
     key = json.dumps([settings, contents(config), hash(tokenizer(config))], sort_keys=True)
     if key not in last:
         last.clear()  # first, so that two data sets are never in memory together
@@ -74,8 +74,20 @@ def require_preprocessing(data: Dataset, teacher: str) -> None:
 
 
 def _load(config: Mapping[str, Any]) -> Dataset | None:
-    data = datasets.load(config["dataset"], tokenizer(config), _source(config))
+    data = datasets.load(_as_recorded(config), tokenizer(config), _source(config))
     return data and datasets.divided(data, config["held_out"])
+
+
+def _as_recorded(config: Mapping[str, Any]) -> Mapping[str, Any]:
+    """Return the data's settings. A run that found no header is resumed and replayed without, whatever is found now."""
+    settings: Mapping[str, Any] = config["dataset"]
+    run = config.get("resume") or config.get("launcher", {}).get("trace")
+    if run and settings.get("header") == "auto":
+        with suppress(*BROKEN):
+            detected = preprocessing.recorded(Path(run).expanduser())[1]["detected"]
+            if {each["header"] for each in detected.values()} == {False}:
+                return {**settings, "header": False}
+    return settings
 
 
 def _source(config: Mapping[str, Any]) -> Source | None:

@@ -14,12 +14,24 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any, TypeVar
 
+import jax
+
 Result = TypeVar("Result")
 
 
 def may_use_gpu() -> bool:
     """Return whether JAX has a plugin for an accelerator and may use it; this starts no backend."""
     return os.environ.get("JAX_PLATFORMS") != "cpu" and importlib.util.find_spec("jax_plugins") is not None
+
+
+def is_default() -> bool:
+    """Return whether JAX computes on the CPU. A process that has only traced so far starts no GPU to find out."""
+    if may_use_gpu():
+        from jax._src.xla_bridge import backends_are_initialized
+
+        if not backends_are_initialized():
+            return False
+    return jax.default_backend() == "cpu"
 
 
 def on_cpu(function: Callable[..., Result], *arguments: Any) -> Result:

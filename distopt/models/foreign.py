@@ -8,6 +8,7 @@ import math
 import re
 import sys
 from collections.abc import Callable, Iterator, Mapping
+from functools import partial
 from typing import Any
 
 import jax
@@ -125,11 +126,11 @@ def _offered(shape: tuple[int, ...], classes: int, kind: Kind, adapter: Adapter)
 
 def _builder(make: Any, settings: Mapping[str, Any], offered: Mapping[str, Any]) -> tuple[Callable[[Any], Any], str]:
     """Return a function that calls `make` given a key, an nnx `Rngs` or None, and in words what the data set of it."""
-    parameters = inspect.signature(make.__init__ if inspect.isclass(make) else make).parameters
+    parameters = inspect.signature(partial(make.__init__, None) if inspect.isclass(make) else make).parameters
     named = {
         name: each for name, each in parameters.items() if each.kind not in (each.VAR_KEYWORD, each.VAR_POSITIONAL)
     }
-    own = [name for name in named if name not in ("self", "parent", "name", *RANDOM)]
+    own = [name for name in named if name not in ("parent", "name", *RANDOM)]
     if strange := [f"model.{key}" for key in settings if key not in own and not _takes_all(parameters)]:
         raise ValueError(f"it takes no {listed(strange)}; its arguments are {listed(own) or 'none'}")
     given = {name: offered[name] for name in own if name in offered and name not in settings}

@@ -58,6 +58,8 @@ def _usage(saved: Saved, parts: Mapping[str, np.ndarray]) -> list[str]:
             else f"an array of raw samples of shape {saved.shape}"
         )
         lines = [f"# x: {given}; p: {source}", *_inputs(parts, saved.shape, notes.get("input", SAME))]
+        if "adapter" not in info and not notes and len(saved.shape) > 1:
+            lines += ["# this run did not record whether x was also flattened, or its channel axis added or moved"]
         built = f", built with {notes['arguments']}" if "arguments" in notes else ""
         lines += [f"y = model(x.astype(np.float32))  # in evaluation mode{built}"]
     if "target" in parts:

@@ -2,19 +2,20 @@
 
 from collections.abc import Callable, Mapping
 from functools import lru_cache
+from pathlib import Path
 from typing import Any
 
 import jax
 import numpy as np
 
 from distopt import models, plugins
-from distopt.adapters import cpu
+from distopt.adapters import cpu, layouts
 from distopt.files import memory
-from distopt.files.untrusted import reason
-from distopt.models.adapter import DEFAULT
+from distopt.files.untrusted import BROKEN, reason
+from distopt.models.adapter import DEFAULT, Adapter
 from distopt.tasks import Batch, Task
 from distopt.tasks.converted import Converted
-from distopt.training import origin, weights
+from distopt.training import origin, preprocessing, weights
 from distopt.training.experiment import Experiment
 from distopt.training.weights import Weights
 from distopt.trees import tree_bytes
@@ -44,7 +45,7 @@ def told(experiment: Experiment) -> list[str]:
 def warnings(experiment: Experiment) -> list[str]:
     """Return what is doubtful about the way the model is used."""
     found = [f"{_named(experiment)}: {each}" for each in _probed(experiment)]
-    return [*experiment.model.warnings, *_idle(experiment), *found]
+    return [*experiment.model.warnings, *_idle(experiment), *_inherited(experiment), *found]
 
 
 def _named(experiment: Experiment) -> str:
@@ -65,6 +66,23 @@ def _idle(experiment: Experiment) -> list[str]:
     }
     words = f"has no effect on {_named(experiment)} with these data; leave it out"
     return [f"adapter.{key}={str(getattr(given, key)).lower()}: {words}" for key in idle if idle[key]]
+
+
+def _inherited(experiment: Experiment) -> list[str]:
+    """Return a warning if the run that `init_from` names gave its images another layout, or may have."""
+    source, data, now = experiment.config.get("init_from"), experiment.dataset, Adapter.of(experiment.config).channels
+    if not source or data is None or len(data.shape) != 3:
+        return []
+    try:
+        config, info = preprocessing.recorded(Path(source).expanduser())
+        then = Adapter.of(config).channels
+    except BROKEN:  # it is a file
+        return []
+    layout = dict(experiment.model.notes).get("input", layouts.SAME)
+    usual = layouts.TO_FIRST if experiment.model.converted else layouts.SAME if layout == layouts.TO_LAST else layout
+    if then == now or layout == info.get("adapter", {"input": usual}).get("input", layouts.SAME):
+        return []
+    return [f"init_from={source}: may have learnt images in another layout; adapter.channels={then or 'null'} keeps it"]
 
 
 def _probed(experiment: Experiment) -> list[str]:

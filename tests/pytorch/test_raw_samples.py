@@ -1,5 +1,6 @@
 """An export, evaluated on raw samples by PyTorch or transformers alone, has the score of its run."""
 
+import json
 import subprocess
 import sys
 from pathlib import Path
@@ -20,6 +21,8 @@ import distopt
 from distopt.adapters import layouts
 from distopt.adapters.pytorch.modules import laid_out
 from distopt.config import compose, validate
+from distopt.training import probes
+from distopt.training.building import build
 from distopt.training.loading import loaded
 from tests.marks import slow
 from tests.pytorch import tiny
@@ -108,6 +111,9 @@ def test_an_mlp_with_a_softmax_learns_a_channels_first_file_and_a_stored_run_pre
     np.testing.assert_allclose(old.predict_proba(x.numpy()), expected, atol=1e-5)
     found = predictions(old.export(), x.numpy(), model=lambda x: module(torch.tensor(x)).numpy())
     assert (found == expected.argmax(1)).all()
+    (run.folder / "run.json").write_text(json.dumps({k: v for k, v in run.info.items() if k != "adapter"}))
+    (warning,) = probes.warnings(build({**run.config, "init_from": str(run.folder)}))
+    assert "adapter.channels=null keeps it" in warning
 
 
 @pytest.mark.slow
@@ -155,9 +161,9 @@ print(*probes.warnings(experiment), xla_bridge.backends_are_initialized(), sep="
 LIGHTNING = """
 import torch
 
-class Lit(torch.nn.Linear):
-    def forward(self, x):
-        return super().forward(x).log_softmax(0)
+class Lit(torch.nn.Sequential):
+    def __init__(self):
+        super().__init__(torch.nn.Conv2d(1, 10, 3, 8), torch.nn.Flatten(), torch.nn.LogSoftmax(0))
 
     def training_step(self, batch, index): ...
 """

@@ -69,7 +69,8 @@ class Predictor:
             blocks, last = text_inputs.tokens(samples, self._shape[0], saved.run.info["classes"], self._tokenizer)
             return (blocks,), last
         if self._tokenizer:
-            return (self._tokenizer.padded(inputs.texts(samples, encoding), self._shape[0]), None), None
+            lengths = self._shape[0], saved.run.config["dataset"]["context"]
+            return (text_inputs.padded(inputs.texts(samples, encoding), self._tokenizer, *lengths), None), None
         if saved.kind == "ratings":
             user, item = inputs.rated(samples, encoding, saved.run.config["dataset"])
             return (user, item, np.zeros(len(user), np.float32)), None

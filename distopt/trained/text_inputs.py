@@ -1,12 +1,13 @@
-"""Prompts for a language model, as blocks of tokens like those of training. All raise DataError."""
+"""Prompts for a language model and texts for a classifier, as tokens like those of training. All raise DataError."""
 
+import warnings
 from typing import Any
 
 import numpy as np
 
 from distopt.datasets.tokenizer import Tokenizer
 from distopt.errors import DataError
-from distopt.records import BYTES
+from distopt.records import BYTES, PADDING
 from distopt.trained.inputs import WHAT
 
 
@@ -20,6 +21,14 @@ def tokens(
     for block, row in zip(blocks, rows, strict=True):
         block[: len(row)] = row
     return blocks, np.array([len(row) - 1 for row in rows], np.int64)
+
+
+def padded(texts: list[str], tokenizer: Tokenizer, length: int, context: int) -> np.ndarray:
+    """Return texts at the length of a classifier's graph, with a warning if that cuts more than `context` would."""
+    if length < context and (cut := int((tokenizer.padded(texts, length + 1)[:, -1] != PADDING).sum())):
+        words = f"{cut:,} texts are truncated to {length} tokens, the longest in the run's data; its export reads more"
+        warnings.warn(f"{WHAT}: {words}", stacklevel=6)  # the caller of `predict`
+    return tokenizer.padded(texts, length)
 
 
 def _sequence(given: Any, context: int, vocabulary: int, tokenizer: Tokenizer | None) -> np.ndarray:

@@ -55,7 +55,7 @@ def _model(experiment: Experiment) -> None:
     expected = (size, *context, data.classes)
     if task.measure in LOSSES and getattr(outputs, "shape", None) != expected:
         raise ConfigError(f"model={name}: its outputs for a batch are {_told(outputs)}, the data need {expected}")
-    if problem := difference(task.no_sums(), sums):
+    if problem := difference(jax.eval_shape(task.no_sums), sums):
         raise ConfigError(f"model={name}: what it measures is not as its metrics say: {problem}")
 
 

@@ -42,6 +42,11 @@ def places(x):
     return x.argsort(-1)[..., :3]
 
 
+def merged_heads(x):
+    heads = x.transpose(1, 2)
+    return f.scaled_dot_product_attention(heads, heads, heads).transpose(1, 2).contiguous().view(-1, 42)
+
+
 class Sequences(nn.Module):
     def __init__(self, layer):
         super().__init__()
@@ -108,6 +113,7 @@ KINDS = {
         lambda x: f.pad(x, (1, 2, 0, 1), "replicate"),
         lambda x: f.one_hot(x.argmax(1), 4),
     ],
+    "attention": lambda: [merged_heads],
     "sequences": lambda: [
         *map(Sequences, (nn.LSTM(6, 3, batch_first=True), nn.GRU(6, 3, batch_first=True, bidirectional=True))),
         Sequences(nn.TransformerEncoderLayer(6, 2, 8, batch_first=True)),

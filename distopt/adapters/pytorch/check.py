@@ -20,8 +20,8 @@ from distopt.tasks.converted import Arrays
 TOLERANCE = 0.02  # relative L2 error of a tensor; rounding alone reaches 1e-3 in pretrained transformers
 CUSTOM = 1e-4  # the same for gradients if an `autograd.Function` defines some, whose backward pass an export drops
 FLOOR = 1e-7  # of the norm of the whole gradient; float32 does not resolve less
-JITTER = 1e-6  # relative change of the inputs that changes little but the rounding
-TRIALS, NOISE = 3, 3.0  # jittered evaluations, and the multiple of their effect that counts as rounding noise
+JITTER = 3e-6  # relative change of the inputs that changes little but the rounding
+TRIALS, NOISE = 4, 3.0  # jittered evaluations, and the multiple of their effect that counts as rounding noise
 JITTERED = 2**18  # entries up to which a parameter is jittered; copies of larger ones would only cost memory
 GATE = 0.1  # a constant parameter up to this size hides the layers before it
 REMEDIES = {

@@ -12,6 +12,7 @@ import numpy as np
 import torch
 from torch.export.graph_signature import InputKind, OutputKind
 from torch.fx.experimental.symbolic_shapes import GuardOnDataDependentSymNode
+from torch.nn.attention import SDPBackend, sdpa_kernel
 
 from distopt.adapters.pytorch.modules import NARROW, Wrapped, held, to_numpy
 from distopt.files.untrusted import reason
@@ -71,10 +72,20 @@ def _program(wrapped: Wrapped, x: torch.Tensor) -> Any:
     table = torch.export.default_decompositions()
     for operator in [each for each in table if each.name().removeprefix("aten::").partition(".")[0] in WHOLE]:
         del table[operator]
+
+    def decomposed() -> Any:
+        program = torch.export.export(wrapped, (x,), dynamic_shapes=[{0: torch.export.Dim.DYNAMIC}])
+        return program.run_decompositions(table.copy())
+
     try:
         with _quiet():
-            program = torch.export.export(wrapped, (x,), dynamic_shapes=[{0: torch.export.Dim.DYNAMIC}])
-            return program.run_decompositions(table)
+            try:
+                return decomposed()
+            except (RuntimeError, ValueError) as error:
+                if "Cannot view a tensor" not in str(error):
+                    raise
+            with sdpa_kernel(SDPBackend.MATH):  # fused attention has other strides than its decomposition
+                return decomposed()
     except GuardOnDataDependentSymNode:
         raise ValueError(DEPENDENT) from None
     except Exception as error:  # code of others may fail in any way

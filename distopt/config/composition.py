@@ -18,11 +18,11 @@ from distopt.compat import ADDED
 from distopt.compat.settings import completed
 from distopt.config import model_files
 from distopt.config.grammar import parse
-from distopt.config.kinds import GROUPS, PLACES
 from distopt.config.quoting import in_grammar
 from distopt.errors import ConfigError
 from distopt.files import formats
 from distopt.files.untrusted import BROKEN, reason
+from distopt.schema import GROUPS, Text, texts
 from distopt.settings import TUNED
 
 if TYPE_CHECKING:
@@ -57,7 +57,7 @@ def compose_unchecked(overrides: Sequence[str], folder: str | None = None, name:
     for key in BUDGETS if given.intersection(("epochs", *BUDGETS)) else ():
         if key not in given:  # it is an experiment's, and another budget takes its place
             OmegaConf.update(config, key, None)
-    for key in PLACES:
+    for key in texts(Text.PLACE):
         if isinstance(place := config.get(key), str) and place.startswith("~"):
             OmegaConf.update(config, key, os.path.expanduser(place))
     return config

@@ -15,10 +15,10 @@ from distopt.compat import ADDED
 from distopt.config import model_files
 from distopt.config.composition import compose_unchecked
 from distopt.config.grammar import parse
-from distopt.config.kinds import GROUPS
 from distopt.errors import ConfigError, listed
 from distopt.files.encodings import decoded
 from distopt.files.untrusted import BROKEN, read_mapping, reason, regular
+from distopt.schema import GROUPS
 from distopt.settings import flat, shown
 
 if TYPE_CHECKING:

@@ -10,17 +10,16 @@ from distopt.config import model_files
 from distopt.config.composition import BUDGETS, base, chooses, compose_unchecked, composing
 from distopt.config.grammar import parse, words
 from distopt.config.inferred import with_reader
-from distopt.config.kinds import GROUPS, PLACES
 from distopt.config.names import MOST_CHOICES, check_overrides, choices, exists, keys, nearest, unknown
 from distopt.config.quoting import literal as at_home
 from distopt.config.quoting import single
 from distopt.errors import ConfigError
+from distopt.schema import GROUPS
 
 __all__ = [
     "BUDGETS",
     "GROUPS",
     "MOST_CHOICES",
-    "PLACES",
     "at_home",
     "base",
     "canonical",

@@ -11,12 +11,16 @@ from functools import lru_cache
 from itertools import accumulate
 from typing import TYPE_CHECKING, Any
 
-from distopt.config.kinds import COLUMNS, GROUPS, LISTS, NAMES, PLACES, PRETRAINED, SOURCES
+from distopt import schema
 from distopt.files.untrusted import BROKEN, reason
+from distopt.schema import GROUPS, Text
 
 if TYPE_CHECKING:
     from hydra.core.override_parser.types import Override
 
+TEXTS = schema.texts(Text.NAME | Text.SOURCE | Text.PLACE)
+NAMES, SOURCES, LISTS, COLUMNS = map(schema.texts, (Text.NAME, Text.SOURCE, Text.LIST, Text.POSITION))
+PRETRAINED = ("model.id", "model.revision")  # text with model=hf; another model may have numbers of these names
 _OVERRIDE = re.compile(r"(?P<head>[+~]*(?P<key>\w[\w.$/-]*)(@[\w.$]*)?=)(?P<value>.+)", re.DOTALL)
 _TOKEN = re.compile(r"""(?<![^,\[(])\s*(?:"(?:\\.|[^"\\])*"|'(?:\\.|[^'\\])*')|\\.|.""", re.DOTALL)
 _LIST = re.compile(r"(\[)(.+)(\])", re.DOTALL)
@@ -59,7 +63,7 @@ def literal(override: str, texts: Sequence[str] = ()) -> str:
     if not (match := _OVERRIDE.fullmatch(override)):
         return override
     head, key, value = match["head"], match["key"], match["value"]
-    text = key in (*PLACES, *SOURCES, *NAMES, *COLUMNS, *texts)
+    text = key in (*TEXTS, *texts)
     if not (text or key in LISTS or key in GROUPS or isinstance(parsed(override), str)):
         return override
     values = _split(value)
@@ -74,7 +78,7 @@ def single(words: Sequence[str]) -> list[str]:
 
     def one(word: str) -> str:
         match = _OVERRIDE.fullmatch(word)
-        if not match or match["key"] not in (*PLACES, *SOURCES, *NAMES, *COLUMNS):
+        if not match or match["key"] not in TEXTS:
             return word
         values = _split(match["value"])
         listed = any(each.startswith(("'", '"')) for each in values) or (match["key"] in SOURCES and _all_exist(values))
@@ -108,7 +112,7 @@ def _item(key: str, item: str) -> str:
     if key not in LISTS or not item:
         return _value(key, item, text=False)
     read = _read(item)
-    return item if isinstance(read, str) or (LISTS[key] and _POSITION.fullmatch(item)) else quoted(item)
+    return item if isinstance(read, str) or (key in COLUMNS and _POSITION.fullmatch(item)) else quoted(item)
 
 
 def _read(value: str) -> Any:
@@ -117,7 +121,7 @@ def _read(value: str) -> Any:
 
 
 def _as_text(key: str, value: str) -> str:
-    return quoted(value if key in (*NAMES, *COLUMNS) else os.path.expanduser(value))
+    return quoted(value if key in NAMES else os.path.expanduser(value))
 
 
 def _enclosed(pattern: re.Pattern[str], value: str) -> re.Match[str] | None:

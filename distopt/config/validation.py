@@ -6,132 +6,19 @@ from typing import Any
 from omegaconf import MISSING, DictConfig, OmegaConf
 from omegaconf.errors import OmegaConfBaseException
 
-from distopt import cluster, datasets, trackers
+from distopt import cluster, datasets
 from distopt.choices import packaged
 from distopt.compat.settings import completed
 from distopt.config.overrides import GROUPS, unknown
 from distopt.errors import ConfigError, listed
 from distopt.files.untrusted import reason
-from distopt.launchers.ray.transport import faults
-from distopt.settings import (
-    FLAG,
-    PATH,
-    TEXT,
-    WORD,
-    Check,
-    count,
-    flat,
-    list_of,
-    number,
-    one_of,
-    or_null,
-    problem,
-    shown,
-    whole,
-    without_tune,
-)
+from distopt.schema import SETTINGS
+from distopt.settings import flat, problem, shown, without_tune
 
-MOST_WORKERS = 1_000_000
 #: of the groups in stored settings and labels, whatever order Hydra composes them in
 ORDER = {group: place for place, group in enumerate(dict.fromkeys(("topology", *GROUPS)))}
 MANY = 3  # missing parts that are named one by one
-FOLDER = PATH._replace(words="the name of a folder")
-NAME = Check(
-    "a folder name without /, of at most 200 bytes",
-    lambda v: PATH.accepts(v) and len(v.encode()) <= 200 and v.isprintable() and "/" not in v and v not in (".", ".."),
-)
-SHARE, POSITIVE = number(0, 1), number(0, above=True)
-DEVICES = Check("a whole number from 1 to 64", whole(1, 64).accepts)
-KNOWN_TRACKERS = list_of(one_of(*trackers.NAMES), f"a list of some of {', '.join(trackers.NAMES)}", different=True)
-
-CHECKS: Mapping[str, Check] = {
-    "workers": count(1, MOST_WORKERS),
-    "epochs": or_null(number(0, above=True, most=1e9)),
-    "steps": or_null(whole(1)),
-    "tokens": or_null(whole(1)),
-    "batch_size": whole(1),
-    "micro_batch_size": or_null(whole(1)),
-    "label_smoothing": number(0, 1, below=True),
-    "held_out": or_null(one_of(*datasets.PARTS)),
-    "seed": whole(0),
-    "seeds": or_null(list_of(whole(0), "a list of different whole numbers >= 0,", different=True, least=1)),
-    "on_bad_commit": one_of("stop", "drop", "restart"),
-    "output": FOLDER,
-    "name": or_null(NAME),
-    "trackers": KNOWN_TRACKERS,
-    "trackers_output": or_null(FOLDER),
-    "resume": or_null(PATH._replace(words="the folder of a run")),
-    "trust_code": FLAG,
-    "init_from": or_null(PATH._replace(words="the folder of a run, or a safetensors file")),
-    "refit_preprocessing": FLAG,
-    "conversion_check": one_of("error", "warn"),
-    "adapter.channels": or_null(one_of("auto", "first", "last")),
-    "adapter.outputs": one_of("auto", "logits", "probabilities"),
-    "adapter.classes_as_vocabulary": FLAG,
-    "adapter.bos": FLAG,
-    "adapter.id2label": FLAG,
-    "teacher": or_null(PATH._replace(words="the folder of a run")),
-    "distillation.temperature": POSITIVE,
-    "distillation.share": SHARE,
-    "clients.share": number(0, 1, above=True),
-    "clients.weighting": one_of("equal", "samples"),
-    "clients.epochs": or_null(POSITIVE),
-    "clients.legacy": FLAG,
-    "checkpoint.every": or_null(whole(1)),
-    "checkpoint.seconds": or_null(POSITIVE),
-    "evaluate.points": whole(1),
-    "evaluate.every": or_null(whole(1)),
-    "evaluate.start": or_null(POSITIVE),
-    "evaluate.growth": number(1.001),
-    "evaluate.samples": whole(1),
-    "evaluate.share": or_null(number(0, 1, above=True, below=True)),
-    "evaluate.average": or_null(one_of("ema", "polyak")),
-    "evaluate.decay": number(0, 1, below=True),
-    "evaluate.clients": or_null(FLAG),
-    "evaluate.replicas": FLAG,
-    "stop.updates": or_null(whole(1)),
-    "stop.seconds": or_null(POSITIVE),
-    "stop.accuracy": or_null(number(0, above=True, most=1)),
-    "stop.loss": or_null(number()),
-    "stop.metric": or_null(WORD._replace(words="the name of a metric")),
-    "stop.target": or_null(number()),
-    "stop.hold": or_null(number(1)),
-    "stop.deadline": or_null(POSITIVE),
-    "model.precision": one_of("float32", "bf16"),
-    "model.sharding": one_of("none", "fsdp", "tensor"),
-    "model.statistics": one_of("recompute", "average", "local"),
-    "optimizer.window": whole(1),
-    "local.learning_rate": POSITIVE,
-    "local.momentum": SHARE,
-    "local.b1": number(0, 1, below=True),
-    "local.b2": number(0, 1, below=True),
-    "local.decay": SHARE,
-    "local.warmup": whole(0),
-    "local.adam_learning_rate": POSITIVE,
-    "local.rms": or_null(POSITIVE),
-    "local.adam": or_null(list_of(TEXT, "a list of patterns of parameters' names")),
-    "local.stacked": list_of(TEXT, "a list of patterns of parameters' names"),
-    "local.eps": number(0),
-    "local.eps_in_sqrt": FLAG,
-    "local.initial_accumulator_value": number(0),
-    "local.on_pull": one_of("keep", "reset"),
-    "matmul_precision": or_null(one_of("default", "high", "highest", "bfloat16", "tensorfloat32", "float32")),
-    "launcher.workers_per_actor": or_null(whole(1)),
-    "launcher.gpus_per_actor": or_null(number(0)),
-    "launcher.cpus_per_actor": POSITIVE,
-    "launcher.servers": whole(1),
-    "launcher.consistency": one_of("snapshot", "per_shard"),
-    "launcher.exchange": one_of("server", "allreduce"),
-    "launcher.placement": one_of("PACK", "SPREAD", "STRICT_PACK", "STRICT_SPREAD"),
-    "launcher.object_store_bytes": or_null(whole(75 * 2**20)),
-    "launcher.log_to_driver": FLAG,
-    "launcher.timeout": POSITIVE,
-    "launcher.on_server_loss": one_of("fail", "restore"),
-    "launcher.on_worker_loss": one_of("fail", "continue", "replace"),
-    "launcher.chaos": faults.CHECK,
-    "launcher.width": or_null(whole(1)),
-    "launcher.devices_per_worker": DEVICES,
-}
+CHECKS = {key: each.check for key, each in SETTINGS.items() if each.check}
 
 
 def from_plain(plain: Any) -> DictConfig:

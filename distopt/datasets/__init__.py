@@ -8,14 +8,14 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from distopt.datasets.dataset import Dataset
-from distopt.datasets.held_out import PARTS, divided
+from distopt.datasets.held_out import divided
 from distopt.datasets.inherited import SOURCE, Source, matched
 from distopt.datasets.settings import LOADERS, check_settings
 from distopt.datasets.tokenizer import KEY, Tokenizer
 from distopt.errors import DataError
 from distopt.records import Kind
 
-__all__ = ["PARTS", "SIZES", "Dataset", "Size", "check_settings", "divided", "found", "load", "size"]
+__all__ = ["SIZES", "Dataset", "Size", "check_settings", "divided", "found", "load", "size"]
 
 
 def load(

@@ -4,8 +4,7 @@ import numpy as np
 
 from distopt.datasets.dataset import Dataset, length, scattered, stratified, take
 from distopt.errors import DataError
-
-PARTS = ("validation", "test")
+from distopt.schema.run import HELD_OUT
 
 
 def divided(data: Dataset, part: str | None) -> Dataset:
@@ -28,5 +27,5 @@ def divided(data: Dataset, part: str | None) -> Dataset:
         first, second = scattered(np.arange(size), 0.5)
     if not len(second):
         raise DataError(f"held_out={part}: {data.name} holds out {size} sample, too few for two parts")
-    rows, keys = (first, second)[PARTS.index(part)], data.validation_keys
+    rows, keys = (first, second)[HELD_OUT.index(part)], data.validation_keys
     return data._replace(validation=take(data.validation, rows), validation_keys=None if keys is None else keys[rows])

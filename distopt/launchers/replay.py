@@ -14,6 +14,7 @@ from distopt.launchers.inprocess.one_by_one import Single
 from distopt.metrics import staleness
 from distopt.records import Interrupted, Launch, News, Watch
 from distopt.runs import results
+from distopt.schema import Affects, affects
 from distopt.settings import flat
 from distopt.training import devices
 from distopt.training.building import taught
@@ -22,23 +23,6 @@ from distopt.training.worker_programs import Replica
 
 CLOCK = "virtual"
 TOGETHER = False
-FREE = {
-    "dataset.resident",
-    "launcher",
-    "cluster",
-    "experiment",
-    "evaluate",
-    "held_out",
-    "stop",
-    "output",
-    "name",
-    "resume",
-    "trust_code",
-    "checkpoint",
-    "seeds",
-    "trackers",
-    "trackers_output",
-}  # settings that may differ in a replay
 
 
 def check(experiment: Experiment) -> list[str]:
@@ -91,8 +75,8 @@ def launch(experiments: Sequence[Experiment], watch: Watch, interrupted: Interru
 
 def differences(recorded: Mapping[str, Any], now: Mapping[str, Any]) -> list[str]:
     """Return the settings that decide a run's numbers and differ, each as `key: recorded, now`."""
-    old, new = (flat({k: v for k, v in each.items() if k not in FREE}) for each in (recorded, now))
-    keys = sorted(k for k in (old.keys() | new.keys()) - FREE if not _alike(old.get(k), new.get(k)))
+    old, new = flat(recorded), flat(now)
+    keys = sorted(k for k in old | new if affects(k, Affects.REPLAY) and not _alike(old.get(k), new.get(k)))
     return [f"{key} was {old.get(key)}, is {new.get(key)}" for key in keys]
 
 

@@ -13,10 +13,10 @@ from distopt.choices import descriptions
 from distopt.config.overrides import unknown
 from distopt.config.overrides import words as split
 from distopt.config.quoting import single
-from distopt.config.validation import NAME
 from distopt.errors import ConfigError, listed
 from distopt.files.encodings import decoded
 from distopt.files.untrusted import BROKEN, read_mapping, reason
+from distopt.schema.run import NAME
 from distopt.settings import NAMED, PATH, TEXT, Check, list_of, or_null, problem, shown
 from distopt.tuning import settings as tuning
 

@@ -13,7 +13,6 @@ from typing import Any, Protocol
 
 from distopt.records import News
 
-NAMES = ("tensorboard", "wandb", "mlflow")
 IDENTITIES = {"update", "worker", "sequence", "time_s"}  # columns of a commit that are not measurements
 
 

@@ -4,8 +4,9 @@ import numpy as np
 import pytest
 
 from distopt.config import compose, fingerprint, validate
-from distopt.datasets import PARTS, Dataset, divided, load
+from distopt.datasets import Dataset, divided, load
 from distopt.errors import DataError
+from distopt.schema.run import HELD_OUT as PARTS
 
 
 def test_each_class_is_in_both_parts_and_each_sample_in_one() -> None:

@@ -3,24 +3,15 @@
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
-from functools import cache
 from pathlib import PurePath
 from typing import Any
 from weakref import WeakKeyDictionary
 
-from distopt.compat.settings import TOP
 from distopt.report.comparison.samples import LeftOut, count
 from distopt.runs.results import Run
+from distopt.schema import Affects, affects
+from distopt.schema.run import DISTILLATION
 
-IRRELEVANT = (
-    *("seed", "seeds", "output", "name", "experiment", "evaluate", "trackers", "hydra", "diagnostics"),
-    *("resume", "checkpoint", "trackers_output", "dataset.root", "dataset.download", "dataset.resident"),
-    *("launcher.on_server_loss", "trust_code", "conversion_check"),
-    *("launcher.address", "launcher.log_to_driver", "launcher.object_store_bytes", "launcher.timeout"),
-    *("launcher.trace", "launcher.width"),
-)
-PROBLEM = ("dataset", "model", "batch_size", "held_out", "clock")
-SHARDING = ("dataset.partition", "dataset.alpha")
 #: how a file is parsed; runs that got equally many samples, classes and features from it have read it alike
 PARSING = tuple(f"dataset.{key}" for key in ("encoding", "skip_rows", "header", "sep", "clean", "dtype"))
 SIZES = ("train_samples", "classes", "parameters")
@@ -99,15 +90,15 @@ def settings(run: Run) -> dict[str, str]:
 
 def _settings(run: Run) -> dict[str, str]:
     flat = dict(flatten(run.config))
-    ignored = IRRELEVANT if run.info["clock"] == "virtual" else (*IRRELEVANT, "cluster")
+    ignored = () if run.info["clock"] == "virtual" else ("cluster.",)
     flat |= _contents(run)  # what was read, not where it lay or what it was called
     if "teacher" not in flat:  # how it would have been heard makes no difference
-        flat |= flatten({"distillation": TOP["distillation"]})
+        flat |= flatten(DISTILLATION)
     if flat.get("dataset.decimal") == "auto":
         flat["dataset.decimal"] = str((run.info.get("detected") or {}).get("file", {}).get("decimal") or ".")
     if flat.get("dataset.label") == "label":  # the default takes the column of this name, if there is one
         del flat["dataset.label"]
-    kept = {key: value for key, value in flat.items() if not _within(key, ignored)}
+    kept = {key: value for key, value in flat.items() if affects(key, Affects.ROW) and not key.startswith(ignored)}
     return {"clock": str(run.info["clock"])} | kept
 
 
@@ -138,7 +129,7 @@ def group(runs: Sequence[Run]) -> list[Group]:
     for run, mine, told in zip(runs, with_names(runs), teachers, strict=True):
         if told.get("settings") not in common:
             mine["teacher"] = f"{told.get('optimizer')}@{str(told['settings'])[:8]}"
-        problem = {k: v for k, v in mine.items() if _within(k, PROBLEM) and not _within(k, SHARDING)}
+        problem = {k: v for k, v in mine.items() if k == "clock" or affects(k, Affects.TABLE)}
         read = str([sorted(each for each in problem.items() if each[0] not in PARSING), *map(run.info.get, SIZES)])
         problem = spelled.setdefault(read, problem)
         mine |= problem
@@ -245,11 +236,6 @@ def _natural(value: str) -> tuple[float, str]:
         return float(value), ""
     except ValueError:
         return float("inf"), value
-
-
-@cache
-def _within(key: str, roots: tuple[str, ...]) -> bool:
-    return f"{key}.".startswith(tuple(f"{root}." for root in roots))
 
 
 def flatten(config: Mapping[str, Any], prefix: str = "") -> list[tuple[str, str]]:

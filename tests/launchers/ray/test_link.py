@@ -8,6 +8,7 @@ import pytest
 from distopt.launchers.ray.transport import faults, link
 from distopt.launchers.ray.transport.direct import Address
 from distopt.launchers.ray.transport.link import Link
+from distopt.schema.chaos import accepts
 
 
 class Counter:
@@ -100,4 +101,4 @@ def test_silence_is_told(ray: None, monkeypatch: pytest.MonkeyPatch) -> None:
     ],
 )
 def test_settings_are_checked(settings: Any, good: bool) -> None:
-    assert faults.accepts(settings) == good
+    assert accepts(settings) == good

@@ -10,36 +10,10 @@ import time
 from collections.abc import Callable, Mapping
 from typing import Any
 
-from distopt.settings import Check
+from distopt.schema.chaos import FAULTS
 
-FAULTS = {
-    "request": "the call never arrives",
-    "reply": "the call is done, its answer gets lost",
-    "late": "the sender hears nothing, and the call arrives when it has sent it again",
-    "twice": "the call arrives two times",
-}
 LATE_S = 0.5  # the longest delay
-MOST = 0.8  # the largest share of calls with a fault
-LATENCY_S = 10  # the largest mean latency
-WORDS = (
-    f"null, or probabilities of {', '.join(FAULTS)} that add up to {MOST} at most, a latency of 0 to {LATENCY_S} "
-    "seconds, and a seed"
-)
 Call = Callable[[], Any]
-
-
-def accepts(settings: Any) -> bool:
-    """Return whether `launcher.chaos` can have this value."""
-    if settings is None:
-        return True
-    if not isinstance(settings, Mapping) or set(settings) - {*FAULTS, "latency", "seed"}:
-        return False
-    chances, latency = [settings.get(name, 0) for name in FAULTS], settings.get("latency", 0)
-    numbers = all(isinstance(p, int | float) and not isinstance(p, bool) and p >= 0 for p in (*chances, latency))
-    return numbers and sum(chances) <= MOST and latency <= LATENCY_S and type(settings.get("seed", 0)) is int
-
-
-CHECK = Check(WORDS, accepts)
 
 
 class Chaos:

@@ -1,0 +1,34 @@
+"""Every setting's one declaration, from which validation, fingerprints, comparison, migration and quoting derive."""
+
+from functools import cache
+
+from distopt.schema import groups, run
+from distopt.schema.fields import TRAINING, Affects, Setting, Text
+
+__all__ = ["GROUPS", "SETTINGS", "Affects", "Text", "affects", "enclosing", "texts"]
+
+#: the groups whose choices are files in `conf/`
+GROUPS = (
+    *("optimizer", "compression", "fold", "attack", "local", "schedule", "topology"),
+    *("model", "dataset", "launcher", "cluster", "experiment"),
+)
+SETTINGS = run.SETTINGS | groups.SETTINGS
+
+
+@cache
+def enclosing(key: str) -> tuple[Setting, ...]:
+    """Return the declarations of a dotted key and of its groups, the innermost first."""
+    own = (SETTINGS[key],) if key in SETTINGS else ()
+    return own + enclosing(key.rpartition(".")[0]) if key else ()
+
+
+@cache
+def affects(key: str, what: Affects) -> bool:
+    """Return whether a setting has an effect; an unknown one, as of a later release, is taken to affect training."""
+    return what in next((each.affects for each in enclosing(key)), TRAINING)
+
+
+@cache
+def texts(kinds: Text) -> frozenset[str]:
+    """Return the keys whose values are text of any of some kinds."""
+    return frozenset(key for key, each in SETTINGS.items() if each.text & kinds)

@@ -1,0 +1,56 @@
+"""What the declaration of a setting says. Its default and its description are in `conf/`."""
+
+from collections.abc import Callable, Mapping
+from enum import Flag, auto
+from typing import Any, NamedTuple
+
+from distopt.settings import Check
+
+
+class Affects(Flag):
+    """Where two values of a setting make two runs."""
+
+    FINGERPRINT = auto()  # a sweep makes both runs, and one cannot resume the other
+    ROW = auto()  # `compare` gives each a row, instead of taking one for a repetition of the other
+    TABLE = auto()  # their results cannot be compared
+    REPLAY = auto()  # they compute other parameters from the same commit order
+
+
+NOTHING = Affects(0)  # where a run is written, and how it is watched and kept
+DETAIL = Affects.FINGERPRINT  # when it is evaluated, or its rounding
+RESULTS = DETAIL | Affects.ROW  # its commit order, its end or its metrics
+TRAINING = RESULTS | Affects.REPLAY
+PROBLEM = TRAINING | Affects.TABLE
+
+
+class Text(Flag):
+    """How a value is text, also where it looks like a number or a list; the command line needs no quotes for it."""
+
+    NAME = auto()
+    POSITION = auto()  # whole numbers stay numbers: they are positions of columns
+    LIST = auto()  # the same holds for the items of a list
+    SOURCE = auto()  # a file, folder or pattern that is read
+    CONTENT = auto()  # its content identifies a run, and not its path
+    PLACE = auto()  # a folder that is written
+
+
+COLUMN, FILE = Text.NAME | Text.POSITION, Text.SOURCE | Text.CONTENT
+
+
+class Setting(NamedTuple):
+    """A setting, or a group that stands for its undeclared settings, such as the arguments of a factory.
+
+    `...` is no value. A new setting gives `absent`, so that stored runs open and keep their fingerprints.
+    """
+
+    affects: Affects
+    check: Check | None = None  # None: the factory or reader that takes it checks it
+    absent: Any = ...  # the value that fingerprints leave out, and by default that of stored runs without the key
+    formerly: Any = ...  # the value of those runs, if fingerprints have it
+    by_choice: Mapping[str, Any] | None = None  # the same, by the name of its group's choice; others lack the key
+    corrected: tuple[Callable[[Mapping[str, Any]], bool], Any] | None = None
+    """Which of those runs, by their dotted keys, had a behaviour that is corrected now; and the value that keeps it."""
+    text: Text = Text(0)
+    adjustable: bool = False  # may change when a run is resumed, although it affects it
+    costly: bool = False  # mostly decides how long a run takes; of a group, all its settings do
+    compiled: bool = True  # compiled programs may depend on it; False for a group: on none of its settings

@@ -1,0 +1,125 @@
+"""The settings of `conf/config.yaml`."""
+
+from collections.abc import Mapping
+from typing import Any
+
+from distopt.choices import descriptions
+from distopt.schema.fields import DETAIL, FILE, NOTHING, PROBLEM, RESULTS, TRAINING, Affects, Setting, Text
+from distopt.settings import FLAG, PATH, WORD, Check, count, list_of, number, one_of, or_null, whole
+
+TRACKERS = ("tensorboard", "wandb", "mlflow")
+HELD_OUT = ("validation", "test")
+PRECISIONS = one_of("default", "high", "highest", "bfloat16", "tensorfloat32", "float32")
+FOLDER = PATH._replace(words="the name of a folder")
+RUN = or_null(PATH._replace(words="the folder of a run"))
+WEIGHTS = or_null(PATH._replace(words="the folder of a run, or a safetensors file"))
+NAME = Check(
+    "a folder name without /, of at most 200 bytes",
+    lambda v: PATH.accepts(v) and len(v.encode()) <= 200 and v.isprintable() and "/" not in v and v not in (".", ".."),
+)
+SEEDS = or_null(list_of(whole(0), "a list of different whole numbers >= 0,", different=True, least=1))
+TRACKED = list_of(one_of(*TRACKERS), f"a list of some of {', '.join(TRACKERS)}", different=True)
+SHARE, BELOW_ONE, POSITIVE = number(0, 1), number(0, 1, below=True), number(0, above=True)
+
+
+def _own_model(stored: Mapping[str, Any]) -> bool:
+    return str(stored.get("model.name")) not in descriptions("model")
+
+
+def _pretrained(stored: Mapping[str, Any]) -> bool:
+    return stored.get("model.name") == "hf"
+
+
+def _own_images(stored: Mapping[str, Any]) -> bool:
+    convolutional = stored.get("model.name") in ("cnn", "resnet")
+    return _own_model(stored) or (convolutional and stored.get("dataset.name") in ("npz", "object"))
+
+
+def _unequal_clients(stored: Mapping[str, Any]) -> bool:
+    carried = stored.get("model.statistics", "recompute") != "recompute"
+    return stored.get("clients.epochs") is not None or (carried and stored.get("clients.weighting") == "samples")
+
+
+SETTINGS = {
+    "workers": Setting(TRAINING, count(1, 1_000_000), costly=True),
+    "epochs": Setting(TRAINING, or_null(number(0, above=True, most=1e9)), costly=True, compiled=False),
+    "steps": Setting(TRAINING, or_null(whole(1)), formerly=None, costly=True, compiled=False),
+    "tokens": Setting(TRAINING, or_null(whole(1)), formerly=None, costly=True, compiled=False),
+    "batch_size": Setting(PROBLEM, whole(1), costly=True),
+    "micro_batch_size": Setting(TRAINING, or_null(whole(1)), absent=None),
+    "label_smoothing": Setting(TRAINING, BELOW_ONE, formerly=0.0),
+    "held_out": Setting(RESULTS | Affects.TABLE, or_null(one_of(*HELD_OUT)), absent=None, compiled=False),
+    "matmul_precision": Setting(TRAINING, or_null(PRECISIONS), absent=None),
+    "seed": Setting(DETAIL | Affects.REPLAY, whole(0), compiled=False),
+    "seeds": Setting(NOTHING, SEEDS, compiled=False),
+    "on_bad_commit": Setting(TRAINING, one_of("stop", "drop", "restart"), formerly="stop"),
+    "output": Setting(NOTHING, FOLDER, text=Text.PLACE, compiled=False),
+    "name": Setting(NOTHING, or_null(NAME), text=Text.NAME, compiled=False),
+    "trackers": Setting(NOTHING, TRACKED, formerly=[]),
+    "trackers_output": Setting(NOTHING, or_null(FOLDER), formerly=None, text=Text.PLACE),
+    "resume": Setting(NOTHING, RUN, formerly=None, text=Text.SOURCE),
+    "trust_code": Setting(NOTHING, FLAG, formerly=False),
+    "diagnostics": Setting(DETAIL, formerly=None),
+    "init_from": Setting(TRAINING, WEIGHTS, absent=None, text=FILE, compiled=False),
+    "refit_preprocessing": Setting(
+        TRAINING, FLAG, absent=False, corrected=(lambda it: bool(it.get("init_from")), True)
+    ),
+    "conversion_check": Setting(
+        NOTHING,
+        one_of("error", "warn"),
+        formerly="error",
+        corrected=(lambda it: _own_model(it) or _pretrained(it), "warn"),
+    ),
+    "adapter": Setting(TRAINING, formerly={}),
+    "adapter.channels": Setting(
+        TRAINING, or_null(one_of("auto", "first", "last")), absent="auto", corrected=(_own_images, None)
+    ),
+    "adapter.outputs": Setting(
+        TRAINING, one_of("auto", "logits", "probabilities"), absent="auto", corrected=(_own_model, "logits")
+    ),
+    "adapter.classes_as_vocabulary": Setting(TRAINING, FLAG, absent=False, corrected=(_own_model, True)),
+    "adapter.bos": Setting(TRAINING, FLAG, absent=True, corrected=(_pretrained, False)),
+    "adapter.id2label": Setting(TRAINING, FLAG, absent=True, corrected=(_pretrained, False)),
+    "teacher": Setting(TRAINING, RUN, formerly=None, text=FILE),
+    "distillation": Setting(TRAINING, formerly={}),
+    "distillation.temperature": Setting(TRAINING, POSITIVE, formerly=4),
+    "distillation.share": Setting(TRAINING, SHARE, formerly=0.5),
+    "fragments": Setting(TRAINING, formerly={}),
+    "fragments.count": Setting(TRAINING, absent=1),
+    "fragments.pattern": Setting(TRAINING, absent="sequential"),
+    "fragments.blend": Setting(TRAINING, absent=0.0),
+    "fragments.overlap": Setting(TRAINING, absent=0),
+    "quorum": Setting(TRAINING, formerly={}),
+    "quorum.size": Setting(TRAINING, absent=None),
+    "quorum.grace": Setting(TRAINING, absent=0.0),
+    "clients": Setting(TRAINING, formerly={}, costly=True),
+    "clients.share": Setting(TRAINING, number(0, 1, above=True), absent=1.0),
+    "clients.weighting": Setting(TRAINING, one_of("equal", "samples"), absent="equal"),
+    "clients.epochs": Setting(TRAINING, or_null(POSITIVE), absent=None),
+    "clients.legacy": Setting(TRAINING, FLAG, absent=False, corrected=(_unequal_clients, True)),
+    "checkpoint": Setting(NOTHING, formerly={}, compiled=False),
+    "checkpoint.every": Setting(NOTHING, or_null(whole(1)), formerly=None),
+    "checkpoint.seconds": Setting(NOTHING, or_null(POSITIVE), formerly=None),
+    "evaluate": Setting(DETAIL, costly=True, compiled=False),
+    "evaluate.points": Setting(DETAIL, whole(1)),
+    "evaluate.every": Setting(DETAIL, or_null(whole(1))),
+    "evaluate.start": Setting(DETAIL, or_null(POSITIVE), absent=None),
+    "evaluate.growth": Setting(DETAIL, number(1.001), absent=1.07),
+    "evaluate.samples": Setting(RESULTS, whole(1)),
+    "evaluate.share": Setting(RESULTS, or_null(number(0, 1, above=True, below=True)), absent=0.2),
+    "evaluate.average": Setting(RESULTS, or_null(one_of("ema", "polyak")), absent=None),
+    "evaluate.decay": Setting(RESULTS, BELOW_ONE, absent=0.999),
+    "evaluate.clients": Setting(DETAIL, or_null(FLAG), absent=None),
+    "evaluate.replicas": Setting(DETAIL, FLAG, absent=True),
+    "stop": Setting(RESULTS, costly=True, compiled=False),
+    "stop.updates": Setting(RESULTS, or_null(whole(1))),
+    "stop.seconds": Setting(RESULTS, or_null(POSITIVE)),
+    "stop.accuracy": Setting(RESULTS, or_null(number(0, above=True, most=1))),
+    "stop.loss": Setting(RESULTS, or_null(number())),
+    "stop.metric": Setting(RESULTS, or_null(WORD._replace(words="the name of a metric")), formerly=None),
+    "stop.target": Setting(RESULTS, or_null(number()), formerly=None),
+    "stop.hold": Setting(RESULTS, or_null(number(1)), absent=None),
+    "stop.deadline": Setting(RESULTS, or_null(POSITIVE), absent=None),
+}
+DISTILLATION = {key: each.formerly for key, each in SETTINGS.items() if key.startswith("distillation.")}
+"""The settings that have no effect without a teacher, with their defaults."""

@@ -1,0 +1,39 @@
+"""The schema and `conf/` name the same settings, and a field alone decides how its setting is treated."""
+
+import pytest
+
+import distopt
+from distopt.choices import descriptions, packaged
+from distopt.compat.settings import completed
+from distopt.config import compose, fingerprint, validate
+from distopt.schema import GROUPS, SETTINGS
+from distopt.settings import flat
+
+
+def keys_of(group, name):
+    return flat({group: packaged(f"{group}/{name}")}).keys()
+
+
+def test_every_setting_of_a_run_and_of_a_launcher_has_a_field():
+    launchers = {key for name in descriptions("launcher") for key in keys_of("launcher", name)} - {"launcher.name"}
+    assert flat(packaged("config")).keys() | launchers <= SETTINGS.keys()
+
+
+def test_every_field_is_a_packaged_setting_or_a_group():
+    keys = {key for group in GROUPS for name in descriptions(group) for key in keys_of(group, name)}
+    assert SETTINGS.keys() <= {*keys, *flat(packaged("config")), *packaged("config"), *GROUPS, "hydra"}
+
+
+@pytest.mark.parametrize("key", ["micro_batch_size", "fragments", "adapter", "clients", "fold", "checkpoint"])
+def test_a_run_without_a_later_setting_gets_it_and_keeps_its_fingerprint(key):
+    now = validate(compose("launcher=sim"))
+    stored = {name: value for name, value in now.items() if name != key}
+    assert completed(stored) == now
+    assert fingerprint(stored) == fingerprint(now)
+
+
+def test_settings_that_change_a_metric_make_rows_and_others_repetitions(tmp_path):
+    words = f"launcher=sim model=booth dataset=none steps=20 evaluate.average=ema output={tmp_path}"
+    for more in ("evaluate.decay=0.5", "evaluate.decay=0.9", "evaluate.decay=0.9 evaluate.points=2"):
+        distopt.run(f"{words} {more}")
+    assert len(distopt.compare(tmp_path, metric="average_loss")) == 2

@@ -36,9 +36,9 @@ def main(args: argparse.Namespace) -> int:
     from distopt.config.overrides import canonical
     from distopt.errors import ConfigError
     from distopt.launchers import step_time
-    from distopt.launchers.workload import experiment_from_config
     from distopt.report.table import render
     from distopt.study import advice
+    from distopt.training.building import outline
 
     if resumed := next((word for word in args.overrides if word.startswith("resume=")), None):
         raise ConfigError(f"{resumed}: advice is for runs that have not begun; give its settings instead")
@@ -54,7 +54,7 @@ def main(args: argparse.Namespace) -> int:
     for name, why in unfit.items():
         say(f"left out: {name}: {why}", file=sys.stderr)
     first = validate(compose([*words, f"optimizer={frame['optimizer'][0]}"], args.config_dir))
-    for warning in step_time.warnings(experiment_from_config(first), words):
+    for warning in step_time.warnings(outline(first), words):
         say(f"warning: {warning}", file=sys.stderr)
     if args.format in ("csv", "json"):
         say(render(frame.assign(**near.extrapolation) if near else frame, args.format), end="")

@@ -28,36 +28,35 @@ def main(args: argparse.Namespace) -> int:
     """Print the prediction."""
     import json
 
-    from distopt import datasets
     from distopt.cluster import predict
     from distopt.config import compose, recorded, validate
     from distopt.launchers import footprint, step_time
     from distopt.launchers.workload import cluster as cluster_of
-    from distopt.launchers.workload import experiment_from_config, workload
-    from distopt.training import devices, statistics, suitability
-    from distopt.training.loading import tokenizer
+    from distopt.launchers.workload import workload
+    from distopt.training import devices, statistics
+    from distopt.training.building import outline
+    from distopt.training.checking import require_runnable
     from distopt.windows import Judged
 
     config = validate(recorded(args.overrides) or compose(args.overrides, args.config_dir))
-    experiment = experiment_from_config(config, args.samples, args.parameters)
+    experiment = outline(config, args.samples, args.parameters)
     cluster = cluster_of(experiment)
-    if config["launcher"].get("servers", 1) > 1:
-        suitability.check(experiment)
+    require_runnable(experiment)
     load = workload(experiment)
     stop = config["stop"]
     if any(stop[key] is not None for key in ("accuracy", "loss", "target")):
         say("stop.accuracy, stop.loss and stop.target need training and are left out", file=sys.stderr)
     if isinstance(load.until, Judged):
         say("training decides when windows end: predicted with full ones, of optimizer.window steps", file=sys.stderr)
-    if (which := statistics.chosen(config)) != "recompute":
+    if args.parameters and (which := statistics.chosen(config)) != "recompute":
         say(f"model.statistics={which}: predicted without the statistics that commits carry", file=sys.stderr)
     for warning in step_time.warnings(experiment, args.overrides):
         say(f"warning: {warning}", file=sys.stderr)
     found = {"cluster": str(cluster), **predict(cluster, load, stop["updates"], stop["seconds"])}
     if load.regions is None:  # these have no real workers and servers
         known = args.memory and args.parameters is None
-        data = datasets.size(config["dataset"], tokenizer(config)) if known else None
-        activations = footprint.activation_bytes(experiment, data)
+        data = experiment.dataset if known else None
+        activations = footprint.activation_bytes(experiment) if data else 0
         needed = footprint.on_ray(experiment, data, activations, cluster.servers, args.nodes)
         found |= {f"memory_{who}": size for who, size in needed.totals.items()}
         found["memory_sim"] = footprint.simulated(experiment, data, activations)

@@ -5,7 +5,7 @@ from collections.abc import Callable, Mapping
 from functools import partial
 from importlib import import_module
 from pathlib import Path
-from typing import Any, NamedTuple
+from typing import Any
 
 from distopt.datasets.dataset import Dataset
 from distopt.datasets.held_out import divided
@@ -13,9 +13,8 @@ from distopt.datasets.inherited import SOURCE, Source, matched
 from distopt.datasets.settings import LOADERS, check_settings
 from distopt.datasets.tokenizer import KEY, Tokenizer
 from distopt.errors import DataError
-from distopt.records import Kind
 
-__all__ = ["SIZES", "Dataset", "Size", "check_settings", "divided", "found", "load", "size"]
+__all__ = ["Dataset", "check_settings", "divided", "found", "load"]
 
 
 def load(
@@ -58,36 +57,6 @@ def _files(name: str) -> set[tuple[int, int]]:
     from distopt.datasets.formats import sources
 
     return {(state.st_dev, state.st_ino) for state in map(os.stat, sources(name))}
-
-
-class Size(NamedTuple):
-    """What is known of a data set without its files."""
-
-    samples: int  # of the training set
-    shape: tuple[int, ...]  # of one sample
-    classes: int
-    kind: Kind = "classes"
-    sparse: bool = False
-
-
-SIZES = {
-    "digits": Size(1438, (8, 8), 10),
-    "mnist": Size(60_000, (28, 28), 10),
-    "fashion_mnist": Size(60_000, (28, 28), 10),
-    "cifar10": Size(50_000, (32, 32, 3), 10),
-}
-
-
-def size(settings: Mapping[str, Any], tokenizer: Tokenizer | None = None) -> Size | None:
-    """Return the size of a data set, from its name if that is enough, else from its files; None for `none`.
-
-    Raises:
-        DataError: as `load`.
-    """
-    if settings["name"] in SIZES and settings.get("validation_fraction", 0.2) == 0.2:
-        return SIZES[settings["name"]]
-    data = load(settings, tokenizer)
-    return Size(data.size, data.shape, data.classes, data.kind, data.sparse) if data else None
 
 
 def found() -> dict[str, str | None]:

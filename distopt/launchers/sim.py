@@ -5,6 +5,7 @@ from collections.abc import Generator, Iterable, Sequence
 import jax
 
 from distopt.cluster import Draws, Update, schedule
+from distopt.launchers import footprint
 from distopt.launchers.inprocess.loop import NOTHING, Engine, train
 from distopt.launchers.inprocess.one_by_one import Single
 from distopt.launchers.inprocess.vectorized.chained import Chained, chainable
@@ -41,7 +42,7 @@ def check(experiment: Experiment) -> list[str]:
     schedule(cluster(experiment), workload(experiment))
     devices.claim(experiment)
     if jax.default_backend() == "cpu":
-        capacity.require(experiment, _least_bytes(experiment))
+        capacity.require(experiment, footprint.simulated(experiment, None, 0) - footprint.SIMULATOR)
     words, why = devices.warnings(experiment), unsupported(experiment)
     words += [] if uneven(experiment) else uneven(paced(experiment))  # known here, as the cluster decides the speeds
     if why and (experiment.config["launcher"]["width"] or 1) > 1:
@@ -132,12 +133,6 @@ def replica_bytes(experiment: Experiment) -> int:
     """Return the size of one replica's parameters and local state."""
     params = shapes(experiment).params
     return tree_bytes((params, jax.eval_shape(experiment.local.init, params)))
-
-
-def _least_bytes(experiment: Experiment) -> int:
-    """Return what a run holds at least: each worker's local state, and center, replica and gradient."""
-    params = tree_bytes(shapes(experiment).params)
-    return experiment.workers * (replica_bytes(experiment) - params) + 3 * params
 
 
 def chained(experiment: Experiment) -> bool:

@@ -2,15 +2,9 @@
 
 from collections.abc import Sequence
 
-import jax
-
-from distopt import datasets
 from distopt.choices import packaged
-from distopt.errors import DataError
-from distopt.launchers.footprint import inputs
 from distopt.training.experiment import Experiment
-from distopt.training.flops import operations
-from distopt.training.loading import tokenizer
+from distopt.training.flops import forward_flops
 
 KEY = "cluster.step.seconds"
 CORE = 1e11  # operations per second that one CPU core, for which the presets are made, hardly exceeds
@@ -34,12 +28,6 @@ def warnings(experiment: Experiment, overrides: Sequence[str]) -> list[str]:
 
 def _of_sample(experiment: Experiment) -> int:
     """Return the operations of one sample's forward pass; of a stand-in, two for each parameter and token."""
-    config, task = experiment.config, experiment.model
-    try:
-        data = datasets.size(config["dataset"], tokenizer(config))
-    except DataError:  # `--samples` and `--parameters` stand in for data that are not here
-        return 2 * experiment.parameters
-    if data is None or (x := inputs(data, 1)) is None:
-        return 0
-    traced = jax.make_jaxpr(lambda params, state, x: task.forward(params, state, (x,), None))(*task.initial, x)
-    return operations(traced.jaxpr) or 2 * experiment.parameters * (data.shape[0] if data.kind == "tokens" else 1)
+    if (data := experiment.dataset) is None or data.sparse or data.kind in ("ratings", "ranking"):
+        return 0  # a sample touches few of the parameters
+    return forward_flops(experiment) or 2 * experiment.parameters * (data.shape[0] if data.kind == "tokens" else 1)

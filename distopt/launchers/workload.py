@@ -4,21 +4,13 @@ from collections.abc import Mapping
 from typing import Any
 
 import jax
-import jax.numpy as jnp
 
-from distopt import datasets, local, models, modes, optimizers
+from distopt import modes
 from distopt.cluster import Cluster, Regions, Workload
-from distopt.errors import ConfigError
-from distopt.models.adapter import Adapter
-from distopt.records import LOSS
 from distopt.rules import Params
-from distopt.tasks import Task
 from distopt.training.adding import apart, gathers
-from distopt.training.budget import UNLIMITED, by_key, divide, steps_of, whole_portions
-from distopt.training.building import peered
+from distopt.training.building import outline
 from distopt.training.experiment import Experiment
-from distopt.training.loading import tokenizer
-from distopt.training.rounds import plan
 from distopt.training.shapes import shapes, traffic
 from distopt.training.trial import exchange
 from distopt.trees import tree_bytes
@@ -66,67 +58,5 @@ def _regions(experiment: Experiment, params: Params) -> Regions | None:
 def workload_from_config(
     config: Mapping[str, Any], samples: int | None = None, parameters: int | None = None
 ) -> Workload:
-    """Return the workload of a resolved configuration; see `experiment_from_config`."""
-    return workload(experiment_from_config(config, samples, parameters))
-
-
-def experiment_from_config(
-    config: Mapping[str, Any], samples: int | None = None, parameters: int | None = None
-) -> Experiment:
-    """Return the experiment of a resolved configuration without its data.
-
-    Args:
-        config: plain containers, checked by `distopt.config.validate`.
-        samples: size of the training set, dealt out evenly; by default that of the data set, which is loaded where its
-            name does not tell, or how many samples each worker has. It may be less than the number of workers; some
-            workers then take no steps.
-        parameters: d of float32; by default those of the model on these data.
-
-    Raises:
-        ConfigError: settings that do not fit together, or a run that nothing would end.
-        DataError: data that are needed and missing.
-    """
-    data = datasets.size(config["dataset"], tokenizer(config)) if samples is None or parameters is None else None
-    dealt = samples is None  # as in a run
-    if data is not None and dealt:
-        samples = data.samples
-    uneven = dealt and config["dataset"].get("partition") in ("dirichlet", "key")
-    config, loaded = by_key(config, datasets.load(config["dataset"], tokenizer(config)) if uneven else None)
-    tx = local.build(config["local"])
-    optimizer = optimizers.from_config(config, tx)
-    workers = min(config["workers"], optimizer.workers or config["workers"])
-    clients = optimizers.clients_of(config, optimizer)
-    if loaded:
-        shards, steps = divide(config, loaded, clients)
-        sizes = [len(shard) for shard in shards]
-    else:
-        small, rest = divmod(samples or 0, clients)
-        sizes = [small + (k < rest) for k in range(clients)]
-        steps = steps_of(config, config["dataset"].get("context"), sizes)
-        sizes = [samples or 0] * clients if config["dataset"].get("partition") == "shared" else sizes
-    window, steps, cohorts, _ = plan(config, sizes, steps, workers)
-    if steps.min() >= UNLIMITED and config["stop"]["updates"] is None and config["stop"]["seconds"] is None:
-        raise ConfigError("nothing ends this run in a prediction: set epochs, steps, stop.updates or stop.seconds")
-    return Experiment(
-        config=config,
-        dataset=None,
-        model=_model(config, data, parameters),
-        local=optimizer.local or tx,
-        optimizer=optimizer,
-        workers=workers,
-        window=window,
-        batch_size=config["batch_size"] if samples else 0,
-        seed=config["seed"],
-        shards=[],
-        budget=whole_portions(steps, optimizer, window),
-        peering=peered(config, optimizer, workers),
-        cohorts=cohorts,
-    )
-
-
-def _model(config: Mapping[str, Any], data: datasets.Size | None, parameters: int | None) -> Task:
-    """Return the task, or a stand-in with the right number of parameters that is never evaluated."""
-    if parameters is None:
-        given = (data.shape, data.classes, data.kind, data.sparse) if data else (None, None)
-        return models.build(config["model"], *given, adapter=Adapter.of(config))
-    return Task(lambda key: (jnp.zeros(parameters), {}), lambda *_: ((), {}), lambda *_: {}, (LOSS,))
+    """Return the workload of a resolved configuration; see `building.outline`."""
+    return workload(outline(config, samples, parameters))

@@ -18,7 +18,8 @@ from distopt.runner.kept import Records
 from distopt.runner.resume import Cut, earlier_attempt, pick_up
 from distopt.runs.checkpoints import wanted
 from distopt.signals import Interrupt
-from distopt.training import adding, building, devices, probes, shape_check
+from distopt.training import building, devices, probes
+from distopt.training.checking import require_runnable
 from distopt.training.experiment import Experiment
 from distopt.training.warnings import warnings_of
 
@@ -124,8 +125,7 @@ def check(built: Sequence[Experiment]) -> list[list[str]]:
     Raises:
         DistoptError: they cannot run.
     """
-    shape_check.check(built[0])
-    adding.check(built[0])
+    require_runnable(built[0])
     launcher = launcher_of(built[0].config)
     found = [warnings_of(experiment) + launcher.check(experiment) for experiment in built]
     doubts = probes.warnings(built[0])  # last, as it computes

@@ -15,11 +15,13 @@ from distopt.errors import ConfigError, DistoptError, ResultsError
 from distopt.files import formats
 from distopt.files.spreadsheet import read_csv
 from distopt.files.untrusted import BROKEN, reason
-from distopt.launchers.workload import cluster, experiment_from_config, workload
+from distopt.launchers.workload import cluster, workload
 from distopt.metrics.traffic import sent
 from distopt.runs.summary import twice
 from distopt.study.answers import SURE
 from distopt.study.conditions import Conditions, conditions
+from distopt.training.building import outline
+from distopt.training.checking import require_runnable
 
 USUAL = ("synchronous", "averaging", "diloco", "downpour", "dynsgd", "adag", "aeasgd")
 """Optimizers to begin with: with and without a barrier, with short and with long windows."""
@@ -176,7 +178,8 @@ def advise(
 def _row(name: str, words: Sequence[str], folder: str | None) -> dict[str, Any]:
     """Return what is predicted of an optimizer; raises ConfigError if it cannot run."""
     config = validate(compose(words, folder))
-    experiment = experiment_from_config(config)
+    experiment = outline(config)
+    require_runnable(experiment)
     found = predict(cluster(experiment), workload(experiment), UPDATES)
     time_s = max(found["time_s"], np.finfo(float).tiny)
     told = {"clock": "virtual", "peering": experiment.peering.told if experiment.peering else None}

@@ -3,6 +3,7 @@
 from collections.abc import Mapping
 from typing import Any, NamedTuple
 
+import jax
 import numpy as np
 
 from distopt import modes
@@ -10,8 +11,8 @@ from distopt.cluster import Cluster, predict
 from distopt.cluster.draws import Workload
 from distopt.cluster.laws import Law
 from distopt.cluster.links import Link
-from distopt.launchers.workload import experiment_from_config
 from distopt.synchrony import Synchrony
+from distopt.training.building import model_of
 
 ROUNDS, SEEDS = 40, 5  # of synchronous SGD that are predicted
 BYTES = 4  # of a parameter
@@ -36,7 +37,7 @@ class Conditions(NamedTuple):
 
 def conditions(config: Mapping[str, Any]) -> Conditions:
     """Return the conditions of a validated configuration, on its cluster model."""
-    workers, size = config["workers"], BYTES * experiment_from_config(config).parameters
+    workers, size = config["workers"], BYTES * sum(leaf.size for leaf in jax.tree.leaves(model_of(config).initial[0]))
     cluster = Cluster.from_settings(modes.cluster_settings(config))._replace(start_s=0.0, failure_s=float("inf"))
     step = Law(cluster.step.seconds)
     equal = cluster._replace(step=step, trace=None, spread=0.0, straggler_chance=0.0, straggler_workers=())

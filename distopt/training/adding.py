@@ -4,15 +4,12 @@ Then every worker can make the update by itself, and a robust fold can take the 
 `mean_only`, see `ServerRule.declare`.
 """
 
-from collections.abc import Mapping
-from typing import Any
-
-from distopt import compression, local, optimizers
+from distopt import compression
 from distopt.errors import ConfigError
 from distopt.files.untrusted import reason
 from distopt.rules import DistributedOptimizer, WhenFree
 from distopt.training.experiment import Experiment
-from distopt.training.factories import once, rules_of
+from distopt.training.stages import unwrapped
 from distopt.training.verification import refutes_mean_only
 
 
@@ -55,13 +52,6 @@ def gathers(experiment: Experiment) -> bool:
 
 def _encoded(rules: DistributedOptimizer) -> bool:
     return (rules.worker.sends or "").startswith("encoded")
-
-
-def unwrapped(config: Mapping[str, Any]) -> DistributedOptimizer:
-    """Return the rules of the group `optimizer`, without what other groups put around them."""
-    none = dict.fromkeys(("fold", "attack", "diagnostics", "fragments", "quorum", "clients"))
-    plain = rules_of(config) | none | {"compression": {"name": "none"}}
-    return once(optimizers.from_config, plain, once(local.build, config["local"]))
 
 
 def check(experiment: Experiment) -> None:

@@ -32,8 +32,12 @@ def by_key(config: Mapping[str, Any], data: Dataset | None) -> tuple[Mapping[str
     return {**config, "workers": count}, data
 
 
-def divide(config: Mapping[str, Any], data: Dataset | None, workers: int) -> tuple[list[np.ndarray], np.ndarray]:
+def divide(
+    config: Mapping[str, Any], data: Dataset | None, workers: int, samples: int | None = None
+) -> tuple[list[np.ndarray], np.ndarray]:
     """Deal the training samples to the workers and turn the budget into local steps.
+
+    With a number of `samples`, as in a prediction, the shards are even and have only their lengths.
 
     Returns:
         One array of indices per worker, and the local steps of each, int64, shape (n,).
@@ -41,14 +45,16 @@ def divide(config: Mapping[str, Any], data: Dataset | None, workers: int) -> tup
     Raises:
         ConfigError: fewer samples than shards, or a budget that such data do not have.
     """
-    if data is None:
-        return [np.empty(0, np.int32)] * workers, steps_of(config, None, [0] * workers)
-    settings = config["dataset"]
-    shards = partition(data.size, data.keys, workers, settings["partition"], settings.get("alpha", 1.0), config["seed"])
-    sizes = [len(shard) for shard in shards]
-    if settings["partition"] == "shared":  # every worker holds all samples, but takes only its part of the budget
-        sizes = [-(-data.size // workers)] * workers
-    return shards, steps_of(config, data.shape[0] if data.kind == "tokens" else None, sizes)
+    settings, total = config["dataset"], samples or (data.size if data else 0)
+    shared = settings.get("partition") == "shared"  # every worker holds all samples, and takes its part of the budget
+    if data is None or samples:
+        small, rest = (total, 0) if shared else divmod(total, workers)
+        longer = np.broadcast_to(np.int32(0), small + 1)
+        shards = [longer] * rest + [longer[:small]] * (workers - rest)
+    else:
+        shards = partition(total, data.keys, workers, settings["partition"], settings.get("alpha", 1.0), config["seed"])
+    sizes = [-(-total // workers)] * workers if shared else [len(shard) for shard in shards]
+    return shards, steps_of(config, data.shape[0] if data and data.kind == "tokens" else None, sizes)
 
 
 def steps_of(config: Mapping[str, Any], tokens: int | None, sizes: list[int]) -> np.ndarray:

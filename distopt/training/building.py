@@ -1,31 +1,28 @@
 """From a resolved configuration to an experiment: the same values in every process that builds it."""
 
-import math
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
-import jax
-import optax
+import jax.numpy as jnp
 
-from distopt import local, optimizers, plugins
+from distopt import datasets, optimizers, plugins
 from distopt.datasets import Dataset
+from distopt.datasets.blank import blank
 from distopt.errors import ConfigError
 from distopt.peering import Peering
-from distopt.rules import DistributedOptimizer, Meetings, Seat
+from distopt.records import LOSS
+from distopt.rules import DistributedOptimizer, Meetings
+from distopt.tasks import Task
 from distopt.tasks.converted import Converted
 from distopt.tasks.distillation import distilled
 from distopt.tasks.smoothing import smoothed
-from distopt.training import evaluation_budget, origin, rounds, statistics, support, teacher
-from distopt.training.averaging import with_average
-from distopt.training.budget import by_key, divide, whole_portions
+from distopt.training import evaluation_budget, origin, rounds, statistics, teacher
+from distopt.training.budget import UNLIMITED, by_key, divide, whole_portions
 from distopt.training.experiment import Experiment
-from distopt.training.factories import once, rules_of
-from distopt.training.loading import loaded
-from distopt.training.scheduling import follow
-from distopt.training.shapes import shapes
-from distopt.training.trial import exchange
-from distopt.training.unsuited import unsuited
-from distopt.training.visits import with_clients
+from distopt.training.factories import once
+from distopt.training.loading import loaded, tokenizer
+from distopt.training.stages import Source, exchanging
+from distopt.training.unsuited import require_compatible, require_replies
 from distopt.training.weights import Weights
 
 SPARSE = 2**20  # padded values of the sparse samples that are evaluated together
@@ -49,31 +46,79 @@ def build(
         ConfigError: names, settings, shapes or sizes that do not fit together.
         DataError: data that are missing or damaged.
     """
-    draft = _resolve(config, dataset, converted)
-    _check(draft)
-    return _complete(draft._replace(weights=weights or origin.initial(config, draft.model)))
-
-
-def _resolve(config: Mapping[str, Any], dataset: Dataset | str | None, converted: Converted | None) -> Experiment:
-    """Return the experiment with each group resolved by itself; its inner optimizer follows no schedule yet."""
     problems: list[str] = []
-    tx = _attempt(problems, once, local.build, config["local"])
     data = _attempt(problems, loaded, config) if isinstance(dataset, str) else dataset
-    if data is None and problems and config["dataset"].get("partition") == "key":
-        raise ConfigError(problems)  # without the data nobody knows for how many workers the rules are
-    config, data = by_key(config, data)
-    optimizer = _attempt(problems, once, optimizers.from_config, rules_of(config), tx or optax.identity())
     if problems:
         raise ConfigError(problems)
-    given = (data.shape, data.classes, data.kind, data.sparse) if data else (None, None)
-    model = _attempt(problems, origin.task_of, config, given, converted)
+    config, data = by_key(config, data)
+    model = _attempt(problems, origin.task_of, config, _sizes(data), converted)
     if model and data and data.sparse:  # one long sample widens all
         model = model._replace(at_once=max(1, min(model.at_once, SPARSE // data.train[0][0].shape[1])))
     if model and config["teacher"] is not None:
         data = _attempt(problems, teacher.bring, data, config["teacher"], config["dataset"], config["trust_code"])
         model = once(distilled, config["distillation"], model, data.kind) if data else None
+    draft = _draft(config, data, model, problems)
+    require_compatible(draft)
+    whole = _complete(draft._replace(weights=weights or origin.initial(config, model)))
+    return whole._replace(evaluations=evaluation_budget.bounded(whole))
+
+
+def outline(config: Mapping[str, Any], samples: int | None = None, parameters: int | None = None) -> Experiment:
+    """Build an experiment as `build` does, for a prediction: it has all shapes and sizes, and cannot be trained.
+
+    Args:
+        config: plain containers, checked by `distopt.config.validate`.
+        samples: size of the training set, dealt out evenly; by default that of the data set. It may be less than the
+            number of workers; some workers then take no steps.
+        parameters: d of float32; by default those of the model on these data.
+
+    Raises:
+        ConfigError: settings that do not fit together, or a run that nothing would end.
+        DataError: data that are needed and missing.
+    """
+    settings = config["dataset"]
+    if samples is None and settings.get("partition") in ("dirichlet", "key"):  # the samples decide the shards' sizes
+        config, data = by_key(config, datasets.load(settings, tokenizer(config)))
+    else:
+        data = blank(settings, samples) if samples and parameters else _shaped(config)
+        samples = samples or (data.size if data else None)
+    if parameters is None:
+        model = model_of(config, data)
+    else:
+        model = Task(lambda key: (jnp.zeros(parameters), {}), lambda *_: ((), {}), lambda *_: {}, (LOSS,))
+        config = {
+            **config,
+            "label_smoothing": 0.0,
+            "model": {"name": "linear", "sharding": config["model"]["sharding"]},
+        }
+    draft = _draft(config, data, model, [], samples)
+    if draft.budget.min() >= UNLIMITED and config["stop"]["updates"] is None and config["stop"]["seconds"] is None:
+        raise ConfigError("nothing ends this run in a prediction: set epochs, steps, stop.updates or stop.seconds")
+    require_compatible(draft, model=parameters is None)
+    return _complete(draft)._replace(batch_size=draft.batch_size if data or samples else 0)
+
+
+def model_of(config: Mapping[str, Any], data: Dataset | None = None) -> Task:
+    """Return the model of a configuration, without the weights of `init_from`; raises ConfigError."""
+    return origin.task_of({**config, "init_from": None}, _sizes(data or _shaped(config)))
+
+
+def _shaped(config: Mapping[str, Any]) -> Dataset | None:
+    """Return the data, or zeros of their shapes where the name of a data set tells these."""
+    return blank(config["dataset"]) or datasets.load(config["dataset"], tokenizer(config))
+
+
+def _sizes(data: Dataset | None) -> tuple[Any, ...]:
+    return (data.shape, data.classes, data.kind, data.sparse) if data else (None, None)
+
+
+def _draft(
+    config: Mapping[str, Any], data: Dataset | None, model: Task, problems: list[str], samples: int | None = None
+) -> Experiment:
+    """Return the experiment with its budgets, and with the stages of the pipeline that these depend on."""
+    tx, optimizer = exchanging(config)
     workers = min(config["workers"], optimizer.workers or config["workers"])
-    divided = _attempt(problems, divide, config, data, optimizers.clients_of(config, optimizer))
+    divided = _attempt(problems, divide, config, data, optimizers.clients_of(config, optimizer), samples)
     if problems:
         raise ConfigError(problems)
     window, steps, cohorts, shares = rounds.plan(config, [len(shard) for shard in divided[0]], divided[1], workers)
@@ -84,36 +129,17 @@ def _resolve(config: Mapping[str, Any], dataset: Dataset | str | None, converted
     return draft._replace(cohorts=cohorts, shares=shares)
 
 
-def _check(draft: Experiment) -> None:
-    """Raise ConfigError if groups do not suit each other."""
-    support.require(draft.config, draft.mode)  # for programs that have changed a configuration since `validate`
-    if problems := unsuited(draft.config, draft.dataset, draft.model, draft.optimizer):
-        raise ConfigError(problems)
-    differences = draft.model.converted.description.get("differences") if draft.model.converted else None
-    if differences and draft.config["conversion_check"] == "error":
-        name = draft.config["model"]["name"]
-        raise ConfigError(f"model={name}: {differences[0]}, or accept the difference with conversion_check=warn")
-    _check_ends(draft)
-
-
 def _complete(draft: Experiment) -> Experiment:
-    """Return the experiment with label smoothing, its schedule, the average and statistics, and its evaluations."""
+    """Return the experiment with label smoothing, and with the whole pipeline."""
     config = draft.config
     model = once(smoothed, draft.model, config["label_smoothing"]) if config["label_smoothing"] else draft.model
-    method, rules, schedule = follow(config, draft.local, draft.optimizer, draft.reach)
-    if schedule is None and rules is not draft.optimizer:
-        _check_replies(rules, draft)
     batch = teacher.batch_shapes(draft.dataset, draft.batch_size)
-    rules = statistics.carry(config, with_average(config, rules), model, batch, draft.weights)
-    built = method, with_clients(config, rules, method), schedule
-    whole = draft._replace(model=model, local=method, optimizer=built[1], schedule=schedule, built=built)
-    if whole.guarded and rounds.sampled(config) and isinstance(shapes(whole).reply, Seat):
-        raise ConfigError(
-            f"on_bad_commit={config['on_bad_commit']} clients.share={config['clients']['share']:g}: a refused commit "
-            "would lose the state of its client; set on_bad_commit=stop, or choose fedavg without compression, whose "
-            "clients have none"
-        )
-    return whole._replace(evaluations=evaluation_budget.bounded(whole))
+    carried = statistics.initial(config, draft.optimizer, model, batch, draft.weights)
+    reach = draft.reach if config["schedule"]["name"] != "constant" else {}
+    built = method, rules, schedule = Source(config, reach, carried).rules()
+    whole = draft._replace(model=model, local=method, optimizer=rules, schedule=schedule, built=built)
+    require_replies(whole)
+    return whole
 
 
 def peered(config: Mapping[str, Any], optimizer: DistributedOptimizer, workers: int) -> Peering | None:
@@ -128,37 +154,6 @@ def peered(config: Mapping[str, Any], optimizer: DistributedOptimizer, workers: 
     if isinstance(peers, Meetings):
         return Peering(topology, meetings=True, seed=config["seed"])
     return Peering(topology, lag=peers.lag, whole=peers.whole, seed=config["seed"], push_sum=peers.push_sum)
-
-
-def _check_ends(experiment: Experiment) -> None:
-    """Raise ConfigError if the graph that is left does not suit the optimizer once some workers are done."""
-    peering, peers = experiment.peering, experiment.optimizer.peers
-    if peering is None or peers is None:
-        return
-    windows = experiment.windows
-    last = min(experiment.config["stop"]["updates"] or math.inf, max(windows))
-    for done in sorted({each for each in windows if each < last}):
-        left = [k for k, each in enumerate(windows) if each > done]
-        if words := peers.needs(peering.topology, left):
-            name = experiment.config["optimizer"]["name"]
-            raise ConfigError(f"topology={peering.topology.name} optimizer={name}: {words}")
-
-
-def _check_replies(rules: DistributedOptimizer, experiment: Experiment) -> None:
-    """Raise ConfigError if the moves of the center cannot follow a schedule."""
-    try:
-        jax.eval_shape(lambda: exchange(rules, experiment.model.init(jax.random.key(0))[0], experiment.workers))
-    except ValueError as error:
-        config = experiment.config
-        count, blend = config["fragments"]["count"], config["fragments"]["blend"]
-        around = {
-            "compression=both": config["compression"]["name"] == "both",
-            f"fragments.count={count}": count > 1,
-            f"fragments.blend={blend}": blend > 0,
-        }
-        if given := " ".join(key for key, chosen in around.items() if chosen):
-            raise ConfigError(f"schedule.clock=updates {given}: {error}; leave {given} out") from None
-        raise ConfigError(f"schedule.clock=updates optimizer={config['optimizer']['name']}: {error}") from None
 
 
 def taught(experiments: Sequence[Experiment]) -> list[Experiment]:

@@ -31,17 +31,18 @@ def require(experiment: Experiment, needed: int, steps: int = 1) -> None:
     """
     config, free = experiment.config, memory.free()
     pretrained = config["model"]["name"] == "hf"
-    if 2 * (kept := client_bytes(experiment)) > free:  # it is copied as training begins
+    if needed > free and 4 * (kept := client_bytes(experiment)) > needed:  # with its copy, more than half
         inner = "local.on_pull=reset, " if experiment.optimizer.visits and experiment.optimizer.visits.local else ""
         raise ConfigError(
-            f"workers={experiment.clients}: the state of all clients takes {in_words(kept)}, the run needs twice that, "
-            f"and {in_words(free)} are free; take {inner}fewer clients, or optimizer=fedavg, whose clients have none"
+            f"workers={experiment.clients}: the state of all clients takes {in_words(kept)}, the run needs "
+            f"{in_words(needed)}, and {in_words(free)} are free; take {inner}fewer clients, or "
+            "optimizer=fedavg, whose clients have none"
         )
     if needed > free:
         lora = ", model.lora.rank=8" if pretrained and not config["model"]["lora"]["rank"] else ""
         simulated = ", launcher=sim" if config["launcher"]["name"] == "ray" else ""
         raise ConfigError(
-            f"workers={experiment.workers}: with {experiment.parameters:,} trained parameters the run needs at least "
+            f"workers={experiment.workers}: with {experiment.parameters:,} trained parameters the run needs about "
             f"{in_words(needed)} of memory, and {in_words(free)} are free; take fewer workers{lora}{simulated} or a "
             "smaller model"
         )

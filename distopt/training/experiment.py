@@ -24,7 +24,7 @@ from distopt.training.budget import UNLIMITED
 from distopt.training.cadence import Cadence
 from distopt.training.cohorts import Cohorts
 from distopt.training.factories import anew
-from distopt.training.numbers import Source
+from distopt.training.stages import Source
 from distopt.windows import Judged, WhenFree, count, length
 
 RESIDENT = 256 << 20  # bytes of samples in files up to which `dataset.resident=auto` keeps them on the device

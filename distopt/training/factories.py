@@ -43,7 +43,7 @@ def rules_of(config: Mapping[str, Any]) -> dict[str, Any]:
     The window is none of them, as launchers read it; it only has to be longer than what fragments overlap.
     """
     named = ("optimizer", "compression", "fold", "attack", "fragments", "quorum", "diagnostics", "workers", "clients")
-    found = {key: config.get(key) for key in named}
+    found = {key: config.get(key) for key in named} | {"local": {"on_pull": config["local"].get("on_pull")}}
     if not (found["fragments"] or {}).get("overlap"):
         found["optimizer"] = {**config["optimizer"], "window": 1}
     return found

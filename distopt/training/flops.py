@@ -3,6 +3,7 @@
 import math
 import statistics
 import time
+from collections.abc import Callable
 from functools import cache
 from typing import Any
 
@@ -12,6 +13,7 @@ import numpy as np
 from jax.extend.core import jaxprs_in_params
 
 from distopt.tasks.accumulation import value_and_grad
+from distopt.training.convolutions import canonical
 from distopt.training.experiment import Experiment
 from distopt.training.program_cache import shared
 from distopt.training.teacher import batch_shapes
@@ -52,7 +54,7 @@ def step_bytes(experiment: Experiment) -> int:
     """Return the memory that the gradient of one batch needs, activations included, by XLA's analysis."""
 
     def analyse() -> tuple[int]:
-        found = _gradient(experiment).lower().compile().memory_analysis()
+        found = _gradient(experiment, canonical).lower().compile().memory_analysis()
         return (found.temp_size_in_bytes + found.output_size_in_bytes,)
 
     return int(shared(experiment, f"bytes of {_batch(experiment)}", analyse, on=experiment.model)[0])
@@ -62,13 +64,15 @@ def _batch(experiment: Experiment) -> str:
     return f"a batch of {experiment.batch_size} in parts of {experiment.config['micro_batch_size']}"
 
 
-def _gradient(experiment: Experiment) -> Any:
+def _gradient(experiment: Experiment, rewrite: Callable[[Any], Any] = lambda function: function) -> Any:
     task, micro = experiment.model, experiment.config["micro_batch_size"]
 
     # No array is made: nothing may compute before the launcher has begun.
     key, frozen = jax.eval_shape(lambda: jax.random.key(0)), task.converted.frozen if task.converted else {}
     like = *task.initial, batch_shapes(experiment.dataset, experiment.batch_size), key
-    return jax.jit(lambda frozen, *given: value_and_grad(task.holding(frozen), micro)(*given)).trace(frozen, *like)
+    return jax.jit(rewrite(lambda frozen, *given: value_and_grad(task.holding(frozen), micro)(*given))).trace(
+        frozen, *like
+    )
 
 
 def operations(jaxpr: Any) -> int:

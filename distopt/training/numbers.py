@@ -8,61 +8,21 @@ Nobody declares which is which: the rules are traced with an argument in the pla
 the setting stays a constant.
 """
 
-import json
-from collections.abc import Hashable, Mapping, Sequence
+from collections.abc import Hashable, Sequence
 from typing import Any, NamedTuple
 
 import jax
 import jax.numpy as jnp
 import optax
 
-from distopt import local, optimizers, settings
-from distopt.rules import Statistic
+from distopt import settings
 from distopt.schedules import Clock
-from distopt.settings import MOST, changed
-from distopt.training import statistics
-from distopt.training.averaging import with_average
-from distopt.training.factories import Build, anew, once, rules_of
-from distopt.training.scheduling import Followed, follow
+from distopt.settings import MOST
+from distopt.training.factories import anew
+from distopt.training.stages import Source
 from distopt.training.trial import exchange
-from distopt.training.visits import with_clients
 
 LAYERS, WIDTH = 3, 4  # of the parameters with which rules are traced
-
-
-class Source(NamedTuple):
-    """What the rules of a run follow from."""
-
-    config: Mapping[str, Any]
-    reach: Mapping[str, float]  # how far each clock of a schedule gets; unused without a schedule
-    statistics: tuple[Statistic, ...] = ()  # that commits carry
-
-    def rules(self, build: Build = once) -> Followed:
-        """Return what workers run, the optimizer's rules, and the schedule where workers follow one."""
-        tx = build(local.build, self.config["local"])
-        optimizer = build(optimizers.from_config, rules_of(self.config), tx)
-        method, rules, schedule = follow(self.config, tx, optimizer, self.reach, build)
-        rules = with_average(self.config, rules, build)
-        rules = statistics.carried(self.config, rules, self.statistics, build)
-        return method, with_clients(self.config, rules, method, build), schedule
-
-    def given(self, names: Sequence[str], values: jax.Array) -> "Source":
-        """Return the source with other values, which may be traced, in the place of settings."""
-        return self._replace(config=changed(self.config, {name: values[i] for i, name in enumerate(names)}))
-
-    def key(self, names: Sequence[str]) -> Hashable:
-        """Return everything that rules follow from but these settings."""
-        config = changed(self.config, dict.fromkeys(names))
-        evaluate, schedule = config["evaluate"], config["schedule"]
-        rules = [rules_of(config), config["local"], schedule, evaluate.get("average"), evaluate.get("decay")]
-        reach = self.reach.get("updates") if schedule["name"] != "constant" else None  # at the server a constant
-        factory = optimizers.factory(config["optimizer"]["name"])  # which a notebook may edit
-        return factory, json.dumps([*rules, reach], sort_keys=True), tuple(names), self.statistics
-
-    def key_of_steps(self, names: Sequence[str]) -> Hashable:
-        """Return everything that local steps follow from but these settings, if the optimizer leaves them alone."""
-        config = changed(self.config, dict.fromkeys(names))
-        return json.dumps([config["local"], config["schedule"], config["attack"]], sort_keys=True), tuple(names)
 
 
 class Numbers(NamedTuple):

@@ -80,14 +80,14 @@ def running(task: Task, batch: Any) -> list[str]:
     ]
 
 
-def carry(
+def initial(
     config: Mapping[str, Any],
     optimizer: DistributedOptimizer,
     task: Task,
     batch: Any,
     saved: Mapping[str, np.ndarray] | None = None,
-) -> DistributedOptimizer:
-    """Return the optimizer whose commits carry running statistics, if `model.statistics` asks for them.
+) -> tuple[Statistic, ...]:
+    """Return the running statistics that commits carry, before training; none unless `model.statistics` asks.
 
     Args:
         config: of the experiment.
@@ -100,7 +100,7 @@ def carry(
         ConfigError: the model has none, or the optimizer evaluates an ensemble and the mean is asked for.
     """
     if (which := chosen(config)) == "recompute":
-        return optimizer
+        return ()
     asked = f"model.statistics={which}"
     try:
         names = running(task, batch)
@@ -117,8 +117,7 @@ def carry(
     init_key, _ = jax.random.split(jax.random.key(config["seed"]))  # as workers do
     found = jax.device_get(jax.jit(lambda key: pick(task.init(key)[1], names))(init_key))
     found = {name: (saved or {}).get(f"{STATE}{name}", array) for name, array in found.items()}
-    initial = tuple(Statistic(name, str(a.dtype), a.shape, a.tobytes()) for name, a in found.items())
-    return carried(config, optimizer, initial)
+    return tuple(Statistic(name, str(a.dtype), a.shape, a.tobytes()) for name, a in found.items())
 
 
 def carried(

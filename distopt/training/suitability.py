@@ -3,9 +3,10 @@
 from distopt import modes
 from distopt.errors import ConfigError
 from distopt.training import support
-from distopt.training.adding import apart, unwrapped
+from distopt.training.adding import apart
 from distopt.training.experiment import Experiment
 from distopt.training.parts import inseparable
+from distopt.training.stages import unwrapped
 
 
 def check(experiment: Experiment) -> None:

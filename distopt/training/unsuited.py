@@ -1,5 +1,6 @@
 """What of a configuration does not suit its data, its model or its optimizer."""
 
+import math
 from collections.abc import Mapping
 from typing import Any
 
@@ -7,25 +8,90 @@ import jax
 
 from distopt import local
 from distopt.datasets import Dataset
-from distopt.errors import listed
+from distopt.errors import ConfigError, listed
 from distopt.local.names import matches
 from distopt.models.norms import BATCHED
 from distopt.records import ACCURACY
-from distopt.rules import DistributedOptimizer
+from distopt.rules import DistributedOptimizer, Seat
 from distopt.runs.schema import are_metrics
 from distopt.tasks import Task
 from distopt.training import per_client
 from distopt.training.averaging import metrics_of
-from distopt.training.support import conflicts
+from distopt.training.experiment import Experiment
+from distopt.training.rounds import sampled
+from distopt.training.shapes import shapes
+from distopt.training.support import conflicts, require
 from distopt.trees import paths
 
 
-def unsuited(config: Mapping[str, Any], data: Dataset | None, task: Task, optimizer: DistributedOptimizer) -> list[str]:
-    """Return all problems, one message each."""
+def require_compatible(draft: Experiment, *, model: bool = True) -> None:
+    """Raise ConfigError with all that does not fit together; without `model`, that is only a number of parameters."""
+    config, task, optimizer = draft.config, draft.model, draft.optimizer
+    require(config, draft.mode)  # for programs that have changed a configuration since `validate`
+    problems = _of_model(config, task, optimizer) if model else []
+    if problems := problems + _of_settings(config, draft.dataset, task, optimizer):
+        raise ConfigError(problems)
+    _check_ends(draft)
+
+
+def require_replies(whole: Experiment) -> None:
+    """Raise ConfigError if the pipeline's replies do not suit a schedule at the server, or skipped commits."""
+    config = whole.config
+    if whole.schedule is None and config["schedule"]["name"] != "constant":
+        _check_replies(whole)
+    if whole.guarded and sampled(config) and isinstance(shapes(whole).reply, Seat):
+        raise ConfigError(
+            f"on_bad_commit={config['on_bad_commit']} clients.share={config['clients']['share']:g}: a refused commit "
+            "would lose the state of its client; set on_bad_commit=stop, or choose fedavg without compression, whose "
+            "clients have none"
+        )
+
+
+def _check_ends(experiment: Experiment) -> None:
+    """Raise ConfigError if the graph that is left does not suit the optimizer once some workers are done."""
+    peering, peers = experiment.peering, experiment.optimizer.peers
+    if peering is None or peers is None:
+        return
+    windows = experiment.windows
+    last = min(experiment.config["stop"]["updates"] or math.inf, max(windows))
+    for done in sorted({each for each in windows if each < last}):
+        left = [k for k, each in enumerate(windows) if each > done]
+        if words := peers.needs(peering.topology, left):
+            name = experiment.config["optimizer"]["name"]
+            raise ConfigError(f"topology={peering.topology.name} optimizer={name}: {words}")
+
+
+def _check_replies(experiment: Experiment) -> None:
+    """Raise ConfigError if the moves of the center cannot follow a schedule."""
+    try:
+        shapes(experiment)
+    except ValueError as error:
+        config = experiment.config
+        count, blend = config["fragments"]["count"], config["fragments"]["blend"]
+        around = {
+            "compression=both": config["compression"]["name"] == "both",
+            f"fragments.count={count}": count > 1,
+            f"fragments.blend={blend}": blend > 0,
+        }
+        if given := " ".join(key for key, chosen in around.items() if chosen):
+            raise ConfigError(f"schedule.clock=updates {given}: {error}; leave {given} out") from None
+        raise ConfigError(f"schedule.clock=updates optimizer={config['optimizer']['name']}: {error}") from None
+
+
+def _of_model(config: Mapping[str, Any], task: Task, optimizer: DistributedOptimizer) -> list[str]:
     problems = _odd_metrics(config, task) or _unknown_goals(config, task, optimizer)
-    problems += _odd_norms(config, task) + (_unserved(config, optimizer) if optimizer.peers else [])
-    problems += conflicts(config, optimizer.synchrony)
-    problems += _too_many(config, task) + _unnamed(config, task) + _indivisible(config, data)
+    differences = task.converted.description.get("differences") if task.converted else None
+    if differences and config["conversion_check"] == "error":
+        name = config["model"]["name"]
+        problems.append(f"model={name}: {differences[0]}, or accept the difference with conversion_check=warn")
+    return problems + _odd_norms(config, task) + _unnamed(config, task)
+
+
+def _of_settings(
+    config: Mapping[str, Any], data: Dataset | None, task: Task, optimizer: DistributedOptimizer
+) -> list[str]:
+    problems = _unserved(config, optimizer) if optimizer.peers else []
+    problems += conflicts(config, optimizer.synchrony) + _too_many(config, task) + _indivisible(config, data)
     if data and config["dataset"].get("resident") is False and optimizer.worker.steps.passes:
         problems.append(
             f"dataset.resident=false: optimizer={config['optimizer']['name']} passes over portions of the data, which "

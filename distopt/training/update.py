@@ -11,7 +11,7 @@ from distopt.optimizers.parts import probes
 from distopt.rules import NOBODY, Commits, DistributedOptimizer, Links, Message, Params, State, Update
 from distopt.training import numbers
 from distopt.training.factories import anew
-from distopt.training.numbers import Source
+from distopt.training.stages import Source
 from distopt.trees import either, norms, repeated
 
 

@@ -5,9 +5,9 @@ import numpy as np
 from distopt.optimizers.parts.federated import unweighable
 from distopt.rules import Judged, WhenFree
 from distopt.training import evaluation_budget, per_client
-from distopt.training.adding import unwrapped
 from distopt.training.experiment import Experiment
 from distopt.training.rounds import weighted
+from distopt.training.stages import unwrapped
 
 LEAST_MASS = 0.05
 EARLY = 0.9  # share of the longest budget before which a worker counts as leaving early

@@ -8,6 +8,7 @@ from distopt import datasets
 from distopt.cli import main
 from distopt.cluster import Cluster, Law, Link, Workload, predict
 from distopt.config import compose, validate
+from distopt.datasets.blank import SIZES
 from distopt.launchers.workload import workload_from_config
 from distopt.rules import BARRIER, Synchrony
 from distopt.training.building import build
@@ -109,7 +110,7 @@ def test_what_is_no_size_is_told_in_plain_words(capsys, size):
 
 
 def test_what_a_prediction_leaves_out_is_told(capsys):
-    _, _, told = command(capsys, "epochs=1", "model.norm=batch", "model.statistics=average")
+    _, _, told = command(capsys, "epochs=1", "model.norm=batch", "model.statistics=average", "--parameters", "9")
     assert "without the statistics that commits carry" in told
 
 
@@ -167,15 +168,15 @@ def test_a_late_start_is_no_failure_but_takes_its_bytes():
     assert late["bytes_down"] == plain["bytes_down"] + 2 * 7
 
 
-@pytest.mark.parametrize("name", sorted(datasets.SIZES))
+@pytest.mark.parametrize("name", sorted(SIZES))
 def test_a_prediction_needs_no_files_of_a_data_set_that_is_known(monkeypatch: pytest.MonkeyPatch, name: str) -> None:
     monkeypatch.setattr(datasets, "load", lambda settings: pytest.fail("the data were loaded"))
     model = "mlp" if name in ("digits", "cifar10") else "mlp_thesis"
     load = workload_from_config(validate(compose([f"dataset={name}", f"model={model}", "workers=3", "epochs=3"])))
-    assert load.steps.sum() >= 3 * datasets.SIZES[name].samples // 32
+    assert load.steps.sum() >= 3 * SIZES[name][0] // 32
 
 
 def test_the_known_size_of_the_digits_is_theirs() -> None:
     data = datasets.load({"name": "digits"})
     assert data
-    assert datasets.Size(data.size, data.shape, data.classes) == datasets.SIZES["digits"]
+    assert (data.size, data.shape) == SIZES["digits"]

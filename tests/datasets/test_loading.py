@@ -8,10 +8,12 @@ import sklearn.datasets
 import yaml
 
 from distopt import datasets
+from distopt.config import compose, validate
 from distopt.datasets import digits
 from distopt.datasets.dataset import stratified
 from distopt.datasets.settings import LOADERS
 from distopt.errors import DataError
+from distopt.training.building import outline
 
 CONF = Path(__file__).parents[2] / "conf" / "dataset"
 OWN = {"npz", "csv", "parquet", "arrow", "jsonl", "svmlight", "ratings", "text", "tokens"}
@@ -122,6 +124,6 @@ def test_few_of_the_digits_may_be_left_to_learn_from() -> None:
     assert few
     assert (few.size, len(few.validation[0])) == (301, 1496)
     assert np.bincount(few.train[1]).min() >= 28
-    assert datasets.size({"name": "digits", "validation_fraction": 0.833}) == datasets.Size(301, (8, 8), 10)
+    assert outline(validate(compose("dataset.validation_fraction=0.833"))).train_samples == 301
     with pytest.raises(DataError, match=r"validation_fraction=0\.0001: leaves none of 1,797 samples to validate on"):
         datasets.load({"name": "digits", "validation_fraction": 0.0001})

@@ -8,7 +8,7 @@ import pandas as pd
 import pytest
 
 import distopt
-from distopt import datasets, models
+from distopt import models
 from distopt.errors import ConfigError, DataError
 from tests.datasets.test_own import load
 from tests.marks import slow
@@ -59,9 +59,7 @@ def test_ratings_are_read_however_they_are_written(tmp_path: Path, how: str) -> 
     np.testing.assert_array_equal(np.sort(pairs), np.sort(codes))
     shifted = FRAME.rating.to_numpy()[np.argsort(codes)] - rating[np.argsort(pairs)]
     assert np.ptp(shifted) < 1e-4
-    assert datasets.size({"name": "ratings", "file": file, **settings}) == datasets.Size(
-        found.size, (USERS, ITEMS), 1, "ratings"
-    )
+    assert (found.shape, found.classes, found.kind) == ((USERS, ITEMS), 1, "ratings")
 
 
 def test_a_share_of_each_user_is_held_out_and_never_all(tmp_path: Path) -> None:

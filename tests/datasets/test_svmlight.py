@@ -9,9 +9,10 @@ import pytest
 from sklearn.datasets import dump_svmlight_file
 
 import distopt
-from distopt import datasets
+from distopt.config import compose, validate
 from distopt.errors import ConfigError, DataError
 from distopt.files import memory
+from distopt.training.building import outline
 from tests.datasets.test_own import load
 
 RNG = np.random.default_rng(0)
@@ -146,5 +147,5 @@ def test_settings_and_models_that_do_not_fit(tmp_path: Path) -> None:
 
 
 def test_prediction_needs_no_run(tmp_path: Path) -> None:
-    settings = {"name": "svmlight", "file": save(tmp_path / "t.svm")}
-    assert datasets.size(settings) == datasets.Size(48, (12,), 3, "classes", sparse=True)
+    found = outline(validate(compose(["model=logistic", f"dataset.file={save(tmp_path / 't.svm')}"])))
+    assert (found.train_samples, found.parameters) == (48, 13 * 3)

@@ -8,14 +8,13 @@ import jax.numpy as jnp
 import pytest
 
 from distopt.config import compose, validate
-from distopt.datasets import Size
-from distopt.launchers import footprint
+from distopt.errors import ConfigError
+from distopt.launchers import footprint, sim
 from distopt.launchers.ray.memory import memory
 from distopt.launchers.ray.modes.gossip.peers import Places
 from distopt.launchers.ray.transport.shared_memory import Slots, Wire
-from distopt.launchers.workload import experiment_from_config
 from distopt.training.batches import Itinerary
-from distopt.training.building import build
+from distopt.training.building import build, outline
 from distopt.training.experiment import Experiment
 from distopt.training.messages import Delivery
 from distopt.training.server import Server
@@ -27,7 +26,7 @@ SIZE = 4 * (64 * 64 + 64 + 64 * 10 + 10)
 
 
 def experiment(*overrides: str) -> Experiment:
-    return experiment_from_config(validate(compose(["model=mlp", "model.hidden=[64]", "workers=6", *overrides])))
+    return outline(validate(compose(["model=mlp", "model.hidden=[64]", "workers=6", *overrides])))
 
 
 def held(server: Server) -> int:
@@ -113,13 +112,12 @@ def test_devices_share_a_worker_or_copy_it() -> None:
 
 
 def test_activations_grow_with_the_batch_and_shrink_with_micro_batches() -> None:
-    digits = Size(1438, (8, 8), 10)
     small, large, accumulated = (
-        footprint.activation_bytes(experiment(*words.split()), digits)
-        for words in ("batch_size=16", "batch_size=128", "batch_size=128 micro_batch_size=16")
+        footprint.activation_bytes(experiment(*words.split()))
+        for words in ("batch_size=16", "batch_size=512", "batch_size=512 micro_batch_size=16")
     )
-    assert small == accumulated
-    assert large - small >= 4 * (128 - 16) * 64
+    assert accumulated < large
+    assert large - small >= 4 * (512 - 16) * 64
 
 
 def test_each_process_adds_its_runtime_to_the_arrays() -> None:
@@ -134,3 +132,15 @@ def test_a_large_simulation_holds_eleven_copies_with_diloco(monkeypatch: pytest.
     monkeypatch.setattr(footprint, "cores", lambda: 2)
     found = footprint.simulated(experiment("optimizer=diloco", "workers=2", "local=adam"), None, SIZE // 2)
     assert found - footprint.SIMULATOR == pytest.approx(11 * SIZE, abs=16)
+
+
+def test_a_prediction_counts_the_state_of_all_clients_as_the_refusal_does(monkeypatch) -> None:
+    words = ["launcher=sim", "optimizer=scaffold", "local=sgd", "workers=1000", "clients.share=0.01"]
+    config = validate(compose([*words, "model.hidden=[64]"]))
+    needed = footprint.simulated(outline(config), None, 0) - footprint.SIMULATOR
+    assert min(needed, memory(outline(config)).node) > 1000 * SIZE
+    monkeypatch.setattr("distopt.files.memory.free", lambda: needed)
+    sim.check(build(config))
+    monkeypatch.setattr("distopt.files.memory.free", lambda: needed - 1)
+    with pytest.raises(ConfigError, match="the state of all clients"):
+        sim.check(build(config))

@@ -2,6 +2,7 @@
 
 import pytest
 
+from distopt.cli import main
 from distopt.config import compose, validate
 from distopt.errors import ConfigError
 from distopt.launchers.workload import cluster
@@ -21,8 +22,15 @@ COMMON = {"ray": "launcher.cpus_per_actor=0.25 launcher.address=null", "sim": ""
 
 def checked(launcher, words):
     given = f"launcher={launcher} {COMMON[launcher]} workers=4 optimizer.window=4 model.hidden=[8] {words}".split()
-    experiment = build(validate(compose(list({word.partition("=")[0]: word for word in given}.values()))))
-    check([experiment])
+    given = list({word.partition("=")[0]: word for word in given}.values())
+    predicted = main(["predict", *given])
+    try:
+        experiment = build(validate(compose(given)))
+        check([experiment])
+    except ConfigError:
+        assert predicted == 1, "predict accepts what a run refuses"
+        raise
+    assert predicted == 0, "predict refuses what a run accepts"
     return experiment
 
 
@@ -85,3 +93,16 @@ def test_a_refusal_names_the_spelling_that_was_used():
     told = "quorum.size=3 cluster.network.collective=tree: .*set quorum.size=null, or cluster.network.collective=server"
     with pytest.raises(ConfigError, match=told):
         checked("ray", "optimizer=diloco cluster.network.collective=tree quorum.size=3")
+
+
+@pytest.mark.parametrize(
+    ("words", "told"),
+    [
+        ("micro_batch_size=5", "must divide"),
+        ("schedule=cosine schedule.length=99999", "longer than the budget"),
+        ("optimizer=eamsgd local=sgd local.on_pull=reset dataset.partition=key", "local.on_pull=keep"),
+    ],
+)
+def test_what_only_building_shows_is_refused_by_run_and_prediction(words, told):
+    with pytest.raises(ConfigError, match=told):
+        checked("sim", words)

@@ -24,7 +24,7 @@ from distopt.launchers.ray.hosts.layout import layout, without_gpus
 from distopt.launchers.ray.memory import memory, require_scratch
 from distopt.records import FINISHED, Interrupted, Launch, News, Outcome, Watch
 from distopt.runs.provenance import cores
-from distopt.training import capacity, devices, suitability
+from distopt.training import capacity, devices
 from distopt.training.experiment import Experiment
 from distopt.trees import tree_bytes
 
@@ -56,7 +56,6 @@ class Cluster(NamedTuple):
 
 def check(experiment: Experiment) -> list[str]:
     """Return warnings about a run; raises ConfigError if the machine lacks what it needs, or nobody answers."""
-    suitability.check(experiment)
     words = devices.warnings(experiment)
     if (name := experiment.config["cluster"]["name"]) != "homogeneous":
         words.append(f"cluster={name}: is for launcher=sim; real workers ignore it, so add launcher=sim")

@@ -18,6 +18,7 @@ from distopt.launchers.ray.modes.gossip.peers import Places
 from distopt.launchers.ray.transport.shared_memory import Wire, room, spills
 from distopt.runs.checkpoints import wanted
 from distopt.synchrony import Synchrony
+from distopt.training.capacity import client_bytes
 from distopt.training.devices import partition
 from distopt.training.experiment import Experiment
 from distopt.training.shapes import Shapes, replies, shapes
@@ -77,6 +78,7 @@ def _server(experiment: Experiment, layout: Shapes, slots: int) -> dict[str, int
     return {
         "center": 2 * center,
         "rule": _state(experiment, layout),
+        **({"clients": client_bytes(experiment)} if rules.visits else {}),  # their table is copied as training begins
         "pulled": _older(rules.synchrony, workers) * center,
         "replies": workers * tree_bytes(layout.reply) if replies(experiment) else 0,
         "commits": quorum * tree_bytes(layout.message) if quorum > 1 and not rules.server.mean_only else 0,

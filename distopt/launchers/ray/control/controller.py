@@ -20,8 +20,8 @@ from distopt.rules import Params
 from distopt.runs.provenance import peak_memory
 from distopt.training.cadence import Cadence
 from distopt.training.messages import Applied, Delivery, Diverged, Misfit
-from distopt.training.numbers import Source
 from distopt.training.shapes import Shapes
+from distopt.training.stages import Source
 from distopt.trees import tree_bytes
 
 

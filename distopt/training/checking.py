@@ -1,0 +1,15 @@
+"""The checks of a built experiment that hold on every machine; `run`, `tune`, `predict` and `advise` share them."""
+
+from distopt.training import adding, shape_check, suitability
+from distopt.training.experiment import Experiment
+
+
+def require_runnable(experiment: Experiment) -> None:
+    """Raise ConfigError if tracing or probing the model and the rules shows that an experiment cannot run.
+
+    Workers build the experiment again, but need not repeat these. Launchers check the resources of their machine.
+    """
+    shape_check.check(experiment)
+    adding.check(experiment)
+    if experiment.config["launcher"]["name"] == "ray":  # a simulation keeps the center whole in every mode
+        suitability.check(experiment)

@@ -5,7 +5,8 @@ import json
 import os
 import shutil
 import tempfile
-from contextlib import ExitStack
+from collections.abc import Iterator
+from contextlib import ExitStack, nullcontext
 from functools import cache, cached_property
 from pathlib import Path
 from typing import Any
@@ -14,13 +15,14 @@ import pytest
 from xdist.scheduler import LoadGroupScheduling
 
 from scripts.tools.processes import ACCESS, JOINED, Cluster
+from tests.launchers.ray import threads
 
-# Many tests compile the same small programs, some of them in processes of their own: keep them for the session.
+# Many tests compile the same small programs, some in processes of their own: keep them until `make clean`.
 SHARED = "DISTOPT_TESTS"
 FIRST = "PYTEST_XDIST_WORKER" not in os.environ  # of several processes that run tests, the one that starts the others
 if FIRST:
     os.environ[SHARED] = tempfile.mkdtemp(prefix="distopt-tests-")
-    os.environ["JAX_COMPILATION_CACHE_DIR"] = str(Path(os.environ[SHARED]) / "programs")
+    os.environ["JAX_COMPILATION_CACHE_DIR"] = str(Path(__file__).parents[1] / "build" / "test-programs")
     os.environ["XDG_STATE_HOME"] = str(Path(os.environ[SHARED]) / "state")
 os.environ["JAX_PERSISTENT_CACHE_MIN_COMPILE_TIME_SECS"] = "0"
 os.environ["JAX_PERSISTENT_CACHE_MIN_ENTRY_SIZE_BYTES"] = "-1"
@@ -34,14 +36,32 @@ COLLECTED = pytest.StashKey[list[pytest.Item]]()  # all tests, before markers de
 _running = ExitStack()  # the cluster that real runs join, once there is one
 
 
+def on_ray(item: pytest.Item) -> bool:
+    """Return whether a test starts real Ray processes."""
+    return bool(item.get_closest_marker("ray")) and not item.get_closest_marker("threads")
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_runtest_call(item: pytest.Item) -> Iterator[None]:
+    """Give tests with the marker `threads` their stand-in for Ray."""
+    with threads.in_place_of_ray() if item.get_closest_marker("threads") else nullcontext():
+        return (yield)
+
+
+def pytest_runtest_logreport(report: pytest.TestReport) -> None:
+    """Name a failure at once: a run that times out prints no summary."""
+    if FIRST and report.failed:
+        print(f"\nFAILED {report.nodeid}", flush=True)
+
+
 @pytest.hookimpl(tryfirst=True)
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
     """Run tests with real processes one after the other, as each uses all cores; and first, as they take longest."""
     config.stash[COLLECTED] = list(items)
     for item in items:
-        if item.get_closest_marker("ray"):
+        if on_ray(item):
             item.add_marker(pytest.mark.xdist_group("ray"))
-    items.sort(key=lambda item: item.get_closest_marker("ray") is None)
+    items.sort(key=lambda item: not on_ray(item))
     if not FIRST:
         marks = {item.nodeid: item.get_closest_marker("xdist_group") for item in items}
         groups = {name: mark.args[0] for name, mark in marks.items() if mark}
@@ -60,7 +80,7 @@ def pytest_runtest_setup(item: pytest.Item) -> None:
     """Let real runs join one cluster: starting one takes longer than a run. Commands of `Launched` start their own."""
     for name in JOINED:
         os.environ.pop(name, None)
-    if item.get_closest_marker("ray"):
+    if on_ray(item):
         os.environ.update(_cluster())
 
 
@@ -102,7 +122,7 @@ def pytest_xdist_make_scheduler(config: pytest.Config, log: Any) -> Schedule:
 
 
 def pytest_unconfigure(config: pytest.Config) -> None:
-    """Remove the programs."""
+    """Remove what the processes have shared."""
     del config
     if FIRST:
         shutil.rmtree(os.environ[SHARED], ignore_errors=True)

@@ -16,6 +16,11 @@ def thorough(*values: Any) -> Any:
     return pytest.param(*values, marks=pytest.mark.thorough)
 
 
+def threads(*values: Any, id: str | None = None) -> Any:
+    """Return a row that CI runs with the Ray launcher's actors as threads."""
+    return pytest.param(*values, marks=[pytest.mark.threads, pytest.mark.thorough], id=id)
+
+
 def quick(rows: Iterable[Any], kept: Iterable[Any], others: Any = slow) -> list[Any]:
     """Return rows of one value each, of which `make test` takes those to be kept."""
     rows, kept = list(rows), list(kept)

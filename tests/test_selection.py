@@ -3,7 +3,7 @@
 import pytest
 
 from distopt.config import GROUPS, choices
-from tests.conftest import COLLECTED
+from tests.conftest import COLLECTED, on_ray
 
 QUICK = {
     "ray": "test_every_commit_is_applied_once_and_the_budget_is_used_up[adag]",
@@ -14,6 +14,7 @@ QUICK = {
     "docs": "test_the_references_are_fresh",
     "wheel": "test_every_module_and_every_configuration_is_in_the_wheel",
 }
+RECOVERY = "test_a_run_survives_a_killed_worker_and_resumes_after_a_signal"
 ON_RAY = {
     "restore": "test_a_killed_server_and_a_killed_run_go_on_from_the_last_checkpoint",
     "lost worker": "test_a_killed_worker_fails_the_run_and_keeps_its_records",
@@ -23,6 +24,9 @@ ON_RAY = {
     "gossip": "test_rounds_have_the_numbers_of_virtual_time_and_of_their_replay",
     "all-reduce": "test_two_workers_have_the_numbers_of_a_server_and_a_rings_bytes",
     "two nodes": "test_each_server_is_on_the_node_of_its_region",
+    "federated recovery": "test_a_killed_worker_and_a_resumed_run_end_where_simulation_does",
+    "hierarchical recovery": f"{RECOVERY}[4-optimizer=hierarchical optimizer.period=3]",
+    "per-shard recovery": f"{RECOVERY}[4-optimizer=dynsgd launcher.servers=2 launcher.consistency=per_shard]",
     "preemption": "test_a_signal_to_every_process_of_a_job_loses_nothing",
 }
 
@@ -49,7 +53,7 @@ def test_every_choice_of_every_group_is_composed(in_ci):
 
 
 def test_every_mechanism_has_a_case_on_real_processes(in_ci):
-    assert set(ON_RAY.values()) <= names(item for item in in_ci if item.get_closest_marker("ray"))
+    assert set(ON_RAY.values()) <= names(item for item in in_ci if on_ray(item))
 
 
 def test_every_launcher_and_what_surrounds_them_is_quick(in_ci):

@@ -235,8 +235,8 @@ def test_what_an_optimizer_evaluates_is_found_in_the_state_of_its_own_rule(wrap:
     np.testing.assert_array_equal(found.result.of(found.server.init(center, 2))["w"], center["w"])
 
 
-@pytest.mark.ray
-@pytest.mark.slow
+@pytest.mark.threads
+@pytest.mark.thorough
 def test_the_replay_of_a_real_run_has_the_same_bits_of_center_and_average(tmp_path: Path) -> None:
     settings = ["launcher=ray", "launcher.workers_per_actor=3", "optimizer=adag", "model=logistic", "workers=3"]
     settings += ["epochs=2", "evaluate.points=2", "evaluate.average=ema", f"output={tmp_path}", "compression=both"]

@@ -5,7 +5,7 @@ import pytest
 
 import distopt
 from distopt.training.cadence import Cadence
-from tests.marks import slow, thorough
+from tests.marks import slow, threads
 
 BOOTH = "model=booth dataset=none local=sgd local.learning_rate=0.001 workers=2 stop.seconds=3 evaluate.points=10"
 
@@ -35,11 +35,11 @@ def test_in_simulation_the_first_update_of_every_interval_is_evaluated(tmp_path,
 @pytest.mark.parametrize(
     "mode",
     [
-        thorough("optimizer=dpsgd"),
-        slow("launcher.servers=2 launcher.consistency=per_shard"),
-        slow("optimizer=adag"),
+        threads("optimizer=dpsgd"),
+        threads("launcher.servers=2 launcher.consistency=per_shard"),
+        threads("optimizer=adag"),
         slow("optimizer=averaging launcher.exchange=allreduce"),
-        slow("optimizer=hierarchical"),
+        threads("optimizer=hierarchical"),
     ],
 )
 def test_on_ray_every_interval_with_updates_has_an_evaluation(tmp_path, mode):

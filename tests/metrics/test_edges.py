@@ -107,8 +107,8 @@ def test_meetings_of_a_run_send_what_it_records(tmp_path: Path) -> None:
     assert set(apart) <= {1, 4}
 
 
-@pytest.mark.ray
-@pytest.mark.slow
+@pytest.mark.threads
+@pytest.mark.thorough
 @pytest.mark.parametrize("overrides", [["optimizer=dpsgd", "topology=star"], ["optimizer=adpsgd", "topology=ring"]])
 def test_real_workers_send_what_is_recorded(tmp_path: Path, overrides: list[str]) -> None:
     found = run(tmp_path, *overrides, "workers=3", "stop.updates=20", launcher="ray")

@@ -187,8 +187,8 @@ def test_criteria_that_make_no_sense(tmp_path: Path, text: str, overrides: list[
     assert not (tmp_path / "runs").exists()
 
 
-@pytest.mark.ray
-@pytest.mark.slow
+@pytest.mark.threads
+@pytest.mark.thorough
 @pytest.mark.parametrize("optimizer", ["downpour", "easgd"])
 def test_real_processes_train_it_and_are_repeated(tmp_path: Path, text: str, optimizer: str) -> None:
     overrides = [*RUN, text, f"optimizer={optimizer}", f"output={tmp_path}"]

@@ -43,7 +43,7 @@ def test_virtual_time_gives_the_same_with_both_engines_and_in_a_replay(tmp_path:
     assert_equal(one, run(tmp_path, *LIARS, "launcher=replay", f"launcher.trace={one.folder}"))
 
 
-@pytest.mark.ray
+@pytest.mark.threads
 def test_a_replay_of_real_workers_has_the_same_bits(tmp_path: Path) -> None:
     real = run(tmp_path, *LIARS, "launcher=ray")
     assert real.status == "done"

@@ -204,8 +204,8 @@ def test_both_engines_and_the_replay_schedule_alike(tmp_path: Path, clock: str) 
     assert_same(again.commits, alone.commits, REPEATED)
 
 
-@pytest.mark.ray
-@pytest.mark.parametrize(("optimizer", "clock"), [("adag", "samples"), slow("synchronous", "updates")])
+@pytest.mark.threads
+@pytest.mark.parametrize(("optimizer", "clock"), [("adag", "samples"), ("synchronous", "updates")])
 def test_real_runs_are_repeated_to_the_bit(tmp_path: Path, optimizer: str, clock: str) -> None:
     chosen = [f"optimizer={optimizer}", f"schedule.clock={clock}"]
     run = scheduled(tmp_path, "ray", *chosen)

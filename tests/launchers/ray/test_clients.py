@@ -19,7 +19,6 @@ TASK += ["workers=40", "dataset.partition=dirichlet", "clients.share=0.1", "clie
 TASK += ["clients.weighting=samples", "evaluate.points=3", "evaluate.clients=true"]
 
 
-@pytest.mark.slow
 def test_a_killed_worker_and_a_resumed_run_end_where_simulation_does(tmp_path):
     folder = tmp_path / "results" / "run"
     words = ["run", *TASK, "name=run", "checkpoint.every=10", "launcher.on_worker_loss=replace"]

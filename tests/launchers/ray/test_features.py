@@ -4,9 +4,9 @@ import numpy as np
 import pytest
 
 import distopt
-from scripts.tools.processes import distopt as command
+from tests.launchers.ray.threads import command
 from tests.launchers.records import assert_complete
-from tests.marks import slow
+from tests.marks import slow, threads
 
 pytestmark = [pytest.mark.ray, pytest.mark.thorough]
 
@@ -30,9 +30,9 @@ def replayed(tmp_path, settings):
 @pytest.mark.parametrize(
     "settings",
     [
-        f"{SHARDS} {KEPT} fragments.overlap=2",
-        slow(f"{REDUCED} {KEPT} fragments.overlap=2"),
-        slow(f"optimizer=downpour launcher.servers=2 launcher.consistency=per_shard {KEPT}"),
+        threads(f"{SHARDS} {KEPT} fragments.overlap=2"),
+        f"{REDUCED} {KEPT} fragments.overlap=2",
+        threads(f"optimizer=downpour launcher.servers=2 launcher.consistency=per_shard {KEPT}"),
     ],
 )
 def test_averages_and_statistics_are_kept(tmp_path, settings):
@@ -45,7 +45,7 @@ def test_averages_and_statistics_are_kept(tmp_path, settings):
 @pytest.mark.parametrize(
     "settings",
     [
-        "fold=median attack=sign_flip attack.attackers=[1]",
+        "fold=median attack=sign_flip attack.attackers=[1] schedule=cosine schedule.clock=updates",
         slow("attack=noise attack.attackers=[1] evaluate.average=ema"),
         slow("fold=krum attack=alie attack.attackers=[1] workers=5 launcher.cpus_per_actor=0.25"),
     ],
@@ -62,13 +62,12 @@ def test_robust_aggregation_and_attacks_by_all_gather_equal_a_simulated_server(t
     assert real["bytes_up"].iloc[0] == (run.config["workers"] - 1) * expected["bytes_up"].iloc[0]
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("compression", ["randomk", slow("bf16")])
 def test_compressed_fragments_are_all_reduced(tmp_path, compression):
-    replayed(tmp_path, f"{REDUCED} fragments.count=2 compression={compression}")
+    replayed(tmp_path, f"{REDUCED} fragments.count=2 compression={compression} clients.epochs=1")
 
 
-@pytest.mark.slow
+@pytest.mark.threads
 def test_shards_close_an_update_at_the_leaders_grace_time(tmp_path):
     run = replayed(tmp_path, f"{SHARDS} quorum.size=1 quorum.grace=0.0005")
     assert run.commits.groupby("update").size().iloc[:-3].min() < 3

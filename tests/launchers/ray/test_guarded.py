@@ -9,8 +9,8 @@ import distopt
 from distopt.cli import main
 from distopt.runs import results
 from distopt.runs.results import Run
-from scripts.tools.processes import distopt as command
-from tests.marks import slow
+from tests.launchers.ray.threads import command
+from tests.marks import slow, threads
 
 pytestmark = pytest.mark.thorough
 
@@ -45,8 +45,7 @@ def test_training_goes_on_without_them(tmp_path: Path, setting: str, optimizer: 
     settings = [*EXPLOSIVE, f"optimizer={optimizer}", f"on_bad_commit={setting}", f"output={tmp_path}"]
     run = distopt.run([*settings, "launcher=sim", "name=run"])
     assert_some_refused(run)
-    replayed = command("replay", str(run.folder), cwd=tmp_path) if optimizer in ("easgd", "fedbuff") else None
-    assert replayed is None or replayed.returncode == 0, replayed
+    assert main(["replay", str(run.folder)]) == 0
 
 
 def test_the_replay_of_a_run_that_diverged_ends_there_too(tmp_path: Path) -> None:
@@ -55,8 +54,7 @@ def test_the_replay_of_a_run_that_diverged_ends_there_too(tmp_path: Path) -> Non
     assert main(["replay", str(run.folder)]) == 0
 
 
-@pytest.mark.ray
-@pytest.mark.slow
+@pytest.mark.threads
 def test_real_workers_start_over_and_the_replay_is_identical(tmp_path: Path) -> None:
     settings = [*EXPLOSIVE, "optimizer=aeasgd", "on_bad_commit=restart", f"output={tmp_path}", "name=run"]
     assert_some_refused(distopt.run([*settings, "launcher=ray", "launcher.workers_per_actor=2"]))
@@ -69,9 +67,9 @@ def test_real_workers_start_over_and_the_replay_is_identical(tmp_path: Path) -> 
 @pytest.mark.parametrize(
     "settings",
     [
-        "optimizer=downpour launcher.servers=2 on_bad_commit=restart",
-        slow("optimizer=diloco launcher.exchange=allreduce workers=2 on_bad_commit=drop"),  # two sum exactly
-        slow("optimizer=hierarchical optimizer.period=2 on_bad_commit=drop"),
+        threads("optimizer=downpour launcher.servers=2 on_bad_commit=restart"),
+        "optimizer=diloco launcher.exchange=allreduce workers=2 on_bad_commit=drop",  # two sum exactly
+        threads("optimizer=hierarchical optimizer.period=2 on_bad_commit=drop"),
     ],
 )
 def test_other_modes_skip_the_same_commits_as_their_replay(tmp_path: Path, settings: str) -> None:

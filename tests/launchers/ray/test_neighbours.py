@@ -15,9 +15,9 @@ from distopt.training.building import build
 from scripts.chaos.disturb import recorded
 from scripts.chaos.node import Node
 from scripts.tools.processes import ACCESS, Cluster, Launched
-from scripts.tools.processes import distopt as command
+from tests.launchers.ray.threads import command
 from tests.launchers.records import assert_complete, assert_same
-from tests.marks import slow
+from tests.marks import threads
 
 pytestmark = [pytest.mark.ray, pytest.mark.thorough]
 
@@ -80,9 +80,9 @@ def whole(run: Run, workers: Sequence[int] = (0, 1, 2, 3)) -> None:
     ("settings", "each"),
     [
         (("topology=one_peer", "workers=3"), 2),
-        slow(("topology=ring", "optimizer.order=cta", "local=adam"), 2),
-        slow(("topology=star", "workers=12"), 6),  # more messages than are added without a loop
-        slow(("topology=torus", "dataset.partition=dirichlet", "dataset.alpha=0.3"), 2),
+        threads(("topology=ring", "optimizer.order=cta", "local=adam"), 2),
+        threads(("topology=star", "workers=12"), 6),  # more messages than are added without a loop
+        threads(("topology=torus", "dataset.partition=dirichlet", "dataset.alpha=0.3"), 2),
     ],
 )
 def test_rounds_have_the_numbers_of_virtual_time_and_of_their_replay(
@@ -102,7 +102,7 @@ def test_rounds_have_the_numbers_of_virtual_time_and_of_their_replay(
     replayed(run, tmp_path)
 
 
-@pytest.mark.slow
+@pytest.mark.threads
 @pytest.mark.parametrize(
     "method",
     [
@@ -125,7 +125,7 @@ def test_every_method_in_rounds_has_the_bits_of_virtual_time_and_of_its_replay(
     replayed(run, tmp_path)
 
 
-@pytest.mark.parametrize("settings", [(), slow(("optimizer.order=paper", "topology=star", "local=momentum"))])
+@pytest.mark.parametrize("settings", [(), threads(("optimizer.order=paper", "topology=star", "local=momentum"))])
 def test_meetings_are_counted_once_and_repeated_bit_by_bit(tmp_path: Path, settings: Sequence[str]) -> None:
     run = distopt.run([*PAIRS, *TASK, MEETINGS, *settings, f"output={tmp_path / 'real'}"])
     assert run.status == "done"
@@ -135,7 +135,7 @@ def test_meetings_are_counted_once_and_repeated_bit_by_bit(tmp_path: Path, setti
     replayed(run, tmp_path)
 
 
-@pytest.mark.slow
+@pytest.mark.threads
 @pytest.mark.parametrize(("optimizer", "loss"), [(ROUNDS, "continue"), (MEETINGS, "fail")])
 def test_lost_and_repeated_calls_lose_and_double_nothing(tmp_path: Path, optimizer: str, loss: str) -> None:
     on_loss = f"launcher.on_worker_loss={loss}"
@@ -207,7 +207,7 @@ def test_a_lost_worker_fails_the_run_and_all_others_end_in_one_round(tmp_path: P
     replayed(run, tmp_path)
 
 
-@pytest.mark.slow
+@pytest.mark.threads
 @pytest.mark.parametrize(
     ("settings", "status"),
     [

@@ -5,9 +5,9 @@ from pathlib import Path
 import pytest
 
 import distopt
-from scripts.tools.processes import distopt as command
+from tests.launchers.ray.threads import command
 from tests.launchers.records import assert_complete
-from tests.marks import slow
+from tests.marks import slow, threads
 
 pytestmark = [pytest.mark.ray, pytest.mark.thorough]
 
@@ -17,10 +17,10 @@ SETTINGS = ["launcher=ray", "workers=3", "epochs=12", "evaluate.points=4", "opti
 @pytest.mark.parametrize(
     "settings",
     [
-        ("optimizer=diloco", "fragments.count=3", "fragments.overlap=2", "fragments.blend=0.5"),
+        threads(("optimizer=diloco", "fragments.count=3", "fragments.overlap=2", "fragments.blend=0.5")),
         # Products so large that their bits depend on the number of threads.
         slow(("optimizer=diloco", "fragments.count=2", "model=mlp", "model.hidden=[128,128]", "batch_size=128")),
-        slow(("optimizer=downpour", "fragments.overlap=4")),
+        threads(("optimizer=downpour", "fragments.overlap=4")),
     ],
 )
 def test_commits_count_once_and_are_repeated_bit_by_bit(settings: tuple[str, ...], tmp_path: Path) -> None:
@@ -32,7 +32,7 @@ def test_commits_count_once_and_are_repeated_bit_by_bit(settings: tuple[str, ...
     assert told.returncode == 0, told.stdout + told.stderr
 
 
-@pytest.mark.slow
+@pytest.mark.threads
 def test_updates_that_did_not_wait_for_all_are_repeated_as_recorded_and_not_by_the_clock(tmp_path: Path) -> None:
     late = ["optimizer=diloco", "fragments.count=2", "fragments.overlap=2", "quorum.size=2", "quorum.grace=0.003"]
     run = distopt.run([*SETTINGS, *late, f"output={tmp_path}"])

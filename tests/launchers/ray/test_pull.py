@@ -18,8 +18,8 @@ from distopt.runs.results import Run
 from distopt.training.building import build
 from distopt.training.messages import Delivery
 from distopt.training.shapes import shapes
-from scripts.tools.processes import distopt as command
 from tests.launchers.ray.local import started
+from tests.launchers.ray.threads import command
 from tests.launchers.records import assert_complete, assert_same
 from tests.launchers.test_replay import REPEATED, center
 
@@ -89,7 +89,7 @@ def real(tmp_path_factory: pytest.TempPathFactory) -> Run:
     return distopt.run([*actors, *ELASTIC, *BOOTH, f"output={tmp_path_factory.mktemp('pull')}"])
 
 
-@pytest.mark.ray
+@pytest.mark.threads
 def test_real_workers_pull_and_their_run_is_repeated(real: Run) -> None:
     assert_complete(real.commits, workers=4)
     assert set(real.commits["bytes_down"]) == {8}
@@ -98,8 +98,7 @@ def test_real_workers_pull_and_their_run_is_repeated(real: Run) -> None:
     assert replayed.returncode == 0, replayed.stdout + replayed.stderr
 
 
-@pytest.mark.slow
-@pytest.mark.ray
+@pytest.mark.threads
 def test_the_center_gains_what_real_workers_lose(real: Run) -> None:
     def points(frame: Any, name: str) -> np.ndarray:
         return frame[[f"{name}x0", f"{name}x1"]].to_numpy()

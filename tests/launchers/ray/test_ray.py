@@ -13,7 +13,7 @@ from distopt.launchers.ray.driver import Driver
 from distopt.records import Watch
 from distopt.runs.results import Run
 from distopt.training.building import build
-from scripts.tools.processes import distopt as command
+from tests.launchers.ray.threads import command
 from tests.launchers.records import assert_complete, staleness_from_order
 from tests.marks import thorough
 
@@ -103,6 +103,7 @@ def test_the_replay_of_wide_layers_is_bit_identical(tmp_path: Path) -> None:
     assert replayed.returncode == 0, replayed.stdout + replayed.stderr
 
 
+@pytest.mark.threads
 @pytest.mark.thorough
 def test_criteria_end_training_early(tmp_path: Path) -> None:
     run = distopt.run([*SETTINGS, "epochs=300", "stop.accuracy=0.6", "evaluate.every=10", f"output={tmp_path}"])
@@ -114,7 +115,8 @@ def test_criteria_end_training_early(tmp_path: Path) -> None:
     assert_complete(run.commits, workers=4)
 
 
-@pytest.mark.slow
+@pytest.mark.threads
+@pytest.mark.thorough
 def test_portions_that_replies_name_and_a_result_beside_the_center(tmp_path: Path) -> None:
     """Sandblaster's workers take what the server hands out, and its trial points are not what is kept."""
     run = distopt.run([*SETTINGS, "optimizer=sandblaster", "model=logistic", f"output={tmp_path}"])
@@ -126,7 +128,8 @@ def test_portions_that_replies_name_and_a_result_beside_the_center(tmp_path: Pat
     assert replayed.returncode == 0, replayed.stdout + replayed.stderr
 
 
-@pytest.mark.slow
+@pytest.mark.threads
+@pytest.mark.thorough
 def test_updates_are_counted_exactly(tmp_path: Path) -> None:
     run = distopt.run([*SETTINGS, "epochs=null", "stop.updates=33", "optimizer=dynsgd", f"output={tmp_path}"])
     assert (run.status, run.commits["update"].max(), len(run.commits)) == ("stopped", 33, 33)

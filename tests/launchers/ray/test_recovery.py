@@ -44,9 +44,9 @@ def center(folder):
     [
         slow(4, "optimizer=adag launcher.servers=2"),
         (2, "optimizer=diloco launcher.exchange=allreduce"),
-        slow(4, "optimizer=hierarchical optimizer.period=3"),
+        (4, "optimizer=hierarchical optimizer.period=3"),
         (4, "optimizer=sgp optimizer.overlap=1"),
-        slow(4, "optimizer=dynsgd launcher.servers=2 launcher.consistency=per_shard"),
+        (4, "optimizer=dynsgd launcher.servers=2 launcher.consistency=per_shard"),
         slow(2, f"optimizer=diloco {STREAMING}"),
         slow(2, f"optimizer=diloco launcher.exchange=allreduce {STREAMING} {CHAOS}"),
         slow(4, f"optimizer=ssp optimizer.bound=1 launcher.servers=2 {CHAOS}"),

@@ -31,9 +31,9 @@ from distopt.training.trips import Trip
 from distopt.training.update import compile_fold
 from scripts.chaos.node import Node
 from scripts.tools.processes import ACCESS, Cluster, Launched
-from scripts.tools.processes import distopt as command
+from tests.launchers.ray.threads import command
 from tests.launchers.records import assert_complete
-from tests.marks import slow, thorough
+from tests.marks import thorough, threads
 
 TASK = ("launcher=ray", "model=booth", "dataset=none", "local=sgd", "workers=5", "steps=20", "optimizer.window=1")
 COMMITS = 20  # of each worker
@@ -131,7 +131,7 @@ def test_a_reply_that_cannot_be_adopted_ends_the_run_that_waits_for_it(monkeypat
 
 
 @pytest.mark.ray
-@pytest.mark.parametrize("optimizer", [thorough("halos"), slow("hierarchical")])
+@pytest.mark.parametrize("optimizer", [thorough("halos"), threads("hierarchical")])
 def test_a_run_on_real_processes_is_repeated_bit_by_bit(optimizer: str, tmp_path: Path) -> None:
     run = distopt.run([*RUN, f"optimizer={optimizer}", f"output={tmp_path}"])
     assert run.status == "done"

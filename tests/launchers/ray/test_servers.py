@@ -6,9 +6,9 @@ import pytest
 
 import distopt
 from distopt.errors import ConfigError
-from scripts.tools.processes import distopt as command
+from tests.launchers.ray.threads import command
 from tests.launchers.records import assert_complete, staleness_from_order
-from tests.marks import slow
+from tests.marks import threads
 
 pytestmark = pytest.mark.ray
 
@@ -20,9 +20,9 @@ SETTINGS = ["launcher=ray", "workers=3", "epochs=12", "evaluate.points=4", "opti
     "settings",
     [
         ("optimizer=adag", "launcher.servers=3", "stop.loss=1e-9"),  # so that somebody evaluates during training
-        slow(("optimizer=aeasgd", "launcher.servers=2")),
-        slow(("optimizer=diloco", "launcher.servers=2")),
-        slow(("optimizer=downpour", "optimizer.fetch=2", "launcher.servers=2")),
+        threads(("optimizer=aeasgd", "launcher.servers=2")),
+        threads(("optimizer=diloco", "launcher.servers=2")),
+        threads(("optimizer=downpour", "optimizer.fetch=2", "launcher.servers=2")),
     ],
 )
 def test_all_parts_of_a_snapshot_have_the_bits_of_one_server(settings: tuple[str, ...], tmp_path: Path) -> None:
@@ -35,6 +35,7 @@ def test_all_parts_of_a_snapshot_have_the_bits_of_one_server(settings: tuple[str
     assert told.returncode == 0, told.stdout + told.stderr
 
 
+@pytest.mark.threads
 @pytest.mark.thorough
 def test_each_server_may_have_an_order_of_its_own_which_is_recorded_and_repeated(tmp_path: Path) -> None:
     several = ["optimizer=dynsgd", "launcher.servers=2", "launcher.consistency=per_shard", "stop.updates=40"]

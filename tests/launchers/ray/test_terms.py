@@ -12,7 +12,7 @@ from distopt.launchers import sim
 from distopt.records import Watch
 from distopt.runs.results import Run
 from distopt.training.building import build
-from scripts.tools.processes import distopt as command
+from tests.launchers.ray.threads import command
 from tests.launchers.records import assert_same
 from tests.launchers.test_replay import REPEATED, center
 from tests.marks import slow
@@ -113,14 +113,14 @@ def test_what_waits_is_not_applied_where_the_recorded_run_diverged(tmp_path: Pat
     assert center(again) == center(run)
 
 
-@pytest.mark.ray
+@pytest.mark.threads
 @pytest.mark.parametrize(
     "settings",
     [
         ["optimizer=ringmaster", "optimizer.threshold=2"],
-        slow(["optimizer=ssp"]),
-        slow(["optimizer=fedbuff", "stop.updates=18"]),
-        *(slow([f"optimizer={name}"]) for name in UNEQUAL),
+        ["optimizer=ssp"],
+        ["optimizer=fedbuff", "stop.updates=18"],
+        *([f"optimizer={name}"] for name in UNEQUAL),
     ],
 )
 def test_real_processes_are_repeated_bit_by_bit(tmp_path: Path, settings: list[str]) -> None:

@@ -7,7 +7,6 @@ import pytest
 
 import distopt
 from tests.launchers.records import assert_complete, assert_same
-from tests.marks import slow
 
 pytestmark = pytest.mark.ray
 
@@ -15,13 +14,15 @@ SMALL = ["workers=3", "epochs=6", "model=logistic", "local=sgd", "optimizer.wind
 REPEATED = ["worker", "staleness", "update", "steps", "loss", "commit_norm", "distance", "sequence"]
 
 
+@pytest.mark.threads
+@pytest.mark.thorough
 @pytest.mark.parametrize(
     ("optimizer", "settings"),
     [
-        slow("async_diloco", ["optimizer.dynamic=true"]),
-        slow("zealous", []),
-        slow("aeasgd", ["optimizer.equilibrium=relative", "optimizer.rho=1", "optimizer.tolerance=0.2"]),
-        slow("downpour", ["optimizer.warm_start=5"]),
+        ("async_diloco", ["optimizer.dynamic=true"]),
+        ("zealous", []),
+        ("aeasgd", ["optimizer.equilibrium=relative", "optimizer.rho=1", "optimizer.tolerance=0.2"]),
+        ("downpour", ["optimizer.warm_start=5"]),
     ],
 )
 def test_windows_of_other_lengths_are_repeated_to_the_bit(tmp_path: Path, optimizer: str, settings: list[str]) -> None:

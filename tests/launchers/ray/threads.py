@@ -1,0 +1,154 @@
+"""Ray's actors as threads of the test's process, for tests with the marker `threads`.
+
+Driver, controllers, clients and shared memory are the real ones, and every argument and answer is pickled. A run then
+starts no process and shares compiled programs. Kills, collectives and other nodes need real Ray.
+"""
+
+import asyncio
+import importlib
+import io
+import itertools
+import subprocess
+import threading
+import traceback
+from concurrent import futures
+from contextlib import chdir, contextmanager, nullcontext, redirect_stderr, redirect_stdout
+from types import SimpleNamespace
+
+import pytest
+
+from distopt.cli import main
+from distopt.runs.provenance import cores
+from scripts.tools import processes
+
+NODE, RESOURCES = "ab" * 28, {"CPU": 2}
+_known, _numbers, _here = {}, itertools.count(), threading.local()
+
+
+def _find(number):
+    return _known[number]
+
+
+def _copied(value):
+    from ray import cloudpickle
+
+    return cloudpickle.loads(cloudpickle.dumps(value))
+
+
+class Shared:
+    """Is the same object after pickling."""
+
+    def __init__(self):
+        self.number = next(_numbers)
+        _known[self.number] = self
+
+    def __reduce__(self):
+        return _find, (self.number,)
+
+
+class Reference(Shared):
+    def __init__(self, future):
+        super().__init__()
+        self.future = future
+
+    def __await__(self):
+        return asyncio.shield(asyncio.wrap_future(self.future)).__await__()
+
+
+def put(value):
+    future = futures.Future()
+    future.set_result(_copied(value))
+    return Reference(future)
+
+
+def get(references, timeout=None):
+    if isinstance(references, list):
+        return [get(each, timeout) for each in references]
+    return references.future.result(timeout)
+
+
+def wait(references, num_returns=1, timeout=None):
+    until = futures.ALL_COMPLETED if num_returns == len(references) else futures.FIRST_COMPLETED
+    done, _ = futures.wait([each.future for each in references], timeout, until)
+    return [[each for each in references if (each.future in done) == ready] for ready in (True, False)]
+
+
+class Actor(Shared):
+    """A `Host` with an event loop in a thread of its own."""
+
+    def __init__(self, host, variables, target, packed):
+        super().__init__()
+        self._loop, self._killed = asyncio.new_event_loop(), asyncio.Event()
+        self._host, self.dead = host({}, target, packed), False
+        self.call, self.entrance = SimpleNamespace(remote=self._send), SimpleNamespace(remote=lambda node: put(None))
+        self.thread = threading.Thread(target=self._serve, daemon=True)
+        self.thread.start()
+
+    def _serve(self):
+        _here.actor = self
+        with asyncio.Runner(loop_factory=lambda: self._loop) as runner:
+            runner.run(self._killed.wait())
+
+    def _send(self, *arguments):
+        if self.dead:  # a call that injected faults have delayed
+            return put(None)
+        return Reference(asyncio.run_coroutine_threadsafe(self._answer(_copied(arguments)), self._loop))
+
+    async def _answer(self, arguments):
+        from ray.exceptions import RayTaskError
+
+        given = [await each if isinstance(each, Reference) else each for each in arguments]
+        try:
+            return _copied(await self._host.call(*given))
+        except Exception as error:
+            raise RayTaskError(given[0], traceback.format_exc(), error, "test", 0, "127.0.0.1") from error
+
+    def kill(self):
+        if not self.dead:
+            self.dead = True
+            self._loop.call_soon_threadsafe(self._killed.set)
+
+
+def _remote(host):
+    return SimpleNamespace(options=lambda **_: SimpleNamespace(remote=lambda *given: Actor(host, *given)))
+
+
+def _context():
+    return SimpleNamespace(get_node_id=lambda: NODE, current_actor=getattr(_here, "actor", None))
+
+
+@contextmanager
+def in_place_of_ray():
+    import ray
+
+    from distopt.launchers.ray import launch
+    from distopt.launchers.ray.hosts.idle import Idle
+
+    groups = importlib.import_module("ray.util.placement_group")
+    api = {"put": put, "get": get, "wait": wait, "kill": Actor.kill, "remote": _remote, "ObjectRef": Reference}
+    api |= {"get_runtime_context": _context, "cluster_resources": RESOURCES.copy}
+    api["nodes"] = lambda: [{"NodeID": NODE, "Alive": True, "Resources": RESOURCES}]
+    with pytest.MonkeyPatch.context() as patch:
+        for name, value in api.items():
+            patch.setattr(ray, name, value)
+        patch.setattr(groups, "placement_group", lambda *_, **__: SimpleNamespace(ready=lambda: put(None)))
+        patch.setattr(groups, "remove_placement_group", lambda places: None)
+        patch.setattr(ray.util, "placement_group_table", lambda places: {"bundles_to_node_id": [NODE] * 64})
+        patch.setattr(ray, "init", lambda *_, **__: pytest.fail("this call of Ray has no stand-in in threads"))
+        patch.setattr(launch, "_cluster", lambda needs: nullcontext(launch.Cluster(ray, needs, Idle(ray))))
+        patch.setenv("PJRT_NPROC", str(cores()))  # what actors record, and a replay takes
+        try:
+            yield
+        finally:
+            for actor in [each for each in [*_known.values()] if isinstance(each, Actor)]:
+                actor.kill()
+                actor.thread.join(10)
+            _known.clear()
+
+
+def command(*words, cwd):
+    """Run a command; after a run in threads in this process, which has its thread count and its compiled programs."""
+    if not _known:
+        return processes.distopt(*words, cwd=cwd)
+    with chdir(cwd), redirect_stdout(io.StringIO()) as out, redirect_stderr(io.StringIO()) as err:
+        return subprocess.CompletedProcess(words, main(words), out.getvalue(), err.getvalue())

@@ -8,9 +8,9 @@ import jax
 from distopt import modes
 from distopt.cluster import Cluster, Regions, Workload
 from distopt.rules import Params
-from distopt.training.adding import apart, gathers
 from distopt.training.building import outline
 from distopt.training.experiment import Experiment
+from distopt.training.properties import apart, gathers
 from distopt.training.shapes import shapes, traffic
 from distopt.training.trial import exchange
 from distopt.trees import tree_bytes

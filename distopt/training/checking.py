@@ -1,6 +1,6 @@
 """The checks of a built experiment that hold on every machine; `run`, `tune`, `predict` and `advise` share them."""
 
-from distopt.training import adding, shape_check, suitability
+from distopt.training import properties, shape_check
 from distopt.training.experiment import Experiment
 
 
@@ -10,6 +10,6 @@ def require_runnable(experiment: Experiment) -> None:
     Workers build the experiment again, but need not repeat these. Launchers check the resources of their machine.
     """
     shape_check.check(experiment)
-    adding.check(experiment)
+    properties.require_aggregation(experiment)
     if experiment.config["launcher"]["name"] == "ray":  # a simulation keeps the center whole in every mode
-        suitability.check(experiment)
+        properties.require_mode(experiment)

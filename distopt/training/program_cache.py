@@ -9,8 +9,6 @@ import jax
 
 from distopt.training import numbers
 from distopt.training.experiment import Experiment
-from distopt.training.update import Folded, fold_lists, in_place, state_first
-from distopt.training.worker import Worker
 
 KEPT = 64  # enough for a handful of configurations, which a sweep visits one after the other
 _programs: "OrderedDict[tuple[Hashable, str], Any]" = OrderedDict()
@@ -59,24 +57,6 @@ def program(
         return jax.jit(function, donate_argnums=() if donate is None else donate + 1)
 
     return partial(shared(experiment, name, compile_it, on=family(experiment)), values)
-
-
-def fold_program(experiment: Experiment) -> Callable[..., Folded]:
-    """Return `fold_lists` of an experiment, compiled; it changes the state in place."""
-    return in_place(program(experiment, "fold", lambda it: state_first(fold_lists(it.optimizer)), donate=1))
-
-
-def stepping(experiment: Experiment) -> tuple[Hashable, tuple[str, ...]]:
-    """Return the key of programs that only take local steps, and the settings whose numbers they take.
-
-    Most optimizers leave these steps to the local method, and then share what takes longest to compile.
-    """
-    source = experiment.source
-    if source is None or not Worker(experiment).free:
-        return family(experiment), numbers.taken(source) if source else ()
-    names = tuple(name for name in numbers.taken(source) if name.startswith(("local.", "schedule.")))
-    takes = experiment.optimizer.worker.steps.takes
-    return (experiment.model, takes, source.key_of_steps(names), *experiment.sizes), names
 
 
 def family(experiment: Experiment) -> Hashable:

@@ -8,6 +8,7 @@ import numpy as np
 
 from distopt.datasets.sampler import steps_for
 from distopt.errors import ConfigError
+from distopt.optimizers.parts.federated import sampled, weighted
 from distopt.training.budget import UNLIMITED
 from distopt.training.cohorts import BLOCK, Cohorts
 
@@ -21,16 +22,6 @@ class Plan(NamedTuple):
     budget: np.ndarray  # local steps of each worker, int64, shape (m,)
     cohorts: Cohorts | None  # None: every worker is one client, and takes windows of λ steps
     shares: np.ndarray | None  # pₖ, the weight of each client, float32 of shape (n,) with sum 1; None: rules need none
-
-
-def sampled(config: Mapping[str, Any]) -> bool:
-    """Return whether only some clients take part in each round."""
-    return bool(config["clients"]["share"] < 1)
-
-
-def weighted(config: Mapping[str, Any]) -> bool:
-    """Return whether commits count by the samples of their clients."""
-    return bool(config["clients"]["weighting"] == "samples")
 
 
 def plan(config: Mapping[str, Any], sizes: Sequence[int], steps: np.ndarray, workers: int) -> Plan:

@@ -18,10 +18,10 @@ from distopt.datasets import Dataset
 from distopt.errors import ConfigError
 from distopt.files.untrusted import reason
 from distopt.optimizers.parts.carried import carrying
+from distopt.optimizers.parts.federated import weighted
 from distopt.rules import DistributedOptimizer, Evaluated, Params, Statistic
 from distopt.tasks import ModelState, Task
 from distopt.training.factories import Build, once
-from distopt.training.rounds import weighted
 from distopt.trees import named, paths
 
 SAMPLES = 1024  # training samples whose statistics are taken

@@ -11,6 +11,7 @@ from distopt.datasets import Dataset
 from distopt.errors import ConfigError, listed
 from distopt.local.names import matches
 from distopt.models.norms import BATCHED
+from distopt.optimizers.parts.federated import sampled
 from distopt.records import ACCURACY
 from distopt.rules import DistributedOptimizer, Seat
 from distopt.runs.schema import are_metrics
@@ -18,7 +19,6 @@ from distopt.tasks import Task
 from distopt.training import per_client
 from distopt.training.averaging import metrics_of
 from distopt.training.experiment import Experiment
-from distopt.training.rounds import sampled
 from distopt.training.shapes import shapes
 from distopt.training.support import conflicts, require
 from distopt.trees import paths

@@ -10,7 +10,9 @@ import jax.numpy as jnp
 from distopt.optimizers.parts import probes
 from distopt.rules import NOBODY, Commits, DistributedOptimizer, Links, Message, Params, State, Update
 from distopt.training import numbers
+from distopt.training.experiment import Experiment
 from distopt.training.factories import anew
+from distopt.training.program_cache import program
 from distopt.training.stages import Source
 from distopt.trees import either, norms, repeated
 
@@ -159,3 +161,8 @@ def in_place(program: Callable[..., tuple[State, Folded]]) -> Callable[..., Fold
 def _stack(trees: list[Any]) -> Any:
     """Stack the leaves of pytrees along a new leading axis."""
     return jax.tree.map(lambda *leaves: jnp.stack(leaves), *trees)
+
+
+def fold_program(experiment: Experiment) -> Callable[..., Folded]:
+    """Return `fold_lists` of an experiment, compiled; it changes the state in place."""
+    return in_place(program(experiment, "fold", lambda it: state_first(fold_lists(it.optimizer)), donate=1))

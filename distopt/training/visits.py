@@ -16,6 +16,7 @@ import jax
 import jax.numpy as jnp
 import optax
 
+from distopt.optimizers.parts.federated import sampled, weighted
 from distopt.rules import (
     NOBODY,
     Client,
@@ -32,7 +33,6 @@ from distopt.rules import (
     Window,
 )
 from distopt.training.factories import Build, once
-from distopt.training.rounds import sampled, weighted
 from distopt.training.trial import exchange
 from distopt.trees import InPlace, norms, repeated
 

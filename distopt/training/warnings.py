@@ -2,11 +2,10 @@
 
 import numpy as np
 
-from distopt.optimizers.parts.federated import unweighable
+from distopt.optimizers.parts.federated import unweighable, weighted
 from distopt.rules import Judged, WhenFree
 from distopt.training import evaluation_budget, per_client
 from distopt.training.experiment import Experiment
-from distopt.training.rounds import weighted
 from distopt.training.stages import unwrapped
 
 LEAST_MASS = 0.05

@@ -1,7 +1,7 @@
 """The functions of a worker, jitted once for all workers of a process."""
 
 import weakref
-from collections.abc import Callable
+from collections.abc import Callable, Hashable
 from functools import cached_property
 from typing import Any
 
@@ -13,10 +13,11 @@ from distopt import process
 from distopt.datasets.dataset import whole
 from distopt.rules import Params, Reply, Seat, Window
 from distopt.tasks import ModelState, Task
+from distopt.training import numbers
 from distopt.training.batches import Batches, Itinerary
 from distopt.training.devices import Devices
 from distopt.training.experiment import Experiment
-from distopt.training.program_cache import program, quick, shared
+from distopt.training.program_cache import family, program, quick, shared
 from distopt.training.shapes import shapes
 from distopt.training.trial import landing, trial_window
 from distopt.training.weights import applied
@@ -240,3 +241,16 @@ def _arrival(worker: Worker) -> Callable[..., Flight]:
 
 def _adoption(worker: Worker) -> Callable[[Reply, Window, tuple], Position]:
     return lambda reply, window, kept: worker.adoption(reply, Flight(window, *kept))
+
+
+def stepping(experiment: Experiment) -> tuple[Hashable, tuple[str, ...]]:
+    """Return the key of programs that only take local steps, and the settings whose numbers they take.
+
+    Most optimizers leave these steps to the local method, and then share what takes longest to compile.
+    """
+    source = experiment.source
+    if source is None or not Worker(experiment).free:
+        return family(experiment), numbers.taken(source) if source else ()
+    names = tuple(name for name in numbers.taken(source) if name.startswith(("local.", "schedule.")))
+    takes = experiment.optimizer.worker.steps.takes
+    return (experiment.model, takes, source.key_of_steps(names), *experiment.sizes), names

@@ -14,7 +14,7 @@ from distopt.config import choices, compose, validate
 from distopt.errors import ConfigError
 from distopt.rules import Commits, DistributedOptimizer
 from distopt.testing import train
-from distopt.training import adding
+from distopt.training import properties
 from distopt.training.experiment import Experiment
 from tests.marks import slow
 from tests.small import blobs, experiment
@@ -53,7 +53,7 @@ def test_other_rules_take_the_fold_for_the_mean(optimizer: str) -> None:
     config = validate(compose([f"optimizer={optimizer}", "fold=median", "workers=5"]))
     rules = {**config["optimizer"]}
     chosen = experiment(rules.pop("name"), settings=rules, workers=5, fold=config["fold"], window=rules.pop("window"))
-    adding.check(chosen)
+    properties.require_aggregation(chosen)
     server, center = chosen.optimizer.server, {"x": jnp.ones(2)}
     q = chosen.quorum
     honest = jnp.arange(1.0, q + 1)[:, None] * jnp.ones(2)
@@ -157,6 +157,6 @@ def test_a_rule_that_needs_each_message_takes_no_fold() -> None:
 
     averaging = optimizers.from_config(validate(compose("optimizer=averaging")), optax.identity())
     chosen = experiment("averaging", workers=4)
-    assert adding.apart(chosen._replace(optimizer=averaging)) is None
+    assert properties.apart(chosen._replace(optimizer=averaging)) is None
     odd = averaging._replace(server=averaging.server._replace(update=spread))
-    assert "not their sum" in (adding.apart(chosen._replace(optimizer=odd)) or "")
+    assert "not their sum" in (properties.apart(chosen._replace(optimizer=odd)) or "")

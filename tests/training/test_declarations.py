@@ -11,9 +11,8 @@ from distopt.optimizers.parts import DELTA, additive, mean
 from distopt.rules import BARRIER, DistributedOptimizer
 from distopt.testing import check
 from distopt.testing.rules import check_declarations
-from distopt.training.adding import apart
 from distopt.training.building import build
-from distopt.training.parts import inseparable
+from distopt.training.properties import apart, inseparable
 from distopt.training.warnings import warnings_of
 from tests.optimizers.test_contract import from_yaml
 

@@ -10,7 +10,8 @@ import pytest
 from distopt import config
 from distopt.training import building, numbers
 from distopt.training.experiment import Experiment
-from distopt.training.program_cache import family, stepping
+from distopt.training.program_cache import family
+from distopt.training.worker_programs import stepping
 
 
 def built(*overrides: str) -> Experiment:

@@ -25,12 +25,12 @@ from distopt.runs.checkpoints import unpack
 from distopt.training.batches import Itinerary
 from distopt.training.experiment import Experiment
 from distopt.training.messages import Applied, Delivery, Diverged
-from distopt.training.program_cache import fold_program, shared
+from distopt.training.program_cache import shared
 from distopt.training.regions import Regions
 from distopt.training.server import Server
 from distopt.training.shapes import Shapes, shapes, traffic
 from distopt.training.trips import Trip
-from distopt.training.update import compile_fold
+from distopt.training.update import compile_fold, fold_program
 from distopt.training.worker import Flight, Kept, Position
 from distopt.training.worker_programs import Replica
 from distopt.trees import LARGE, tree_bytes

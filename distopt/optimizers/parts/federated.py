@@ -109,3 +109,13 @@ def _weighted(optimizer: DistributedOptimizer) -> DistributedOptimizer:
         return result._replace(norm=norms(commits.message))
 
     return optimizer._replace(server=server.around(server.init, update))
+
+
+def sampled(config: Mapping[str, Any]) -> bool:
+    """Return whether only some clients take part in each round."""
+    return bool(config["clients"]["share"] < 1)
+
+
+def weighted(config: Mapping[str, Any]) -> bool:
+    """Return whether commits count by the samples of their clients."""
+    return bool(config["clients"]["weighting"] == "samples")

@@ -24,9 +24,9 @@ from distopt.training import numbers
 from distopt.training.batches import Batches, Itinerary
 from distopt.training.experiment import Experiment
 from distopt.training.numbers import joined
-from distopt.training.program_cache import family, shared, stepping
+from distopt.training.program_cache import family, shared
 from distopt.training.worker import Position, Progress
-from distopt.training.worker_programs import Replica
+from distopt.training.worker_programs import Replica, stepping
 from distopt.windows import WhenFree
 
 LEAST = 16  # windows of a batch: so many small ones take little longer than one, and a program for one a second

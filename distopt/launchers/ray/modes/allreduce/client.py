@@ -29,10 +29,10 @@ from distopt.launchers.ray.modes.allreduce.programs import (
 )
 from distopt.launchers.ray.transport.collective import Group, place
 from distopt.rules import Message, Params, Reply, Update
-from distopt.training.adding import gathers
 from distopt.training.batches import Itinerary
 from distopt.training.messages import Delivery
-from distopt.training.program_cache import fold_program
+from distopt.training.properties import gathers
+from distopt.training.update import fold_program
 from distopt.training.worker import Flight, Position
 from distopt.trees import tree_bytes
 

@@ -71,12 +71,13 @@ def check(experiment: Experiment) -> list[str]:
     may_have_gpus = planned.gpus or (experiment.config["launcher"]["gpus_per_actor"] is None and not without_gpus())
     if session.connected() and not local_cluster.running():  # the user's may have other nodes
         return words
-    require_scratch(experiment)
     if may_have_gpus:  # workers and their activations are there; the server stays on the host
         capacity.require(experiment, memory(experiment).totals.get("server", 0), steps=0)
-        return words
-    capacity.require(experiment, memory(experiment).node, min(experiment.workers, cores()))
-    return _crowded(experiment) + words
+    else:
+        capacity.require(experiment, memory(experiment).node, min(experiment.workers, cores()))
+        words = _crowded(experiment) + words
+    require_scratch(experiment)
+    return words
 
 
 def _crowded(experiment: Experiment) -> list[str]:

@@ -7,6 +7,7 @@ algorithm they belong to. Rules are pure functions; parameters, messages, replie
 """
 
 from collections.abc import Callable, Mapping, Sequence
+from operator import attrgetter
 from typing import Any, Literal, NamedTuple
 
 import jax
@@ -399,6 +400,16 @@ class DistributedOptimizer(NamedTuple):
     def keeps_more(self) -> bool:
         """Whether what is evaluated and kept depends on the state of the server rule."""
         return any(part is not None for part in (self.result, self.carried, self.average))
+
+    def wrapped(self, server: ServerRule, **others: Any) -> "DistributedOptimizer":
+        """Return the optimizer with a server rule whose state has the former one in its field `rule`."""
+        inner, average, carried = attrgetter("rule"), self.average, self.carried
+        return self._replace(
+            server=server,
+            result=self.result and self.result.within(inner),
+            average=None if average is None else lambda state: average(inner(state)),
+            carried=None if carried is None else carried._replace(of=lambda state: carried.of(inner(state))),
+        )._replace(**others)
 
     def evaluated(self, center: Params, state: State) -> Params | Evaluated:
         """Return what is evaluated and kept, given θ̃ and the state of the server rule."""

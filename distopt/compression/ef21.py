@@ -115,8 +115,7 @@ def tracked(optimizer: DistributedOptimizer, method: Compressor, momentum: float
 
     inside = worker.steps.within(lambda state: state.rule)
     sender = worker._replace(commit=commit, adopt=adopt, init=init, rejoin=rejoin, steps=inside, sends="encoded")
-    result = optimizer.result and optimizer.result.within(lambda state: state.rule)
-    return optimizer._replace(worker=sender, server=ServerRule(receive, update), result=result)
+    return optimizer.wrapped(ServerRule(receive, update), worker=sender)
 
 
 def momentum_of(settings: Mapping[str, Any]) -> float:

@@ -110,5 +110,4 @@ def with_replies(optimizer: DistributedOptimizer, method: Compressor) -> Distrib
 
     inside = worker.steps.within(lambda state: state.rule)
     listener = worker._replace(commit=commit, adopt=adopt, init=init, rejoin=rejoin, steps=inside, sends="encoded")
-    result = optimizer.result and optimizer.result.within(lambda state: state.rule)
-    return optimizer._replace(worker=listener, server=ServerRule(begin, update), result=result)
+    return optimizer.wrapped(ServerRule(begin, update), worker=listener)

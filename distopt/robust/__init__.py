@@ -51,7 +51,7 @@ def folded(optimizer: DistributedOptimizer, settings: Settings, workers: int) ->
             f"{q} messages make an update, and it needs {fold.least} to leave a majority; set {few} higher"
             + (", or fold.faulty lower" if settings.get("faulty") else "")
         )
-    server, inside = optimizer.server, optimizer.result
+    server = optimizer.server
 
     def init(center: Params, workers: int) -> State:
         return Folding(server.init(center, workers), fold.init(center))
@@ -65,10 +65,8 @@ def folded(optimizer: DistributedOptimizer, settings: Settings, workers: int) ->
         metrics = {**result.metrics, "fold_distance": far}
         return result._replace(state=Folding(result.state, kept), metrics=metrics, norm=norms(commits.message))
 
-    return _whole(optimizer)._replace(
-        server=ServerRule(init, update).declare(mean_only=False, elementwise=fold.elementwise and server.elementwise),
-        result=inside and inside.within(lambda state: state.rule),
-    )
+    rule = ServerRule(init, update).declare(mean_only=False, elementwise=fold.elementwise and server.elementwise)
+    return _whole(optimizer).wrapped(rule)
 
 
 def attacked(optimizer: DistributedOptimizer, settings: Settings, workers: int) -> DistributedOptimizer:

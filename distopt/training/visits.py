@@ -152,16 +152,10 @@ def visited(
     def seat(state: State, number: int) -> Seat | None:
         return jax.tree.map(lambda leaf: leaf[number], state.seats)
 
-    average, carried = optimizer.average, optimizer.carried
     sends = "several" if worker.conserves else worker.sends  # no sum over the workers alone is conserved
-    return optimizer._replace(
-        worker=worker._replace(commit=commit, adopt=adopt, sends=sends),
-        server=ServerRule(init, update).declare(mean_only=False, elementwise=False),
-        result=optimizer.result and optimizer.result.within(lambda state: state.rule),
-        average=None if average is None else lambda state: average(state.rule),
-        carried=None if carried is None else carried._replace(of=lambda state: carried.of(state.rule)),
-        visits=Visits(optimizer, local, seat),
-    )
+    rules = optimizer.wrapped(ServerRule(init, update).declare(mean_only=False, elementwise=False))
+    visitor = worker._replace(commit=commit, adopt=adopt, sends=sends)
+    return rules._replace(worker=visitor, visits=Visits(optimizer, local, seat))
 
 
 def _needs(optimizer: DistributedOptimizer, local: optax.GradientTransformation | None, params: Params) -> Needs:

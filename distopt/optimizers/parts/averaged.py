@@ -41,10 +41,6 @@ def averaged(optimizer: DistributedOptimizer, kind: str, decay: float) -> Distri
         ValueError: nobody has a center to average.
     """
     server, result = optimizer.server, optimizer.result
-    if optimizer.peers:
-        raise ValueError("it is decentralized and has no center to average")
-    if optimizer.above:
-        raise ValueError("its regions have centers of their own, and the global one moves with few updates")
     if result and result.members:
         raise ValueError("it evaluates an ensemble, and no center")
 
@@ -64,5 +60,4 @@ def averaged(optimizer: DistributedOptimizer, kind: str, decay: float) -> Distri
         average = jax.tree.map(lambda e, c: e + (share * (c - e)).astype(e.dtype), state.average, point)
         return inner._replace(state=Averaged(inner.state, average, updates))
 
-    inside = result and result.within(lambda state: state.rule)
-    return optimizer._replace(server=server.around(init, update), result=inside, average=lambda state: state.average)
+    return optimizer.wrapped(server.around(init, update), average=lambda state: state.average)

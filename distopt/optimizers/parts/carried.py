@@ -4,7 +4,7 @@ They do not pass through a rule: momentum or a sum of differences would make var
 of every worker's last commit. Replies do not carry them, and each worker goes on with its own.
 """
 
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 import jax
 import jax.numpy as jnp
@@ -39,7 +39,7 @@ def carrying(
     a commit counts with the mean of the others'. Before all commits that is the initial value. A commit whose
     statistics are not finite is not finite. A `weighted` mean has the weights of the commits, `Commits.share`.
     """
-    worker, server, result = optimizer.worker, optimizer.server, optimizer.result
+    worker, server = optimizer.worker, optimizer.server
 
     def commit(window: Window, state: State) -> tuple[Message, State]:
         message, state = worker.commit(window, state)
@@ -81,13 +81,6 @@ def carrying(
 
         return {name: whole(latest) for name, latest in state.latest.items()}
 
-    beside: Any = optimizer.average
-    return optimizer._replace(
-        average=beside and (lambda state: beside(state.rule)),
-        worker=worker._replace(commit=commit),
-        server=server._replace(init=init, update=update),
-        result=result and result.within(lambda state: state.rule),
-        carried=Carried(statistics, of, each),
-        after_loss=optimizer.after_loss
-        or "evaluations keep its last batch statistics, unless model.statistics=recompute",
-    )
+    stale = optimizer.after_loss or "evaluations keep its last batch statistics, unless model.statistics=recompute"
+    rules = optimizer.wrapped(server._replace(init=init, update=update), worker=worker._replace(commit=commit))
+    return rules._replace(carried=Carried(statistics, of, each), after_loss=stale)

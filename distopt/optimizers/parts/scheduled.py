@@ -1,6 +1,6 @@
 """Schedules at the server, and the clock of samples, around the rules of any optimizer."""
 
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 import jax
 import jax.numpy as jnp
@@ -57,7 +57,7 @@ def moved(optimizer: DistributedOptimizer, schedule: Schedule, length: float, ra
         told = {**result.metrics, "clock": now, "rate": rate * f}
         return result._replace(center=scaled, state=Counted(result.state, state.total + 1), metrics=told)
 
-    return _around(optimizer, server.around(init, update))
+    return optimizer.wrapped(server.around(init, update))
 
 
 def counted(optimizer: DistributedOptimizer) -> DistributedOptimizer:
@@ -106,10 +106,4 @@ def counted(optimizer: DistributedOptimizer) -> DistributedOptimizer:
 
     inside = worker.steps.within(lambda state: state.rule)
     rule = worker._replace(commit=commit, adopt=adopt, init=begin, rejoin=rejoin, steps=inside)
-    return _around(optimizer._replace(worker=rule), server.around(init, update))
-
-
-def _around(optimizer: DistributedOptimizer, server: Any) -> DistributedOptimizer:
-    """Return the optimizer with a server whose state has the former one inside."""
-    result = optimizer.result
-    return optimizer._replace(server=server, result=result and result.within(lambda state: state.rule))
+    return optimizer.wrapped(server.around(init, update), worker=rule)

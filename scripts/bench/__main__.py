@@ -15,7 +15,7 @@ from scripts.bench.converted import converted
 from scripts.bench.exchange import exchange, throughput
 from scripts.bench.long import flat_memory, many_commits
 from scripts.bench.many import comparison, report, sweep
-from scripts.bench.memory import large_model, memory
+from scripts.bench.memory import estimates, large_model, memory
 from scripts.bench.models import model_speed
 from scripts.bench.neighbours import all_reduce, neighbours
 from scripts.bench.network import network
@@ -47,6 +47,7 @@ BENCHMARKS: dict[str, Callable[[Path], Iterable[Line]]] = {
     "start": start,
     "commands": commands,
     "memory": memory,
+    "estimates": estimates,
     "large": large_model,
     "server": server_cost,
     "sim": simulated_throughput,

@@ -19,6 +19,23 @@ SHORT = "optimizer.window=1 epochs=null evaluate.samples=8 evaluate.share=null"
 MEDIUM = [*f"{GPT} {SHORT} model.width=512 steps=3 checkpoint.every=1".split()]
 LARGE = [*f"{GPT} {SHORT} model.width=1024 steps=3 checkpoint.every=1 evaluate.points=1".split()]
 THESIS = [*f"{SHORT} model=mlp_thesis dataset=npz workers=2 optimizer=averaging steps=40".split()]
+ESTIMATED = {
+    "MLP": "model.hidden=[4000,4000] optimizer=adag steps=3",
+    "ResNet": "model=resnet dataset=fashion_mnist held_out=validation batch_size=256 workers=2 steps=2",
+    "GPT": f"{GPT} model.width=512 steps=2",
+    "LoRA": f"model=hf model.id=distilbert/distilgpt2 model.lora.rank=8 {TEXT} optimizer=diloco steps=2",
+    "sampled SCAFFOLD": "optimizer=scaffold local=sgd workers=1000 clients.share=0.01 "
+    "model.hidden=[500,500] stop.updates=3",
+}
+
+
+def estimates(data: Path) -> Iterator[Line]:
+    """Compare the memory estimate with the peak of a simulation, for each kind of model and of state."""
+    for name, settings in ESTIMATED.items():
+        words = [*f"{SHORT} {settings} launcher=sim evaluate.points=1".split(), f"output={data.parent / 'estimates'}"]
+        predicted, peak = _predicted(words)["memory_sim"], peak_bytes(words)
+        detail = f"{predicted / 1e9:.2f} GB predicted, {peak / 1e9:.2f} GB measured"
+        yield Line(f"sim: error of predict --memory, {name}", abs(predicted / peak - 1), "ratio", "<= 0.25", detail)
 
 
 def memory(data: Path) -> Iterator[Line]:

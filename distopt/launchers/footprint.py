@@ -50,9 +50,10 @@ def simulated(experiment: Experiment, data: Dataset | None, activations: int) ->
         server.get(part, 0) for part in ("rule", "pulled", "clients")
     )
     own = workers * params if experiment.peering or server.get("replies") else 0
-    windows = max(experiment.quorum, computing) * params + computing * (worker["gradients"] + activations)
+    ended = min(workers, experiment.quorum + computing)  # those of an update, and those computed ahead meanwhile
+    windows = ended * params + computing * (worker["gradients"] + activations)
     frozen = tree_bytes(converted.frozen) if (converted := experiment.model.converted) else 0
-    return SIMULATOR + 2 * _data_bytes(data) + frozen + params + held + own + windows
+    return SIMULATOR + 2 * _data_bytes(data) + frozen + server.get("center", params) + held + own + windows
 
 
 def _data_bytes(data: Dataset | None) -> int:

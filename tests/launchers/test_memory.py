@@ -127,11 +127,11 @@ def test_each_process_adds_its_runtime_to_the_arrays() -> None:
     assert footprint.on_ray(saving, None, 0).node == memory(saving).node + 8 * footprint.ACTOR + beside + SIZE
 
 
-def test_a_large_simulation_holds_eleven_copies_with_diloco(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Center, momentum, and for two workers Adam's moments, parameters and a gradient; one copy are activations."""
+def test_a_large_simulation_holds_twelve_copies_with_diloco(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Two centers, momentum, for two workers Adam's moments, parameters and a gradient; one copy are activations."""
     monkeypatch.setattr(footprint, "cores", lambda: 2)
     found = footprint.simulated(experiment("optimizer=diloco", "workers=2", "local=adam"), None, SIZE // 2)
-    assert found - footprint.SIMULATOR == pytest.approx(11 * SIZE, abs=16)
+    assert found - footprint.SIMULATOR == pytest.approx(12 * SIZE, abs=16)
 
 
 def test_a_prediction_counts_the_state_of_all_clients_as_the_refusal_does(monkeypatch) -> None:

@@ -78,7 +78,7 @@ def _server(experiment: Experiment, layout: Shapes, slots: int) -> dict[str, int
     return {
         "center": 2 * center,
         "rule": _state(experiment, layout),
-        **({"clients": client_bytes(experiment)} if rules.visits else {}),  # their table is copied as training begins
+        **({"clients": 2 * client_bytes(experiment)} if rules.visits else {}),  # copied in `reset` and `warm_up`
         "pulled": _older(rules.synchrony, workers) * center,
         "replies": workers * tree_bytes(layout.reply) if replies(experiment) else 0,
         "commits": quorum * tree_bytes(layout.message) if quorum > 1 and not rules.server.mean_only else 0,

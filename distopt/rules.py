@@ -380,7 +380,7 @@ class DistributedOptimizer(NamedTuple):
 
     weighs: bool = False  # its server rule weights commits by `Commits.share` itself
     sampled: "DistributedOptimizer | None" = None  # its rules where clients are sampled, if these are others
-    visits: Visits | None = None  # set by the group `clients`, see `distopt.training.visits`
+    visits: Visits | None = None  # set by the group `clients`, see `distopt.training.pipeline.visits`
     after_loss: str | None = None
     """How a worker that has left still distorts training, in words for a warning; None: the others forget it."""
 

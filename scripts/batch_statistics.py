@@ -20,12 +20,13 @@ from distopt import config
 from distopt.report.figures.style import PAGE, STYLE
 from distopt.rules import Evaluated, Params
 from distopt.tasks import ModelState
-from distopt.training import building, statistics
-from distopt.training.batches import Itinerary
-from distopt.training.evaluation import Evaluator
-from distopt.training.experiment import Experiment
-from distopt.training.worker import Position
-from distopt.training.worker_programs import Replica
+from distopt.training import building
+from distopt.training.evaluation.evaluator import Evaluator
+from distopt.training.pipeline import statistics
+from distopt.training.plan.experiment import Experiment
+from distopt.training.worker.batches import Itinerary
+from distopt.training.worker.worker import Position
+from distopt.training.worker.worker_programs import Replica
 from distopt.trees import paths
 
 WORKERS, WINDOW, ROUNDS, SEEDS, BETWEEN = 4, 10, 30, 3, 3

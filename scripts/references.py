@@ -16,7 +16,7 @@ from distopt.choices import aliases, descriptions
 from distopt.config.overrides import GROUPS
 from distopt.modes import ModeName
 from distopt.settings import flat
-from distopt.training.support import CONFLICTS, FEATURES, REFUSED
+from distopt.training.checks.support import CONFLICTS, FEATURES, REFUSED
 
 ROOT = Path(__file__).parents[1]
 FOLDER = ROOT / "docs" / "reference"

@@ -11,7 +11,7 @@ from distopt.datasets import Dataset
 from distopt.datasets.dataset import classified
 from distopt.testing import Trained
 from distopt.training import building
-from distopt.training.experiment import Experiment
+from distopt.training.plan.experiment import Experiment
 
 BOOTH = {"name": "booth", "start": [-2.0, 3.0], "noise": 0.0}
 BEALE = {"name": "beale", "start": [1.0, 1.5], "noise": 0.0}

@@ -18,7 +18,7 @@ RULES = tomllib.loads((ROOT / "pyproject.toml").read_text(encoding="utf-8"))["to
 def test_the_floors_of_the_page_are_those_that_are_checked() -> None:
     table = PAGE.partition("## Layers")[2].partition("## The path")[0]
     told = [re.findall(r"`(\w+)`", row.split("|")[1]) for row in table.splitlines() if row.startswith("| `")]
-    (layers,) = [contract["layers"] for contract in RULES if contract["type"] == "layers"]
+    (layers,) = [contract["layers"] for contract in RULES if contract["id"] == "layers"]
     assert [sorted(floor) for floor in told] == [sorted(layer.split(" | ")) for layer in layers]
 
 

@@ -11,7 +11,7 @@ from distopt.cluster.laws import FAILURE, SERVER, SPEED, STEP, STRAGGLER, Law, S
 from distopt.cluster.settings import Cluster
 from distopt.peering import Peering
 from distopt.synchrony import ASYNCHRONOUS, Synchrony
-from distopt.training.cohorts import BLOCK, Cohorts
+from distopt.training.plan.cohorts import BLOCK, Cohorts
 from distopt.windows import Until, lengths, plan_of
 
 #: draws made at a time: enough to hide the cost of a call, few enough for 100,000 workers

@@ -16,7 +16,7 @@ from distopt.cluster.links import Link
 from distopt.cluster.settings import Cluster, slower
 from distopt.cluster.workers import Commit, Update, Workers
 from distopt.peering import Peering
-from distopt.training.admission import Admission
+from distopt.training.server.admission import Admission
 from distopt.windows import count
 
 

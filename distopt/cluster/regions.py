@@ -15,8 +15,8 @@ from distopt.cluster.links import Link
 from distopt.cluster.ports import NEVER, Port
 from distopt.cluster.settings import Cluster
 from distopt.cluster.workers import Commit, Update, Workers
-from distopt.training.admission import Admission
-from distopt.training.trips import Trip, Trips
+from distopt.training.server.admission import Admission
+from distopt.training.server.trips import Trip, Trips
 
 Then = Callable[[float], None]  # what happens to a message next, at a time
 

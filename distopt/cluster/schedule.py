@@ -14,7 +14,7 @@ from distopt.cluster.settings import Cluster
 from distopt.cluster.unsuited import check
 from distopt.cluster.workers import Commit, StepsOf, Update, Workers
 from distopt.errors import ConfigError
-from distopt.training.admission import Admission, Verdict
+from distopt.training.server.admission import Admission, Verdict
 
 
 def schedule(cluster: Cluster, load: Workload, steps_of: StepsOf | None = None) -> Iterator[Update]:
@@ -22,7 +22,7 @@ def schedule(cluster: Cluster, load: Workload, steps_of: StepsOf | None = None) 
 
     An exchange takes local steps, uplink, a first-come-first-served queue, server work and downlink; equal times are
     ordered by worker. An update is applied when the last of its commits has been served, and its committers continue
-    when their replies arrive. `distopt.training.admission` decides which commits these are, and which workers wait
+    when their replies arrive. `training.server.admission` decides which commits these are, and which workers wait
     longer. A grace time begins when the last commit of a quorum has been served. A worker stops after its budget.
     Pulls, after a failure or before a commit, and dropped commits wait their turn in the queue but take no server time.
 

@@ -6,7 +6,7 @@ from typing import NamedTuple
 
 from distopt.cluster.draws import Draws, Workload
 from distopt.cluster.settings import Cluster
-from distopt.training.trips import Trip
+from distopt.training.server.trips import Trip
 from distopt.windows import WhenFree, length
 
 

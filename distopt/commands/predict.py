@@ -33,9 +33,10 @@ def main(args: argparse.Namespace) -> int:
     from distopt.launchers import footprint, step_time
     from distopt.launchers.workload import cluster as cluster_of
     from distopt.launchers.workload import workload
-    from distopt.training import devices, statistics
     from distopt.training.building import outline
-    from distopt.training.checking import require_runnable
+    from distopt.training.checks.runnable import require_runnable
+    from distopt.training.pipeline import statistics
+    from distopt.training.worker import devices
     from distopt.windows import Judged
 
     config = validate(recorded(args.overrides) or compose(args.overrides, args.config_dir))

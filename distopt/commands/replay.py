@@ -54,8 +54,8 @@ def main(args: argparse.Namespace) -> int:
     from distopt.launchers.replay import use_threads_of
     from distopt.runner import run as runner
     from distopt.runs import results, trust
-    from distopt.training import statistics
-    from distopt.training.statistics import STATE
+    from distopt.training.pipeline import statistics
+    from distopt.training.pipeline.statistics import STATE
 
     recorded = results.load(args.folder)
     if not (recorded.folder / "model.npz").is_file():

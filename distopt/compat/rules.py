@@ -131,7 +131,7 @@ def _worker(fields: Fields, old: Fields, base: Fields) -> None:
 
 @dataclass(frozen=True)
 class _Buffering:
-    """An update that leaves those without commits to `skip`; `training.update.finish` looks for `flush`."""
+    """An update that leaves those without commits to `skip`; `training.server.update.finish` looks for `flush`."""
 
     update: Callable[[Commits, State, Params], Update]
     flush: Callable[[State, Params], Params] | None

@@ -138,7 +138,7 @@ def _refused(plain: Mapping[str, Any], *, sound: bool) -> list[str]:
 
     from distopt import local, modes, optimizers, schedules
     from distopt.models import hf
-    from distopt.training import support
+    from distopt.training.checks import support
 
     def rules() -> None:
         if sound:

@@ -39,7 +39,7 @@ class Dataset(NamedTuple):
     warnings: tuple[str, ...] = ()  # what looks wrong in it
     content: str | None = None  # a hash of the samples, if no setting names a file that has them
     relative: bool = False  # whether scales or codes of classes depend on these samples, as in a user's own file
-    teacher: Any = None  # who will say something of each sample, see `distopt.training.teacher`
+    teacher: Any = None  # who will say something of each sample, see `distopt.training.plan.teacher`
     encoding: Encoding = Encoding()  # how the source became these samples
     validation_keys: np.ndarray | None = None  # `keys` of the held-out samples, where dataset.key or users give them
     detected: Mapping[str, Any] = {}  # by the setting that names a file, how it was found to be written

@@ -7,9 +7,9 @@ from distopt.datasets.dataset import in_memory
 from distopt.launchers.ray.memory import Memory, memory
 from distopt.runs.checkpoints import wanted
 from distopt.runs.provenance import cores
-from distopt.training.experiment import Experiment
-from distopt.training.flops import step_bytes
-from distopt.training.shapes import shapes
+from distopt.training.plan.experiment import Experiment
+from distopt.training.plan.flops import step_bytes
+from distopt.training.plan.shapes import shapes
 from distopt.trees import tree_bytes
 
 # Proportional set sizes with a tiny model, on Linux; `python -m scripts.bench --only memory` checks the sums.

@@ -16,10 +16,10 @@ from distopt.records import Interrupted, Launch, News, Watch
 from distopt.runs import results
 from distopt.schema import Affects, affects
 from distopt.settings import flat
-from distopt.training import devices
 from distopt.training.building import taught
-from distopt.training.experiment import Experiment
-from distopt.training.worker_programs import Replica
+from distopt.training.plan.experiment import Experiment
+from distopt.training.worker import devices
+from distopt.training.worker.worker_programs import Replica
 
 CLOCK = "virtual"
 TOGETHER = False

@@ -15,14 +15,15 @@ from distopt.launchers.inprocess.vectorized.turns import STRETCH
 from distopt.launchers.workload import cluster, workload
 from distopt.records import Interrupted, Launch, News, Outcome, Training, Watch
 from distopt.runs.checkpoints import wanted
-from distopt.training import capacity, devices
 from distopt.training.building import taught
-from distopt.training.experiment import Experiment
-from distopt.training.flops import step_bytes, step_flops
-from distopt.training.program_cache import family
-from distopt.training.shapes import shapes
-from distopt.training.warnings import uneven
-from distopt.training.worker_programs import Replica
+from distopt.training.checks import capacity
+from distopt.training.checks.warnings import uneven
+from distopt.training.plan.experiment import Experiment
+from distopt.training.plan.flops import step_bytes, step_flops
+from distopt.training.plan.program_cache import family
+from distopt.training.plan.shapes import shapes
+from distopt.training.worker import devices
+from distopt.training.worker.worker_programs import Replica
 from distopt.trees import tree_bytes
 from distopt.windows import Judged, plan_of
 

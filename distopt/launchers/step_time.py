@@ -3,8 +3,8 @@
 from collections.abc import Sequence
 
 from distopt.choices import packaged
-from distopt.training.experiment import Experiment
-from distopt.training.flops import forward_flops
+from distopt.training.plan.experiment import Experiment
+from distopt.training.plan.flops import forward_flops
 
 KEY = "cluster.step.seconds"
 CORE = 1e11  # operations per second that one CPU core, for which the presets are made, hardly exceeds

@@ -12,9 +12,9 @@ from distopt.errors import ResultsError
 from distopt.files.untrusted import BROKEN, read_csv, reason
 from distopt.records import COLUMNS, RESTARTS, TRIPS
 from distopt.runs import results
-from distopt.training.admission import Admission
-from distopt.training.experiment import Experiment
-from distopt.training.trips import Trip
+from distopt.training.plan.experiment import Experiment
+from distopt.training.server.admission import Admission
+from distopt.training.server.trips import Trip
 
 TIMES = ("compute_s", "exchange_s", "server_s")
 TRAFFIC = ["bytes_up", "bytes_down"]

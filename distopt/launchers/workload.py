@@ -9,10 +9,10 @@ from distopt import modes
 from distopt.cluster import Cluster, Regions, Workload
 from distopt.rules import Params
 from distopt.training.building import outline
-from distopt.training.experiment import Experiment
-from distopt.training.properties import apart, gathers
-from distopt.training.shapes import shapes, traffic
-from distopt.training.trial import exchange
+from distopt.training.checks.properties import apart, gathers
+from distopt.training.pipeline.trial import exchange
+from distopt.training.plan.experiment import Experiment
+from distopt.training.plan.shapes import shapes, traffic
 from distopt.trees import tree_bytes
 
 

@@ -1,7 +1,7 @@
 """Convolutions in the form that is fast on the device.
 
 On a CPU those with a stride or few input channels are shifted slices and one matrix product. For the others see
-`distopt.training.convolutions`.
+`distopt.training.plan.convolutions`.
 """
 
 import flax.linen as nn

@@ -76,7 +76,7 @@ def _ending(task: Task, x: Any, training: bool) -> str:
     try:
         jaxpr = jax.make_jaxpr(outputs)(dict(task.converted.frozen) if task.converted else {}, *task.initial, x).jaxpr
         (found,) = _origins(jaxpr, [""] * len(jaxpr.invars))
-    except Exception:  # `training.shape_check` reports a model that cannot be traced with a real batch
+    except Exception:  # `training.checks.shape_check` reports a model that cannot be traced with a real batch
         return ""
     return found if found in INVERSES else ""
 

@@ -2,7 +2,7 @@
 
 `attacked` changes what attackers send; `folded` then replaces every message of an update by their robust fold. A rule
 that needs no more than the mean of the messages works on with the fold in its place; whether a rule does is tried
-before training, see `distopt.training.properties`.
+before training, see `distopt.training.checks.properties`.
 """
 
 from collections.abc import Mapping

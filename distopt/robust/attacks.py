@@ -86,7 +86,7 @@ def alie(n: int, m: int, *, deviations: float | None) -> Attack:
 
 
 def label_flip(n: int, m: int) -> Attack:
-    """Learn from wrong labels; see `distopt.training.mislabeling`."""
+    """Learn from wrong labels; see `distopt.training.worker.mislabeling`."""
     return Attack(None)
 
 

@@ -4,10 +4,10 @@ from collections.abc import Mapping
 
 import numpy as np
 
-from distopt.training import weights
-from distopt.training.evaluation import Evaluator
-from distopt.training.experiment import Experiment
-from distopt.training.worker_programs import beginning
+from distopt.training.evaluation.evaluator import Evaluator
+from distopt.training.plan import weights
+from distopt.training.plan.experiment import Experiment
+from distopt.training.worker.worker_programs import beginning
 
 
 def client_table(experiment: Experiment, model: Mapping[str, np.ndarray]) -> bytes:

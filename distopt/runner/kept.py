@@ -22,12 +22,12 @@ from distopt.runs import trust
 from distopt.runs.provenance import code_of, peak_memory, provenance
 from distopt.runs.recorder import Recorder, make_folder
 from distopt.trackers import Tracking
-from distopt.training import origin, per_client
-from distopt.training.experiment import Experiment
-from distopt.training.flops import step_flops
-from distopt.training.optimum import Known
-from distopt.training.saving import with_state
-from distopt.training.worker_programs import beginning
+from distopt.training.evaluation.optimum import Known
+from distopt.training.evaluation.saving import with_state
+from distopt.training.plan import origin, per_client
+from distopt.training.plan.experiment import Experiment
+from distopt.training.plan.flops import step_flops
+from distopt.training.worker.worker_programs import beginning
 from distopt.trees import unnamed
 
 if TYPE_CHECKING:

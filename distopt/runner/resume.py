@@ -20,8 +20,8 @@ from distopt.runs.growing_table import read_table
 from distopt.runs.provenance import code_of
 from distopt.runs.recorder import unfinished
 from distopt.runs.schema import INFO, check_mapping
-from distopt.training.experiment import Experiment
-from distopt.training.origin import same_frozen
+from distopt.training.plan.experiment import Experiment
+from distopt.training.plan.origin import same_frozen
 
 CHANGED = "resumed with other code or library versions"
 

@@ -18,10 +18,12 @@ from distopt.runner.kept import Records
 from distopt.runner.resume import Cut, earlier_attempt, pick_up
 from distopt.runs.checkpoints import wanted
 from distopt.signals import Interrupt
-from distopt.training import building, devices, probes
-from distopt.training.checking import require_runnable
-from distopt.training.experiment import Experiment
-from distopt.training.warnings import warnings_of
+from distopt.training import building
+from distopt.training.checks import probes
+from distopt.training.checks.runnable import require_runnable
+from distopt.training.checks.warnings import warnings_of
+from distopt.training.plan.experiment import Experiment
+from distopt.training.worker import devices
 
 if TYPE_CHECKING:
     from distopt.runs.results import Run

@@ -21,7 +21,7 @@ from distopt.runs.summary import twice
 from distopt.study.answers import SURE
 from distopt.study.conditions import Conditions, conditions
 from distopt.training.building import outline
-from distopt.training.checking import require_runnable
+from distopt.training.checks.runnable import require_runnable
 
 USUAL = ("synchronous", "averaging", "diloco", "downpour", "dynsgd", "adag", "aeasgd")
 """Optimizers to begin with: with and without a barrier, with short and with long windows."""

@@ -43,9 +43,9 @@ from distopt.testing.rules import (
     same,
 )
 from distopt.training import building
-from distopt.training.admission import Admission
-from distopt.training.experiment import Experiment
-from distopt.training.worker_programs import Replica
+from distopt.training.plan.experiment import Experiment
+from distopt.training.server.admission import Admission
+from distopt.training.worker.worker_programs import Replica
 
 __all__ = ["Trained", "check", "train"]
 

@@ -12,9 +12,9 @@ from distopt.files.untrusted import reason
 from distopt.peering import Peering
 from distopt.records import RECORDED
 from distopt.rules import CommitKind, Commits, DistributedOptimizer, Links, Meetings, Params, State, Update, Window
-from distopt.training.trial import landing, trial_commit, trial_window
-from distopt.training.update import idle
-from distopt.training.verification import refutes_elementwise, refutes_mean_only
+from distopt.training.checks.verification import refutes_elementwise, refutes_mean_only
+from distopt.training.pipeline.trial import landing, trial_commit, trial_window
+from distopt.training.server.update import idle
 from distopt.trees import is_key
 
 WORKERS = 3

@@ -12,8 +12,8 @@ from distopt.errors import ResultsError
 from distopt.files.atomic import write_atomically
 from distopt.trained import pretrained, usage
 from distopt.trained.saved import Saved
-from distopt.training.statistics import STATE
-from distopt.training.weights import of_state
+from distopt.training.pipeline.statistics import STATE
+from distopt.training.plan.weights import of_state
 from distopt.trees import named
 
 FILE = "model.safetensors"

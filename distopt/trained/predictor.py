@@ -14,7 +14,7 @@ from distopt.rules import Params
 from distopt.tasks import Batch, ModelState, Task
 from distopt.trained import inputs, text_inputs
 from distopt.trained.saved import Saved
-from distopt.training.loading import tokenizer
+from distopt.training.plan.loading import tokenizer
 from distopt.trees import Chunks
 
 PROBABILITIES: dict[str, Callable[[np.ndarray], np.ndarray]] = {

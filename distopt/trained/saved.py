@@ -19,9 +19,10 @@ from distopt.rules import Params
 from distopt.runs import trust
 from distopt.runs.results import Run
 from distopt.tasks import ModelState, Task
-from distopt.training import origin, preprocessing, statistics, weights
-from distopt.training.loading import loaded
-from distopt.training.statistics import KEPT_AVERAGE, STATE
+from distopt.training.pipeline import statistics
+from distopt.training.pipeline.statistics import KEPT_AVERAGE, STATE
+from distopt.training.plan import origin, preprocessing, weights
+from distopt.training.plan.loading import loaded
 from distopt.trees import paths, unnamed
 
 OPT_IN = "trust_code=True, or --trust-code"

@@ -11,7 +11,7 @@ import numpy as np
 from distopt.adapters.layouts import FLAT, SAME
 from distopt.datasets.whitening import CONTRAST
 from distopt.trained.saved import Saved
-from distopt.training.preprocessing import METADATA as PREPROCESSING
+from distopt.training.plan.preprocessing import METADATA as PREPROCESSING
 
 USAGE = "distopt.usage"
 #: by the part of the preprocessing that calls for it, a step from raw samples to a model's inputs

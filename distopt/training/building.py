@@ -16,14 +16,16 @@ from distopt.tasks import Task
 from distopt.tasks.converted import Converted
 from distopt.tasks.distillation import distilled
 from distopt.tasks.smoothing import smoothed
-from distopt.training import evaluation_budget, origin, rounds, statistics, teacher
-from distopt.training.budget import UNLIMITED, by_key, divide, whole_portions
-from distopt.training.experiment import Experiment
-from distopt.training.factories import once
-from distopt.training.loading import loaded, tokenizer
-from distopt.training.stages import Source, exchanging
-from distopt.training.unsuited import require_compatible, require_replies
-from distopt.training.weights import Weights
+from distopt.training.checks.compatibility import require_compatible, require_replies
+from distopt.training.evaluation import evaluation_budget
+from distopt.training.pipeline import statistics
+from distopt.training.pipeline.factories import once
+from distopt.training.pipeline.stages import Source, exchanging
+from distopt.training.plan import origin, rounds, teacher
+from distopt.training.plan.budget import UNLIMITED, by_key, divide, whole_portions
+from distopt.training.plan.experiment import Experiment
+from distopt.training.plan.loading import loaded, tokenizer
+from distopt.training.plan.weights import Weights
 
 SPARSE = 2**20  # padded values of the sparse samples that are evaluated together
 

@@ -9,7 +9,7 @@ from distopt.metrics.convergence import Curve, best, curve, to_hold
 from distopt.metrics.statistics import Interval, mean_interval, median_interval
 from distopt.records import Metric
 from distopt.runs.results import Run
-from distopt.training.targets import DEADLINE
+from distopt.training.evaluation.targets import DEADLINE
 
 HOLD = 1.5  # a target that is reached at time t must hold until HOLD · t
 SPAN = 100  # the first evaluation is at this fraction of the horizon

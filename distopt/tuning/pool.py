@@ -14,7 +14,7 @@ from distopt.errors import DistoptError
 from distopt.runner import attempts
 from distopt.runner.display import Terminal
 from distopt.runs.provenance import cores
-from distopt.training.loading import reusing
+from distopt.training.plan.loading import reusing
 from distopt.tuning.search import Interrupted
 
 T = TypeVar("T")

@@ -15,7 +15,8 @@ from distopt.errors import ConfigError, listed
 from distopt.launchers import reuse
 from distopt.runner.run import check, is_virtual
 from distopt.settings import problem
-from distopt.training import building, devices
+from distopt.training import building
+from distopt.training.worker import devices
 from distopt.tuning.contenders import NO_TEST, Contender
 from distopt.tuning.goal import Goal
 from distopt.tuning.journal import journal

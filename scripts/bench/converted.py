@@ -67,8 +67,8 @@ def _settings(name: str, data: Path) -> list[str]:
 def _ours(experiment: Any) -> Callable[[], None]:
     import jax
 
-    from distopt.training.batches import Itinerary
-    from distopt.training.worker_programs import Replica
+    from distopt.training.worker.batches import Itinerary
+    from distopt.training.worker.worker_programs import Replica
 
     replica, itinerary = Replica(experiment, brief=True), Itinerary(experiment, 0)
     return lambda: jax.block_until_ready(replica.fly(replica.begin(), itinerary.next()))

@@ -10,7 +10,7 @@ from distopt import config
 from distopt.datasets.dataset import whole
 from distopt.models import convolution
 from distopt.training import building
-from distopt.training.convolutions import canonical
+from distopt.training.plan.convolutions import canonical
 
 
 def measure(overrides: list[str], data: str, windows: int, *, xla: bool = False) -> float:

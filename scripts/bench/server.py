@@ -15,9 +15,9 @@ from distopt import config, datasets, process
 from distopt.datasets import Dataset
 from distopt.rules import Commits
 from distopt.training import building
-from distopt.training.experiment import Experiment
-from distopt.training.shapes import shapes
-from distopt.training.update import compile_fold, fold
+from distopt.training.plan.experiment import Experiment
+from distopt.training.plan.shapes import shapes
+from distopt.training.server.update import compile_fold, fold
 from distopt.trees import tree_bytes
 from scripts.bench.tools import Line
 

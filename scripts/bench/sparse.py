@@ -13,8 +13,8 @@ from sklearn.datasets import dump_svmlight_file
 
 from distopt.config import compose, validate
 from distopt.training import building
-from distopt.training.batches import Itinerary
-from distopt.training.worker_programs import Replica
+from distopt.training.worker.batches import Itinerary
+from distopt.training.worker.worker_programs import Replica
 from scripts.bench.tools import Line
 
 FEATURES, DENSITY, SAMPLES = 10_000, 0.01, 2_000

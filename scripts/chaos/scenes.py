@@ -12,7 +12,7 @@ from distopt import config as configuration
 from distopt.datasets.dataset import length
 from distopt.runner import run as runner
 from distopt.training import building
-from distopt.training.experiment import Experiment
+from distopt.training.plan.experiment import Experiment
 from scripts.chaos.account import Account, account, interval
 from scripts.chaos.disturb import RESTORING, Fault, disturbed, plan
 from scripts.chaos.node import Node

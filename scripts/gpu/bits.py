@@ -13,8 +13,8 @@ import numpy as np
 
 from distopt import config
 from distopt.training import building
-from distopt.training.batches import Itinerary
-from distopt.training.worker_programs import Replica
+from distopt.training.worker.batches import Itinerary
+from distopt.training.worker.worker_programs import Replica
 from distopt.trees import named
 from scripts.bench.tools import LIMITED, Line, run
 from scripts.gpu.sizes import Sizes

@@ -10,7 +10,7 @@ import jax
 import numpy as np
 
 from distopt.launchers.ray.transport.shared_memory import nearby
-from distopt.training.flops import product_rate
+from distopt.training.plan.flops import product_rate
 from scripts.bench.tools import Line
 from scripts.gpu.sizes import Sizes
 

@@ -24,7 +24,7 @@ from distopt.adapters.plain import plain_task
 from distopt.errors import ConfigError
 from distopt.records import ACCURACY, Kind
 from distopt.tasks import Task
-from distopt.training import statistics
+from distopt.training.pipeline import statistics
 from scripts.tools.processes import JOINED
 from tests.adapters import documented
 from tests.adapters.documented import FRAMEWORKS

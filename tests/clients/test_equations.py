@@ -9,7 +9,7 @@ import pytest
 from distopt.datasets.sampler import RoundSampler
 from distopt.launchers import sim
 from distopt.records import Watch
-from distopt.training.worker_programs import beginning
+from distopt.training.worker.worker_programs import beginning
 from distopt.trees import named
 from tests.clients.tools import SIZES, built, trained, users
 from tests.marks import slow, thorough

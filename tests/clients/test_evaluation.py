@@ -12,11 +12,11 @@ from distopt.errors import DataError
 from distopt.metrics.clients import worst_tenth
 from distopt.report.comparison.grouping import group
 from distopt.report.figures.clients import clients_figure
-from distopt.training import per_client
 from distopt.training.building import build
-from distopt.training.evaluation import Evaluator
-from distopt.training.warnings import warnings_of
-from distopt.training.worker_programs import beginning
+from distopt.training.checks.warnings import warnings_of
+from distopt.training.evaluation.evaluator import Evaluator
+from distopt.training.plan import per_client
+from distopt.training.worker.worker_programs import beginning
 from distopt.trees import named
 from tests.clients.tools import SIZES, built, configured, users
 

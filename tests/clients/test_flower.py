@@ -8,7 +8,7 @@ import numpy as np
 import pytest
 
 from distopt.rules import Client, Window
-from distopt.training.update import compile_fold
+from distopt.training.server.update import compile_fold
 from scripts import flower
 from tests.clients.tools import SIZES, built
 

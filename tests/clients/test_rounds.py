@@ -11,11 +11,11 @@ from distopt.errors import ConfigError
 from distopt.files import memory
 from distopt.launchers.workload import cluster, workload, workload_from_config
 from distopt.runner.run import check
-from distopt.training.batches import Itinerary
 from distopt.training.building import build
-from distopt.training.capacity import client_bytes
-from distopt.training.cohorts import Cohorts
-from distopt.training.warnings import warnings_of
+from distopt.training.checks.capacity import client_bytes
+from distopt.training.checks.warnings import warnings_of
+from distopt.training.plan.cohorts import Cohorts
+from distopt.training.worker.batches import Itinerary
 from tests.clients.tools import SIZES, built, configured, users
 from tests.marks import quick, thorough
 

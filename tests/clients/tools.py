@@ -11,7 +11,7 @@ from distopt.datasets import Dataset
 from distopt.launchers import sim
 from distopt.records import Checkpoint, Watch
 from distopt.training.building import build
-from distopt.training.experiment import Experiment
+from distopt.training.plan.experiment import Experiment
 
 SIZES = [2, 41, 7, 12, 3, 25, 4, 9, 16, 5, 30, 8]
 TASK = "launcher=sim model=logistic dataset.partition=key batch_size=4 epochs=null stop.updates=9 evaluate.every=3"

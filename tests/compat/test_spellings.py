@@ -26,8 +26,8 @@ from distopt.rules import (
     WhenFree,
     WorkerRule,
 )
-from distopt.training.messages import Delivery
-from distopt.training.server import Server
+from distopt.training.server.messages import Delivery
+from distopt.training.server.server import Server
 from tests.compat.test_releases import FIRST, RELEASES
 
 pytestmark = pytest.mark.filterwarnings("ignore:.* is deprecated; use:DeprecationWarning")

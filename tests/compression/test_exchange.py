@@ -21,7 +21,7 @@ from distopt.optimizers.easgd import easgd
 from distopt.optimizers.ringmaster import ringmaster
 from distopt.rules import Commits, DistributedOptimizer, Window
 from distopt.testing import train
-from distopt.training.server import Server
+from distopt.training.server.server import Server
 from tests.compression.tools import METHODS, NOTHING, flat
 from tests.marks import slow
 from tests.optimizers.tools import array, delivery

@@ -12,7 +12,7 @@ from sklearn import datasets as bundled
 from distopt import config, datasets
 from distopt.datasets import cells, frames
 from distopt.errors import DataError
-from distopt.training.loading import loaded
+from distopt.training.plan.loading import loaded
 
 ROWS = 400
 RNG = np.random.default_rng(0)

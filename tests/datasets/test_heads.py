@@ -6,8 +6,8 @@ import pytest
 import distopt
 from distopt.datasets.dataset import Dataset
 from distopt.datasets.heads import matched
-from distopt.training import teacher
-from distopt.training.loading import loaded
+from distopt.training.plan import teacher
+from distopt.training.plan.loading import loaded
 
 LEVELS = ("low", "medium", "high")
 

@@ -11,9 +11,9 @@ import jax
 
 from distopt.config import compose
 from distopt.runner import run as runner
-from distopt.training.batches import Itinerary
 from distopt.training.building import build
-from distopt.training.worker_programs import Replica
+from distopt.training.worker.batches import Itinerary
+from distopt.training.worker.worker_programs import Replica
 from distopt.trees import paths
 
 

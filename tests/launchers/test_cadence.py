@@ -4,7 +4,7 @@ import numpy as np
 import pytest
 
 import distopt
-from distopt.training.cadence import Cadence
+from distopt.training.plan.cadence import Cadence
 from tests.marks import slow, threads
 
 BOOTH = "model=booth dataset=none local=sgd local.learning_rate=0.001 workers=2 stop.seconds=3 evaluate.points=10"

@@ -8,12 +8,12 @@ import numpy as np
 from distopt.cluster import Commit, Update
 from distopt.launchers.inprocess.foreseen import Foreseen
 from distopt.launchers.inprocess.in_parts import InParts
-from distopt.training.batches import Itinerary
-from distopt.training.experiment import Experiment
-from distopt.training.messages import Delivery
-from distopt.training.parts import cut, divide, join
-from distopt.training.server import Server
-from distopt.training.worker_programs import Replica
+from distopt.training.plan.experiment import Experiment
+from distopt.training.server.messages import Delivery
+from distopt.training.server.parts import cut, divide, join
+from distopt.training.server.server import Server
+from distopt.training.worker.batches import Itinerary
+from distopt.training.worker.worker_programs import Replica
 from tests.small import experiment
 
 WORKERS, COMMITS = 3, 30

@@ -13,13 +13,13 @@ from distopt.launchers import footprint, sim
 from distopt.launchers.ray.memory import memory
 from distopt.launchers.ray.modes.gossip.peers import Places
 from distopt.launchers.ray.transport.shared_memory import Slots, Wire
-from distopt.training.batches import Itinerary
 from distopt.training.building import build, outline
-from distopt.training.experiment import Experiment
-from distopt.training.messages import Delivery
-from distopt.training.server import Server
-from distopt.training.shapes import shapes
-from distopt.training.worker_programs import Replica
+from distopt.training.plan.experiment import Experiment
+from distopt.training.plan.shapes import shapes
+from distopt.training.server.messages import Delivery
+from distopt.training.server.server import Server
+from distopt.training.worker.batches import Itinerary
+from distopt.training.worker.worker_programs import Replica
 from distopt.trees import tree_bytes
 
 SIZE = 4 * (64 * 64 + 64 + 64 * 10 + 10)

@@ -12,7 +12,7 @@ from distopt.errors import ConfigError
 from distopt.launchers import sim
 from distopt.synchrony import ASYNCHRONOUS, BARRIER, Synchrony
 from distopt.training import building
-from distopt.training.trips import Trip
+from distopt.training.server.trips import Trip
 from tests.launchers.records import assert_same
 from tests.launchers.test_checkpoints import BOOTH, SMALL, train
 from tests.launchers.test_replay import REPEATED, center

@@ -10,7 +10,7 @@ from distopt import compression
 from distopt.metrics import conservation
 from distopt.optimizers.parts import probes
 from distopt.testing import train
-from distopt.training.experiment import Experiment
+from distopt.training.plan.experiment import Experiment
 from tests.small import ADAM, UNEVEN, blobs, experiment
 
 ELASTIC = {"rho": 5.0, "elastic_learning_rate": 0.03}

@@ -15,8 +15,8 @@ from distopt.compat.settings import completed
 from distopt.config import compose, validate
 from distopt.errors import ConfigError
 from distopt.models.adapter import Adapter
-from distopt.training import probes
 from distopt.training.building import build
+from distopt.training.checks import probes
 
 ENDS = {
     "logits": lambda z, train: z,

@@ -16,8 +16,8 @@ from distopt.adapters.linen import linen_task
 from distopt.errors import ConfigError
 from distopt.models.mlp import ACTIVATIONS, NORMS, maxout
 from distopt.models.norms import divisor, inverse_root, norm
-from distopt.training import statistics
-from distopt.training.evaluation import Evaluator
+from distopt.training.evaluation.evaluator import Evaluator
+from distopt.training.pipeline import statistics
 from tests.launchers.test_replay import center
 from tests.marks import slow
 

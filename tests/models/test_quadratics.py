@@ -10,7 +10,7 @@ import distopt
 from distopt import datasets, models
 from distopt.errors import ConfigError, DataError
 from distopt.testing import train
-from distopt.training.optimum import Known
+from distopt.training.evaluation.optimum import Known
 from tests.marks import slow
 from tests.small import SGD, experiment
 

@@ -10,8 +10,8 @@ import pytest
 from distopt.optimizers.ensemble import ensemble
 from distopt.rules import Commits
 from distopt.testing import Trained, train
-from distopt.training.evaluation import Evaluator
-from distopt.training.worker_programs import Replica
+from distopt.training.evaluation.evaluator import Evaluator
+from distopt.training.worker.worker_programs import Replica
 from tests.optimizers.tools import array, equal
 from tests.small import ADAM, UNEVEN, blobs, experiment
 

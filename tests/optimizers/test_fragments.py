@@ -14,7 +14,7 @@ from distopt.optimizers.parts.fragments import Cut, fragmented
 from distopt.optimizers.parts.quorum import partial
 from distopt.rules import Commits, Window
 from distopt.testing import train
-from distopt.training.warnings import warnings_of
+from distopt.training.checks.warnings import warnings_of
 from distopt.trees import repeated
 from tests.small import experiment, path
 

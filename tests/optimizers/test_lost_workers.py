@@ -5,7 +5,7 @@ import pytest
 
 from distopt.config import compose, validate
 from distopt.training.building import build
-from distopt.training.warnings import warnings_of
+from distopt.training.checks.warnings import warnings_of
 from tests.clients.tools import trained
 
 # The last worker pulls towards 30, and the others towards 1.

@@ -10,7 +10,7 @@ from distopt.config import compose, validate
 from distopt.errors import ConfigError
 from distopt.optimizers.fedopt import adaptive
 from distopt.training.building import build
-from distopt.training.warnings import warnings_of
+from distopt.training.checks.warnings import warnings_of
 from tests.marks import thorough
 
 DELTAS = np.random.default_rng(0).normal(size=(5, 3)) * [1.0, 1e-2, 1e-5]

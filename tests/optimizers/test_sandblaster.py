@@ -14,9 +14,9 @@ from distopt.optimizers.parts.portions import Board, Task
 from distopt.optimizers.sandblaster import Commit, Coordinator, Sums, sandblaster
 from distopt.rules import Commits, Update
 from distopt.testing import train
-from distopt.training.batches import portion_indices
-from distopt.training.experiment import Experiment
-from distopt.training.warnings import warnings_of
+from distopt.training.checks.warnings import warnings_of
+from distopt.training.plan.experiment import Experiment
+from distopt.training.worker.batches import portion_indices
 from tests.optimizers.tools import array, equal
 from tests.small import SGD, UNEVEN, blobs, experiment
 

@@ -26,7 +26,7 @@ from distopt.optimizers.ringleader import ringleader
 from distopt.optimizers.scaffold import scaffold
 from distopt.rules import Commits, DistributedOptimizer, Steps
 from distopt.testing import train
-from distopt.training.update import idle
+from distopt.training.server.update import idle
 from tests.compression.tools import NOTHING
 from tests.marks import slow
 from tests.optimizers.quadratics import MINIMUM, TIMES, B, H, order, settle, together

@@ -22,7 +22,7 @@ from distopt.optimizers.easgd import easgd
 from distopt.optimizers.fedbuff import fedbuff
 from distopt.optimizers.softsync import softsync
 from distopt.rules import Commits, DistributedOptimizer
-from distopt.training.warnings import warnings_of
+from distopt.training.checks.warnings import warnings_of
 from tests.optimizers.tools import array, centers, equal, follow, server, window
 from tests.small import SGD, UNEVEN, experiment
 

@@ -8,8 +8,8 @@ import numpy as np
 
 from distopt.rules import Commits, DistributedOptimizer, Update, Window
 from distopt.testing import train
-from distopt.training.messages import Delivery
-from distopt.training.server import Server
+from distopt.training.server.messages import Delivery
+from distopt.training.server.server import Server
 from tests.small import UNEVEN, experiment, path
 
 WORKERS = 2

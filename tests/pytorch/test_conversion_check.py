@@ -16,7 +16,7 @@ from distopt.adapters.pytorch.modules import Wrapped
 from distopt.config import compose, validate
 from distopt.errors import ConfigError
 from distopt.training.building import build
-from distopt.training.warnings import warnings_of
+from distopt.training.checks.warnings import warnings_of
 
 pytestmark = pytest.mark.thorough
 CALLS = []

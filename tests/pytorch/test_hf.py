@@ -18,10 +18,10 @@ from distopt.config import compose, fingerprint, validate
 from distopt.datasets import tokenizer as tokenizing
 from distopt.errors import ConfigError
 from distopt.files import memory
-from distopt.training.batches import Itinerary
 from distopt.training.building import build
-from distopt.training.loading import tokenizer
-from distopt.training.worker_programs import Replica
+from distopt.training.plan.loading import tokenizer
+from distopt.training.worker.batches import Itinerary
+from distopt.training.worker.worker_programs import Replica
 from scripts.tools.processes import distopt as command
 from tests.marks import slow
 from tests.pytorch import tiny
@@ -138,7 +138,6 @@ def test_the_weights_of_a_folder_identify_a_run(folders, tmp_path):
     assert mark("copy") != mark(folders["gpt2"])
 
 
-@pytest.mark.slow
 @pytest.mark.ray
 def test_lora_on_ray_replays_and_a_cached_conversion_needs_no_torch(folders, tmp_path):
     words = [*SMALL, *TEXT, f"model.id={folders['gpt2']}", LORA, "launcher=ray", "optimizer=adag", "name=real"]

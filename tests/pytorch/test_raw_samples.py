@@ -21,9 +21,9 @@ import distopt
 from distopt.adapters import layouts
 from distopt.adapters.pytorch.modules import laid_out
 from distopt.config import compose, validate
-from distopt.training import probes
 from distopt.training.building import build
-from distopt.training.loading import loaded
+from distopt.training.checks import probes
+from distopt.training.plan.loading import loaded
 from tests.marks import slow
 from tests.pytorch import tiny
 from tests.trained.exports import predictions, score
@@ -151,7 +151,9 @@ DRIVER = """
 from jax._src import xla_bridge
 from distopt.adapters import cpu
 from distopt.config import compose, validate
-from distopt.training import building, probes, shape_check
+from distopt.training import building
+from distopt.training.checks import probes
+from distopt.training.checks import shape_check
 
 cpu.may_use_gpu = lambda: True
 experiment = building.build(validate(compose(["model=lit.py", "launcher=ray", "workers=2"])))

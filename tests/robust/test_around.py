@@ -14,8 +14,8 @@ from distopt.config import choices, compose, validate
 from distopt.errors import ConfigError
 from distopt.rules import Commits, DistributedOptimizer
 from distopt.testing import train
-from distopt.training import properties
-from distopt.training.experiment import Experiment
+from distopt.training.checks import properties
+from distopt.training.plan.experiment import Experiment
 from tests.marks import slow
 from tests.small import blobs, experiment
 

@@ -16,7 +16,7 @@ from distopt.records import Interrupted, News, Outcome, Watch
 from distopt.runner import run as runner
 from distopt.runs import results
 from distopt.signals import STOP_SIGNALS, Interrupt
-from distopt.training.experiment import Experiment
+from distopt.training.plan.experiment import Experiment
 from scripts.tools import folders
 
 

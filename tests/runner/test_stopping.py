@@ -12,7 +12,7 @@ from distopt.config import compose
 from distopt.runner.run import run_together
 from distopt.runs import results
 from distopt.signals import Interrupt
-from distopt.training.evaluation import Evaluator
+from distopt.training.evaluation.evaluator import Evaluator
 from scripts.tools.processes import Launched
 from tests.marks import slow, thorough
 from tests.runner.test_resume import assert_equal, last_checkpoint

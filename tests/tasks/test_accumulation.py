@@ -11,7 +11,7 @@ from distopt.errors import ConfigError
 from distopt.tasks import tokens
 from distopt.tasks.accumulation import value_and_grad
 from distopt.training.building import build
-from distopt.training.flops import step_bytes
+from distopt.training.plan.flops import step_bytes
 from tests.marks import quick
 
 SMALL = ["launcher=sim", "workers=2", "steps=4", "batch_size=8", "evaluate.points=1", "local=sgd"]

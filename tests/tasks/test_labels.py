@@ -14,7 +14,7 @@ import distopt
 from distopt import models
 from distopt.errors import ConfigError, DataError
 from distopt.tasks import labels
-from distopt.training.evaluation import Evaluator
+from distopt.training.evaluation.evaluator import Evaluator
 from tests.datasets.test_own import load, save
 from tests.small import experiment
 

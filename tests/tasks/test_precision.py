@@ -12,8 +12,8 @@ from distopt.cli import main
 from distopt.config import compose, validate
 from distopt.errors import ConfigError
 from distopt.training import building
-from distopt.training.experiment import Experiment
-from distopt.training.shapes import shapes
+from distopt.training.plan.experiment import Experiment
+from distopt.training.plan.shapes import shapes
 from tests.marks import slow
 
 

@@ -13,7 +13,7 @@ import distopt
 from distopt import models
 from distopt.datasets.dataset import Dataset, Samples
 from distopt.tasks import ranking
-from distopt.training.evaluation import Evaluator
+from distopt.training.evaluation.evaluator import Evaluator
 from tests.datasets.test_own import load
 from tests.launchers.test_replay import center
 from tests.small import experiment

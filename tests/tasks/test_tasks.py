@@ -13,10 +13,10 @@ from distopt.datasets.dataset import Dataset, classified
 from distopt.records import LOSS, Metric
 from distopt.tasks import Task, classes, numbers, tokens
 from distopt.tasks.smoothing import smoothed
-from distopt.training.batches import Itinerary
-from distopt.training.evaluation import Evaluator, reached
-from distopt.training.experiment import Goal
-from distopt.training.worker_programs import Replica
+from distopt.training.evaluation.evaluator import Evaluator, reached
+from distopt.training.plan.experiment import Goal
+from distopt.training.worker.batches import Itinerary
+from distopt.training.worker.worker_programs import Replica
 from tests.small import BOOTH, SGD, experiment
 
 RNG = np.random.default_rng(0)

@@ -11,7 +11,7 @@ import distopt
 from distopt import config, datasets
 from distopt.datasets.inherited import Source
 from distopt.errors import ConfigError, DataError
-from distopt.training.loading import loaded, require_preprocessing
+from distopt.training.plan.loading import loaded, require_preprocessing
 from tests.marks import slow
 
 SMALL = ["launcher=sim", "workers=1", "steps=40", "batch_size=8", "evaluate.points=1", "local.learning_rate=0.05"]

@@ -10,7 +10,7 @@ from distopt.optimizers.averaging import averaging
 from distopt.optimizers.easgd import easgd
 from distopt.optimizers.parts import DELTA, additive
 from distopt.rules import BARRIER, Commits, DistributedOptimizer, Params, ServerRule, State, Update
-from distopt.training.properties import apart
+from distopt.training.checks.properties import apart
 from distopt.trees import repeated
 from tests.small import experiment
 

@@ -7,7 +7,7 @@ import numpy as np
 import pytest
 
 from distopt.synchrony import ALL, Synchrony
-from distopt.training.admission import Admission, Verdict
+from distopt.training.server.admission import Admission, Verdict
 
 
 def take(admission: Admission, *workers: int) -> list[Verdict]:

@@ -10,7 +10,7 @@ import pytest
 
 from distopt.optimizers.parts.server import mean, total, weighted_sum
 from distopt.optimizers.synchronous import synchronous
-from distopt.training.update import compile_fold, fold_lists, state_first
+from distopt.training.server.update import compile_fold, fold_lists, state_first
 from distopt.trees import ROW, norms
 
 

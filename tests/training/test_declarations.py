@@ -12,8 +12,8 @@ from distopt.rules import BARRIER, DistributedOptimizer
 from distopt.testing import check
 from distopt.testing.rules import check_declarations
 from distopt.training.building import build
-from distopt.training.properties import apart, inseparable
-from distopt.training.warnings import warnings_of
+from distopt.training.checks.properties import apart, inseparable
+from distopt.training.checks.warnings import warnings_of
 from tests.optimizers.test_contract import from_yaml
 
 

@@ -11,9 +11,9 @@ from distopt.errors import ConfigError
 from distopt.launchers.inprocess.vectorized.run import unsupported
 from distopt.launchers.ray.hosts.host import environment
 from distopt.launchers.ray.hosts.layout import layout
-from distopt.training import devices
-from distopt.training.devices import partition, split
-from distopt.training.experiment import Experiment
+from distopt.training.plan.experiment import Experiment
+from distopt.training.worker import devices
+from distopt.training.worker.devices import partition, split
 from tests.small import blobs, experiment
 
 GPT_SHAPES = {"wide": (64, 256), "narrow": (256, 64), "square": (64, 64), "layers": (8, 64, 192), "rows": (1000, 64)}

@@ -7,10 +7,10 @@ import pytest
 
 from distopt.config import compose, validate
 from distopt.errors import ConfigError
-from distopt.training.budget import UNLIMITED
 from distopt.training.building import build
-from distopt.training.experiment import Experiment
-from distopt.training.warnings import warnings_of
+from distopt.training.checks.warnings import warnings_of
+from distopt.training.plan.budget import UNLIMITED
+from distopt.training.plan.experiment import Experiment
 
 
 def experiment(*overrides: str) -> Experiment:

@@ -6,7 +6,7 @@ import jax
 
 from distopt.config import compose, validate
 from distopt.training import building
-from distopt.training.flops import product_rate, step_flops
+from distopt.training.plan.flops import product_rate, step_flops
 
 
 def counted(*overrides: str) -> int:

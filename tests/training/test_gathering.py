@@ -9,9 +9,9 @@ import pytest
 import distopt
 from distopt.datasets import npz
 from distopt.runs.results import Run
-from distopt.training import gathering
-from distopt.training.batches import Itinerary
-from distopt.training.gathering import Gatherer
+from distopt.training.worker import gathering
+from distopt.training.worker.batches import Itinerary
+from distopt.training.worker.gathering import Gatherer
 from tests.launchers.records import assert_same
 from tests.marks import slow
 from tests.small import blobs, experiment

@@ -13,9 +13,10 @@ from distopt.config import compose, validate
 from distopt.errors import ConfigError
 from distopt.files import memory
 from distopt.runner.run import check
-from distopt.training import capacity, evaluation_budget
 from distopt.training.building import build
-from distopt.training.worker_programs import Replica
+from distopt.training.checks import capacity
+from distopt.training.evaluation import evaluation_budget
+from distopt.training.worker.worker_programs import Replica
 
 GPT = ["launcher=sim", "model=gpt", "dataset=pydoc", "workers=4", "batch_size=8"]
 LARGE = [*GPT, "model.width=256"]

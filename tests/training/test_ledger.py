@@ -11,8 +11,8 @@ import pytest
 from distopt import topologies
 from distopt.optimizers.parts import PARAMETERS, in_rounds
 from distopt.peering import Gone, Peering
-from distopt.training.ledger import PLACES, Ledger, MeetingLedger, RoundLedger, Turn, ledger
-from distopt.training.messages import Applied, Delivery
+from distopt.training.server.ledger import PLACES, Ledger, MeetingLedger, RoundLedger, Turn, ledger
+from distopt.training.server.messages import Applied, Delivery
 from tests.small import experiment
 
 CENTER = {"x": jnp.zeros(2)}

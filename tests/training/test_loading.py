@@ -4,7 +4,7 @@ import numpy as np
 
 from distopt.config import compose, validate
 from distopt.config.identity import contents
-from distopt.training.loading import loaded, reusing
+from distopt.training.plan.loading import loaded, reusing
 
 
 def test_data_are_reused_until_a_setting_or_the_file_changes(tmp_path):

@@ -8,10 +8,11 @@ import jax.numpy as jnp
 import pytest
 
 from distopt import config
-from distopt.training import building, numbers
-from distopt.training.experiment import Experiment
-from distopt.training.program_cache import family
-from distopt.training.worker_programs import stepping
+from distopt.training import building
+from distopt.training.pipeline import numbers
+from distopt.training.plan.experiment import Experiment
+from distopt.training.plan.program_cache import family
+from distopt.training.worker.worker_programs import stepping
 
 
 def built(*overrides: str) -> Experiment:

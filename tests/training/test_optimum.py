@@ -15,8 +15,8 @@ from distopt.datasets.dataset import classified
 from distopt.errors import ConfigError, DataError
 from distopt.rules import Params
 from distopt.tasks.optima import Objective, Vector, convex
-from distopt.training import optimum
-from distopt.training.optimum import Known
+from distopt.training.evaluation import optimum
+from distopt.training.evaluation.optimum import Known
 from tests.small import experiment
 
 RNG = np.random.default_rng(0)

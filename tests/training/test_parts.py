@@ -5,8 +5,8 @@ from typing import Any
 import numpy as np
 import pytest
 
-from distopt.training.parts import cut, divide, join
-from distopt.training.properties import inseparable
+from distopt.training.checks.properties import inseparable
+from distopt.training.server.parts import cut, divide, join
 from tests.small import SGD, experiment
 
 TREE = {"a": np.arange(6.0).reshape(2, 3), "b": np.array(6.0), "c": np.arange(7.0, 12.0), "d": np.empty((0, 2))}

@@ -15,10 +15,10 @@ from distopt.runs.results import Run
 from distopt.schedules import Clock, build
 from distopt.testing import train
 from distopt.training import building
-from distopt.training.batches import Itinerary
-from distopt.training.experiment import Experiment
-from distopt.training.warnings import warnings_of
-from distopt.training.worker_programs import Replica
+from distopt.training.checks.warnings import warnings_of
+from distopt.training.plan.experiment import Experiment
+from distopt.training.worker.batches import Itinerary
+from distopt.training.worker.worker_programs import Replica
 from tests.launchers.records import assert_same
 from tests.marks import slow
 from tests.small import BOOTH, SGD, experiment

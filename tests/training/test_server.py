@@ -12,8 +12,8 @@ from distopt.metrics import staleness
 from distopt.optimizers.downpour import downpour
 from distopt.optimizers.parts import additive
 from distopt.rules import ALL, Commits, DistributedOptimizer, ServerRule, Synchrony, Update
-from distopt.training.messages import Delivery, Diverged, Misfit
-from distopt.training.server import Server
+from distopt.training.server.messages import Delivery, Diverged, Misfit
+from distopt.training.server.server import Server
 
 FIRST_ONLY = {0: [100.0], 1: [10.0], 2: [1.0]}
 

@@ -12,9 +12,9 @@ from distopt.errors import ConfigError
 from distopt.optimizers.downpour import downpour
 from distopt.rules import DistributedOptimizer, Window
 from distopt.tasks import Task, classes
-from distopt.training import shape_check
 from distopt.training.building import build
-from distopt.training.experiment import Experiment
+from distopt.training.checks import shape_check
+from distopt.training.plan.experiment import Experiment
 from tests.small import blobs
 from tests.small import experiment as small
 

@@ -18,13 +18,13 @@ from distopt.optimizers.parts.carried import Sent, carrying
 from distopt.rules import Commits, DistributedOptimizer, Evaluated, Statistic
 from distopt.runs.results import Run
 from distopt.tasks import Task
-from distopt.training import statistics
-from distopt.training.batches import Itinerary
 from distopt.training.building import build, taught
-from distopt.training.server import Server
-from distopt.training.trial import trial_commit
-from distopt.training.worker import Position
-from distopt.training.worker_programs import Replica
+from distopt.training.pipeline import statistics
+from distopt.training.pipeline.trial import trial_commit
+from distopt.training.server.server import Server
+from distopt.training.worker.batches import Itinerary
+from distopt.training.worker.worker import Position
+from distopt.training.worker.worker_programs import Replica
 from distopt.trees import named
 from tests.launchers.records import assert_same
 from tests.marks import slow

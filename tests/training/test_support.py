@@ -8,7 +8,7 @@ from distopt.errors import ConfigError
 from distopt.launchers.workload import cluster
 from distopt.runner.run import check
 from distopt.training.building import build
-from distopt.training.support import CONFLICTS, FEATURES, REFUSED
+from distopt.training.checks.support import CONFLICTS, FEATURES, REFUSED
 
 MODES = {
     "server": "optimizer=diloco",

@@ -14,7 +14,7 @@ from distopt.config import compose, fingerprint, located, validate
 from distopt.errors import ConfigError
 from distopt.runs.results import Run
 from distopt.training.building import build, taught
-from distopt.training.experiment import Experiment
+from distopt.training.plan.experiment import Experiment
 
 pytestmark = pytest.mark.thorough
 

@@ -8,12 +8,13 @@ import numpy as np
 import optax
 import pytest
 
-from distopt.training import program_cache, worker
-from distopt.training.batches import Batches, Itinerary
-from distopt.training.experiment import Experiment
-from distopt.training.shapes import shapes
-from distopt.training.worker import Flight, Kept
-from distopt.training.worker_programs import Replica
+from distopt.training.plan import program_cache
+from distopt.training.plan.experiment import Experiment
+from distopt.training.plan.shapes import shapes
+from distopt.training.worker import worker
+from distopt.training.worker.batches import Batches, Itinerary
+from distopt.training.worker.worker import Flight, Kept
+from distopt.training.worker.worker_programs import Replica
 from tests.small import ADAM, SGD, blobs, experiment
 
 MLP = {"name": "mlp", "hidden": [5], "dropout": 0.0}

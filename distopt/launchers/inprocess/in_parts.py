@@ -15,13 +15,13 @@ import numpy as np
 from distopt.cluster import Commit, Update
 from distopt.launchers.inprocess.one_by_one import Single
 from distopt.rules import Params, Reply
-from distopt.training.experiment import Experiment
-from distopt.training.messages import Applied, Delivery
-from distopt.training.parts import Part, cut, divide, join, part_of
-from distopt.training.server import Server
-from distopt.training.shapes import Shapes, shapes
-from distopt.training.worker import Flight, Position
-from distopt.training.worker_programs import Replica
+from distopt.training.plan.experiment import Experiment
+from distopt.training.plan.shapes import Shapes, shapes
+from distopt.training.server.messages import Applied, Delivery
+from distopt.training.server.parts import Part, cut, divide, join, part_of
+from distopt.training.server.server import Server
+from distopt.training.worker.worker import Flight, Position
+from distopt.training.worker.worker_programs import Replica
 
 Order = Sequence[tuple[int, int]]
 """Worker and sequence number of each commit."""

@@ -11,15 +11,15 @@ from distopt.launchers.inprocess.remainder import remainder
 from distopt.records import Checkpoint, Event, Interrupted, News, Outcome, Training, Watch
 from distopt.rules import DistributedOptimizer, Params
 from distopt.runs.checkpoints import Due, pack
-from distopt.training import devices
-from distopt.training.batches import Itinerary
-from distopt.training.evaluation import Evaluator
-from distopt.training.experiment import Experiment
-from distopt.training.flops import product_rate
-from distopt.training.replicas import merged
-from distopt.training.statistics import kept
-from distopt.training.targets import Targets
-from distopt.training.worker_programs import Replica
+from distopt.training.evaluation.evaluator import Evaluator
+from distopt.training.evaluation.replicas import merged
+from distopt.training.evaluation.targets import Targets
+from distopt.training.pipeline.statistics import kept
+from distopt.training.plan.experiment import Experiment
+from distopt.training.plan.flops import product_rate
+from distopt.training.worker import devices
+from distopt.training.worker.batches import Itinerary
+from distopt.training.worker.worker_programs import Replica
 
 Rows = list[dict[str, Any]]
 Taking = Generator[News, None, Rows]

@@ -22,17 +22,17 @@ from distopt.peering import Gone
 from distopt.records import Event
 from distopt.rules import Params, Rounds
 from distopt.runs.checkpoints import unpack
-from distopt.training.batches import Itinerary
-from distopt.training.experiment import Experiment
-from distopt.training.messages import Applied, Delivery, Diverged
-from distopt.training.program_cache import shared
-from distopt.training.regions import Regions
-from distopt.training.server import Server
-from distopt.training.shapes import Shapes, shapes, traffic
-from distopt.training.trips import Trip
-from distopt.training.update import compile_fold, fold_program
-from distopt.training.worker import Flight, Kept, Position
-from distopt.training.worker_programs import Replica
+from distopt.training.plan.experiment import Experiment
+from distopt.training.plan.program_cache import shared
+from distopt.training.plan.shapes import Shapes, shapes, traffic
+from distopt.training.server.messages import Applied, Delivery, Diverged
+from distopt.training.server.regions import Regions
+from distopt.training.server.server import Server
+from distopt.training.server.trips import Trip
+from distopt.training.server.update import compile_fold, fold_program
+from distopt.training.worker.batches import Itinerary
+from distopt.training.worker.worker import Flight, Kept, Position
+from distopt.training.worker.worker_programs import Replica
 from distopt.trees import LARGE, tree_bytes
 
 UNREAD = 4  # updates whose rows have not been read; each keeps the center before it alive

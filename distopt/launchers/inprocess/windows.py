@@ -11,10 +11,10 @@ import jax
 from distopt.cluster import Commit
 from distopt.launchers.inprocess.cores import done, threads
 from distopt.rules import Reply
-from distopt.training.batches import Itinerary
-from distopt.training.experiment import Experiment
-from distopt.training.worker import Flight, Position
-from distopt.training.worker_programs import Replica
+from distopt.training.plan.experiment import Experiment
+from distopt.training.worker.batches import Itinerary
+from distopt.training.worker.worker import Flight, Position
+from distopt.training.worker.worker_programs import Replica
 from distopt.windows import Judged
 
 AT_ONCE = 8  # windows at most, as each takes memory for its gradients

@@ -12,7 +12,7 @@ from distopt.launchers.ray.hosts.host import EvaluatorHost, Host, WorkerHost, en
 from distopt.launchers.ray.hosts.idle import Idle
 from distopt.launchers.ray.hosts.layout import Layout
 from distopt.runs.provenance import cores
-from distopt.training.experiment import Experiment
+from distopt.training.plan.experiment import Experiment
 from distopt.trees import LARGE, tree_bytes
 
 SERVER = "distopt.launchers.ray.control.controller:Controller"

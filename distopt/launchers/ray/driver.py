@@ -23,10 +23,10 @@ from distopt.launchers.ray.transport.channel import Endpoint
 from distopt.launchers.ray.transport.pieces import Assembly, Messages
 from distopt.records import Checkpoint, Interrupted, News, Watch
 from distopt.runs.checkpoints import Due, wanted
-from distopt.training.experiment import Experiment
-from distopt.training.shapes import shapes
-from distopt.training.statistics import kept
-from distopt.training.targets import Targets
+from distopt.training.evaluation.targets import Targets
+from distopt.training.pipeline.statistics import kept
+from distopt.training.plan.experiment import Experiment
+from distopt.training.plan.shapes import shapes
 from distopt.windows import plan_of
 
 SETTLE_S = 10.0  # after the end, for what is still under way

@@ -8,7 +8,7 @@ from distopt.launchers.ray.actors import Actors
 from distopt.launchers.ray.control.mode import Mode
 from distopt.launchers.ray.hosts.calls import Lost, Stopped
 from distopt.records import Interrupted, News
-from distopt.training.targets import Targets
+from distopt.training.evaluation.targets import Targets
 
 SLICE_S = 0.5  # for which the driver waits for evaluations before it looks after the workers again
 ATTEMPTS = 3  # evaluators that may be lost in a row

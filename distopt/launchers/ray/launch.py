@@ -24,8 +24,9 @@ from distopt.launchers.ray.hosts.layout import layout, without_gpus
 from distopt.launchers.ray.memory import memory, require_scratch
 from distopt.records import FINISHED, Interrupted, Launch, News, Outcome, Watch
 from distopt.runs.provenance import cores
-from distopt.training import capacity, devices
-from distopt.training.experiment import Experiment
+from distopt.training.checks import capacity
+from distopt.training.plan.experiment import Experiment
+from distopt.training.worker import devices
 from distopt.trees import tree_bytes
 
 CLOCK = "wall"

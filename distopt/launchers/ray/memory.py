@@ -18,10 +18,10 @@ from distopt.launchers.ray.modes.gossip.peers import Places
 from distopt.launchers.ray.transport.shared_memory import Wire, room, spills
 from distopt.runs.checkpoints import wanted
 from distopt.synchrony import Synchrony
-from distopt.training.capacity import client_bytes
-from distopt.training.devices import partition
-from distopt.training.experiment import Experiment
-from distopt.training.shapes import Shapes, replies, shapes
+from distopt.training.checks.capacity import client_bytes
+from distopt.training.plan.experiment import Experiment
+from distopt.training.plan.shapes import Shapes, replies, shapes
+from distopt.training.worker.devices import partition
 from distopt.trees import tree_bytes
 
 

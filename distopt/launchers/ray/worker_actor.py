@@ -21,16 +21,17 @@ from distopt.launchers.ray.transport.channel import Endpoint
 from distopt.rules import Params
 from distopt.runs.provenance import peak_memory
 from distopt.tasks.converted import Converted
-from distopt.training import building, devices
-from distopt.training.batches import Itinerary
-from distopt.training.evaluation import Evaluator
-from distopt.training.flops import product_rate
-from distopt.training.messages import Delivery
-from distopt.training.parts import join
-from distopt.training.shapes import shapes, traffic
-from distopt.training.weights import Weights
-from distopt.training.worker import Flight, Position
-from distopt.training.worker_programs import Replica
+from distopt.training import building
+from distopt.training.evaluation.evaluator import Evaluator
+from distopt.training.plan.flops import product_rate
+from distopt.training.plan.shapes import shapes, traffic
+from distopt.training.plan.weights import Weights
+from distopt.training.server.messages import Delivery
+from distopt.training.server.parts import join
+from distopt.training.worker import devices
+from distopt.training.worker.batches import Itinerary
+from distopt.training.worker.worker import Flight, Position
+from distopt.training.worker.worker_programs import Replica
 from distopt.trees import fetched, tree_bytes
 from distopt.windows import WhenFree
 

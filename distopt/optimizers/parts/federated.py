@@ -2,7 +2,7 @@
 
     θ̃ is updated with   Σₖ pₖ mᵏ / Σₖ pₖ   in place of the mean of the messages, pₖ the client's share of the samples
 
-Which clients these are, and their state, is no matter of the rules: see `distopt.training.cohorts` and `visits`.
+Which clients these are, and their state, is no matter of the rules: see `distopt.training.plan.cohorts` and `visits`.
 
 Source: H. B. McMahan et al., "Communication-Efficient Learning of Deep Networks from Decentralized Data", 2017
 (arXiv:1602.05629).

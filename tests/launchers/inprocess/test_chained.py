@@ -10,8 +10,8 @@ from distopt.launchers import sim
 from distopt.launchers.inprocess.vectorized import chain
 from distopt.launchers.inprocess.vectorized.pool import Pool
 from distopt.runner.run import is_small
-from distopt.training.batches import Itinerary
 from distopt.training.building import build
+from distopt.training.worker.batches import Itinerary
 from tests.launchers.inprocess.test_vectorized import CLOSE, FAILING, HETEROGENEOUS, SAME
 from tests.launchers.test_checkpoints import BOOTH, train
 from tests.marks import slow, thorough

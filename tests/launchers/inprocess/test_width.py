@@ -9,7 +9,7 @@ from distopt.config import compose, validate
 from distopt.launchers import sim
 from distopt.launchers.inprocess.vectorized.pool import Pool
 from distopt.training.building import build
-from distopt.training.flops import step_bytes
+from distopt.training.plan.flops import step_bytes
 
 pytestmark = pytest.mark.thorough
 

@@ -7,9 +7,9 @@ from distopt.config import compose, validate
 from distopt.launchers.ray.control import local_state
 from distopt.launchers.ray.control.controller import Controller
 from distopt.training.building import build
-from distopt.training.cadence import Cadence
-from distopt.training.shapes import shapes
-from distopt.training.worker_programs import Replica
+from distopt.training.plan.cadence import Cadence
+from distopt.training.plan.shapes import shapes
+from distopt.training.worker.worker_programs import Replica
 
 
 def started(backend, overrides, every=5, saved=None):

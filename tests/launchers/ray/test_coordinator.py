@@ -10,7 +10,7 @@ import numpy as np
 from distopt.launchers.ray.control.controller import Controller
 from distopt.launchers.ray.modes.allreduce.backend import Coordinator, Due, Made, Permit
 from distopt.rules import Evaluated
-from distopt.training.messages import Delivery
+from distopt.training.server.messages import Delivery
 from tests.launchers.ray.local import started
 
 TASK = ("launcher=ray", "launcher.exchange=allreduce", "model=booth", "dataset=none", "workers=3", "steps=40")

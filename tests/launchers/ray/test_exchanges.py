@@ -10,8 +10,8 @@ import pytest
 
 from distopt.launchers.ray.modes.server.backend import Ack, ParameterServer
 from distopt.launchers.ray.transport.shared_memory import Wire
-from distopt.training.messages import Delivery
-from distopt.training.shapes import shapes
+from distopt.training.plan.shapes import shapes
+from distopt.training.server.messages import Delivery
 from tests.launchers.ray.local import started
 
 TASK = ("launcher=ray", "model=logistic", "workers=4", "epochs=4", "optimizer.window=1", "batch_size=32")

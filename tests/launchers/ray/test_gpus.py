@@ -12,7 +12,7 @@ from distopt.launchers.ray import launch
 from distopt.launchers.ray.hosts import layout as module
 from distopt.launchers.ray.hosts.host import environment
 from distopt.launchers.ray.hosts.layout import Layout, layout, unlike, unused
-from distopt.training import devices
+from distopt.training.worker import devices
 from scripts.tools.processes import ACCESS, Cluster, Launched
 from tests.small import experiment
 

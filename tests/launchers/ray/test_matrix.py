@@ -4,7 +4,7 @@ import pytest
 
 import distopt
 from distopt.runs import checkpoints
-from distopt.training.support import FEATURES, REFUSED
+from distopt.training.checks.support import FEATURES, REFUSED
 from tests.launchers.ray.threads import command
 from tests.launchers.records import assert_complete
 

@@ -12,9 +12,9 @@ from distopt.launchers.ray.control.local_state import LocalStates
 from distopt.launchers.ray.control.membership import Members, Place, Start
 from distopt.launchers.ray.transport.shared_memory import ALIGN
 from distopt.rules import Synchrony
-from distopt.training.messages import Delivery
-from distopt.training.server import Server
-from distopt.training.worker import Kept
+from distopt.training.server.messages import Delivery
+from distopt.training.server.server import Server
+from distopt.training.worker.worker import Kept
 from tests.small import experiment
 
 BUDGET, WINDOW = [40, 40, 25], 10

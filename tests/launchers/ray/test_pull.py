@@ -16,8 +16,8 @@ from distopt.launchers.ray.modes.server.backend import ParameterServer
 from distopt.launchers.ray.transport.shared_memory import Wire
 from distopt.runs.results import Run
 from distopt.training.building import build
-from distopt.training.messages import Delivery
-from distopt.training.shapes import shapes
+from distopt.training.plan.shapes import shapes
+from distopt.training.server.messages import Delivery
 from tests.launchers.ray.local import started
 from tests.launchers.ray.threads import command
 from tests.launchers.records import assert_complete, assert_same

@@ -22,13 +22,13 @@ from distopt.launchers.ray.transport.shared_memory import Wire
 from distopt.records import Row
 from distopt.runs import results
 from distopt.training.building import build
-from distopt.training.cadence import Cadence
-from distopt.training.experiment import Experiment
-from distopt.training.messages import Delivery
-from distopt.training.regions import Regions
-from distopt.training.shapes import shapes
-from distopt.training.trips import Trip
-from distopt.training.update import compile_fold
+from distopt.training.plan.cadence import Cadence
+from distopt.training.plan.experiment import Experiment
+from distopt.training.plan.shapes import shapes
+from distopt.training.server.messages import Delivery
+from distopt.training.server.regions import Regions
+from distopt.training.server.trips import Trip
+from distopt.training.server.update import compile_fold
 from scripts.chaos.node import Node
 from scripts.tools.processes import ACCESS, Cluster, Launched
 from tests.launchers.ray.threads import command

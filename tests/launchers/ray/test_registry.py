@@ -11,7 +11,7 @@ from distopt.launchers.ray.modes.gossip.backend import Permit
 from distopt.launchers.ray.modes.gossip.meetings import Meetings
 from distopt.launchers.ray.modes.gossip.peers import Home, whereabouts
 from distopt.launchers.ray.modes.gossip.rounds import Rounds
-from distopt.training.messages import Delivery
+from distopt.training.server.messages import Delivery
 from tests.launchers.ray.local import started
 
 TASK = ("launcher=ray", "model=booth", "dataset=none", "local=sgd", "workers=4", "steps=40", "optimizer.window=1")

@@ -12,7 +12,7 @@ from distopt.launchers.inprocess.vectorized.fleet import Central, Fleet, Served,
 from distopt.launchers.inprocess.vectorized.programs import LocalSteps, Program, Programs
 from distopt.launchers.inprocess.vectorized.turns import Turn
 from distopt.rules import Links
-from distopt.training.batches import Batches, Itinerary
+from distopt.training.worker.batches import Batches, Itinerary
 
 WINDOWS = 512  # of one call; more would delay signals and progress, and save nothing
 Carried = tuple[Standing, Standing | None, Central, Served]  # all workers, the next committers, the server, the record

@@ -13,7 +13,7 @@ from distopt.launchers.inprocess.vectorized.chain import length
 from distopt.launchers.inprocess.vectorized.pool import Pool
 from distopt.launchers.inprocess.vectorized.run import Batched, unsupported
 from distopt.launchers.inprocess.vectorized.turns import Turn
-from distopt.training.experiment import ROWS, Experiment
+from distopt.training.plan.experiment import ROWS, Experiment
 
 
 def chainable(experiment: Experiment) -> bool:

@@ -9,7 +9,7 @@ from typing import Any, NamedTuple
 import jax
 
 from distopt.rules import Links, Params, State, Window
-from distopt.training.worker import Flight, Position
+from distopt.training.worker.worker import Flight, Position
 
 
 class Fleet(NamedTuple):

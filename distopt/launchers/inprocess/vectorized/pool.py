@@ -20,13 +20,13 @@ from distopt.launchers.inprocess.vectorized.programs import LocalSteps, Program,
 from distopt.launchers.inprocess.vectorized.turns import Stretches, Turn
 from distopt.records import Watch
 from distopt.rules import Evaluated, Params
-from distopt.training import numbers
-from distopt.training.batches import Batches, Itinerary
-from distopt.training.experiment import Experiment
-from distopt.training.numbers import joined
-from distopt.training.program_cache import family, shared
-from distopt.training.worker import Position, Progress
-from distopt.training.worker_programs import Replica, stepping
+from distopt.training.pipeline import numbers
+from distopt.training.pipeline.numbers import joined
+from distopt.training.plan.experiment import Experiment
+from distopt.training.plan.program_cache import family, shared
+from distopt.training.worker.batches import Batches, Itinerary
+from distopt.training.worker.worker import Position, Progress
+from distopt.training.worker.worker_programs import Replica, stepping
 from distopt.windows import WhenFree
 
 LEAST = 16  # windows of a batch: so many small ones take little longer than one, and a program for one a second

@@ -11,14 +11,14 @@ import jax.numpy as jnp
 from distopt.launchers.inprocess.vectorized.fleet import Central, Fleet, Pulls, Sent, Served, Standing, Turns
 from distopt.rules import NOBODY, Commits, Links, Meetings, Params, State, Window
 from distopt.tasks import ModelState
-from distopt.training.batches import Batches
-from distopt.training.experiment import Experiment
-from distopt.training.numbers import taken
-from distopt.training.program_cache import quick
-from distopt.training.shapes import shapes
-from distopt.training.trial import landing
-from distopt.training.update import distances, finish, fold
-from distopt.training.worker import Flight, Position, Progress, Worker
+from distopt.training.pipeline.numbers import taken
+from distopt.training.pipeline.trial import landing
+from distopt.training.plan.experiment import Experiment
+from distopt.training.plan.program_cache import quick
+from distopt.training.plan.shapes import shapes
+from distopt.training.server.update import distances, finish, fold
+from distopt.training.worker.batches import Batches
+from distopt.training.worker.worker import Flight, Position, Progress, Worker
 from distopt.trees import either, repeated
 
 
@@ -73,7 +73,7 @@ class LocalSteps:
 class Programs:
     """The other programs that advance a fleet. They outlive the run that made them, so they keep none of its data.
 
-    The first argument of each are the numbers of all runs, float32 of shape (S, K), see `distopt.training.numbers`.
+    The first argument of each are the numbers of all runs, float32 of shape (S, K), see `training.pipeline.numbers`.
     """
 
     def __init__(self, experiment: Experiment) -> None:

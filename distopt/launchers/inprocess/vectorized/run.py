@@ -18,11 +18,11 @@ from distopt.launchers.inprocess.vectorized.turns import STRETCH, Turn
 from distopt.records import Event, commit_row
 from distopt.rules import Params, Seat
 from distopt.runs.checkpoints import unpack
-from distopt.training.admission import Admission
-from distopt.training.batches import Itinerary
-from distopt.training.experiment import Experiment
-from distopt.training.messages import diverged
-from distopt.training.shapes import replies, shapes, traffic
+from distopt.training.plan.experiment import Experiment
+from distopt.training.plan.shapes import replies, shapes, traffic
+from distopt.training.server.admission import Admission
+from distopt.training.server.messages import diverged
+from distopt.training.worker.batches import Itinerary
 from distopt.windows import Judged, WhenFree
 
 UNKNOWN = dict.fromkeys(("commit_norm", "distance"), math.nan)  # of a commit that was dropped

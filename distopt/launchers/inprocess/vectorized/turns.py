@@ -10,7 +10,7 @@ from distopt.cluster import Commit
 from distopt.launchers.inprocess.vectorized.fleet import Pulls, Turns
 from distopt.peering import Heard
 from distopt.rules import Links
-from distopt.training.experiment import Experiment
+from distopt.training.plan.experiment import Experiment
 
 STRETCH = 1024  # turns taken in one go, at most
 

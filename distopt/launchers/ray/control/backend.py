@@ -6,9 +6,9 @@ from typing import Any
 from distopt.launchers.ray.transport.shared_memory import Files
 from distopt.records import Checkpoint, Row
 from distopt.rules import Params
-from distopt.training.messages import Applied, Delivery
-from distopt.training.server import Server
-from distopt.training.shapes import Shapes
+from distopt.training.plan.shapes import Shapes
+from distopt.training.server.messages import Applied, Delivery
+from distopt.training.server.server import Server
 
 Ending = tuple[str, str | None]  # status and reason
 

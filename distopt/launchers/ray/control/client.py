@@ -14,11 +14,11 @@ from distopt.launchers.ray.transport.channel import Channel, Endpoint
 from distopt.launchers.ray.transport.link import Link
 from distopt.launchers.ray.transport.shared_memory import Wire
 from distopt.rules import Params, Reply
-from distopt.training.experiment import Experiment
-from distopt.training.messages import Delivery
-from distopt.training.shapes import shapes
-from distopt.training.worker import Flight, Position
-from distopt.training.worker_programs import Replica
+from distopt.training.plan.experiment import Experiment
+from distopt.training.plan.shapes import shapes
+from distopt.training.server.messages import Delivery
+from distopt.training.worker.worker import Flight, Position
+from distopt.training.worker.worker_programs import Replica
 
 MANY = 1_000_000  # more than there are workers, so that every process has a seed of its own for injected faults
 

@@ -18,10 +18,10 @@ from distopt.launchers.ray.transport.shared_memory import Files
 from distopt.records import Checkpoint, Row
 from distopt.rules import Params
 from distopt.runs.provenance import peak_memory
-from distopt.training.cadence import Cadence
-from distopt.training.messages import Applied, Delivery, Diverged, Misfit
-from distopt.training.shapes import Shapes
-from distopt.training.stages import Source
+from distopt.training.pipeline.stages import Source
+from distopt.training.plan.cadence import Cadence
+from distopt.training.plan.shapes import Shapes
+from distopt.training.server.messages import Applied, Delivery, Diverged, Misfit
 from distopt.trees import tree_bytes
 
 

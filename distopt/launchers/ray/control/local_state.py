@@ -10,8 +10,8 @@ from distopt.files.scratch import Scratch
 from distopt.launchers.ray.transport.shared_memory import Wire
 from distopt.rules import Rounds
 from distopt.runs.checkpoints import wanted
-from distopt.training.experiment import Experiment
-from distopt.training.worker import Kept, Position
+from distopt.training.plan.experiment import Experiment
+from distopt.training.worker.worker import Kept, Position
 
 
 def layout(experiment: Experiment) -> Kept | Position | tuple[()]:

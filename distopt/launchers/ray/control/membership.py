@@ -10,8 +10,8 @@ import numpy as np
 
 from distopt.records import Event
 from distopt.rules import Params
-from distopt.training.messages import Applied
-from distopt.training.server import Server
+from distopt.training.server.messages import Applied
+from distopt.training.server.server import Server
 
 
 class Place(NamedTuple):

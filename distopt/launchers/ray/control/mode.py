@@ -7,7 +7,7 @@ from distopt.launchers.ray.control.backend import Backend
 from distopt.launchers.ray.control.client import Client
 from distopt.launchers.ray.control.controller import Report
 from distopt.launchers.ray.hosts.host import Host, ServerHost
-from distopt.training.experiment import Experiment
+from distopt.training.plan.experiment import Experiment
 
 
 class ServerSpec(NamedTuple):

@@ -9,8 +9,8 @@ from typing import Any, NamedTuple
 
 from distopt.errors import ConfigError, listed
 from distopt.launchers.ray.hosts.versions import has_cuda
-from distopt.training.experiment import Experiment
-from distopt.training.support import spelled
+from distopt.training.checks.support import spelled
+from distopt.training.plan.experiment import Experiment
 
 #: the resources by which Ray labels nodes with GPUs of Apple, AMD, Intel and MetaX
 OTHER_VENDOR = re.compile(r"accelerator_type:(M\d(?!\d)|Apple|AMD|Intel|MXC)", re.IGNORECASE)

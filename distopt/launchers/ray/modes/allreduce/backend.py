@@ -16,10 +16,10 @@ from distopt.launchers.ray.control.backend import Backend, Ending
 from distopt.launchers.ray.control.controller import Controller
 from distopt.records import Checkpoint, Row
 from distopt.rules import Evaluated, Params, ServerRule, Update
-from distopt.training.messages import Applied, Delivery
-from distopt.training.server import Server
-from distopt.training.shapes import Shapes
-from distopt.training.update import Folded
+from distopt.training.plan.shapes import Shapes
+from distopt.training.server.messages import Applied, Delivery
+from distopt.training.server.server import Server
+from distopt.training.server.update import Folded
 
 
 class Due(NamedTuple):

@@ -29,11 +29,11 @@ from distopt.launchers.ray.modes.allreduce.programs import (
 )
 from distopt.launchers.ray.transport.collective import Group, place
 from distopt.rules import Message, Params, Reply, Update
-from distopt.training.batches import Itinerary
-from distopt.training.messages import Delivery
-from distopt.training.properties import gathers
-from distopt.training.update import fold_program
-from distopt.training.worker import Flight, Position
+from distopt.training.checks.properties import gathers
+from distopt.training.server.messages import Delivery
+from distopt.training.server.update import fold_program
+from distopt.training.worker.batches import Itinerary
+from distopt.training.worker.worker import Flight, Position
 from distopt.trees import tree_bytes
 
 LATER = 10  # times `launcher.timeout` until JAX ends processes because one is silent: the driver notices before

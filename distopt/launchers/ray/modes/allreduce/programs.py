@@ -10,7 +10,7 @@ import numpy as np
 from distopt.launchers.ray.transport.collective import AXIS
 from distopt.optimizers.parts.carried import Sent
 from distopt.rules import Commits, DistributedOptimizer, Message, Params, State, Update
-from distopt.training.update import Folded, fold
+from distopt.training.server.update import Folded, fold
 
 
 def gathered_leaves(message: Message, *, every: bool) -> Any:

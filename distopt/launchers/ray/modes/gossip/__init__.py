@@ -8,7 +8,7 @@ from distopt.launchers.ray.hosts.host import RegistryHost
 from distopt.launchers.ray.modes.gossip.client import GossipClient
 from distopt.launchers.ray.modes.gossip.meetings import Meetings
 from distopt.launchers.ray.modes.gossip.rounds import Rounds
-from distopt.training.experiment import Experiment
+from distopt.training.plan.experiment import Experiment
 
 
 class Gossip(Mode):

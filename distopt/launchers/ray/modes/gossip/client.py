@@ -15,11 +15,11 @@ from distopt.launchers.ray.transport.channel import Endpoint
 from distopt.launchers.ray.transport.link import Link
 from distopt.launchers.ray.transport.shared_memory import KEPT
 from distopt.rules import Params, Reply, Rounds
-from distopt.training.experiment import Experiment
-from distopt.training.ledger import Turn
-from distopt.training.messages import Delivery
-from distopt.training.shapes import Shapes
-from distopt.training.worker import Flight, Position
+from distopt.training.plan.experiment import Experiment
+from distopt.training.plan.shapes import Shapes
+from distopt.training.server.ledger import Turn
+from distopt.training.server.messages import Delivery
+from distopt.training.worker.worker import Flight, Position
 from distopt.trees import norms
 
 

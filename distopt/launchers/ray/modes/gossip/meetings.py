@@ -12,8 +12,8 @@ from distopt.launchers.ray.modes.gossip.backend import Permit, Registry
 from distopt.launchers.ray.transport.shared_memory import DOWN
 from distopt.records import Checkpoint
 from distopt.rules import Params
-from distopt.training.ledger import Turn
-from distopt.training.messages import Delivery
+from distopt.training.server.ledger import Turn
+from distopt.training.server.messages import Delivery
 
 
 class Meetings(Registry):

@@ -8,8 +8,8 @@ import numpy as np
 from distopt.launchers.ray.transport.shared_memory import DOWN, UP, Slots, Wire
 from distopt.peering import Peering
 from distopt.runs.checkpoints import wanted
-from distopt.training.ledger import PLACES
-from distopt.training.shapes import Shapes
+from distopt.training.plan.shapes import Shapes
+from distopt.training.server.ledger import PLACES
 
 
 class Home(NamedTuple):

@@ -13,9 +13,9 @@ from distopt.launchers.ray.modes.gossip.backend import Permit, Registry
 from distopt.launchers.ray.modes.gossip.peers import outlives, whereabouts
 from distopt.records import Checkpoint
 from distopt.rules import Params
-from distopt.training.ledger import Turn
-from distopt.training.messages import Delivery
-from distopt.training.worker import Position
+from distopt.training.server.ledger import Turn
+from distopt.training.server.messages import Delivery
+from distopt.training.worker.worker import Position
 
 
 class Rounds(Registry):

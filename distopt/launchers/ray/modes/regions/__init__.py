@@ -9,7 +9,7 @@ from distopt.launchers.ray.hosts.host import RegionHost
 from distopt.launchers.ray.modes.regions.global_server import GlobalServer
 from distopt.launchers.ray.modes.regions.region_server import RegionServer
 from distopt.launchers.ray.modes.server.client import ServerClient
-from distopt.training.experiment import Experiment
+from distopt.training.plan.experiment import Experiment
 
 
 def routes(experiment: Experiment, workers: Sequence[int]) -> dict[int, list[int]]:

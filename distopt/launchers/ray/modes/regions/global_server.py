@@ -19,11 +19,11 @@ from distopt.launchers.ray.control.controller import Controller
 from distopt.launchers.ray.transport.link import ask
 from distopt.records import FINISHED, Checkpoint, Event, Row
 from distopt.rules import Params
-from distopt.training.messages import Delivery
-from distopt.training.regions import late
-from distopt.training.server import Server
-from distopt.training.shapes import Shapes
-from distopt.training.trial import trial_commit
+from distopt.training.pipeline.trial import trial_commit
+from distopt.training.plan.shapes import Shapes
+from distopt.training.server.messages import Delivery
+from distopt.training.server.regions import late
+from distopt.training.server.server import Server
 
 
 class GlobalServer(Backend):

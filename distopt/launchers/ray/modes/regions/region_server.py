@@ -13,9 +13,9 @@ from distopt.launchers.ray.modes.server.backend import ParameterServer
 from distopt.launchers.ray.transport.link import ask
 from distopt.records import Event
 from distopt.rules import Params, Reply
-from distopt.training.messages import Applied, Delivery
-from distopt.training.regions import SAVED, Programs, Region, members_of
-from distopt.training.trips import Trips
+from distopt.training.server.messages import Applied, Delivery
+from distopt.training.server.regions import SAVED, Programs, Region, members_of
+from distopt.training.server.trips import Trips
 
 
 class RegionServer(ParameterServer):

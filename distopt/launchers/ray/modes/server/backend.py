@@ -1,4 +1,4 @@
-"""The parameter server: `distopt.training.server.Server` behind one call per exchange."""
+"""The parameter server: `distopt.training.server.server.Server` behind one call per exchange."""
 
 import asyncio
 import time
@@ -14,10 +14,10 @@ from distopt.launchers.ray.control.controller import Controller
 from distopt.launchers.ray.transport.shared_memory import CENTER, DOWN, KEPT, UP, Files, Slots, Wire
 from distopt.launchers.ray.transport.stream import Address, StreamServer
 from distopt.rules import Params
-from distopt.training.messages import Applied, Delivery
-from distopt.training.server import Server
-from distopt.training.shapes import Shapes
-from distopt.training.update import compile_fold_of
+from distopt.training.plan.shapes import Shapes
+from distopt.training.server.messages import Applied, Delivery
+from distopt.training.server.server import Server
+from distopt.training.server.update import compile_fold_of
 
 
 def wires(layout: Shapes) -> list[Wire]:

@@ -11,8 +11,8 @@ from distopt.launchers.ray.modes.server.backend import Ack, wires
 from distopt.launchers.ray.transport.channel import Channel
 from distopt.launchers.ray.transport.shared_memory import CENTER, DOWN, KEPT, UP, Wire
 from distopt.rules import Message, Reply
-from distopt.training.messages import Delivery
-from distopt.training.worker import Flight, Position
+from distopt.training.server.messages import Delivery
+from distopt.training.worker.worker import Flight, Position
 
 
 class ServerClient(Client):

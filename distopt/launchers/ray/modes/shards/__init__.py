@@ -13,8 +13,8 @@ from distopt.launchers.ray.modes.shards.backend import FollowerShard, LeaderShar
 from distopt.launchers.ray.modes.shards.client import ShardClient
 from distopt.optimizers.parts import probes
 from distopt.records import Row
-from distopt.training.parts import join
-from distopt.training.shapes import shapes
+from distopt.training.plan.shapes import shapes
+from distopt.training.server.parts import join
 
 
 class Sharded(Mode):

@@ -25,10 +25,10 @@ from distopt.launchers.ray.transport.link import Link, ask
 from distopt.launchers.ray.transport.shared_memory import Files
 from distopt.records import Checkpoint
 from distopt.rules import Params
-from distopt.training.cadence import Cadence
-from distopt.training.messages import Applied, Delivery
-from distopt.training.parts import cut, divide, part_of
-from distopt.training.shapes import Shapes
+from distopt.training.plan.cadence import Cadence
+from distopt.training.plan.shapes import Shapes
+from distopt.training.server.messages import Applied, Delivery
+from distopt.training.server.parts import cut, divide, part_of
 
 AT_ONCE = 64  # calls of followers under way; one on the same node takes a fraction of a millisecond
 GRACE = -1  # in place of a worker in the order: the grace time of an update has ended

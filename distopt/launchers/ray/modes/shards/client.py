@@ -16,8 +16,8 @@ from distopt.launchers.ray.modes.server.client import ServerClient
 from distopt.launchers.ray.transport.shared_memory import Wire, nearby
 from distopt.optimizers.parts.carried import Sent
 from distopt.rules import Message, Reply
-from distopt.training.messages import Delivery
-from distopt.training.parts import cut, divide, join, part_of
+from distopt.training.server.messages import Delivery
+from distopt.training.server.parts import cut, divide, join, part_of
 from distopt.trees import norms
 
 

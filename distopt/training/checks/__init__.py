@@ -1,0 +1,1 @@
+"""What refuses an experiment, or warns of it, before it trains."""

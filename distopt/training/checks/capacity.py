@@ -1,0 +1,54 @@
+"""Refuses a model that cannot fit into this machine's memory, before training."""
+
+import jax
+
+from distopt.errors import ConfigError
+from distopt.files import memory
+from distopt.files.untrusted import in_words
+from distopt.training.plan.experiment import Experiment
+from distopt.training.plan.flops import step_bytes, step_flops
+from distopt.trees import tree_bytes
+
+COSTLY = 10**12  # operations of a step from which compiling it, to learn the size of its activations, is a small cost
+
+
+def client_bytes(experiment: Experiment) -> int:
+    """Return the size of what the server keeps of sampled clients."""
+    rules = experiment.optimizer
+    if rules.visits is None:
+        return 0
+    state = jax.eval_shape(lambda params: rules.server.init(params, experiment.workers), experiment.model.initial[0])
+    return tree_bytes(state.table)
+
+
+def require(experiment: Experiment, needed: int, steps: int = 1) -> None:
+    """Raise ConfigError unless the arrays of a run and the activations of some simultaneous steps fit.
+
+    Args:
+        experiment: the run, on a CPU.
+        needed: the bytes of its workers' and servers' arrays.
+        steps: that are computed at a time.
+    """
+    config, free = experiment.config, memory.free()
+    pretrained = config["model"]["name"] == "hf"
+    if needed > free and 6 * (kept := client_bytes(experiment)) > needed:  # with its two copies, more than half
+        inner = "local.on_pull=reset, " if experiment.optimizer.visits and experiment.optimizer.visits.local else ""
+        raise ConfigError(
+            f"workers={experiment.clients}: the state of all clients takes {in_words(kept)}, the run needs "
+            f"{in_words(needed)}, and {in_words(free)} are free; take {inner}fewer clients, or "
+            "optimizer=fedavg, whose clients have none"
+        )
+    if needed > free:
+        lora = ", model.lora.rank=8" if pretrained and not config["model"]["lora"]["rank"] else ""
+        simulated = ", launcher=sim" if config["launcher"]["name"] == "ray" else ""
+        raise ConfigError(
+            f"workers={experiment.workers}: with {experiment.parameters:,} trained parameters the run needs about "
+            f"{in_words(needed)} of memory, and {in_words(free)} are free; take fewer workers{lora}{simulated} or a "
+            "smaller model"
+        )
+    if steps and step_flops(experiment) >= COSTLY and needed + (activations := steps * step_bytes(experiment)) > free:
+        key = "micro_batch_size" if config["micro_batch_size"] else "batch_size"
+        raise ConfigError(
+            f"{key}={config[key]}: gradients and activations need {in_words(activations)} of memory, and "
+            f"{in_words(free - needed)} are left; set a smaller micro_batch_size, or shorter samples"
+        )

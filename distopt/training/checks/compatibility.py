@@ -1,0 +1,198 @@
+"""What of a configuration does not suit its data, its model or its optimizer."""
+
+import math
+from collections.abc import Mapping
+from typing import Any
+
+import jax
+
+from distopt import local
+from distopt.datasets import Dataset
+from distopt.errors import ConfigError, listed
+from distopt.local.names import matches
+from distopt.models.norms import BATCHED
+from distopt.optimizers.parts.federated import sampled
+from distopt.records import ACCURACY
+from distopt.rules import DistributedOptimizer, Seat
+from distopt.runs.schema import are_metrics
+from distopt.tasks import Task
+from distopt.training.checks.support import conflicts, require
+from distopt.training.pipeline.averaging import metrics_of
+from distopt.training.plan import per_client
+from distopt.training.plan.experiment import Experiment
+from distopt.training.plan.shapes import shapes
+from distopt.trees import paths
+
+
+def require_compatible(draft: Experiment, *, model: bool = True) -> None:
+    """Raise ConfigError with all that does not fit together; without `model`, that is only a number of parameters."""
+    config, task, optimizer = draft.config, draft.model, draft.optimizer
+    require(config, draft.mode)  # for programs that have changed a configuration since `validate`
+    problems = _of_model(config, task, optimizer) if model else []
+    if problems := problems + _of_settings(config, draft.dataset, task, optimizer):
+        raise ConfigError(problems)
+    _check_ends(draft)
+
+
+def require_replies(whole: Experiment) -> None:
+    """Raise ConfigError if the pipeline's replies do not suit a schedule at the server, or skipped commits."""
+    config = whole.config
+    if whole.schedule is None and config["schedule"]["name"] != "constant":
+        _check_replies(whole)
+    if whole.guarded and sampled(config) and isinstance(shapes(whole).reply, Seat):
+        raise ConfigError(
+            f"on_bad_commit={config['on_bad_commit']} clients.share={config['clients']['share']:g}: a refused commit "
+            "would lose the state of its client; set on_bad_commit=stop, or choose fedavg without compression, whose "
+            "clients have none"
+        )
+
+
+def _check_ends(experiment: Experiment) -> None:
+    """Raise ConfigError if the graph that is left does not suit the optimizer once some workers are done."""
+    peering, peers = experiment.peering, experiment.optimizer.peers
+    if peering is None or peers is None:
+        return
+    windows = experiment.windows
+    last = min(experiment.config["stop"]["updates"] or math.inf, max(windows))
+    for done in sorted({each for each in windows if each < last}):
+        left = [k for k, each in enumerate(windows) if each > done]
+        if words := peers.needs(peering.topology, left):
+            name = experiment.config["optimizer"]["name"]
+            raise ConfigError(f"topology={peering.topology.name} optimizer={name}: {words}")
+
+
+def _check_replies(experiment: Experiment) -> None:
+    """Raise ConfigError if the moves of the center cannot follow a schedule."""
+    try:
+        shapes(experiment)
+    except ValueError as error:
+        config = experiment.config
+        count, blend = config["fragments"]["count"], config["fragments"]["blend"]
+        around = {
+            "compression=both": config["compression"]["name"] == "both",
+            f"fragments.count={count}": count > 1,
+            f"fragments.blend={blend}": blend > 0,
+        }
+        if given := " ".join(key for key, chosen in around.items() if chosen):
+            raise ConfigError(f"schedule.clock=updates {given}: {error}; leave {given} out") from None
+        raise ConfigError(f"schedule.clock=updates optimizer={config['optimizer']['name']}: {error}") from None
+
+
+def _of_model(config: Mapping[str, Any], task: Task, optimizer: DistributedOptimizer) -> list[str]:
+    problems = _odd_metrics(config, task) or _unknown_goals(config, task, optimizer)
+    differences = task.converted.description.get("differences") if task.converted else None
+    if differences and config["conversion_check"] == "error":
+        name = config["model"]["name"]
+        problems.append(f"model={name}: {differences[0]}, or accept the difference with conversion_check=warn")
+    return problems + _odd_norms(config, task) + _unnamed(config, task)
+
+
+def _of_settings(
+    config: Mapping[str, Any], data: Dataset | None, task: Task, optimizer: DistributedOptimizer
+) -> list[str]:
+    problems = _unserved(config, optimizer) if optimizer.peers else []
+    problems += conflicts(config, optimizer.synchrony) + _too_many(config, task) + _indivisible(config, data)
+    if data and config["dataset"].get("resident") is False and optimizer.worker.steps.passes:
+        problems.append(
+            f"dataset.resident=false: optimizer={config['optimizer']['name']} passes over portions of the data, which "
+            "the device keeps; leave it auto"
+        )
+    if optimizer.worker.steps.passes:
+        without = {"clip_norm": "null", "max_norm": "null", "weight_decay": "0"}
+        problems += [
+            f"local.{key}={value}: optimizer={config['optimizer']['name']} takes no steps of an inner optimizer; set "
+            f"local.{key}={none}"
+            for key, none in without.items()
+            if (value := config["local"].get(key))
+        ]
+    if config["evaluate"].get("clients") and (why := per_client.obstacle(config, optimizer)):
+        problems.append(f"evaluate.clients=true: {why}; set evaluate.clients=null")
+    if task.optimum and config["teacher"] is not None:
+        problems.append(f"teacher={config['teacher']}: what is learnt from it has no known optimum; leave it out")
+    if config["label_smoothing"] and (data is None or data.kind not in ("classes", "tokens")):
+        problems.append(f"label_smoothing={config['label_smoothing']}: the data have no classes; set it to 0")
+    if config["attack"]["name"] == "label_flip" and (data is None or data.kind != "classes"):
+        problems.append("attack=label_flip: the data have no labels to flip; set attack=sign_flip or another one")
+    return problems
+
+
+def _unserved(config: Mapping[str, Any], optimizer: DistributedOptimizer) -> list[str]:
+    """Return a problem if the rule of a decentralized optimizer needs a server."""
+    if optimizer.worker.steps.until is None and not optimizer.worker.pull:
+        return []
+    told = "with neighbours take whole windows and pull nothing; leave out `Steps.until` and `WorkerRule.pull`"
+    return [f"workers of optimizer={config['optimizer']['name']} that exchange {told}"]
+
+
+def _indivisible(config: Mapping[str, Any], data: Dataset | None) -> list[str]:
+    """Return a problem unless micro-batches make up the batch."""
+    micro, batch = config["micro_batch_size"], config["batch_size"]
+    if micro and data is None:
+        return [f"micro_batch_size={micro}: dataset=none has no samples; leave it out"]
+    return [f"micro_batch_size={micro}: must divide batch_size={batch}"] if micro and batch % micro else []
+
+
+def _too_many(config: Mapping[str, Any], task: Task) -> list[str]:
+    """Return a problem if there are more fragments than parameters."""
+    count = config["fragments"]["count"]
+    if count == 1:
+        return []
+    size = sum(leaf.size for leaf in jax.tree.leaves(task.initial[0]))
+    return [f"fragments.count={count}: the model has {size:,} parameters; take fewer"] if count > size else []
+
+
+def _unnamed(config: Mapping[str, Any], task: Task) -> list[str]:
+    """Return a problem for each pattern of parameters' names that none has."""
+    given = [(key, pattern) for key in ("decayed", "adam") for pattern in config["local"].get(key) or ()]
+    names = paths(task.initial[0]) if given else []
+    return [
+        f"local.{key}: no parameter is called {pattern}; there are {listed(names)}"
+        for key, pattern in given
+        if not any(matches(name, [pattern]) for name in names)
+    ]
+
+
+def _odd_metrics(config: Mapping[str, Any], task: Task) -> list[str]:
+    """Return a problem if the metrics of a task, which may be somebody's, cannot be recorded."""
+    if are_metrics([metric._asdict() for metric in task.evaluated]) and "loss" in [each.name for each in task.metrics]:
+        return []
+    return [
+        f"model={config['model']['name']}: its metrics must have different names of letters, digits and _, `better`, a "
+        "format such as '.4f', and one of them the name loss"
+    ]
+
+
+def _unknown_goals(config: Mapping[str, Any], task: Task, optimizer: DistributedOptimizer) -> list[str]:
+    """Return a problem for each criterion that no evaluation can meet, or that lacks its other half."""
+    beside = *metrics_of(config, task.metrics), *per_client.metrics_of(config, optimizer, task.metrics)
+    stop, names = config["stop"], [metric.name for metric in (*task.evaluated, *beside)]
+    if (stop["metric"] is None) != (stop["target"] is None):
+        return ["stop.metric and stop.target: give both or neither"]
+    if all(stop[key] is None for key in ("accuracy", "loss", "target")):
+        ways = "set stop.accuracy, stop.loss, or stop.metric and stop.target"
+        return [f"stop.{key}={stop[key]}: needs a target; {ways}" for key in ("hold", "deadline") if stop[key]]
+    wanted = {f"stop.{name}": name for name in ("accuracy", "loss") if stop[name] is not None}
+    wanted |= {f"stop.metric={stop['metric']}": stop["metric"]} if stop["metric"] is not None else {}
+    has = f"model={config['model']['name']} has {', '.join(names)}"
+    if unknown := [f"{key}: no such metric, {has}" for key, name in wanted.items() if name not in names]:
+        return unknown
+    if stop["metric"] == ACCURACY.name and stop["target"] > 1:
+        return [f"stop.target={stop['target']:g}: an accuracy is at most 1, for example 0.95"]
+    return []
+
+
+def _odd_norms(config: Mapping[str, Any], task: Task) -> list[str]:
+    """Return a problem for each norm that the batches or the model do not suit."""
+    problems, settings = [], config["model"]
+    if (norm := settings.get("norm")) in BATCHED and (config["micro_batch_size"] or config["batch_size"]) == 1:
+        told = "a batch of one sample has no variance; take batch_size > 1 or model.norm=group"
+        problems.append(f"model.norm={norm}: {told}")
+    if (radius := config["local"].get("max_norm")) is not None:
+        params, _ = task.initial
+        if not local.has_units(params):
+            told = f"model={settings['name']} has no layers of units; set local.max_norm=null"
+            problems.append(f"local.max_norm={radius}: {told}")
+    if config["local"]["name"] == "muon" and not local.orthogonalised(config["local"], task.initial[0]):
+        told = "has no matrices besides embeddings, its head and those of local.adam; set local=adamw"
+        problems.append(f"local=muon: model={settings['name']} {told}")
+    return problems

@@ -1,0 +1,160 @@
+"""What a run says about a user's model: what was inferred, and what a few evaluations on real samples show."""
+
+from collections.abc import Callable, Mapping
+from functools import lru_cache
+from pathlib import Path
+from typing import Any
+
+import jax
+import numpy as np
+
+from distopt import models, plugins
+from distopt.adapters import cpu, layouts
+from distopt.files import memory
+from distopt.files.untrusted import BROKEN, reason
+from distopt.models.adapter import DEFAULT, Adapter
+from distopt.tasks import Batch, Task
+from distopt.tasks.converted import Converted
+from distopt.training.plan import origin, preprocessing, weights
+from distopt.training.plan.experiment import Experiment
+from distopt.training.plan.weights import Weights
+from distopt.trees import tree_bytes
+
+SAMPLES = 3  # of a batch: one with a neighbour on each side
+TOLERANCE = 1e-4  # of the largest output; a smaller change may be rounding
+COPIES = 3  # of the parameters, for which a probe needs memory
+HASTY = {"xla_backend_optimization_level": 0}  # compiles ten times as fast, for a program that runs once
+MIXES = (
+    "in evaluation mode its output for a sample depends on the other samples of the batch; check the axis of each "
+    "softmax and normalization, and batch_first=True of recurrent and attention layers"
+)
+LEAKS = (
+    "is not causal: its output at a position depends on later tokens, which it is to predict, so its loss means "
+    "nothing; give its attention a causal mask, and use no bidirectional layer"
+)
+NORMALIZED = "its outputs look like probabilities, and would get a second softmax; set adapter.outputs=probabilities"
+UNNORMALIZED = "its outputs are no probabilities of its classes; return logits, and set adapter.outputs=auto"
+
+
+def told(experiment: Experiment) -> list[str]:
+    """Return a line with what was inferred about the model, if anything was."""
+    notes = "; ".join(f"{name}: {words}" for name, words in sorted(experiment.model.notes))
+    return [f"{_named(experiment)}: {notes}"] if notes else []
+
+
+def warnings(experiment: Experiment) -> list[str]:
+    """Return what is doubtful about the way the model is used."""
+    found = [f"{_named(experiment)}: {each}" for each in _probed(experiment)]
+    return [*experiment.model.warnings, *_idle(experiment), *_inherited(experiment), *found]
+
+
+def _named(experiment: Experiment) -> str:
+    return f"model={plugins.short(experiment.config['model']['name'])}"
+
+
+def _idle(experiment: Experiment) -> list[str]:
+    """Return a warning for each setting of the group `adapter` that does not apply."""
+    name, data, notes = experiment.config["model"]["name"], experiment.dataset, dict(experiment.model.notes)
+    given, own = DEFAULT._replace(**experiment.config.get("adapter", {})), models.is_foreign(name)
+    images = data is not None and len(data.shape) == 3 and ("input" in notes or name in models.CONVOLUTIONAL)
+    idle = {
+        "channels": given.channels in ("first", "last") and not images,
+        "outputs": given.outputs == "probabilities" and "outputs" not in notes,
+        "classes_as_vocabulary": given.classes_as_vocabulary and not own,
+        "bos": not given.bos and name != "hf",
+        "id2label": not given.id2label and name != "hf",
+    }
+    words = f"has no effect on {_named(experiment)} with these data; leave it out"
+    return [f"adapter.{key}={str(getattr(given, key)).lower()}: {words}" for key in idle if idle[key]]
+
+
+def _inherited(experiment: Experiment) -> list[str]:
+    """Return a warning if the run that `init_from` names gave its images another layout, or may have."""
+    source, data, now = experiment.config.get("init_from"), experiment.dataset, Adapter.of(experiment.config).channels
+    if not source or data is None or len(data.shape) != 3:
+        return []
+    try:
+        config, info = preprocessing.recorded(Path(source).expanduser())
+        then = Adapter.of(config).channels
+    except BROKEN:  # it is a file
+        return []
+    layout = dict(experiment.model.notes).get("input", layouts.SAME)
+    usual = layouts.TO_FIRST if experiment.model.converted else layouts.SAME if layout == layouts.TO_LAST else layout
+    if then == now or layout == info.get("adapter", {"input": usual}).get("input", layouts.SAME):
+        return []
+    return [f"init_from={source}: may have learnt images in another layout; adapter.channels={then or 'null'} keeps it"]
+
+
+def _probed(experiment: Experiment) -> list[str]:
+    config, data, model = experiment.config, experiment.dataset, experiment.model
+    if data is None or "loss" not in dict(model.notes):
+        return []
+    if COPIES * tree_bytes(model.initial[0]) > memory.free():
+        return ["is too large to check here whether its outputs depend on other samples or later tokens"]
+    rows = np.random.default_rng(0).choice(data.size, (2, SAMPLES), replace=data.size < 2 * SAMPLES)
+    batches = [jax.tree.map(lambda leaf, some=some: leaf[some], data.train[:2]) for some in rows]
+    given = config, (data.shape, data.classes, data.kind, data.sparse), model.converted, experiment.weights, *batches
+    try:
+        return cpu.on_cpu(findings, *given) if config["launcher"]["name"] == "ray" else findings(*given)
+    except Exception as error:  # code of others may fail in any way
+        return [f"cannot be evaluated on {SAMPLES} samples ({reason(error)}); let it take batches of any size"]
+
+
+def findings(
+    config: Mapping[str, Any],
+    sizes: tuple[Any, ...],
+    converted: Converted | None,
+    start: Weights | None,
+    batch: Batch,
+    other: Batch,
+) -> list[str]:
+    """Return what is wrong with a model, from its outputs on a batch and on variations of it.
+
+    Args:
+        config: of the run.
+        sizes: of the data, as `models.build` takes them.
+        converted: the model, if it is PyTorch's.
+        start: the weights that the run starts from.
+        batch: of `SAMPLES` samples.
+        other: as many different ones.
+    """
+    task, (_, classes, kind, _) = origin.task_of(config, sizes, converted), sizes
+    evaluate, found = _evaluator(task, start), []
+    outputs = evaluate(batch)
+
+    def changes(varied: Batch, part: Any) -> bool:
+        return bool(np.abs(evaluate(varied)[part] - outputs[part]).max() > TOLERANCE * np.abs(outputs).max())
+
+    if changes(jax.tree.map(lambda own, new: np.concatenate([new[:1], own[1:2], new[2:]]), batch, other), 1):
+        found.append(MIXES)
+    if kind == "tokens":
+        blocks, cut = batch[0].astype(np.int32), outputs.shape[1] // 2 | 1  # odd, so that it divides a chunk
+        blocks[:, cut:] = np.where(blocks[:, cut:] > 0, blocks[:, cut:] - 1, classes - 1)
+        if changes((blocks.astype(batch[0].dtype), *batch[1:]), np.s_[:, :cut]):
+            found.append(LEAKS)
+    if kind in ("classes", "tokens"):
+        found += [NORMALIZED] * _are_probabilities(outputs)
+        if config.get("adapter", {}).get("outputs") == "probabilities" and not _are_probabilities(np.exp(outputs)):
+            found.append(UNNORMALIZED)
+    return found
+
+
+def _are_probabilities(rows: np.ndarray) -> bool:
+    return bool(rows.min() >= 0 and np.abs(rows.sum(-1) - 1).max() < 0.01)
+
+
+def _evaluator(task: Task, start: Weights | None) -> Callable[[Batch], np.ndarray]:
+    """Return the model as a function of a batch. Parameters that start at zero get noise, as they hide whole layers."""
+    init, forward = _programs(task)
+    params, state = init(jax.random.key(0))
+    if start:
+        params, state = weights.applied(start, params, state)
+    noise = np.random.default_rng(0).normal
+    params = jax.tree.map(lambda a: a if np.asarray(a).any() else noise(0, 0.1, a.shape).astype(a.dtype), params)
+    return lambda batch: np.asarray(forward(params, state, batch), np.float32)
+
+
+@lru_cache(maxsize=4)
+def _programs(task: Task) -> tuple[Callable[..., Any], Callable[..., Any]]:
+    """Return initialization and evaluation, compiled once for all runs of a model."""
+    return jax.jit(task.init, compiler_options=HASTY), task.jit(lambda task, *given: task.forward(*given, None)[0])

@@ -1,0 +1,134 @@
+"""Whether an optimizer has the properties that all-reduce, robust aggregation and sharded servers rely on.
+
+The first two need an update that depends on the mean of the commits alone, and shards an elementwise one. Rules declare
+both with `ServerRule.declare`. Which other features suit an exchange mode is in `support.py`.
+"""
+
+from typing import Any
+
+import jax
+
+from distopt import compression, local, modes
+from distopt.errors import ConfigError
+from distopt.files.untrusted import reason
+from distopt.rules import DistributedOptimizer, Params, WhenFree
+from distopt.training.checks import support
+from distopt.training.checks.verification import refutes_elementwise, refutes_mean_only
+from distopt.training.pipeline.stages import unwrapped
+from distopt.training.plan.experiment import Experiment
+from distopt.training.plan.shapes import shapes
+
+
+def require_mode(experiment: Experiment) -> None:
+    """Raise ConfigError if the optimizer does not suit the exchange mode."""
+    check_mode = {"shards": _unshardable, "allreduce": _irreducible}.get(experiment.mode)
+    if check_mode and (why := check_mode(experiment)):
+        asked, leave = support.spelled(experiment.config, experiment.mode)
+        raise ConfigError(f"{asked} optimizer={experiment.config['optimizer']['name']}: {why} {leave}")
+
+
+def _unshardable(experiment: Experiment) -> str | None:
+    synchrony, workers = experiment.optimizer.synchrony, experiment.workers
+    if modes.servers(experiment.config) > experiment.parameters:
+        return f"the model has {experiment.parameters:,} parameters, and each server needs one; set"
+    partial = any(1 < size < workers for size in synchrony.quorums(workers)) or synchrony.max_staleness is not None
+    ordered = partial or synchrony.grace or synchrony.overlap or experiment.guarded
+    if ordered and experiment.config["launcher"].get("consistency") == "per_shard":
+        why = "with launcher.consistency=per_shard each server would leave out commits of others"
+        return f"{why}, and quorums, overlap and skipped commits need one order; set launcher.consistency=snapshot, or"
+    return (words := inseparable(experiment)) and f"{words}; set"
+
+
+def _irreducible(experiment: Experiment) -> str | None:
+    synchrony = experiment.optimizer.synchrony
+    if not synchrony.barrier(experiment.workers) or synchrony.period > 1 or synchrony.start_after:
+        return "all-reduce needs a barrier over all workers; choose a synchronous optimizer, or"
+    # Fragments tell a server more than their commits do, so the rule is also probed without them.
+    why = apart(experiment) or apart(experiment._replace(optimizer=unwrapped(experiment.config)))
+    return why and f"{why}, or"
+
+
+def apart(experiment: Experiment) -> str | None:
+    """Return why a server must see the commits of a barrier one by one, and the way out; None if it need not."""
+    rules, q = experiment.optimizer, experiment.workers
+    if rules.worker.pull:
+        return "its workers fetch the center before each commit, and no server has it; choose another optimizer"
+    if isinstance(rules.worker.steps.until, WhenFree):
+        return "its windows end when the server is free, and there is none; choose another optimizer"
+    if q == 1:
+        return None
+    if rules.carried or gathers(experiment) or _encoded(rules):  # these wrappers pass the rule's messages on
+        rules = unwrapped(experiment.config)
+    declared = rules.server.mean_only
+    try:
+        if declared is False or refutes_mean_only(rules, experiment.model.initial[0], q):
+            return (
+                "its update needs each commit by itself, not their sum, or its replies differ from worker to worker; "
+                "choose an optimizer that takes their mean"
+            )
+    except (TypeError, ValueError) as error:
+        if not declared:
+            told = "choose another optimizer, or declare it: `ServerRule.declare(mean_only=True)`"
+            return f"its update cannot be tried with small parameters ({reason(error)}); {told}"
+    return None
+
+
+def gathers(experiment: Experiment) -> bool:
+    """Return whether workers without a server all-gather their commits.
+
+    Robust aggregation and attacks need each commit by itself, and most codes cannot be summed.
+    """
+    config = experiment.config
+    if config["fold"]["name"] != "mean" or config["attack"]["name"] != "none":
+        return True
+    in_step = config["on_bad_commit"] != "restart"  # else a worker may have another mask than the others
+    return _encoded(experiment.optimizer) and not (in_step and compression.summable(config["compression"]))
+
+
+def _encoded(rules: DistributedOptimizer) -> bool:
+    return (rules.worker.sends or "").startswith("encoded")
+
+
+def require_aggregation(experiment: Experiment) -> None:
+    """Check that the optimizer takes the mean of its messages, if a robust fold is to take its place.
+
+    Raises:
+        ConfigError: it needs more than that.
+    """
+    config = experiment.config
+    if config["fold"]["name"] == "mean":
+        return
+    if words := apart(experiment._replace(optimizer=unwrapped(config))):
+        raise ConfigError(f"fold={config['fold']['name']} optimizer={config['optimizer']['name']}: {words}")
+
+
+def inseparable(experiment: Experiment) -> str | None:
+    """Return why an update cannot be made part by part; None: it can. See `ServerRule.declare`."""
+    rules = experiment.optimizer
+    if rules.worker.pull:
+        return "its workers fetch the center before each commit, which only one server can answer"
+    if isinstance(rules.worker.steps.until, WhenFree):
+        return "its windows end when the server is free, and there are several"
+    if rules.synchrony.start_after:
+        return "its workers start one after the other from the center, which only one server can give them"
+    if rules.result is not None:
+        return "it evaluates more than the center"
+    layout = shapes(experiment)
+    message = layout.message.rule if rules.carried else layout.message
+    if not all(_alike(tree, layout.params) for tree in (message, layout.reply)):
+        return "its messages lack the structure of the parameters, so they cannot be sharded"
+    declared = rules.server.elementwise
+    if not declared and rules.worker.sends == "gradient" and (setting := local.coupling(experiment.config["local"])):
+        return f"{setting} needs whole arrays at the server, and each has only a shard"
+    try:
+        if declared is False or refutes_elementwise(rules, layout.params, experiment.workers):
+            fold = experiment.config["fold"]["name"]
+            return f"its update{f' with fold={fold}' * (fold != 'mean')} needs all parameters at once, as for a norm"
+    except (TypeError, ValueError, LookupError) as error:
+        return f"its update cannot be tried in parts ({reason(error)})"
+    return None
+
+
+def _alike(tree: Any, params: Params) -> bool:
+    one, other = ([(leaf.shape, leaf.dtype) for leaf in jax.tree.leaves(each)] for each in (tree, params))
+    return one == other

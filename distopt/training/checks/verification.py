@@ -1,0 +1,114 @@
+"""Searches for a counterexample to what a server rule declares, with random commits on small parameters.
+
+A counterexample refutes a declaration; that none is found proves nothing, so undeclared rules come with a warning.
+"""
+
+from collections.abc import Callable
+from functools import lru_cache, partial
+from typing import Any
+
+import jax
+import jax.numpy as jnp
+import numpy as np
+
+from distopt.rules import Commits, DistributedOptimizer, Message, Params, State, Update
+from distopt.training.pipeline.trial import trial_commit
+from distopt.training.plan.program_cache import quick
+from distopt.trees import repeated
+
+SCALES = (1e-3, 1.0, 1e3)  # of the messages: a rule may clip large ones
+UPDATES = 6  # in a row, of messages of varying size: a difference may show only through the state
+SIDE = 5  # entries that arrays keep along each axis
+CLOSE = 1e-3  # relative to an array's largest entry; sums in another order differ by about 1e-6
+
+
+def refutes_mean_only(rules: DistributedOptimizer, params: Params, workers: int) -> bool:
+    """Return whether updates of all workers differ from all-reduced ones; raises what the rule raises."""
+    return _differ(_reduced, rules, workers, *_shrunk(params))
+
+
+def refutes_elementwise(rules: DistributedOptimizer, params: Params, workers: int) -> bool:
+    """Return whether updates differ from those made shard by shard; raises what the rule raises."""
+    return _differ(_sharded, rules, workers, *_shrunk(params))
+
+
+def _shrunk(params: Params) -> tuple[Any, tuple[jax.ShapeDtypeStruct, ...]]:
+    leaves, structure = jax.tree.flatten(params)
+    return structure, tuple(jax.ShapeDtypeStruct([min(SIDE, n) for n in leaf.shape], leaf.dtype) for leaf in leaves)
+
+
+@lru_cache(maxsize=64)
+def _differ(trial: Callable[..., Any], rules: DistributedOptimizer, workers: int, structure: Any, leaves: Any) -> bool:
+    program = jax.jit(partial(trial, rules, jax.tree.unflatten(structure, leaves), workers), compiler_options=quick())
+    for scale in SCALES:
+        one, other = (jax.tree.leaves(each) for each in program(scale))
+        pairs = [(np.asarray(a), np.asarray(b)) for a, b in zip(one, other, strict=True) if _is_float(a)]
+        if not all(np.allclose(a, b, 0, CLOSE * _largest(a), equal_nan=True) for a, b in pairs):
+            return True
+    return False
+
+
+def _largest(array: np.ndarray) -> float:
+    return float(np.abs(array[np.isfinite(array)]).max(initial=0))
+
+
+def _is_float(leaf: Any) -> bool:
+    return bool(jnp.issubdtype(leaf.dtype, jnp.floating))
+
+
+def _drawn(seed: int, tree: Any, scale: Any) -> Any:
+    """Return a tree of such shapes with heavy-tailed numbers; leaves that are no floats stay."""
+    rng = np.random.default_rng(seed)
+    return jax.tree.map(lambda x: scale * jnp.asarray(rng.standard_t(2, x.shape), x.dtype) if _is_float(x) else x, tree)
+
+
+def _messages(rules: DistributedOptimizer, params: Params, q: int, scale: Any) -> Message:
+    """Return random messages with the leading axes `UPDATES` and q."""
+    return _drawn(1, repeated(repeated(trial_commit(rules, params)[0], q), UPDATES), scale)
+
+
+def _updates(rules: DistributedOptimizer, center: Params, workers: int, messages: Message, stale: bool) -> Update:
+    """Return the updates that messages make in a row, stacked; `stale` workers have pulled the first center."""
+    q = jax.tree.leaves(messages)[0].shape[1]
+
+    def one(before: tuple[Params, State], numbered: tuple[jax.Array, Message]) -> tuple[tuple[Params, State], Update]:
+        (now, state), (i, message) = before, numbered
+        who, steps = jnp.sort((i * q + jnp.arange(q)) % workers), jnp.arange(1, q + 1)
+        commits = Commits(who, jnp.full(q, i * stale), message, repeated(center if stale else now, q), steps)
+        made = rules.server.update(commits, state, now)
+        return (made.center, made.state), Update(made.center, made.state, made.replies)
+
+    return jax.lax.scan(one, (center, rules.server.init(center, workers)), (jnp.arange(UPDATES), messages))[1]
+
+
+def _reduced(rules: DistributedOptimizer, like: Params, workers: int, scale: Any) -> tuple[Update, Update]:
+    """Return updates as a server makes them, and as all-reduce does: one commit is the sum, and all get its reply."""
+    params = _drawn(0, like, scale * CLOSE)
+    messages = _messages(rules, params, workers, scale)
+    sums = jax.tree.map(lambda m: jnp.zeros_like(m).at[:, 0].set(m.sum(axis=1)) if _is_float(m) else m, messages)
+    served, reduced = (_updates(rules, params, workers, each, stale=False) for each in (messages, sums))
+    return served, reduced._replace(
+        replies=jax.tree.map(lambda r: jnp.broadcast_to(r[:, :1], r.shape), reduced.replies)
+    )
+
+
+def _sharded(rules: DistributedOptimizer, like: Params, workers: int, scale: Any) -> tuple[list[Any], list[Any]]:
+    """Return centers and replies as one server makes them, and as two do that have half of each array, flat."""
+    params = _drawn(0, like, scale * CLOSE)
+    structure: Any = jax.tree.structure(like)
+    messages = _messages(rules, params, rules.synchrony.quorums(workers)[-1], scale)
+
+    def shard(tree: Any, half: int, axes: int) -> Any:
+        def whole(node: Any) -> bool:
+            return bool(structure == jax.tree.structure(node))
+
+        def cut(node: Any) -> Any:
+            flat = [leaf.reshape(*leaf.shape[:axes], -1) for leaf in jax.tree.leaves(node)]
+            return tuple(leaf[..., half::2] for leaf in flat if leaf.shape[-1] > half) if whole(node) else node
+
+        return jax.tree.map(cut, tree, is_leaf=whole)
+
+    single = _updates(rules, params, workers, messages, stale=True)
+    parts = [_updates(rules, shard(params, i, 0), workers, shard(messages, i, 2), stale=True) for i in (0, 1)]
+    expected = [(shard(single.center, i, 1), shard(single.replies, i, 2)) for i in (0, 1)]
+    return expected, [(part.center, part.replies) for part in parts]

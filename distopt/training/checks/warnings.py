@@ -1,0 +1,204 @@
+"""What may distort the results of a run, said before it begins."""
+
+import numpy as np
+
+from distopt.optimizers.parts.federated import unweighable, weighted
+from distopt.rules import Judged, WhenFree
+from distopt.training.evaluation import evaluation_budget
+from distopt.training.pipeline.stages import unwrapped
+from distopt.training.plan import per_client
+from distopt.training.plan.experiment import Experiment
+
+LEAST_MASS = 0.05
+EARLY = 0.9  # share of the longest budget before which a worker counts as leaving early
+MISPLACED = 0.2  # share of the weight that equal weights give to other clients than weights by samples would
+
+
+def warnings_of(experiment: Experiment) -> list[str]:
+    """Return what may distort the results of this configuration."""
+    words = list(experiment.dataset.warnings) if experiment.dataset else []
+    if experiment.clients < experiment.config["workers"]:
+        name = experiment.config["optimizer"]["name"]
+        words.append(f"optimizer={name} uses {experiment.workers} of the {experiment.config['workers']} workers")
+    if experiment.dataset and min(len(shard) for shard in experiment.shards) < experiment.batch_size:
+        words.append(f"some shards have fewer samples than batch_size={experiment.batch_size}: a batch repeats samples")
+    in_steps = experiment.config["clients"]["epochs"] is None
+    if experiment.limited and in_steps and experiment.budget.min() < experiment.window:
+        words.append(
+            f"some workers take only {experiment.budget.min()} local steps, less than one window of {experiment.window}"
+        )
+    fragments = experiment.config["fragments"]["count"]
+    if experiment.limited and (fewest := min(experiment.windows)) < fragments:
+        words.append(
+            f"fragments.count={fragments}: some workers have only {fewest} windows, and never exchange the rest of the "
+            "model; set a shorter optimizer.window"
+        )
+    words += uneven(experiment) + _apart(experiment) + _undeclared(experiment) + _drained(experiment)
+    words += _uncovered(experiment) + _noisy(experiment) + _unforeseen(experiment) + _unsent(experiment)
+    words += _weights(experiment) + _unowned(experiment) + evaluation_budget.warnings(experiment)
+    words += _departed(experiment) + _converted(experiment)
+    if experiment.config["refit_preprocessing"] and not experiment.config["init_from"]:
+        words.append("refit_preprocessing=true has no effect without init_from")
+    return words + experiment.optimizer.warnings(experiment.workers, experiment.window)
+
+
+def uneven(experiment: Experiment) -> list[str]:
+    """Return a warning if a barrier will have fewer commits at the end, because some budgets end earlier."""
+    rules = experiment.optimizer
+    barrier = experiment.quorum == experiment.workers or (rules.above is not None and rules.above.waits)
+    if not experiment.limited or not barrier or rules.synchrony.whole:
+        return []
+    windows = sorted(experiment.windows)
+    updates = min(windows[-1], experiment.config["stop"]["updates"] or windows[-1])
+    alone = updates - windows[0]
+    if alone <= max(1, updates // 50):
+        return []
+    return [
+        f"workers have {windows[0]} to {windows[-1]} windows: the last {alone} of {updates} updates are of fewer "
+        f"than {experiment.workers}; with dataset.partition=iid, or epochs=null stop.updates={windows[0]}, none is"
+    ]
+
+
+def _departed(experiment: Experiment) -> list[str]:
+    """Return a warning if workers may leave before the end, and the rules do not forget them."""
+    config, effect = experiment.config, experiment.optimizer.after_loss
+    if effect is None:
+        return []
+    told = f"optimizer={config['optimizer']['name']} does not forget a worker that leaves: {effect}"
+    if config["launcher"].get("on_worker_loss") == "continue":
+        return [f"launcher.on_worker_loss=continue: {told}; set launcher.on_worker_loss=replace"]
+    if experiment.limited and (fewest := min(experiment.windows)) + 1 < EARLY * (most := max(experiment.windows)):
+        return [f"workers end after {fewest} to {most} windows, and {told}; set epochs=null and stop.updates"]
+    return []
+
+
+def _converted(experiment: Experiment) -> list[str]:
+    """Return a warning for each way in which a converted module differs from PyTorch in this run."""
+    told, config = experiment.model.converted.description if experiment.model.converted else {}, experiment.config
+    single = told.get("single") if (config["micro_batch_size"] or experiment.batch_size) == 1 else None
+    return [f"model={config['model']['name']}: {each}" for each in (*told.get("differences", ()), single) if each]
+
+
+def _weights(experiment: Experiment) -> list[str]:
+    """Return a warning if very unequal shards count the same, or if weights by samples have no effect."""
+    config, sizes = experiment.config, np.array([len(shard) for shard in experiment.shards])
+    if not sizes.any() or np.abs(sizes / sizes.sum() - 1 / len(sizes)).sum() / 2 < MISPLACED:
+        return []
+    if (fold := config["fold"]["name"]) != "mean":
+        return [f"clients.weighting=samples has no effect: fold={fold} counts every commit once"] * weighted(config)
+    if weighted(config) or unweighable(unwrapped(config)):
+        return []
+    return [
+        f"shards have {sizes.min():,} to {sizes.max():,} samples, and count the same in every round; "
+        "clients.weighting=samples weights them by size"
+    ]
+
+
+def _unowned(experiment: Experiment) -> list[str]:
+    """Return a warning if clients are evaluated, and no held-out sample is one of theirs."""
+    data, config = experiment.dataset, experiment.config
+    if data is None or not per_client.wanted(config, experiment.optimizer):
+        return []
+    owner = per_client.owners(data, experiment.shards, config["dataset"]["partition"])["validation"]
+    if not len(owner) or (owner >= 0).any():
+        return []
+    return ["no held-out sample has the key of a client, so clients have metrics on the training split alone"]
+
+
+def _apart(experiment: Experiment) -> list[str]:
+    """Return a warning if regions train each on its own until the end."""
+    above, updates = experiment.optimizer.above, experiment.expected_updates
+    if above is None or updates is None:
+        return []
+    each = max(1, updates // (experiment.optimizer.synchrony.groups or 1))
+    if each >= above.period:
+        return []
+    return [
+        f"regions make about {each} updates, and exchange only when training ends; set optimizer.period={each} or less"
+    ]
+
+
+def _undeclared(experiment: Experiment) -> list[str]:
+    """Return a warning for each property of the server rule that the run relies on, and that was only probed."""
+    config = experiment.config
+    needed = {
+        "mean_only": experiment.together or config["fold"]["name"] != "mean",
+        "elementwise": experiment.mode == "shards" and config["launcher"]["name"] == "ray",
+    }
+    return [
+        f"optimizer={config['optimizer']['name']}: the run is correct only if its server rule is {name}, which it does "
+        f"not declare and random commits cannot prove; if it is, say so with `ServerRule.declare({name}=True)`"
+        for name in needed
+        if needed[name] and getattr(unwrapped(config).server, name) is None
+    ]
+
+
+def _drained(experiment: Experiment) -> list[str]:
+    """Return a warning if almost all push-sum mass is in flight before the first message arrives."""
+    peering, workers = experiment.peering, range(experiment.workers)
+    if not (peering and peering.push_sum and peering.lag):
+        return []
+    left = float(peering.heard(1, workers).weights[:, 0].min()) ** peering.lag
+    if left >= LEAST_MASS:
+        return []
+    return [
+        f"topology={peering.topology.name} with overlap {peering.lag}: push-sum weights fall to {left:.2g} before "
+        "a message arrives, and steps are divided by them; if it diverges, take less overlap or topology=one_peer"
+    ]
+
+
+def _uncovered(experiment: Experiment) -> list[str]:
+    """Return a warning if the portions of the data leave samples out, or take many twice."""
+    if not (experiment.dataset and experiment.portions):
+        return []
+    portions, size = experiment.portions, experiment.dataset.size
+    taken, needed = portions * experiment.window * experiment.batch_size, -(-size // (portions * experiment.batch_size))
+    if needed == experiment.window:
+        return []
+    return [
+        f"{portions} portions of optimizer.window={experiment.window} batches are {taken:,} samples of {size:,}: "
+        f"optimizer.window={needed} takes each once"
+    ]
+
+
+def _noisy(experiment: Experiment) -> list[str]:
+    """Return a warning for each setting of the model that makes the loss differ between the passes of a method."""
+    if not experiment.portions:
+        return []
+    model, name = experiment.config["model"], experiment.config["optimizer"]["name"]
+    return [
+        f"model.{setting}={model[setting]} makes the loss another function in every pass over the portions, from "
+        f"which optimizer={name} cannot learn its curvature; set model.{setting}=0"
+        for setting in ("dropout", "noise")
+        if model.get(setting)
+    ]
+
+
+def _unsent(experiment: Experiment) -> list[str]:
+    """Return a warning if random-k leaves most parameters out of all commits of a worker."""
+    settings = experiment.config["compression"]
+    if settings["name"] != "randomk" or not experiment.limited:
+        return []
+    key, commits = "count" if settings["count"] else "share", max(experiment.windows)
+    share = min(1, settings["count"] / experiment.parameters) if settings["count"] else settings["share"]
+    if (never := (1 - share) ** commits) <= 0.5:
+        return []
+    return [
+        f"compression.{key}={settings[key]}: in its {commits} commits a worker never sends about {never:.0%} of the "
+        f"parameters; raise compression.{key} or the budget, or set compression=topk"
+    ]
+
+
+def _unforeseen(experiment: Experiment) -> list[str]:
+    """Return a warning if a schedule is as long as a number of updates that only the run will show."""
+    schedule, synchrony = experiment.config["schedule"], experiment.optimizer.synchrony
+    at_server = schedule["name"] != "constant" and experiment.schedule is None
+    if not (at_server and experiment.limited) or schedule["length"]:
+        return []
+    drops = synchrony.max_staleness is not None and synchrony.quorum < experiment.workers
+    if not (drops or synchrony.grace or isinstance(experiment.optimizer.worker.steps.until, Judged | WhenFree)):
+        return []
+    return [
+        "schedule.clock=updates: how many updates there will be is not known beforehand, so the schedule may end too "
+        "early, or not at all; set schedule.length"
+    ]

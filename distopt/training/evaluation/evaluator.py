@@ -1,0 +1,240 @@
+"""Evaluation of the center, or of what the optimizer names instead, always outside the training clock."""
+
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from typing import Any
+
+import jax
+import jax.numpy as jnp
+import numpy as np
+import optax
+
+from distopt.datasets.dataset import length, take, whole
+from distopt.records import AVERAGE, CONSENSUS
+from distopt.rules import Evaluated, Params
+from distopt.tasks import ModelState, Sums, Task
+from distopt.training.evaluation.optimum import Known
+from distopt.training.evaluation.replicas import Replicas, consensus_distance, mean_replica
+from distopt.training.pipeline import statistics
+from distopt.training.plan import per_client
+from distopt.training.plan.experiment import RESIDENT, Experiment, Goal
+from distopt.training.plan.program_cache import shared
+from distopt.trees import Chunks, repeated, tree_bytes
+
+MEMBER = "member_"  # prefix of what is measured of each member of an ensemble
+Batch = tuple[Any, ...]
+
+
+class Evaluator:
+    """Measures parameters on the validation data and on a fixed subset of the training data.
+
+    The parameters of an ensemble have a leading axis of members. Its metrics are those of the outputs that the task's
+    first way to `combine` makes of its members', and other ways have columns with their prefix. `best_member_METRIC` is
+    that of the best single member on this split, each by its own metric. Where a task combines nothing, the ensemble is
+    its best member. Statistics such as those of batch normalisation are computed anew at the parameters, over a fixed
+    part of the training data: they are a function of the parameters, as everything else. Where commits carry them,
+    they come with the parameters; with those of each worker a metric is the mean of its values with one and the other.
+
+    Where workers exchange with neighbours, the parameters have a leading axis of workers. Evaluated is their mean;
+    `mean_replica_METRIC` and `worst_replica_METRIC` are the mean and the worst of the metric over single workers, and
+    `consensus_distance` is how far they are from their mean, ((1/n) Σₖ ‖θᵏ − θ̄‖²)^½.
+
+    With an average of the center, `average_METRIC` is the metric at that. For `client_mean_METRIC` and
+    `worst_tenth_METRIC` see `per_client`.
+    """
+
+    def __init__(self, experiment: Experiment, model_state: ModelState) -> None:
+        self._model_state = model_state
+        self._task = task = experiment.model
+        result = experiment.optimizer.result
+        self._ensemble = result is not None and result.members
+        self._carried = experiment.optimizer.carried
+        self._averages = experiment.optimizer.average is not None
+        self._each = bool(self._carried and self._carried.each) and not self._ensemble
+        refreshes = bool(model_state) and task.refresh is not None and not self._carried
+        what = "member statistics" if self._ensemble else "statistics"
+        fresh = statistics.of_each if self._ensemble else statistics.of_one
+        self._refresh = shared(experiment, what, lambda: task.jit(fresh), on=task) if refreshes else None
+        name = "ensemble" if self._ensemble else "sums of each" if self._each else "sums"
+        measures = {"ensemble": _ensemble, "sums of each": _each, "sums": _single}[name]
+        self._sums = shared(experiment, name, lambda: task.jit(measures), on=task)
+        self._norm = shared(experiment, "norm", lambda: jax.jit(optax.tree.norm), on=task)
+        self._penalty = self._penalize(experiment, task) if task.penalty else None
+        self._known = Known(experiment) if task.optimum else None
+        self._analytic = task.minimum is not None
+        self._splits: dict[str, Iterable[Batch]] = {"train": ((),)}
+        self._batches: Any = ()
+        self._clients: per_client.PerClient | None = None
+        if data := experiment.dataset:
+            plan = experiment.evaluations
+
+            def evaluated(train: Batch, validation: Batch) -> tuple[Batch, Batch]:
+                some = _subset(train, plan.train if plan else experiment.config["evaluate"]["samples"])
+                return some, _subset(validation, plan.validation) if plan else validation
+
+            chosen, held_out = evaluated(data.train, data.validation)
+            if per_client.wanted(experiment.config, experiment.optimizer):
+                owners = per_client.owners(data, experiment.shards, experiment.config["dataset"]["partition"])
+                (train,), (validation,) = evaluated((owners["train"],), (owners["validation"],))
+                program = shared(experiment, "sums of clients", lambda: task.jit(per_client.add_up), on=task)
+                owners = {"train": train, "validation": validation}
+                self._clients = per_client.PerClient(task, program, experiment.clients, owners)
+            self._splits = {"train": _chunks(chosen, task, experiment.resident or tree_bytes(chosen) <= RESIDENT)}
+            if length(held_out):
+                self._splits["validation"] = _chunks(held_out, task, experiment.resident)
+            self._batches = jax.device_put(statistics.batches(data, experiment.batch_size)) if refreshes else ()
+        self._gossip = bool(experiment.optimizer.peers)
+        each = self._gossip and experiment.config["evaluate"]["replicas"]
+        self._replicas = Replicas(experiment, model_state, self._batches) if each else None
+
+    def __call__(self, found: Params, *, update: int, time_s: float, samples: int) -> list[dict[str, Any]]:
+        """Return one row per split, with the norm of the parameters; of an ensemble, the root mean square over members.
+
+        Data without a validation part, and analytic functions, have one split, `train`; the latter also have their
+        coordinates `x0`, `x1`, … Where the optimum is known, all rows have how far away it is, which is of all
+        training samples.
+        """
+        rows = []
+        params, given, average = found if isinstance(found, Evaluated) else (found, None, None)
+        states = self._replicas.states(params) if self._replicas else None
+        replicas, params = params, mean_replica(params) if self._gossip else params
+        apart = {CONSENSUS: float(consensus_distance(replicas, params))} if self._gossip else {}
+        members = len(jax.tree.leaves(params)[0]) if self._ensemble else 1
+        norm = float(self._norm(params)) / members**0.5
+        state = self._state(params, members) if given is None else self._with(given)
+        penalties = {"penalty": float(self._penalty(params))} if self._penalty else {}
+        away = self._away(params, members) if self._known else {}
+        if self._averages:
+            averaged = self._state(average, members) if given is None else state
+        for split, data in self._splits.items():
+            measured, single = self._measured(params, state, data), {}
+            if self._replicas:
+                single = self._replicas.columns(self._measured(replicas, states, data, self._replicas.sums))
+            point = params["x"] if self._analytic else ()
+            if self._ensemble:
+                point = point[measured[f"{MEMBER}loss"].argmin()] if self._analytic else ()
+                measured = self._with_best(measured)
+            if self._each:
+                measured = {name: np.mean(values) for name, values in measured.items()}
+            if self._averages:
+                beside = self._measured(average, averaged, data)
+                single = {f"{AVERAGE}{name}": np.mean(value) for name, value in beside.items()}
+            rows.append(
+                {
+                    "update": update,
+                    "time_s": time_s,
+                    "samples": samples,
+                    "split": split,
+                    **{name: float(value) for name, value in measured.items()},
+                    **single,
+                    **(self._clients.columns(split, params, state, data) if self._clients else {}),
+                    **apart,
+                    **away,
+                    **{f"x{i}": float(x) for i, x in enumerate(point)},
+                    "center_norm": norm,
+                    **penalties,
+                }
+            )
+        return rows
+
+    def of_clients(self, params: Params, state: ModelState) -> dict[str, np.ndarray]:
+        """Return `samples` and the metrics of each client, on its validation samples if the data hold any out."""
+        assert self._clients is not None, "else nobody asks"
+        *_, (split, data) = self._splits.items()
+        return self._clients.table(split, params, state, data)
+
+    def _penalize(self, experiment: Experiment, task: Task) -> Callable[[Params], jax.Array]:
+        """Return the program for the penalty; of an ensemble, the mean over its members."""
+        of_one: Any = task.penalty
+        name = "member penalty" if self._ensemble else "penalty"
+        penalty = (lambda members: jnp.mean(jax.vmap(of_one)(members))) if self._ensemble else of_one
+        program: Callable[[Params], jax.Array] = shared(experiment, name, lambda: jax.jit(penalty), on=task)
+        return program
+
+    def _away(self, params: Params, members: int) -> dict[str, float]:
+        """Return how far the parameters are from the optimum; of an ensemble, how far its best member is by each."""
+        assert self._known is not None
+        if not self._ensemble:
+            return self._known(params)
+        each = [self._known(jax.tree.map(lambda leaf, i=i: leaf[i], params)) for i in range(members)]
+        return {name: min(away[name] for away in each) for name in each[0]}
+
+    def _state(self, params: Params, members: int) -> ModelState:
+        """Return the model state at the parameters; of an ensemble, with a leading axis of members."""
+        if self._refresh is not None:
+            return self._refresh(params, self._model_state, self._batches)
+        if not self._ensemble:
+            return self._model_state
+        return repeated(self._model_state, members)
+
+    def _with(self, given: Mapping[str, Any]) -> ModelState:
+        """Return the model state with statistics that came with the parameters."""
+        copies = len(next(iter(given.values()))) if self._ensemble or self._each else None
+        return statistics.put(self._model_state, given, copies)
+
+    def _measured(
+        self, params: Params, state: ModelState, data: Iterable[Batch], program: Callable[..., Any] | None = None
+    ) -> dict[str, Any]:
+        """Return the metrics over all examples; of each member of an ensemble as arrays, with a prefix."""
+        program = program or self._sums
+        total: dict[str, Any] = {}
+        for batch in data:
+            found = program(params, state, batch)
+            double = jax.tree.map(lambda value: np.asarray(value, np.float64), found)
+            total = jax.tree.map(np.add, total, double) if total else double
+        metrics: dict[str, Any] = {}
+        for prefix, sums in total.items():
+            metrics |= {f"{prefix}{name}": value for name, value in self._task.measured(sums, np).items()}
+        return metrics
+
+    def _with_best(self, measured: dict[str, Any]) -> dict[str, Any]:
+        """Replace the members' metrics by the best of each; these are also the ensemble's if it has none of its own."""
+        best = {}
+        for name, better, *_ in self._task.metrics:
+            members = measured.pop(f"{MEMBER}{name}")
+            best[name] = members.min() if better == "lower" else members.max()
+        return best | measured | {f"best_member_{name}": value for name, value in best.items()}
+
+
+def _subset(samples: Batch, size: int) -> Batch:
+    """Return some samples, whatever the run's seed, so that every run on a data set is evaluated on the same ones."""
+    rows = np.sort(np.random.default_rng(0).permutation(length(samples))[:size])
+    chosen: Batch = take(samples, rows)
+    return chosen
+
+
+def _chunks(samples: Batch, task: Task, resident: bool) -> Iterable[Batch]:
+    """Return samples in the portions that are evaluated together: on the device, or read at each evaluation."""
+    return jax.device_put([*Chunks(whole(samples), task.at_once)]) if resident else Chunks(samples, task.at_once)
+
+
+def _single(task: Task, params: Params, state: ModelState, batch: Batch) -> dict[str, Sums]:
+    """Return the sums over a batch, under an empty prefix."""
+    outputs, _ = task.forward(params, state, batch, None)
+    return {"": task.measure(outputs, batch)}
+
+
+def _each(task: Task, params: Params, states: ModelState, batch: Batch) -> dict[str, Sums]:
+    """Return the sums over a batch with each of several states, arrays of shape (states,), under an empty prefix."""
+    return {"": jax.lax.map(lambda state: task.measure(task.forward(params, state, batch, None)[0], batch), states)}
+
+
+def _ensemble(task: Task, members: Params, states: ModelState, batch: Batch) -> dict[str, Sums]:
+    """Return the sums of each member, with arrays of shape (members,), and of what is combined of their outputs."""
+    outputs = jax.lax.map(lambda one: task.forward(one[0], one[1], batch, None)[0], (members, states))  # to save memory
+    found = {MEMBER: jax.lax.map(lambda one: task.measure(one, batch), outputs)}
+    return found | {prefix: task.measure(combine(outputs), batch) for prefix, combine in task.combine}
+
+
+def reached(goals: Sequence[Goal], rows: list[dict[str, Any]]) -> str | None:
+    """Return the goal that an evaluation reaches, with the values, or None.
+
+    Args:
+        goals: of the experiment.
+        rows: of one evaluation; `validation` decides, or the only split there is.
+    """
+    row = rows[-1]
+    for metric, target, key in goals:
+        value = row[metric.name]
+        if value <= target if metric.better == "lower" else value >= target:
+            return f"{key}={target} reached: {row['split']} {metric.name} {value:{metric.format}}"
+    return None

@@ -1,0 +1,77 @@
+"""What is measured of workers that exchange without a server: of the mean of their parameters, and of each of them."""
+
+from collections.abc import Callable
+from typing import Any
+
+import jax
+import jax.numpy as jnp
+
+from distopt.records import MEAN_REPLICA, WORST_REPLICA
+from distopt.rules import DistributedOptimizer, Params
+from distopt.tasks import ModelState, Sums, Task
+from distopt.training.pipeline import statistics
+from distopt.training.plan.experiment import Experiment
+from distopt.training.plan.program_cache import shared
+from distopt.trees import norms, repeated
+
+
+@jax.jit
+def mean_replica(replicas: Params) -> Params:
+    """Return the mean of parameters with a leading axis of workers."""
+    return jax.tree.map(lambda leaf: jnp.mean(leaf, axis=0, dtype=leaf.dtype), replicas)
+
+
+@jax.jit
+def consensus_distance(replicas: Params, mean: Params) -> jax.Array:
+    """Return how far workers are from their mean, ((1/n) Σₖ ‖θᵏ − θ̄‖²)^½."""
+    return jnp.sqrt(jnp.mean(jnp.square(norms(jax.tree.map(jnp.subtract, replicas, mean)))))
+
+
+def merged(optimizer: DistributedOptimizer, result: Params) -> Params:
+    """Return what is kept of what is evaluated: of the parameters of workers without a server, their mean."""
+    return result if optimizer.peers is None else mean_replica(result)
+
+
+class Replicas:
+    """The programs that measure each worker's parameters by themselves.
+
+    Args:
+        experiment: whose workers exchange with neighbours.
+        model_state: the initial one.
+        batches: training samples for running statistics; () if the model has none.
+    """
+
+    def __init__(self, experiment: Experiment, model_state: ModelState, batches: Any) -> None:
+        task, each = experiment.model, statistics.of_each
+        self._metrics, self._state, self._batches = task.metrics, model_state, batches
+        self.sums = shared(experiment, "replicas", lambda: task.jit(_sums), on=task)
+        self._refresh: Callable[..., ModelState] | None = None
+        if batches:
+            self._refresh = shared(experiment, "member statistics", lambda: task.jit(each), on=task)
+
+    def states(self, replicas: Params) -> ModelState:
+        """Return the model state at the parameters of each worker."""
+        if self._refresh is not None:
+            return self._refresh(replicas, self._state, self._batches)
+        return repeated(self._state, len(jax.tree.leaves(replicas)[0]))
+
+    def columns(self, measured: dict[str, Any]) -> dict[str, float]:
+        """Return the mean and the worst of each metric over single workers.
+
+        Args:
+            measured: the metrics by name, arrays of shape (n,).
+        """
+        found: dict[str, float] = {}
+        for name, better, *_ in self._metrics:
+            found[f"{MEAN_REPLICA}{name}"] = float(measured[name].mean())
+            found[f"{WORST_REPLICA}{name}"] = float(measured[name].max() if better == "lower" else measured[name].min())
+        return found
+
+
+def _sums(task: Task, replicas: Params, states: ModelState, batch: Any) -> dict[str, Sums]:
+    """Return the sums of each worker's parameters, with arrays of shape (n,), under an empty prefix."""
+
+    def one(params: Params, state: ModelState) -> Sums:
+        return task.measure(task.forward(params, state, batch, None)[0], batch)
+
+    return {"": jax.lax.map(lambda each: one(*each), (replicas, states))}

@@ -1,0 +1,25 @@
+"""The model that a run saves: its final parameters with the state that evaluations use at them."""
+
+import numpy as np
+
+from distopt.training.pipeline import statistics
+from distopt.training.plan import weights
+from distopt.training.plan.experiment import Experiment
+from distopt.training.plan.program_cache import shared
+from distopt.training.worker.worker_programs import beginning
+from distopt.trees import unnamed
+
+
+def with_state(experiment: Experiment, center: dict[str, np.ndarray]) -> dict[str, np.ndarray]:
+    """Return the arrays of `model.npz`: those of the final center, and the model state that they lack."""
+    task, data, result = experiment.model, experiment.dataset, experiment.optimizer.result
+    if weights.of_state(task.initial[1]).keys() <= center.keys():
+        return center
+    like, state, _ = beginning(experiment)
+    if data and task.refresh and not experiment.optimizer.carried:
+        members = bool(result and result.members)
+        name, fresh = ("member statistics", statistics.of_each) if members else ("statistics", statistics.of_one)
+        refresh = shared(experiment, name, lambda: task.jit(fresh), on=task)
+        state = refresh(unnamed(center, like), state, statistics.batches(data, experiment.batch_size))
+    lacking = {name: np.asarray(leaf) for name, leaf in weights.of_state(state).items() if name not in center}
+    return {**center, **lacking}

@@ -1,0 +1,94 @@
+"""An optimizer and its local method, made to follow the schedule of a configuration."""
+
+import math
+from collections.abc import Mapping
+from typing import Any
+
+import optax
+
+from distopt import local, optimizers, schedules
+from distopt.errors import ConfigError
+from distopt.optimizers.parts import scheduled
+from distopt.rules import DistributedOptimizer
+from distopt.schedules import Schedule
+from distopt.training.pipeline.factories import Build, once, rules_of
+from distopt.windows import plan_of
+
+Followed = tuple[optax.GradientTransformation, DistributedOptimizer, Schedule | None]
+
+
+def follow(
+    config: Mapping[str, Any],
+    method: optax.GradientTransformation,
+    optimizer: DistributedOptimizer,
+    reach: Mapping[str, float],
+    build: Build = once,
+) -> Followed:
+    """Return what workers run, the rules, and the schedule where workers follow one.
+
+    Args:
+        config: of the experiment.
+        method: the local method, without a schedule.
+        optimizer: the rules, without a schedule.
+        reach: how far each clock gets in the budgets.
+        build: how parts are made.
+
+    Raises:
+        ConfigError: a schedule that does not suit the optimizer, or is longer than the budget.
+    """
+    schedule = build(schedules.build, config["schedule"])
+    if schedule is None:
+        return optimizer.local or method, optimizer, None
+    if str(config["local"]["name"]).startswith("schedule_free"):
+        raise ConfigError(
+            f"schedule={config['schedule']['name']} local={config['local']['name']}: the method is made to need none; "
+            "set schedule=constant, and local.warmup for a warm-up"
+        )
+    named = f"optimizer={config['optimizer']['name']}"
+    plain = optimizers.build(config["optimizer"], method, config["workers"]).worker  # without a compression
+    at_server = plain.steps.takes == "gradients" or plain.sends == "gradient"
+    clock = schedule.clock or ("updates" if at_server else "steps")
+    if at_server and clock != "updates":
+        raise ConfigError(f"schedule.clock={clock}: {named} takes its steps at the server; set schedule.clock=updates")
+    if clock == "updates" and not schedule.length and reach["steps"] < math.inf and _by_speed(config, optimizer):
+        raise ConfigError(
+            f"schedule.clock=updates: {named} gives slower workers shorter windows, so that the number of updates is "
+            "not known beforehand; set schedule.clock=steps, or schedule.length"
+        )
+    length = _length(schedule, clock, reach[clock])
+    try:
+        if clock == "updates":
+            rate = (config["optimizer"].get("server") or config["local"])["learning_rate"] if at_server else 1.0
+            moved = build(scheduled.moved, optimizer, schedule, length, rate)
+            return optimizer.local or method, moved, None
+        method = build(local.build, config["local"], True)
+        rules = build(optimizers.from_config, rules_of(config), method)
+        rules = build(scheduled.counted, rules) if clock == "samples" else rules
+    except ValueError as error:
+        raise ConfigError(f"schedule.clock={clock} {named}: {error}") from None
+    return rules.local or method, rules, schedule._replace(clock=clock)
+
+
+def _by_speed(config: Mapping[str, Any], optimizer: DistributedOptimizer) -> bool:
+    """Return whether the length of windows depends on how fast a worker is."""
+    plan, window = plan_of(optimizer.worker.steps.until), config["optimizer"]["window"]
+    return plan is not None and plan.steps(window, 1, 1.0) != plan.steps(window, 1, 0.5)
+
+
+def _length(schedule: Schedule, clock: str, budget: float) -> float:
+    """Return T of a schedule on a clock.
+
+    Raises:
+        ConfigError: it has none, or one beyond the budget, or its parts are longer.
+    """
+    if clock == "share" and budget == math.inf:
+        raise ConfigError("schedule.clock=share: there is no budget to have a share of; set epochs, steps or tokens")
+    length = schedule.length or budget
+    if length == math.inf:
+        raise ConfigError(
+            f"schedule.length=null: nothing says how long the schedule is; set it in {clock}, or set a budget (epochs, "
+            "steps or tokens)"
+        )
+    if problems := schedules.unfit(schedule, clock, length, budget):
+        raise ConfigError(problems)
+    return length

@@ -1,0 +1,177 @@
+"""Workers that train for clients, around the rules of any optimizer with rounds.
+
+A commit tells its client and that client's weight, so the rules within see clients where launchers see workers.
+
+Where clients are sampled and have a state, the commit also brings that. The server keeps a row for each client, and
+answers with the `Seat` of the worker's next one. So a client's state is where any worker can get it, and in every
+checkpoint. Nobody declares what that state is. It is what `adopt` reads of the rule's state, the state of the inner
+optimizer unless that is reset, and the parameters if `adopt` reads those, as in elastic averaging.
+"""
+
+from collections.abc import Mapping
+from itertools import compress
+from typing import Any, NamedTuple
+
+import jax
+import jax.numpy as jnp
+import optax
+
+from distopt.optimizers.parts.federated import sampled, weighted
+from distopt.rules import (
+    NOBODY,
+    Client,
+    Commits,
+    DistributedOptimizer,
+    Message,
+    Params,
+    Reply,
+    Seat,
+    ServerRule,
+    State,
+    Update,
+    Visits,
+    Window,
+)
+from distopt.training.pipeline.factories import Build, once
+from distopt.training.pipeline.trial import exchange
+from distopt.trees import InPlace, norms, repeated
+
+
+class Visit(NamedTuple):
+    """The commit of a client."""
+
+    rule: Message
+    client: Client
+    left: tuple[Window, Any, State] | None  # its window, inner optimizer's state and rule's state, if any is kept
+
+
+class Roster(NamedTuple):
+    """State of the server."""
+
+    rule: State
+    table: InPlace | None = None  # of `Seat`s with a leading axis n, without what is not kept; None: nothing is
+    seats: Seat | None = None  # where the window under way of each worker has opened; leading axis m
+
+
+class Needs(NamedTuple):
+    """What has to be kept of an absent client."""
+
+    params: bool
+    local: bool
+    rule: list[bool]  # for each leaf of the rule's state
+
+    @property
+    def any(self) -> bool:
+        """Whether there is anything."""
+        return self.params or self.local or any(self.rule)
+
+    def of(self, params: Params, local: Any, rule: State) -> Seat:
+        """Return what is kept of a client."""
+        leaves = list(compress(jax.tree.leaves(rule), self.rule))
+        return Seat(params if self.params else None, local if self.local else None, leaves)
+
+    def into(self, rule: State, kept: list[jax.Array]) -> State:
+        """Return a rule's state with the leaves that were kept of another one."""
+        (leaves, structure), others = jax.tree.flatten(rule), iter(kept)
+        chosen = [next(others) if own else leaf for leaf, own in zip(leaves, self.rule, strict=True)]
+        return jax.tree.unflatten(structure, chosen)
+
+
+def with_clients(
+    config: Mapping[str, Any],
+    optimizer: DistributedOptimizer,
+    method: optax.GradientTransformation,
+    build: Build = once,
+) -> DistributedOptimizer:
+    """Return the optimizer for sampled or weighted clients, whose workers run `method`; else the optimizer itself."""
+    if not (sampled(config) or weighted(config)):
+        return optimizer
+    lasts = config["local"]["on_pull"] == "keep" and optimizer.worker.steps.takes != "gradients"
+    return build(visited, optimizer, config["workers"], sampled(config), method if lasts and sampled(config) else None)
+
+
+def visited(
+    optimizer: DistributedOptimizer, clients: int, absent: bool, local: optax.GradientTransformation | None
+) -> DistributedOptimizer:
+    """Return the optimizer whose commits are those of clients; each has the column `client`.
+
+    Args:
+        optimizer: one with rounds.
+        clients: n.
+        absent: whether workers change their clients from round to round.
+        local: the inner optimizer, if its state is kept for absent clients.
+    """
+    worker, server = optimizer.worker, optimizer.server
+
+    def needs(params: Params) -> Needs:
+        return _needs(optimizer, local, params) if absent else Needs(False, False, [])
+
+    def commit(window: Window, state: State) -> tuple[Message, State]:
+        message, state = worker.commit(window, state)
+        kept = needs(window.end)
+        start, end = (window.start, window.end) if kept.params else (None, None)
+        left = Window(start, end, window.steps), window.local if kept.local else None, state
+        assert window.client is not None, "launchers tell it"
+        return Visit(message, window.client, left if kept.any else None), state
+
+    def adopt(reply: Reply, window: Window, state: State) -> tuple[Params, State]:
+        return (reply.params, reply.rule) if isinstance(reply, Seat) else worker.adopt(reply, window, state)
+
+    def init(center: Params, workers: int) -> State:
+        inner, kept = server.init(center, clients), needs(center)
+        if not kept.any:
+            return Roster(inner)
+        first = Seat(center, local.init(center) if local and kept.local else None, worker.init(center))
+        return Roster(inner, InPlace(repeated(kept.of(*first), clients)), repeated(first, workers))
+
+    def update(commits: Commits, state: State, center: Params) -> Update:
+        message, client, left = commits.message
+        told = commits._replace(worker=client.number, message=message, share=client.share)
+        inner = server.update(told, state.rule, center)
+        norm = norms(message) if inner.norm is None else inner.norm
+        metrics = {**inner.metrics, "client": client.number.astype(jnp.float32)}
+        result = inner._replace(state=Roster(inner.state), norm=norm, metrics=metrics)
+        if left is None:
+            return result
+        kept, (window, own, rule) = needs(center), left
+        replies = repeated(inner.center, len(norm)) if inner.replies is None else inner.replies
+        params = None
+        if kept.params:  # the reply is for the client that leaves; else for the one that comes
+            params, rule = jax.vmap(worker.adopt)(replies, window, rule)
+        rows = jnp.where(commits.worker == NOBODY, NOBODY, client.number)
+        table = _put(state.table.rows, rows, kept.of(params, own, rule))
+        seat = jax.tree.map(lambda leaf: leaf[client.following], table)
+        seat = seat._replace(rule=kept.into(rule, seat.rule))
+        if not kept.params:
+            params, rule = jax.vmap(worker.adopt)(replies, window, seat.rule)
+            seat = Seat(params, seat.local, rule)
+        return result._replace(
+            state=Roster(inner.state, InPlace(table), _put(state.seats, commits.worker, seat)), replies=seat
+        )
+
+    def seat(state: State, number: int) -> Seat | None:
+        return jax.tree.map(lambda leaf: leaf[number], state.seats)
+
+    sends = "several" if worker.conserves else worker.sends  # no sum over the workers alone is conserved
+    rules = optimizer.wrapped(ServerRule(init, update).declare(mean_only=False, elementwise=False))
+    visitor = worker._replace(commit=commit, adopt=adopt, sends=sends)
+    return rules._replace(worker=visitor, visits=Visits(optimizer, local, seat))
+
+
+def _needs(optimizer: DistributedOptimizer, local: optax.GradientTransformation | None, params: Params) -> Needs:
+    """Return what has to be kept of an absent client, by tracing what `adopt` reads."""
+    rule = optimizer.worker
+
+    def adopted(ends: tuple[Params, Params], state: State) -> tuple[Params, State]:
+        reply = exchange(optimizer, params, optimizer.workers or 1).reply
+        return rule.adopt(reply, Window(*ends, jnp.ones((), jnp.int32)), state)
+
+    traced = jax.make_jaxpr(adopted)((params, params), jax.eval_shape(rule.init, params)).jaxpr
+    used = {id(each) for each in (*traced.outvars, *(var for step in traced.eqns for var in step.invars))}
+    read, ends = [id(each) in used for each in traced.invars], 2 * len(jax.tree.leaves(params))
+    remembers = local is not None and bool(jax.tree.leaves(jax.eval_shape(local.init, params)))
+    return Needs(any(read[:ends]), remembers, read[ends:])
+
+
+def _put(tree: Any, rows: jax.Array, values: Any) -> Any:
+    return jax.tree.map(lambda leaf, value: leaf.at[rows].set(value, mode="drop"), tree, values)

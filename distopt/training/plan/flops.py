@@ -1,0 +1,110 @@
+"""Floating-point operations of a local step, and the rate of the device in matrix products."""
+
+import math
+import statistics
+import time
+from collections.abc import Callable
+from functools import cache
+from typing import Any
+
+import jax
+import jax.numpy as jnp
+import numpy as np
+from jax.extend.core import jaxprs_in_params
+
+from distopt.tasks.accumulation import value_and_grad
+from distopt.training.plan.convolutions import canonical
+from distopt.training.plan.experiment import Experiment
+from distopt.training.plan.program_cache import shared
+from distopt.training.plan.teacher import batch_shapes
+
+SIZE, LARGE = 768, 8192  # of the matrices that are multiplied: on a CPU, and on devices that small ones do not fill
+REPEATS = 7
+
+
+def step_flops(experiment: Experiment) -> int:
+    """Return the operations in matrix products and convolutions of one local step: the gradient of one batch.
+
+    A product (m, k) × (k, n) counts 2 m k n. What else a step does is left out, as it is bound by memory; so a model
+    without matrix products has 0.
+    """
+    name = f"flops of {_batch(experiment)}"
+    return int(
+        shared(experiment, name, lambda: (operations(_gradient(experiment).jaxpr.jaxpr),), on=experiment.model)[0]
+    )
+
+
+def forward_flops(experiment: Experiment) -> int:
+    """Return the operations of evaluating one sample; 0 if the model cannot be traced, which `shape_check` tells."""
+    task = experiment.model
+
+    def count() -> tuple[int]:
+        try:
+            like = *task.initial, batch_shapes(experiment.dataset, 1)
+            return (
+                operations(jax.make_jaxpr(lambda p, state, batch: task.forward(p, state, batch, None))(*like).jaxpr),
+            )
+        except Exception:  # models from other packages may raise anything
+            return (0,)
+
+    return int(shared(experiment, "flops of a sample", count, on=task)[0])
+
+
+def step_bytes(experiment: Experiment) -> int:
+    """Return the memory that the gradient of one batch needs, activations included, by XLA's analysis."""
+
+    def analyse() -> tuple[int]:
+        found = _gradient(experiment, canonical).lower().compile().memory_analysis()
+        return (found.temp_size_in_bytes + found.output_size_in_bytes,)
+
+    return int(shared(experiment, f"bytes of {_batch(experiment)}", analyse, on=experiment.model)[0])
+
+
+def _batch(experiment: Experiment) -> str:
+    return f"a batch of {experiment.batch_size} in parts of {experiment.config['micro_batch_size']}"
+
+
+def _gradient(experiment: Experiment, rewrite: Callable[[Any], Any] = lambda function: function) -> Any:
+    task, micro = experiment.model, experiment.config["micro_batch_size"]
+
+    # No array is made: nothing may compute before the launcher has begun.
+    key, frozen = jax.eval_shape(lambda: jax.random.key(0)), task.converted.frozen if task.converted else {}
+    like = *task.initial, batch_shapes(experiment.dataset, experiment.batch_size), key
+    return jax.jit(rewrite(lambda frozen, *given: value_and_grad(task.holding(frozen), micro)(*given))).trace(
+        frozen, *like
+    )
+
+
+def operations(jaxpr: Any) -> int:
+    """Return the operations of a traced function, with those of the functions that it calls."""
+    total = 0
+    for equation in jaxpr.eqns:
+        times = equation.params.get("length", 1) if equation.primitive.name == "scan" else 1
+        total += times * sum(map(operations, jaxprs_in_params(equation.params)))
+        if equation.primitive.name == "dot_general":
+            (contracted, _), _ = equation.params["dimension_numbers"]
+            left = equation.invars[0].aval.shape
+            total += 2 * math.prod(equation.outvars[0].aval.shape) * math.prod(left[i] for i in contracted)
+        elif equation.primitive.name == "conv_general_dilated":
+            kernel, layout = equation.invars[1].aval.shape, equation.params["dimension_numbers"].rhs_spec
+            total += 2 * math.prod(equation.outvars[0].aval.shape) * math.prod(kernel) // kernel[layout[0]]
+    return total
+
+
+@cache
+def product_rate(precision: str = "float32") -> float:
+    """Return the operations per second of this process in products of matrices, measured once.
+
+    On GPUs products of float32 use TF32 unless `jax_default_matmul_precision` says otherwise, as those of a model do.
+    """
+    size = SIZE if jax.default_backend() == "cpu" else LARGE
+    some = np.random.default_rng(0).standard_normal((SIZE, SIZE), np.float32)  # made here: nothing to compile
+    a = jnp.asarray(np.resize(some, (size, size)), jnp.bfloat16 if precision == "bf16" else jnp.float32)
+    product = jax.jit(lambda a: a @ a)
+    product(a).block_until_ready()
+    seconds = []
+    for _ in range(REPEATS):
+        began = time.perf_counter()
+        product(a).block_until_ready()
+        seconds.append(time.perf_counter() - began)
+    return 2 * size**3 / statistics.median(seconds)

@@ -1,0 +1,130 @@
+"""Loading the data of a run, and reusing them over the many short runs of a search."""
+
+import json
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import contextmanager, suppress
+from contextvars import ContextVar
+from pathlib import Path
+from typing import Any
+
+from distopt import datasets
+from distopt.datasets import Dataset
+from distopt.datasets.encoding import Encoding
+from distopt.datasets.inherited import Source, differences
+from distopt.datasets.tokenizer import Tokenizer
+from distopt.errors import ConfigError
+from distopt.files import digest
+from distopt.files.untrusted import BROKEN, reason
+from distopt.models import hf
+from distopt.models.adapter import Adapter
+from distopt.training.plan import preprocessing, weights
+
+Contents = Callable[[Mapping[str, Any]], Mapping[str, str]]
+_last: ContextVar[tuple[Contents, dict[str, Dataset | None]] | None] = ContextVar("last data set", default=None)
+
+
+@contextmanager
+def reusing(contents: Contents) -> Iterator[None]:
+    """Keep the last data set while the context lasts; it is loaded again if a setting or a named file changes.
+
+    Args:
+        contents: returns the hashes of the files that a configuration names.
+    """
+    token = _last.set((contents, {}))
+    try:
+        yield
+    finally:
+        _last.reset(token)
+
+
+def loaded(config: Mapping[str, Any]) -> Dataset | None:
+    """Return the data of a resolved configuration, with the part of the held-out samples that it asks for.
+
+    Raises:
+        DataError: data that are missing or damaged.
+    """
+    if (kept := _last.get()) is None:
+        return _load(config)
+    contents, last = kept
+    settings = _as_recorded(config), config["held_out"], config.get("refit_preprocessing")
+    key = json.dumps([settings, contents(config), hash(tokenizer(config))], sort_keys=True)
+    if key not in last:
+        last.clear()  # first, so that two data sets are never in memory together
+        last[key] = _load(config)
+    return last[key]
+
+
+def tokenizer(config: Mapping[str, Any]) -> Tokenizer | None:
+    """Return the tokenizer of a configuration's model, if it has one; raises ConfigError."""
+    if (settings := config["model"])["name"] != "hf":
+        return None
+    told = hf.described(settings, Adapter.of(config))
+    return Tokenizer(settings["id"], settings["task"], *(told[key] for key in Tokenizer._fields[2:]))
+
+
+def require_preprocessing(data: Dataset, teacher: str) -> None:
+    """Raise ConfigError unless data are preprocessed as those of a teacher were."""
+    with _reading(f"teacher={teacher}"):
+        its = preprocessing.of_run(Path(teacher).expanduser())
+    if its and (unlike := differences(data.encoding, its)):
+        raise ConfigError(
+            f"teacher={teacher}: its preprocessing differs in {', '.join(unlike)}; use its dataset settings, and with "
+            "init_from its preprocessing or refit_preprocessing=true"
+        )
+
+
+def _load(config: Mapping[str, Any]) -> Dataset | None:
+    data = datasets.load(_as_recorded(config), tokenizer(config), _source(config))
+    return data and datasets.divided(data, config["held_out"])
+
+
+def _as_recorded(config: Mapping[str, Any]) -> Mapping[str, Any]:
+    """Return the data's settings. A run that found no header is resumed and replayed without, whatever is found now."""
+    settings: Mapping[str, Any] = config["dataset"]
+    run = config.get("resume") or config.get("launcher", {}).get("trace")
+    if run and settings.get("header") == "auto":
+        with suppress(*BROKEN):
+            detected = preprocessing.recorded(Path(run).expanduser())[1]["detected"]
+            if {each["header"] for each in detected.values()} == {False}:
+                return {**settings, "header": False}
+    return settings
+
+
+def _source(config: Mapping[str, Any]) -> Source | None:
+    """Return the preprocessing of `init_from`, or else that of a teacher which has not fitted its own."""
+    if (given := config.get("init_from")) and not config.get("refit_preprocessing"):
+        with weights.reading(given):
+            file = weights.file_of(given)
+        with _reading(setting := f"init_from={given}"):
+            return Source(setting, _encoding(file) or Encoding())
+    if given := config.get("teacher"):
+        with suppress(*BROKEN):  # `teacher.bring` says what is wrong
+            its, _ = preprocessing.recorded(folder := Path(given).expanduser())
+            inherits = its.get("teacher") or (its.get("init_from") and not its.get("refit_preprocessing"))
+            if inherits and (found := preprocessing.of_run(folder)):
+                return Source(f"teacher={given}", found)
+    return None
+
+
+def _encoding(file: Path) -> Encoding | None:
+    """Return the preprocessing of a file of weights. Of a run that stored none, it is fitted to its file again."""
+    if file.suffix != ".npz":
+        return preprocessing.of_export(file)
+    if found := preprocessing.of_run(file.parent):
+        return found
+    with suppress(ConfigError, *BROKEN):  # without it, the run warns
+        config, info = preprocessing.recorded(file.parent)
+        settings = config["dataset"]
+        keys = [key for key in ("file", "validation_file") if settings.get(key)]
+        if keys and all(info["contents"][f"dataset.{key}"] == digest.of_file(settings[key]) for key in keys):
+            data = datasets.load(settings, source=_source(config))
+            return data.encoding if data else None
+    return None
+
+
+@contextmanager
+def _reading(setting: str) -> Iterator[None]:
+    try:
+        yield
+    except BROKEN as error:
+        raise ConfigError(f"{setting}: cannot be read ({reason(error)}); {weights.SOURCES}") from None

@@ -1,0 +1,104 @@
+"""A run's task with the weights that it starts from: pretrained ones, or those that `init_from` names."""
+
+from collections.abc import Mapping
+from dataclasses import replace
+from functools import lru_cache
+from pathlib import Path
+from typing import Any
+
+import numpy as np
+
+from distopt import models
+from distopt.files import digest
+from distopt.files.untrusted import BROKEN, read_mapping
+from distopt.models.adapter import Adapter
+from distopt.tasks import Task
+from distopt.tasks.converted import Converted, aligned
+from distopt.training.pipeline.factories import once
+from distopt.training.pipeline.statistics import STATE
+from distopt.training.plan import weights
+from distopt.training.plan.weights import Weights
+
+FROZEN = "model.frozen"  # the key of their hash among the `contents` of `run.json`
+
+
+def task_of(config: Mapping[str, Any], sizes: tuple[Any, ...], converted: Converted | None = None) -> Task:
+    """Return the model of a configuration; `init_from` may replace its frozen weights.
+
+    Args:
+        config: with `model`, `dataset`, `adapter` and `init_from`.
+        sizes: of the data, as `models.build` takes them.
+        converted: the model as another process has converted it.
+
+    Raises:
+        ConfigError: it cannot be built.
+    """
+    adapter = Adapter.of(config)
+    if converted is None:
+        given = (*sizes, adapter) if sizes[0] else sizes
+        task: Task = once(models.build, config["model"], *given)
+        if not (task.converted and task.converted.frozen and (source := config.get("init_from"))):
+            return task
+        with weights.reading(source):
+            converted = _refrozen(task.converted, file := weights.file_of(source), digest.of_file(file))
+    found: Task = once(models.of_converted, converted, config["model"], adapter)
+    return found
+
+
+def initial(config: Mapping[str, Any], task: Task) -> Weights | None:
+    """Return the arrays that a run starts from, in the model's types; None: those of `task.init`.
+
+    Raises:
+        ConfigError: they cannot be read, or are not those of this model.
+    """
+    source, converted = config.get("init_from"), task.converted
+    own = _named(converted, converted.initial(config["seed"])) if converted and converted.initial else None
+    if source is None:
+        return own
+    with weights.reading(source):
+        arrays = weights.read(file := weights.file_of(source))
+        if converted and own:
+            _require_frozen(file, converted)
+            optional = [name for name in own if name.startswith(STATE) or name in converted.description["fresh"]]
+            trained = {name: a for name, a in _named(converted, arrays).items() if name not in converted.frozen}
+            arrays = {name: own[name] for name in optional} | trained
+        return weights.fitted(arrays, task)
+
+
+def contents(task: Task) -> dict[str, str]:
+    """Return the hash of a model's frozen weights for `run.json`, since no run stores them."""
+    return {FROZEN: task.converted.digest} if task.converted and task.converted.frozen else {}
+
+
+def same_frozen(recorded: Mapping[str, str] | None, task: Task) -> bool:
+    """Return whether a model has the frozen weights of a run, given the `contents` of its `run.json`."""
+    return (recorded or {}).get(FROZEN) == contents(task).get(FROZEN)
+
+
+def _named(converted: Converted, arrays: Weights) -> dict[str, np.ndarray]:
+    """Return the arrays of a `state_dict` under the names of `model.npz`."""
+    told = converted.description
+    own = {told["names"].get(name, name): array for name, array in arrays.items()}
+    return {STATE * (name in told["state"]) + name: array for name, array in own.items()}
+
+
+@lru_cache(maxsize=2)
+def _refrozen(converted: Converted, file: Path, content: str) -> Converted:
+    """Return a model with the frozen weights that a file has; raises ValueError."""
+    del content  # part of the cache's key
+    given = {name: a for name, a in _named(converted, weights.read(file)).items() if name in converted.frozen}
+    for name, array in given.items():
+        if array.shape != (shape := converted.frozen[name].shape):
+            raise ValueError(f"{name} has the shape {array.shape}, in the model {shape}; {weights.REMEDY}")
+    changed = {name: aligned(array, converted.frozen[name].dtype) for name, array in given.items()}
+    return replace(converted, frozen={**converted.frozen, **changed}) if changed else converted
+
+
+def _require_frozen(file: Path, converted: Converted) -> None:
+    """Raise ValueError if a run's parameters were trained beside other frozen weights, which its folder lacks."""
+    try:
+        then = read_mapping(file.with_name("run.json"))["contents"][FROZEN] if file.suffix == ".npz" else None
+    except BROKEN:
+        then = None
+    if then not in (None, converted.digest):
+        raise ValueError("was trained with other frozen weights; give the file that `distopt export` writes of it")

@@ -1,0 +1,66 @@
+"""Compiled programs, shared by the runs of one process that differ only in seed, budget, cluster and the like."""
+
+from collections import OrderedDict
+from collections.abc import Callable, Hashable
+from functools import partial
+from typing import Any
+
+import jax
+
+from distopt.training.pipeline import numbers
+from distopt.training.plan.experiment import Experiment
+
+KEPT = 64  # enough for a handful of configurations, which a sweep visits one after the other
+_programs: "OrderedDict[tuple[Hashable, str], Any]" = OrderedDict()
+
+
+def quick() -> dict[str, Any] | None:
+    """Return compiler options that cut compile time without slowing the program; None: the default ones.
+
+    On CPU, matrix products are library calls and the code around them is bound by memory, so the compiler's last passes
+    gain nothing.
+    """
+    return {"xla_backend_optimization_level": 1} if jax.default_backend() == "cpu" else None
+
+
+def shared(experiment: Experiment, name: str, make: Callable[[], Any], on: Hashable = None) -> Any:
+    """Return the program `name` of an experiment; call `make` unless a run like it has made the program before.
+
+    `make` may use only the experiment's model, local optimizer, rules and shapes. If `on` is given, for example the
+    model, `make` may use only that; runs with other optimizers then share the program too.
+    """
+    key = (experiment.program if on is None else on, name)
+    program = _programs.pop(key, None) or make()
+    _programs[key] = program
+    while len(_programs) > KEPT:
+        _programs.popitem(last=False)
+    return program
+
+
+def program(
+    experiment: Experiment, name: str, make: Callable[[Experiment], Callable[..., Any]], donate: int | None = None
+) -> Callable[..., Any]:
+    """Return a function of an experiment, compiled, which gets the experiment's numbers with each call.
+
+    Args:
+        experiment: the run.
+        name: of the function.
+        make: from an experiment without data, whose rules may compute with arguments, to a pure function.
+        donate: the argument of the function whose memory it may use for its results.
+    """
+    bare, (names, values) = experiment.bare, numbers.of(experiment.source)
+
+    def compile_it() -> Callable[..., Any]:
+        def function(values: jax.Array, *arguments: Any) -> Any:
+            return make(bare.taking(names, values))(*arguments)
+
+        return jax.jit(function, donate_argnums=() if donate is None else donate + 1)
+
+    return partial(shared(experiment, name, compile_it, on=family(experiment)), values)
+
+
+def family(experiment: Experiment) -> Hashable:
+    """Return the key of programs that take an experiment's numbers as arguments: runs with equal keys share them."""
+    if (source := experiment.source) is None:
+        return experiment.program
+    return experiment.model, source.key(numbers.taken(source)), *experiment.sizes

@@ -1,0 +1,145 @@
+"""Which steps a worker takes and on which samples: a function of (seed, worker, step) alone."""
+
+import math
+from collections.abc import Sequence
+from typing import Any, NamedTuple
+
+import jax
+import jax.numpy as jnp
+import numpy as np
+
+from distopt.datasets.sampler import RoundSampler, Sampler
+from distopt.rules import Client
+from distopt.training.plan.experiment import Experiment
+from distopt.training.worker.gathering import Gatherer
+
+
+class Batches(NamedTuple):
+    """The samples of a window, and the local step at which it starts."""
+
+    worker: Any  # int32, shape ()
+    first_step: Any  # int32, shape ()
+    steps: Any  # int32, shape (), at most λ; the tail of a budget is a shorter window
+    indices: Any  # int32, shape (`Experiment.rows`, batch size); rows beyond `steps` are not read
+    samples: Any = None  # the samples of these rows, where the device does not keep all of them; leaves (λ, batch, …)
+    clock: Any = None  # of the schedule of the local method, see `schedules.Clock`; None without one
+    client: Any = None  # for whom it is taken, see `rules.Client`; None unless clients are sampled or weighted
+
+
+class Itinerary:
+    """The windows of one worker, one after the other, until its budget of local steps is used up."""
+
+    def __init__(self, experiment: Experiment, worker: int, first_step: int = 0, windows: int = 0) -> None:
+        self.worker = worker
+        self.budget = int(experiment.budget[worker])
+        self.step = first_step  # local steps taken so far
+        self._windows = windows  # windows begun so far
+        self.last = 0  # steps of the last window
+        self._experiment = experiment
+        data, batch = experiment.dataset, experiment.batch_size
+        self._rows = experiment.rows
+        self._cohorts, shard = experiment.cohorts, experiment.shards[worker]
+        self._sampler = Sampler(shard, batch, experiment.seed, worker) if data and not self._cohorts else None
+        self._rounds = RoundSampler(batch, experiment.seed) if data and self._cohorts else None
+        self._gatherer = Gatherer(data.train, experiment.window * batch) if data and not experiment.resident else None
+
+    @property
+    def remaining(self) -> int:
+        """Return the local steps left."""
+        return self.budget - self.step
+
+    def save(self) -> list[int]:
+        """Return the place in the budget for `load`."""
+        return [self.step, self._windows, self.last]
+
+    def load(self, saved: Sequence[int]) -> None:
+        """Restore what `save` returned."""
+        self.step, self._windows, self.last = saved
+
+    @property
+    def ahead(self) -> int:
+        """Return the number of steps of the next window."""
+        return self._experiment.steps(self.worker, self._windows + 1, self.remaining)
+
+    def next(self, steps: int = 0) -> Batches:
+        """Return the next window's batches and advance; `steps`, if not 0, overrides its length."""
+        steps, first, number = steps or self.ahead, self.step, self._windows
+        clock, samples = self._experiment.clock(self.worker, first, number), None
+        if self._gatherer:
+            indices, samples = self._gatherer.take((first, steps), lambda: self._indices(first, steps, number))
+        else:
+            indices = self._indices(first, steps, number)
+        self.step += steps
+        self._windows += 1
+        self.last = steps
+        if self._gatherer and self.remaining > 0:
+            following = self.step, self.ahead
+            self._gatherer.foresee(following, lambda: self._indices(*following, number + 1))
+        return Batches(
+            np.int32(self.worker), np.int32(first), np.int32(steps), indices, samples, clock, self._client(number)
+        )
+
+    def several(self, steps: np.ndarray) -> Batches:
+        """Return what `next` would for windows of these lengths, stacked; the device must keep the samples."""
+        before, total = np.cumsum(steps) - steps, int(steps.sum())
+        firsts = (self.step + before).astype(np.int32)
+        indices = np.zeros((len(steps), self._rows, self._experiment.batch_size), np.int32)
+        if self._sampler:
+            indices[np.arange(self._rows) < steps[:, None]] = self._sampler.batches(self.step, total)
+        numbers = range(self._windows, self._windows + len(steps))
+        for i, number in enumerate(numbers if self._rounds else ()):
+            indices[i, : steps[i]] = self._of_round(int(steps[i]), number)
+        clock = client = None
+        if (shares := self._experiment.shares) is not None:
+            whose = np.array([self._whose(number) for number in (*numbers, numbers.stop)], np.int32)
+            client = Client(whose[:-1], shares[whose[:-1]], whose[1:])
+        if self._experiment.schedule is not None:
+            clocks = [self._experiment.clock(self.worker, *each) for each in zip(firsts.tolist(), numbers, strict=True)]
+            clock = jax.tree.map(lambda *leaves: np.array(leaves), *clocks)
+        self.step += total
+        self._windows += len(steps)
+        self.last = int(steps[-1])
+        return Batches(np.full(len(steps), self.worker, np.int32), firsts, steps, indices, None, clock, client)
+
+    def _indices(self, first: int, steps: int, number: int) -> np.ndarray:
+        """Return the rows of the samples of a window, int32 of shape (`Experiment.rows`, batch size)."""
+        indices = np.zeros((self._rows, self._experiment.batch_size), np.int32)
+        if self._sampler:
+            indices[:steps] = self._sampler.batches(first, steps)
+        elif self._rounds:
+            indices[:steps] = self._of_round(steps, number)
+        return indices
+
+    def _of_round(self, steps: int, number: int) -> np.ndarray:
+        """Return the batches of the worker's client in a round."""
+        assert self._rounds is not None
+        client = self._whose(number)
+        return self._rounds.batches(self._experiment.shards[client], client, number, steps)
+
+    def _whose(self, number: int) -> int:
+        """Return the client of the worker's window number 0, 1, …"""
+        return self._cohorts.client(self.worker, number) if self._cohorts else self.worker
+
+    def _client(self, number: int) -> Client | None:
+        """Return what rules are told of that client."""
+        if (shares := self._experiment.shares) is None:
+            return None
+        client = self._whose(number)
+        return Client(np.int32(client), shares[client], np.int32(self._whose(number + 1)))
+
+    def stop(self, steps: int) -> None:
+        """Note that the last window ended after fewer steps than planned."""
+        self.step += steps - self.last
+        self.last = steps
+
+    def back(self) -> None:
+        """Go back to the start of the last window, whose work was lost."""
+        self.step -= self.last
+        self._windows -= self.last > 0
+        self.last = 0
+
+
+def portion_indices(portion: jax.Array, samples: int, shape: tuple[int, ...]) -> jax.Array:
+    """Return the sample indices of a portion of the data, `shape` = (λ, batch size); the last portion wraps around."""
+    size = math.prod(shape)
+    return ((portion * size + jnp.arange(size)) % samples).reshape(shape)

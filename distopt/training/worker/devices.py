@@ -1,0 +1,198 @@
+"""One replica over several devices: which part of each array lies where, and how arrays get there and back.
+
+A replica's devices are a mesh of one axis. Every array lies on all of them: either a part on each, split along one of
+its axes, or a whole copy on each. Programs are those of one device. The compiler adds the exchanges between devices
+that they need, and a mean or a norm is that of the whole batch and the whole gradient.
+
+Which axis is split is a function of an array's shape alone. So whatever has the shape of a parameter, such as its
+gradient, its moments or a commit, is split as the parameter is.
+"""
+
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import contextmanager, suppress
+from typing import Any, NamedTuple
+
+import jax
+import jax.numpy as jnp
+import numpy as np
+from jax.sharding import AxisType, Mesh, NamedSharding, PartitionSpec
+
+from distopt import process
+from distopt.errors import ConfigError, listed
+from distopt.training.plan.experiment import Experiment
+from distopt.training.worker.batches import Batches
+from distopt.trees import paths, tree_bytes
+
+AXIS = "devices"
+SMALL = 1024  # numbers up to which an array is not split: exchanging parts would take longer than it saves
+SHOWN = 3  # arrays named in a warning
+
+
+class Part(NamedTuple):
+    """What each device holds of an array."""
+
+    name: str
+    shape: tuple[int, ...]
+    axis: int | None  # that is split; None: a whole copy on each device
+    why: str  # it is whole; empty if it is split
+    bytes: int  # on each device
+
+
+def split(shape: tuple[int, ...], devices: int, sharding: str) -> int | None:
+    """Return the axis along which an array is split over devices; None if each has a whole copy.
+
+    With `fsdp` it is the longest axis that the devices divide. With `tensor` it is the longer of the last two, inputs
+    and outputs of a layer, of equal ones the inputs: so the wide layer of a pair is split by its outputs, the narrow
+    one after it by its inputs, and what is between them needs no exchange (Shoeybi et al. 2019, section 3).
+    """
+    if sharding == "none" or devices == 1 or np.prod(shape, dtype=int) <= SMALL:
+        return None
+    axes = range(len(shape)) if sharding == "fsdp" else range(max(0, len(shape) - 2), len(shape))
+    fitting = [axis for axis in axes if shape[axis] % devices == 0]
+    return max(fitting, key=lambda axis: shape[axis], default=None)
+
+
+def partition(tree: Any, devices: int, sharding: str) -> list[Part]:
+    """Return what each device holds of the arrays of a tree, or of their shapes, in order."""
+    parts = []
+    for name, leaf in zip(paths(tree), jax.tree.leaves(tree), strict=True):
+        axis, size = split(leaf.shape, devices, sharding), tree_bytes(leaf)
+        why = ""
+        if axis is None:
+            small = sharding == "none" or leaf.size <= SMALL
+            why = ("not asked for" if sharding == "none" else "small") if small else f"no axis divides by {devices}"
+        parts.append(Part(name, leaf.shape, axis, why, size if axis is None else size // devices))
+    return parts
+
+
+def held(experiment: Experiment) -> dict[str, Any]:
+    """Return what each device holds of a replica, by name: bytes in all and of each array, for tables and JSON."""
+    params, _ = experiment.model.initial
+    local = jax.eval_shape(experiment.local.init, params)
+    parts, kept = (partition(tree, experiment.devices, experiment.sharding) for tree in (params, local))
+    return {
+        "devices": experiment.devices,
+        "parameter_bytes": sum(part.bytes for part in parts),
+        "local_bytes": sum(part.bytes for part in kept),
+        "arrays": [part._asdict() for part in parts],
+    }
+
+
+def warnings(experiment: Experiment) -> list[str]:
+    """Return what of an experiment does not divide among the devices of a worker."""
+    k, sharding = experiment.devices, experiment.sharding
+    if k == 1:
+        return [f"model.sharding={sharding}: set launcher.devices_per_worker=2 or more"] if sharding != "none" else []
+    words = []
+    params, _ = experiment.model.initial
+    parts = partition(params, k, sharding)
+    if whole := [f"{part.name} {list(part.shape)}" for part in parts if part.why.startswith("no axis")]:
+        named = listed(whole, SHOWN)
+        words.append(f"model.sharding={sharding}: no axis divides by {k}, so every device has a whole copy of {named}")
+    elif sharding != "none" and all(part.axis is None for part in parts):
+        words.append(f"model.sharding={sharding}: no array has more than {SMALL} numbers, so none is split")
+    if sharding != "tensor" and experiment.batch_size % k:
+        words.append(f"batch_size={experiment.batch_size} does not divide by {k}: every device computes whole batches")
+    return words
+
+
+def ask(config: Mapping[str, Any]) -> None:
+    """Ask JAX for as many parts of the CPU as a replica has devices; it no longer hears that once it has computed."""
+    process.share_gpus()
+    wanted = config["launcher"].get("devices_per_worker", 1)
+    with suppress(RuntimeError):
+        if wanted > max(1, jax.config.jax_num_cpu_devices):  # type: ignore[attr-defined]
+            jax.config.update("jax_num_cpu_devices", wanted)
+
+
+@contextmanager
+def multiplying(config: Mapping[str, Any]) -> Iterator[None]:
+    """Let all threads of this process use `matmul_precision`, if it is set; JAX's own context holds for one thread."""
+    before = jax.config.jax_default_matmul_precision  # type: ignore[attr-defined]
+    jax.config.update("jax_default_matmul_precision", config["matmul_precision"] or before)
+    try:
+        yield
+    finally:
+        jax.config.update("jax_default_matmul_precision", before)
+
+
+_reported = 0  # the peak of this process's device when its last run ended
+
+
+def told() -> dict[str, Any]:
+    """Return what `run.json` says of this process's device when a run ends: its kind, and its peak memory, if it tells.
+
+    A device keeps one peak for the life of the process. It is this run's only if it has risen since the run before.
+    """
+    global _reported
+    device = jax.local_devices()[0]
+    before, _reported = _reported, (device.memory_stats() or {}).get("peak_bytes_in_use", 0)
+    return {"device": device.device_kind, "peak_device_bytes": _reported if _reported > before else None}
+
+
+def claim(experiment: Experiment) -> None:
+    """Raise ConfigError if this process has fewer devices than a replica."""
+    wanted = experiment.devices
+    if wanted == 1 or (have := jax.local_device_count()) >= wanted:
+        return
+    platform = jax.default_backend()
+    way = f"start Python with JAX_NUM_CPU_DEVICES={wanted}" if platform == "cpu" else "set JAX_PLATFORMS=cpu"
+    told = f"JAX has {have} here ({platform}); set {have}, or {way} for as many virtual CPU devices"
+    raise ConfigError(f"launcher.devices_per_worker={wanted}: {told}")
+
+
+class Devices:
+    """The devices of a replica; with one part of the CPU, all methods give back what they take.
+
+    Not so where workers add up their commits among themselves: JAX binds what they get to a device, and would compile
+    each program once more for it. There everything is bound from the start.
+    """
+
+    def __init__(self, experiment: Experiment) -> None:
+        self._count, self._sharding, self._mesh = experiment.devices, experiment.sharding, None
+        if self._count > 1 or experiment.together:
+            chosen = np.array(jax.local_devices()[: self._count])
+            self._mesh = Mesh(chosen, (AXIS,), axis_types=(AxisType.Auto,))  # the compiler sees to what is not said
+        self._near = jax.default_backend() == "cpu"  # programs then read the host's arrays where they are
+        self._copy = jax.jit(self.pinned(lambda tree: jax.tree.map(jnp.copy, tree)))
+
+    def place(self, tree: Any) -> Any:
+        """Return arrays on the devices, each split as its shape says."""
+        if self._mesh is None:
+            return tree if self._near else jax.device_put(tree)
+        return jax.device_put(tree, jax.tree.map(self._of, tree))
+
+    def spread(self, tree: Any) -> Any:
+        """Return arrays with a whole copy on every device."""
+        return tree if self._mesh is None else jax.device_put(tree, NamedSharding(self._mesh, PartitionSpec()))
+
+    def own(self, tree: Any) -> Any:
+        """Return copies on the devices in memory of their own, which may be donated: that of `place` may be shared."""
+        return tree if self._mesh is None else self._copy(self.place(tree))
+
+    def whole(self, tree: Any) -> Any:
+        """Return arrays as one piece, in the memory of the host."""
+        return tree if self._count == 1 else jax.device_get(tree)
+
+    def deal(self, batches: Batches) -> Batches:
+        """Return the batches of a window with the samples of each batch dealt to the devices, if these divide them."""
+        if self._mesh is None or self._sharding == "tensor" or batches.indices.shape[1] % self._count:
+            return batches
+        dealt = NamedSharding(self._mesh, PartitionSpec(None, AXIS))
+        indices, samples = jax.device_put((batches.indices, batches.samples), dealt)
+        return batches._replace(indices=indices, samples=samples)
+
+    def pinned(self, function: Callable[..., Any]) -> Callable[..., Any]:
+        """Return a function whose results lie where `place` puts them, for compilation."""
+        if self._mesh is None:
+            return function
+
+        def pin(leaf: Any) -> Any:
+            return jax.lax.with_sharding_constraint(leaf, self._of(leaf))
+
+        return lambda *arguments: jax.tree.map(pin, function(*arguments))
+
+    def _of(self, leaf: Any) -> NamedSharding:
+        assert self._mesh is not None
+        axis = split(np.shape(leaf), self._count, self._sharding)
+        return NamedSharding(self._mesh, PartitionSpec(*[AXIS if i == axis else None for i in range(np.ndim(leaf))]))

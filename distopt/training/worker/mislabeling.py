@@ -1,0 +1,28 @@
+"""Workers that learn from wrong labels: the part of `attack=label_flip` that is done where data are read."""
+
+from collections.abc import Callable
+from typing import Any
+
+import jax
+import jax.numpy as jnp
+
+from distopt.robust import attackers
+from distopt.tasks import Batch
+from distopt.training.plan.experiment import Experiment
+
+
+def mislabeled(experiment: Experiment) -> Callable[[Batch, Any], Batch]:
+    """Return a function of a batch and its worker to what the worker learns from.
+
+    For attackers class y of C is C − 1 − y; evaluations never see that.
+    """
+    attack, data = experiment.config["attack"], experiment.dataset
+    if attack["name"] != "label_flip" or data is None:
+        return lambda batch, worker: batch
+    who, last = attackers(attack, experiment.clients), data.classes - 1
+
+    def seen(batch: Batch, worker: jax.Array) -> Batch:
+        x, y, *rest = batch
+        return x, jnp.where(jnp.isin(worker, jnp.array(who, jnp.int32)), last - y, y), *rest
+
+    return seen

@@ -11,6 +11,7 @@ from omegaconf import OmegaConf
 
 from distopt.cluster import predict
 from distopt.config import compose, validate
+from distopt.config import words as split
 from distopt.errors import ConfigError, DistoptError, ResultsError
 from distopt.files import formats
 from distopt.files.spreadsheet import read_csv
@@ -18,6 +19,7 @@ from distopt.files.untrusted import BROKEN, reason
 from distopt.launchers.workload import cluster, workload
 from distopt.metrics.traffic import sent
 from distopt.runs.summary import twice
+from distopt.settings import TUNED
 from distopt.study.answers import SURE
 from distopt.study.conditions import Conditions, conditions
 from distopt.training.building import outline
@@ -109,7 +111,8 @@ def nearest(words: Sequence[str], ranks: Ranks, folder: str | None = None) -> Ne
 def _same_problem(words: Sequence[str], overrides: str, folder: str | None) -> bool:
     """Return whether a workload of a study trains what the user does."""
     try:
-        both: list[Any] = [OmegaConf.to_container(compose(each, folder)) for each in (words, overrides)]
+        fixed = [word for word in split(overrides) if not word.lstrip("+").startswith(TUNED)]  # not its search spaces
+        both: list[Any] = [OmegaConf.to_container(compose(each, folder)) for each in (words, fixed)]
     except DistoptError:  # it names files that are not here
         return False
     return all(both[0][key] == both[1][key] for key in PROBLEM)

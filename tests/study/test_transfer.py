@@ -57,7 +57,9 @@ def test_a_stuck_search_takes_the_setting_of_a_related_workload(tmp_path):
     assert after["setting"].tolist() == [before.loc["booth_tuned", "setting"]] * 2
     assert after.loc["booth_stuck", "time_to_target_s"] < 0.5
     pd.testing.assert_series_equal(after.loc["booth_tuned"], before.loc["booth_tuned"])
-    pasted = advice.nearest([], advice.read(output)).rows.loc["agn", "setting"]
+    pasted = advice.nearest(["model=booth", "dataset=none", "workers=2", "steps=9"], advice.read(output)).rows.loc[
+        "agn", "setting"
+    ]
     assert pasted == f"optimizer=agn local=sgd optimizer.window=2 {after['setting'].iloc[0]}"
     page = (output / "study.md").read_text(encoding="utf-8")
     assert page.count("Best settings were transferred from") == 2

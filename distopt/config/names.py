@@ -123,7 +123,7 @@ def nearest(key: str, known: Sequence[str]) -> str | None:
     names = {each: each.rpartition(".")[2] for each in known}
     same = [each for each, name in names.items() if name == last]
     initials = [each for each, name in names.items() if "".join(word[:1] for word in name.split("_")) == last]
-    close = difflib.get_close_matches(last, {*names.values()})
+    close = difflib.get_close_matches(last, {*names.values()}, cutoff=0.8 if "." in key else 0.6)
     similar = difflib.get_close_matches(key, [each for each in known if names[each] in close], n=1, cutoff=0)
     return next(iter([*same, *initials, *similar]), None)
 

@@ -43,7 +43,7 @@ def expected(method, center, rounds):
     first, sampler, c = center, RoundSampler(4, seed=0), 0
     own, velocity, position = defaultdict(float), defaultdict(float), defaultdict(lambda: first)
     for number, cohort in enumerate(rounds):
-        deltas, steps, change = [], np.array([math.ceil(2 * SIZES[k] / 4) for k in cohort]), 0
+        deltas, steps, change = [], np.array([2 * math.ceil(SIZES[k] / 4) for k in cohort]), 0
         for k, count in zip(cohort, steps, strict=True):
             theta, total = position[k] if method == "easgd" else center, 0
             velocity[k] *= method == "momentum"

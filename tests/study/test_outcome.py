@@ -142,14 +142,14 @@ def test_conditions_are_in_units_of_a_step():
 
 @pytest.mark.thorough
 def test_advice_comes_from_the_nearest_workload(results, tmp_path):
-    asked = SimpleNamespace(question="who?", workloads=[*"abcd"], optimizers=[*"abc"])
+    asked = SimpleNamespace(unreported=(), question="who?", workloads=[*"abcd"], optimizers=[*"abc"])
     page.write(SimpleNamespace(output=tmp_path, asked=asked), results)
     assert (tmp_path / "map.svg").is_file()
     assert pd.read_csv(tmp_path / "findings.csv").iloc[:, :3].to_numpy().tolist() == [["a-fast", "failed", "easgd"]]
     ranks = advice.read(tmp_path)
     far, near = (advice.nearest(["workers=16", f"cluster={name}"], ranks) for name in ("wan", "homogeneous"))
     assert (far.name, [*far.rows.index], far.factors["workers"]) == ("a-wan", ["adag", "agn", "easgd"], 2)
-    assert far.rows.loc["adag", "setting"] == "optimizer=adag local.learning_rate=1"
+    assert far.rows.loc["adag", "setting"] == "optimizer=adag"
     assert near.rows.loc["easgd"].tolist() == [INF, "failed", ""]
 
 
@@ -157,7 +157,7 @@ def test_advice_comes_from_the_nearest_workload(results, tmp_path):
 def test_names_stay_text_on_the_page_and_come_back_from_the_tables(tmp_path):
     names, odd = ["=1+1", "007", "NA", "*a* $x_$"], "agn cluster.name=_b_"
     found = [result(name, WAN, {odd: (10, 11, 12), "adag": (5, 6, 5.5), "easgd": (INF,) * 3}) for name in names]
-    asked = SimpleNamespace(question="a `b` *c*?", workloads=names, optimizers=[*"abc"])
+    asked = SimpleNamespace(unreported=(), question="a `b` *c*?", workloads=names, optimizers=[*"abc"])
     html = page.write(SimpleNamespace(output=tmp_path, asked=asked), found).read_text(encoding="utf-8")
     assert all(f"<h3>{name}</h3>" in html for name in names)
     assert "<h1>A `b` *c*?</h1>" in html

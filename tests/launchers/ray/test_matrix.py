@@ -3,6 +3,7 @@
 import pytest
 
 import distopt
+from distopt.launchers.ray.modes.shards import Sharded
 from distopt.runs import checkpoints
 from distopt.training.checks.support import FEATURES, REFUSED
 from tests.launchers.ray.threads import command
@@ -53,3 +54,10 @@ def test_a_run_with_lost_late_and_repeated_calls_resumes_from_a_checkpoint(tmp_p
     resumed = distopt.run([f"resume={run.folder}"])
     assert resumed.info["resumed"][0]["update"] == first
     assert_replayed(resumed)
+
+
+def test_shards_settle_when_the_budget_is_used_up(tmp_path, monkeypatch):
+    answers, settled = [], Sharded.settled
+    monkeypatch.setattr(Sharded, "settled", lambda mode: answers.append(settled(mode)) or answers[-1])
+    distopt.run(f"{TASK} {MODES['shards']} output={tmp_path}")
+    assert answers[-1], "the driver waited for its time limit"

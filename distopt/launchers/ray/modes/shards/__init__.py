@@ -36,7 +36,6 @@ class Sharded(Mode):
         """Return the commits that all shards have applied, and the number of snapshots that all have."""
         self._rows.extend(report.commits)
         others = [self.ask(actor, "news", seen, 0) for actor, seen in zip(self.actors[1:], self._seen, strict=True)]
-        self._settled = all(each.ended for each in others)
         for i, each in enumerate(others):
             self._seen[i] += len(each.commits)
             self._found[i] |= {_key(row): row for row in each.commits}
@@ -44,6 +43,7 @@ class Sharded(Mode):
         while self._rows and all(_key(self._rows[0]) in found for found in self._found):
             row = self._rows.popleft()
             ready.append(self._joined(row, [found.pop(_key(row)) for found in self._found]))
+        self._settled = all(each.ended for each in others) if report.ended else not self._rows
         return report._replace(commits=ready, snapshots=min(each.snapshots for each in (report, *others)))
 
     def _joined(self, first: Row, others: Sequence[Row]) -> Row:
@@ -55,7 +55,7 @@ class Sharded(Mode):
         return row
 
     def settled(self) -> bool:
-        """Return whether all followers have applied what the leader did, and ended."""
+        """Return whether all followers have applied what the leader did, and have ended if it has."""
         return self._settled
 
     def close(self) -> int:

@@ -32,7 +32,7 @@ class FileConfigSource(file_config_source.FileConfigSource):
         if (file := self._file(config_path)) is None:
             raise ConfigLoadError(f"{Path(self.path, config_path)}: no such configuration file")
         text = decoded(file.read_bytes())
-        content, header = OmegaConf.load(io.StringIO(text)), self._get_header_dict(text)
+        content, header = OmegaConf.load(io.StringIO(text)), self._get_header_dict(text.lstrip().removeprefix("---"))
         return ConfigResult(provider=self.provider, path=self.full_path(), config=content, header=header)
 
 

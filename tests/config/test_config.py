@@ -241,6 +241,6 @@ def test_the_fingerprint_counts_what_decides_the_numbers(plain: dict[str, Any]) 
 @pytest.mark.parametrize("file", ["conf/experiment/mine.yaml", "lab's [1], ${x}/experiment/mine.yml"])
 def test_a_file_in_the_config_dir_is_read_as_it_was_saved(tmp_path, encoding, file):
     (path := tmp_path / file).parent.mkdir(parents=True)
-    path.write_text("# @package _global_\r\nworkers: 7\r\nname: café\r\n", encoding=encoding)
+    path.write_text("---\r\n# @package _global_\r\nworkers: 7\r\nname: café\r\n", encoding=encoding)
     config = compose(["experiment=mine"], str(path.parents[1]))
     assert (config.workers, config.name) == (7, "café")

@@ -14,6 +14,7 @@ class Adapter(NamedTuple):
     classes_as_vocabulary: bool = False
     bos: bool = True
     id2label: bool = True
+    chat_template: bool | None = True
 
     @classmethod
     def of(cls, config: Mapping[str, Any]) -> "Adapter":

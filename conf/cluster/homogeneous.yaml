@@ -26,6 +26,8 @@ server:
   count: 1  # servers, each with an equal part of the parameters, of every message and of the work, and with its own port
   law: deterministic  # as step.law, without trace
   cv: 0.0
+  pull: immediate  # immediate: the reply to a commit carries the center; queued: the pull is a second message, which waits
+  # behind the commits that have arrived meanwhile, and returns a fresher center
 failures:
   mean_time_s: null  # mean seconds of compute between failures of a worker; null: never
   downtime_s: 0.0  # seconds until a failed worker returns

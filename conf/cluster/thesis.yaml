@@ -17,3 +17,4 @@ server:
   seconds: 0.385  # one commit in a server of Python threads, with transfer
   law: gamma
   cv: 1.08
+  pull: queued  # dist-keras sends commit and pull separately, and each takes the server's lock

@@ -91,7 +91,7 @@ class Calibration(NamedTuple):
                 "group_size": None,
                 "local": {"latency_s": None, "bytes_per_s": None},
             },
-            "server": _law(self.server) | {"count": 1},
+            "server": _law(self.server) | {"count": 1, "pull": "immediate"},
             "failures": {"mean_time_s": None, "downtime_s": 0.0},
         }
 

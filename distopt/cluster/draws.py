@@ -50,6 +50,7 @@ class Workload(NamedTuple):
     peering: Peering | None = None  # how workers exchange with neighbours; None: they exchange with a server
     regions: Regions | None = None  # whose workers have servers of their own; None: all have the same one
     cohorts: Cohorts | None = None  # the client of each worker in each round; None: always itself, for λ steps
+    own_replies: bool = False  # the rule makes its replies; else they are the center
 
     @property
     def clients(self) -> int:

@@ -15,6 +15,7 @@ from distopt.cluster.unsuited import check
 from distopt.cluster.workers import Commit, StepsOf, Update, Workers
 from distopt.errors import ConfigError
 from distopt.training.server.admission import Admission, Verdict
+from distopt.windows import Judged
 
 
 def schedule(cluster: Cluster, load: Workload, steps_of: StepsOf | None = None) -> Iterator[Update]:
@@ -25,6 +26,7 @@ def schedule(cluster: Cluster, load: Workload, steps_of: StepsOf | None = None) 
     when their replies arrive. `training.server.admission` decides which commits these are, and which workers wait
     longer. A grace time begins when the last commit of a quorum has been served. A worker stops after its budget.
     Pulls, after a failure or before a commit, and dropped commits wait their turn in the queue but take no server time.
+    So does a queued pull, which joins the queue when its worker's commit has been served.
 
     With `Cluster.shared` messages under way share the server's port, see `distopt.cluster.ports`.
 
@@ -52,6 +54,22 @@ def schedule(cluster: Cluster, load: Workload, steps_of: StepsOf | None = None) 
         cluster = cluster._replace(server=Law(0.0), shared=False)  # there is no server
     cluster = cluster._replace(server=cluster.server._replace(seconds=cluster.server.seconds / cluster.servers))
     return _Simulation(cluster, load, steps_of).updates()
+
+
+def queues_pulls(cluster: Cluster, load: Workload) -> bool:
+    """Return whether the center that a worker continues from is fetched by a second message after its commit.
+
+    That has a meaning only where each commit is an update, and is answered at once with the center itself.
+    """
+    synchrony = load.synchrony
+    at_once = synchrony.quorum == 1 and synchrony.direct and not (synchrony.overlap or synchrony.grace)
+    served = not (cluster.collective or load.peering or load.regions or load.cohorts)
+    center = not load.own_replies and load.bytes_center is None and not isinstance(load.until, Judged)
+    return cluster.queued_pull and at_once and served and center
+
+
+class _Pull:
+    """A queued pull, which reaches the server."""
 
 
 class _Answer(NamedTuple):
@@ -107,9 +125,10 @@ class _Simulation:
         self._returned: set[int] = set()
         self._pulls, self._fetch = load.bytes_center is not None, load.synchrony.fetch
         self._pulled: set[int] = set()
+        self._queues_pulls = queues_pulls(cluster, load)
         self._fetched: set[int] = set()  # workers that have the center, and whose commit is on its way
         self._answered = [0] * load.workers  # commits since a worker's last reply
-        self._queue: list[tuple[float, int, Commit | _Answer | _Close | str | None]] = []
+        self._queue: list[tuple[float, int, Commit | _Answer | _Close | _Pull | str | None]] = []
         self._grace_s, self._closing = load.synchrony.grace, -1  # the last version with an end of its grace time
 
     def updates(self) -> Iterator[Update]:
@@ -123,6 +142,8 @@ class _Simulation:
             elif what is None:
                 self._server.serve(now)
                 yield from self._restart([worker])
+            elif isinstance(what, _Pull):
+                self._pull(now, worker, _Answer("reply"))
             elif isinstance(what, _Close):
                 if what.version == self._admission.version:
                     self._server.serve(now)
@@ -133,7 +154,8 @@ class _Simulation:
                 else:
                     self._ports[1].begin(now, worker, what, self._server.down[what.what][1])
             elif self._pulls and worker not in self._fetched:
-                self._lend(now, what)
+                self._fetched.add(worker)
+                self._pull(now, worker, _Answer("center", what))  # the commit follows once the worker has the center
             elif self._ports and not passed:
                 self._ports[0].begin(now, worker, what, self._server.up_s)
             else:
@@ -187,13 +209,12 @@ class _Simulation:
         for worker in workers:
             self._send(worker, _Answer("center"))
 
-    def _lend(self, arrival: float, commit: Commit) -> None:
-        """Send a worker the center for its commit, which follows once the worker has it."""
+    def _pull(self, arrival: float, worker: int, answer: _Answer) -> None:
+        """Send a worker the center once the commits that arrived before its request have been served."""
         self._server.serve(arrival)
-        self._admission.pull(commit.worker)
-        self._pulled.add(commit.worker)
-        self._fetched.add(commit.worker)
-        self._send(commit.worker, _Answer("center", commit))
+        self._admission.pull(worker)
+        self._pulled.add(worker)
+        self._send(worker, answer)
 
     def _update(self, verdict: Verdict, dropped: tuple[Commit, ...]) -> Update:
         ages = zip(verdict.committers, verdict.staleness, strict=True)
@@ -208,7 +229,11 @@ class _Simulation:
     def _answer(self, verdict: Verdict) -> Iterator[Update]:
         """Answer the released workers, which continue unless their budget is used up, and start the late ones."""
         for worker in verdict.released:
-            self._send(worker, _Answer(self._reply(worker), last=not self._workers.left[worker]))
+            answer = _Answer(self._reply(worker), last=not self._workers.left[worker])
+            if self._queues_pulls and answer.what == "reply" and not answer.last:
+                heappush(self._queue, (self._server.served, worker, _Pull()))
+            else:
+                self._send(worker, answer)
         if verdict.joined:
             yield from self._restart(verdict.joined)
 

@@ -29,7 +29,8 @@ class Cluster(NamedTuple):
     port and a processor. collective: how workers add up their commits among themselves; the server,
     its port and its work then take no time. local: links inside a region that has a server of its own, where up and
     down lead to the one above; None: as these. Workers fail after an exponential time of computing with mean failure_s
-    and come back downtime_s later. start_s: fixed time before the first local step.
+    and come back downtime_s later. start_s: fixed time before the first local step. queued_pull: the pull after a
+    commit is a second message; see `schedule.queues_pulls`.
     """
 
     step: Law
@@ -49,6 +50,7 @@ class Cluster(NamedTuple):
     downtime_s: float = 0.0
     start_s: float = 0.0
     name: str = "custom"
+    queued_pull: bool = False
 
     @classmethod
     def from_settings(cls, settings: Mapping[str, Any]) -> "Cluster":
@@ -76,6 +78,7 @@ class Cluster(NamedTuple):
             downtime_s=settings["failures"]["downtime_s"],
             start_s=settings["start_s"],
             name=settings["name"],
+            queued_pull=server["pull"] == "queued",
         )
 
     def __str__(self) -> str:
@@ -163,6 +166,7 @@ RULES: dict[str, Check] = {
     "server.law": one_of(*LAWS[:-1]),
     "server.cv": _NOT_NEGATIVE,
     "server.count": whole(1),
+    "server.pull": one_of("immediate", "queued"),
     "failures.mean_time_s": _NO_LIMIT,
     "failures.downtime_s": _NOT_NEGATIVE,
 }

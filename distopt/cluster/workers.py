@@ -52,7 +52,7 @@ class Update(NamedTuple):
 
     returned: workers that pulled the center to start from it, after a failure or because they start late, ordered. What
     they had computed since their last commit is lost; they take the same steps of their budget again.
-    pulled: workers that fetched the center without losing their window, ordered.
+    pulled: workers that fetched the center without losing their window, before a commit or after one, ordered.
     dropped: commits that were answered with the center and not applied, in the order they were served.
     left: lost workers that the others stop waiting for, though steps of their budget are left.
     joined: workers that take over one window of another worker's budget.

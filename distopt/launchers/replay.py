@@ -11,6 +11,7 @@ from distopt.launchers import trace
 from distopt.launchers.inprocess.in_parts import InParts
 from distopt.launchers.inprocess.loop import train
 from distopt.launchers.inprocess.one_by_one import Single
+from distopt.launchers.workload import pulls_apart
 from distopt.metrics import staleness
 from distopt.records import Interrupted, Launch, News, Watch
 from distopt.runs import results
@@ -40,7 +41,7 @@ def check(experiment: Experiment) -> list[str]:
     run = results.load(path)
     if unlike := differences(run.config, completed(experiment.config)):
         raise ResultsError(f"launcher.trace={path}: is of another configuration: {'; '.join(unlike)}")
-    pulls, fetch = experiment.optimizer.pulls_apart, experiment.optimizer.synchrony.fetch
+    pulls, fetch = pulls_apart(experiment), experiment.optimizer.synchrony.fetch
     if staleness.contradictions(recorded.commits, recorded.events, pulls=pulls, fetch=fetch):
         raise ResultsError(
             f"launcher.trace={path}: its workers pulled the center without a commit, and no events say when; run it "
@@ -68,7 +69,7 @@ def launch(experiments: Sequence[Experiment], watch: Watch, interrupted: Interru
     watch.enter("compile")
     replica = Replica(experiment, brief=True)
     engine = InParts(experiment, replica, orders) if (orders := recorded.orders) else Single(experiment, replica)
-    order = recorded.updates(pull=experiment.optimizer.worker.pull)
+    order = recorded.updates(pull=experiment.optimizer.worker.pull, queued=engine.queued)
     outcome = yield from train(experiment, order, engine, replica, watch, interrupted, finishes=recorded.finished)
     yield News([], [], outcome=outcome)
 

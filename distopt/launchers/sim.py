@@ -12,7 +12,7 @@ from distopt.launchers.inprocess.vectorized.chained import Chained, chainable
 from distopt.launchers.inprocess.vectorized.pool import LEAST, Pool, power_of_four, width_for
 from distopt.launchers.inprocess.vectorized.run import Batched, unsupported
 from distopt.launchers.inprocess.vectorized.turns import STRETCH
-from distopt.launchers.workload import cluster, workload
+from distopt.launchers.workload import cluster, queued, workload
 from distopt.records import Interrupted, Launch, News, Outcome, Training, Watch
 from distopt.runs.checkpoints import wanted
 from distopt.training.building import taught
@@ -46,6 +46,15 @@ def check(experiment: Experiment) -> list[str]:
         capacity.require(experiment, footprint.simulated(experiment, None, 0) - footprint.SIMULATOR)
     words, why = devices.warnings(experiment), unsupported(experiment)
     words += [] if uneven(experiment) else uneven(paced(experiment))  # known here, as the cluster decides the speeds
+    rules = experiment.optimizer
+    same = rules.worker.pull or rules.synchrony.barrier(
+        experiment.workers
+    )  # it queues anyway, or nobody is ahead of it
+    if cluster(experiment).queued_pull and not (same or queued(experiment)):
+        words.append(
+            "cluster.server.pull=queued has no effect on this run: it applies where a parameter server answers every "
+            "commit at once with the center itself; set cluster.server.pull=immediate"
+        )
     if why and (experiment.config["launcher"]["width"] or 1) > 1:
         words.append(f"launcher.width: windows are computed one by one, because of {why}")
     return words

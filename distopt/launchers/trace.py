@@ -74,13 +74,14 @@ class Trace(NamedTuple):
         """Whether workers were lost for good, so that the others waited for fewer."""
         return bool((self.events["kind"] == "orphaned").any())
 
-    def updates(self, *, pull: bool) -> Iterator[Update]:
+    def updates(self, *, pull: bool, queued: bool = False) -> Iterator[Update]:
         """Yield each commit by itself, with the events just before it; the server finds the quorums again.
 
         Args:
             pull: workers pulled the center before each commit.
+            queued: they pulled it after each commit, with a second message.
         """
-        pulls, happened, kept = self._pulls() if pull else {}, self.happened, self._kept()
+        pulls, happened, kept = self._pulls(queued) if pull or queued else {}, self.happened, self._kept()
         between, lasts = self._between(), self._lasts()
         trips = () if self.whole else None
         partners = self._column("partner") if "partner" in self.commits else [None] * len(self.commits)
@@ -195,14 +196,15 @@ class Trace(NamedTuple):
             first.setdefault(update, i)
         return first
 
-    def _pulls(self) -> dict[int, tuple[int, ...]]:
+    def _pulls(self, queued: bool) -> dict[int, tuple[int, ...]]:
         """Return which workers pulled the center, by the number of the row before which they did.
 
         A commit of staleness τ in update u was made with the center of version u − 1 − τ, which is the one before the
-        first commit of update u − τ. Without these columns every worker pulls right before its commit.
+        first commit of update u − τ. Without these columns every worker pulls right before its commit, or right after
+        it if pulls are `queued`.
         """
         if not {"update", "staleness"} <= set(self.commits):
-            return {}
+            return {i + 1: (worker,) for i, worker in enumerate(self._column("worker")) if queued}
         first = self._firsts()
         pulls: dict[int, tuple[int, ...]] = {}
         updates = (self.commits["update"] - self.commits["staleness"]).tolist()

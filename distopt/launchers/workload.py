@@ -7,12 +7,13 @@ import jax
 
 from distopt import modes
 from distopt.cluster import Cluster, Regions, Workload
+from distopt.cluster.schedule import queues_pulls
 from distopt.rules import Params
 from distopt.training.building import outline
 from distopt.training.checks.properties import apart, gathers
 from distopt.training.pipeline.trial import exchange
 from distopt.training.plan.experiment import Experiment
-from distopt.training.plan.shapes import shapes, traffic
+from distopt.training.plan.shapes import replies, shapes, traffic
 from distopt.trees import tree_bytes
 
 
@@ -42,7 +43,19 @@ def workload(experiment: Experiment) -> Workload:
         peering=experiment.peering,
         regions=_regions(experiment, layout.params),
         cohorts=experiment.cohorts,
+        own_replies=replies(experiment),
     )
+
+
+def queued(experiment: Experiment) -> bool:
+    """Return whether `cluster.server.pull=queued` is set, and has a meaning for the optimizer."""
+    asked = experiment.config["cluster"]["server"]["pull"] == "queued"
+    return asked and queues_pulls(cluster(experiment), workload(experiment))
+
+
+def pulls_apart(experiment: Experiment) -> bool:
+    """Return whether workers may pull the center at another moment than with the reply to a commit."""
+    return experiment.optimizer.pulls_apart or queued(experiment)
 
 
 def _regions(experiment: Experiment, params: Params) -> Regions | None:

@@ -18,9 +18,10 @@ from distopt.cluster import Commit, Update
 from distopt.launchers.inprocess.foreseen import Foreseen
 from distopt.launchers.inprocess.loop import Rows, Taking, returned
 from distopt.launchers.inprocess.windows import Windows
+from distopt.launchers.workload import queued
 from distopt.peering import Gone
 from distopt.records import Event
-from distopt.rules import Params, Rounds
+from distopt.rules import Params, Reply, Rounds
 from distopt.runs.checkpoints import unpack
 from distopt.training.plan.experiment import Experiment
 from distopt.training.plan.program_cache import shared
@@ -47,6 +48,7 @@ class Single:
         self.samples = 0
         self.diverged: str | None = None
         self.events: list[Event] = []
+        self.queued = self._foreseen and queued(experiment)  # then a flight waits for its worker's pull
         self._experiment = experiment
         self._replica = replica
         self._program = fold_program(experiment)
@@ -164,7 +166,10 @@ class Single:
         if isinstance(self._server, Server):
             self._lose(update, self._server)
         for worker in update.pulled:
-            self._fetched[worker] = self._server.pull(worker)
+            if not self.queued:
+                self._fetched[worker] = self._server.pull(worker)
+            elif worker in self._flights:  # else it has just started, or returned
+                self._adopt(worker, self._server.pull(worker))
         for i, commit in enumerate(update.commits):
             self._foresee(update.commits[i:], coming)
             self._deliver(update, commit)
@@ -219,9 +224,10 @@ class Single:
         if self._in_rounds:
             return self._positions[worker] or self._replica.begin()
         center, position = self._pull(worker), self._positions[worker]
+        flight = self._flights.pop(worker, None) if self.queued or worker in self._kept else None
         if worker not in self._kept:
             return self._replica.begin(center)
-        if flight := self._flights.pop(worker, None):
+        if flight:
             return self._replica.begin(center, flight.kept)
         assert position, "it has returned before, with no commit since"
         return self._replica.begin(center, Kept(*position[1:]))
@@ -247,15 +253,19 @@ class Single:
     def _land(self, update: Update, applied: Applied) -> None:
         """Let the answered workers continue, and keep what is to be recorded."""
         for worker, reply in applied.replies.items():
-            go_on = self._replica.start_over if worker in self._server.refused else self._replica.land
             if self._synchrony.overlap and worker not in self._kept:
                 self._positions[worker] = self._replica.stay(self._flights.pop(worker))
                 self.windows.late[worker] = reply
-            elif worker not in self._kept:
-                self._positions[worker] = go_on(reply, self._flights.pop(worker))
+            elif worker not in self._kept and not (self.queued and self._synchrony.answered(self._sequence[worker])):
+                self._adopt(worker, reply)
         self.samples += applied.samples
         self._stay(applied)
         self._unread.append((update.time_s, self._server.measure(applied)))
+
+    def _adopt(self, worker: int, reply: Reply) -> None:
+        """Let a worker continue from the reply to its commit."""
+        go_on = self._replica.start_over if worker in self._server.refused else self._replica.land
+        self._positions[worker] = go_on(reply, self._flights.pop(worker))
 
     def _stay(self, applied: Applied) -> None:
         """Let committers that get no reply go on from the end of their windows."""

@@ -15,6 +15,7 @@ from distopt.launchers.inprocess.foreseen import Foreseen
 from distopt.launchers.inprocess.loop import NOTHING, Rows, Taking, returned
 from distopt.launchers.inprocess.vectorized.pool import Pool, Recorded
 from distopt.launchers.inprocess.vectorized.turns import STRETCH, Turn
+from distopt.launchers.workload import queued
 from distopt.records import Event, commit_row
 from distopt.rules import Params, Seat
 from distopt.runs.checkpoints import unpack
@@ -45,6 +46,8 @@ def unsupported(experiment: Experiment) -> str | None:
         return "regions with servers of their own"
     if rules.synchrony.overlap:
         return "replies that are adopted in the middle of a window"
+    if queued(experiment):
+        return "queued pulls"
     if rules.synchrony.fetch > 1:
         return "commits without a reply"
     if not rules.synchrony.direct and (replies(experiment) or rules.worker.pull):

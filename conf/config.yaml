@@ -64,6 +64,7 @@ adapter:  # how a model of your own, or a pretrained one, gets its data
   classes_as_vocabulary: false  # true: a classifier's argument vocab_size gets the number of classes, as in release 0.3
   bos: true  # model=hf: blocks, documents and prompts begin with the BOS token, if the tokenizer adds one
   id2label: true  # model=hf: classes are matched by name to the outputs of a pretrained head; false: in sorted order
+  chat_template: true  # model=hf: instruction records get the model's chat template; false: plain text; null: they are not recognized, as in release 0.3
 
 distillation:  # how much is learnt from a teacher
   temperature: 4  # by which its classes are softened

@@ -45,6 +45,7 @@ RETIRED = {
 }
 #: choices that were packaged after the last release: a user's own file or entry point of such a name takes precedence
 ADDED = (
+    "dataset/images",
     "dataset/jsonl",
     "experiment/finetune",
     "experiment/finetune/adag",

@@ -80,6 +80,7 @@ SETTINGS = {
     "adapter.classes_as_vocabulary": Setting(TRAINING, FLAG, absent=False, corrected=(_own_model, True)),
     "adapter.bos": Setting(TRAINING, FLAG, absent=True, corrected=(_pretrained, False)),
     "adapter.id2label": Setting(TRAINING, FLAG, absent=True, corrected=(_pretrained, False)),
+    "adapter.chat_template": Setting(TRAINING, or_null(FLAG), absent=True, corrected=(_pretrained, None)),
     "teacher": Setting(TRAINING, RUN, formerly=None, text=FILE),
     "distillation": Setting(TRAINING, formerly={}),
     "distillation.temperature": Setting(TRAINING, POSITIVE, formerly=4),

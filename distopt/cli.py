@@ -6,6 +6,7 @@ import importlib
 import os
 import sys
 from collections.abc import Sequence
+from contextlib import AbstractContextManager, nullcontext
 
 from distopt import garbage, signals
 from distopt.commands import completion
@@ -46,9 +47,10 @@ def main(argv: Sequence[str] | None = None) -> int:
     """Run the command line and return the exit code: 0 success, 1 failure, 2 wrong usage, 130 interrupted."""
     arguments = list(sys.argv[1:] if argv is None else argv)
     try:
-        if arguments[:1] == ["run"]:  # Hydra owns the command line of `run`
-            return importlib.import_module("distopt.commands.run").main(arguments[1:])
-        return _dispatch(arguments)
+        with _code_read_once(arguments):
+            if arguments[:1] == ["run"]:  # Hydra owns the command line of `run`
+                return importlib.import_module("distopt.commands.run").main(arguments[1:])
+            return _dispatch(arguments)
     except DistoptError as error:
         return _refuse(str(error))
     except KeyboardInterrupt:
@@ -62,6 +64,15 @@ def main(argv: Sequence[str] | None = None) -> int:
         if reason := out_of_memory(error):
             return _refuse(reason)
         raise
+
+
+def _code_read_once(arguments: Sequence[str]) -> AbstractContextManager[None]:
+    """Return `plugins.frozen` for commands that make many runs; the others start faster without importing it."""
+    if not {*arguments[:1]} & {"run", "tune", "study"}:
+        return nullcontext()
+    from distopt import plugins
+
+    return plugins.frozen()
 
 
 def _refuse(message: str) -> int:

@@ -47,13 +47,13 @@ def main(args: argparse.Namespace) -> int:
     """
     import tempfile
 
-    from distopt import process
+    from distopt import plugins, process
 
     process.set_up()
     from distopt.errors import ResultsError
     from distopt.launchers.replay import use_threads_of
     from distopt.runner import run as runner
-    from distopt.runs import results, trust
+    from distopt.runs import code, results, trust
     from distopt.training.pipeline import statistics
     from distopt.training.pipeline.statistics import STATE
 
@@ -88,7 +88,8 @@ def main(args: argparse.Namespace) -> int:
             config["trust_code"] = True
         else:
             trust.require(recorded.folder, config, "--trust-code")
-        replayed = runner.run(config)
+        with plugins.frozen(code.copies(recorded.folder, config)):
+            replayed = runner.run(config)
         if not (replayed.finished or replayed.status == recorded.status == "diverged"):
             raise ResultsError(f"{recorded.folder}: the replay ended as {replayed.status}: {replayed.info['reason']}")
         old, new = (_center(folder) for folder in (recorded.folder, replayed.folder))

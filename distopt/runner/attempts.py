@@ -6,8 +6,8 @@ import signal
 import threading
 import time
 import traceback
-from collections.abc import Callable, Iterator, Sequence
-from concurrent.futures import Future
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from concurrent.futures import Future, ProcessPoolExecutor
 from concurrent.futures.process import BrokenProcessPool
 from contextlib import contextmanager, suppress
 from itertools import count
@@ -18,8 +18,9 @@ from omegaconf import DictConfig
 from rich.console import Console
 
 from distopt import config as configuration
-from distopt import process
+from distopt import plugins, process
 from distopt.errors import DistoptError, unwritten
+from distopt.files.bundle import Bundle
 from distopt.files.lock import Claim, is_free
 from distopt.runner import run as runner
 from distopt.runner.finished import History, Past, claim
@@ -169,11 +170,18 @@ def _carry_out(configs: Sequence[DictConfig], console: Console, said: set[str] |
     return Made([*each, *[None] * (len(configs) - len(each))], time.monotonic() - started, signalled=made.signalled)
 
 
-def set_up(threads: int) -> None:
+def pool(processes: int, threads: int) -> ProcessPoolExecutor:
+    """Return processes that make runs, with the user's code as this one has read it."""
+    spawn = multiprocessing.get_context("spawn")  # JAX's threads do not survive a fork
+    return ProcessPoolExecutor(processes, spawn, set_up, (threads, plugins.held()))
+
+
+def set_up(threads: int, code: Mapping[str, Bundle] | None = None) -> None:
     """Set up a process of a pool, which computes with so many threads: its share of the cores."""
     be_idle()
     os.environ["PJRT_NPROC"] = str(threads)
     process.set_up()
+    plugins.receive(code or {})
     threading.Thread(target=_end_with_parent, daemon=True).start()
 
 

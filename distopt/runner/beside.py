@@ -3,9 +3,8 @@
 from collections.abc import Iterator, Mapping, Sequence
 from concurrent.futures import FIRST_COMPLETED, Future, ProcessPoolExecutor, wait
 from concurrent.futures.process import BrokenProcessPool
-from multiprocessing import get_context
 
-from distopt.runner.attempts import KILLED, Job, Made, attempt_elsewhere, result_of, set_up
+from distopt.runner.attempts import KILLED, Job, Made, attempt_elsewhere, pool, result_of
 from distopt.runner.grouping import tasks_of
 from distopt.runs import provenance
 
@@ -32,8 +31,7 @@ class Lane:
     def begin(self, jobs: Sequence[Job]) -> Future[Made]:
         """Let the process make runs together."""
         if self._pool is None:
-            spawn = get_context("spawn")  # JAX's threads do not survive a fork
-            self._pool = ProcessPoolExecutor(1, spawn, set_up, (self._threads,))
+            self._pool = pool(1, self._threads)
         try:
             return self._pool.submit(attempt_elsewhere, jobs)
         except BrokenProcessPool:  # it was killed while it had nothing to do

@@ -2,6 +2,7 @@
 
 from collections.abc import Mapping
 from contextlib import ExitStack
+from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 import jax
@@ -9,6 +10,7 @@ import numpy as np
 from rich.console import Console
 
 from distopt import config as configuration
+from distopt import plugins
 from distopt.datasets import encoding
 from distopt.errors import unwritten
 from distopt.files.atomic import replacing, write_atomically
@@ -18,7 +20,7 @@ from distopt.records import CLIENTS, SHOWN, News, Outcome
 from distopt.robust import attackers
 from distopt.runner.client_table import client_table
 from distopt.runner.resume import Cut
-from distopt.runs import trust
+from distopt.runs import code, trust
 from distopt.runs.provenance import code_of, peak_memory, provenance
 from distopt.runs.recorder import Recorder, make_folder
 from distopt.trackers import Tracking
@@ -62,14 +64,21 @@ class Records:
         self._tracking = Tracking(config, self._info, folder, self._experiment.evaluate_every, self.warn)
         for problem in cut.problems if cut else ():
             self.warn(problem)
+        self._keep_code(folder)
         self._recorder = Recorder(folder, self._info, lock, cut and cut.start)
         if cut:
             self._undo(cut.reason, **cut.change)
         if (data := self._experiment.dataset) and data.encoding.storable:
             with replacing(folder / encoding.FILE) as file:
                 np.savez(file, allow_pickle=False, **data.encoding.arrays)
-        if self._experiment.sources:
-            trust.keep_code(folder, config, self._experiment.sources)
+
+    def _keep_code(self, folder: Path) -> None:
+        if bundles := plugins.bundles(self._experiment.config):
+            trust.keep_code(folder, self._experiment.config, bundles)
+        for name, each in bundles.items():
+            if why := code.refusal(each):
+                way = "only this process can resume or replay the run, unless you move the code into a file"
+                self.warn(f"{plugins.short(name)}: the run's folder gets no copy of it ({why}); {way}")
 
     def _undo(self, reason: str | None, **notes: Any) -> None:
         lost = self._recorder.undo(reason, **notes)

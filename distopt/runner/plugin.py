@@ -2,7 +2,7 @@
 
 import json
 import tempfile
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from contextlib import chdir
 from functools import partial
 from pathlib import Path
@@ -11,11 +11,12 @@ from typing import Any, NamedTuple
 from omegaconf import DictConfig, OmegaConf
 from rich.console import Console
 
-from distopt import process, signals
+from distopt import plugins, process, signals
 from distopt.config.overrides import composing
 from distopt.config.quoting import quoted
 from distopt.errors import ConfigError, DistoptError
 from distopt.files.atomic import write_atomically
+from distopt.files.bundle import Bundle
 from distopt.files.untrusted import reason
 from distopt.runner.attempts import Job, Made, attempt
 from distopt.runs import results
@@ -65,15 +66,15 @@ class Plugin(NamedTuple):
             own = [f"hydra.sweep.dir={quoted(str(place))}", *words]
             config = loader.load_configuration(self.name, own, RunMode.MULTIRUN)
             context = HydraContext(loader, Callbacks(config))
-            task = partial(_run, str(place), str(Path.cwd()))
+            task = partial(_run, str(place), str(Path.cwd()), plugins.held())
             launcher = Plugins.instance().instantiate_launcher(context, task, config)
             files = [word for word in words if not word.lstrip("+~").startswith("hydra")]
             launcher.launch([[*files, f"+job={i}"] for i in range(count)], initial_job_idx=0)
 
 
-def _run(place: str, working: str, config: DictConfig) -> None:
+def _run(place: str, working: str, code: Mapping[str, Bundle], config: DictConfig) -> None:
     """Make one run in a job. If a signal stops it, the launcher may requeue the job, which then resumes."""
-    with signals.passed_on():
+    with signals.passed_on(), plugins.frozen(code):
         _attempt(place, working, config)
 
 

@@ -1,21 +1,25 @@
 """Resumes a run that was cut off: in its folder, from its last sound checkpoint, else from its start."""
 
 from collections.abc import Mapping
-from contextlib import ExitStack
+from contextlib import ExitStack, suppress
 from pathlib import Path
 from typing import Any, NamedTuple
 
+from omegaconf import DictConfig, OmegaConf
 from rich.console import Console
 
 from distopt import config as configuration
+from distopt import plugins
 from distopt.config.identity import continues
 from distopt.errors import ResultsError
-from distopt.files import formats
+from distopt.files import bundle, formats
+from distopt.files.bundle import Bundle
 from distopt.files.lock import Lock
 from distopt.files.untrusted import BROKEN, read_mapping, reason
 from distopt.records import COLUMNS, Checkpoint
 from distopt.runner.finished import History
-from distopt.runs import checkpoints
+from distopt.runs import checkpoints, trust
+from distopt.runs.code import copies
 from distopt.runs.growing_table import read_table
 from distopt.runs.provenance import code_of
 from distopt.runs.recorder import unfinished
@@ -67,6 +71,21 @@ def earlier_attempt(config: Mapping[str, Any], console: Console) -> Path | None:
     elif other := history.unfinished(fingerprint, None):
         console.print(by_other_code(other), markup=False, soft_wrap=True, highlight=False)
     return same
+
+
+def kept_code(config: DictConfig, console: Console) -> dict[str, Bundle]:
+    """Return the copies of the user's code with which the run that `resume` names began; none without `resume`."""
+    plain: Any = OmegaConf.to_container(config)
+    folder = plain.get("resume")
+    if not isinstance(folder, str) or not (plain.get("trust_code") or trust.is_own(Path(folder))):
+        return {}
+    found = copies(Path(folder), plain)
+    for name, copy in found.items():
+        with suppress(*BROKEN):
+            if (file := plugins.file_of(name)) and bundle.of(file[0]).digest != copy.digest:
+                told = f"{file[0].name} has changed; the run continues with its copy in {Path(folder, bundle.FOLDER)}"
+                console.print(told, markup=False, soft_wrap=True, highlight=False)
+    return found
 
 
 def by_other_code(folder: Path) -> str:

@@ -15,7 +15,7 @@ from distopt.launchers import launcher as launcher_of
 from distopt.records import Outcome, Watch
 from distopt.runner.display import Display
 from distopt.runner.kept import Records
-from distopt.runner.resume import Cut, earlier_attempt, pick_up
+from distopt.runner.resume import Cut, earlier_attempt, kept_code, pick_up
 from distopt.runs.checkpoints import wanted
 from distopt.signals import Interrupt
 from distopt.training import building
@@ -55,12 +55,14 @@ def run(
     composed = config if isinstance(config, DictConfig) else configuration.from_plain(config)
     if composed.get("seeds") is not None:
         raise ConfigError(f"seeds={composed.seeds} are several runs: use `distopt run`, or call this once per seed")
-    if folder := earlier_attempt(configuration.validate(composed), console or Console(quiet=True)):
-        composed = configuration.continuing(composed, folder)
-    (finished,) = run_together([composed], console, watch, interrupt=Interrupt(listens=signals))
+    with plugins.frozen(kept_code(composed, console or Console(quiet=True))):
+        if folder := earlier_attempt(configuration.validate(composed), console or Console(quiet=True)):
+            composed = configuration.continuing(composed, folder)
+        (finished,) = run_together([composed], console, watch, interrupt=Interrupt(listens=signals))
     return finished
 
 
+@plugins.frozen()
 def run_together(
     configs: Sequence[DictConfig],
     console: Console | None = None,
@@ -206,7 +208,11 @@ def title(built: Sequence[Experiment]) -> str:
     """Return a line that describes runs which differ only in seed and numbers."""
     experiment, config = built[0], built[0].config
     what = [plugins.short(config[group]["name"]) for group in ("dataset", "model") if config[group]["name"] != "none"]
-    how = [config[group]["name"] for group in ("optimizer", "compression") if config[group]["name"] != "none"]
+    how = [
+        plugins.short(config[group]["name"])
+        for group in ("optimizer", "compression")
+        if config[group]["name"] != "none"
+    ]
     seeds = ", ".join(map(str, dict.fromkeys(each.seed for each in built)))
     workers, clients, epochs = experiment.workers, experiment.clients, config["clients"]["epochs"]
     who = f"{workers} of {clients} clients per round" if workers < clients else f"{workers} workers"

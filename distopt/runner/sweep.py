@@ -11,6 +11,7 @@ from omegaconf import DictConfig
 from rich.console import Console
 
 from distopt import config as configuration
+from distopt import plugins
 from distopt.errors import DistoptError
 from distopt.launchers import reuse
 from distopt.records import FINISHED
@@ -77,6 +78,7 @@ class Sweep:
         self._history = lru_cache(1)(History)  # a search makes many small sweeps in one large folder
         self._said: set[str] = set()  # what need not be said again
 
+    @plugins.frozen()
     def run(self, configs: Sequence[tuple[str, DictConfig]]) -> list[End]:
         """Carry out runs, each given by its label and its configuration; return their ends in the same order."""
         ends: list[End | None] = [None] * len(configs)

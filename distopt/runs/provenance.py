@@ -47,15 +47,20 @@ def provenance() -> dict[str, Any]:
 
 def code_of(config: Mapping[str, Any]) -> str:
     """Return the `code` of a checked configuration."""
-    data = [config["dataset"].get(key) for key in ("factory", "validation_factory")]
-    return code(config["optimizer"]["name"], config["model"]["name"], *filter(None, data))
+    more = {key: name for key, name in plugins.named(config).items() if key not in ("optimizer.name", "model.name")}
+    more |= {
+        f"dataset.{key}": name for key in ("factory", "validation_factory") if (name := config["dataset"].get(key))
+    }
+    for key, name in more.items():  # so that a mistake is told with its key
+        plugins.find("datasets", name, key)
+    return code(config["optimizer"]["name"], config["model"]["name"], *more.values())
 
 
-def code(optimizer: str, model: str, *data: str) -> str:
+def code(optimizer: str, model: str, *more: str) -> str:
     """Return a hash of the code that computes a run: a run made by other code has to be repeated.
 
-    It covers the package's sources without `READERS`, those of other packages that optimizer, model and factories of
-    data come from, and the versions of the `NUMERICAL` packages. It does not cover Ray, Python, drivers and the
+    It covers the package's sources without `READERS`, those of other packages that optimizer, model and `more`
+    names come from, and the versions of the `NUMERICAL` packages. It does not cover Ray, Python, drivers and the
     machine.
 
     Raises:
@@ -63,30 +68,27 @@ def code(optimizer: str, model: str, *data: str) -> str:
     """
     from distopt.optimizers import factory
 
-    made = [factory(optimizer), plugins.find("models", model)]
-    if bundle := plugins.bundle_of(model):  # its sources count, not its objects, which need not be hashable
-        made[1] = b"".join(bundle.files.values())
-    made += [plugins.find("datasets", name, "dataset.factory") for name in data]
-    made += [sys.modules.get(name.partition(":")[0]) for name in (optimizer, model, *data) if ":" in name]
-    return _code(*filter(None, made))
+    found = [factory(optimizer), plugins.find("models", model), *(plugins.find("datasets", n, "code") for n in more)]
+    parts: list[Any] = []
+    for name, made in zip((optimizer, model, *more), found, strict=True):
+        if (own := plugins.bundle_of(name)) is None:
+            parts += [made, sys.modules.get(name.partition(":")[0]) if ":" in name else None]
+        else:  # its sources count, not its objects, which need not be hashable
+            parts += [
+                own.digest,
+                frozenset(Path(own.root, file) for file in own.files),
+                sys.modules.get(own.module or ""),
+            ]
+    return _code(*filter(None, parts))
 
 
 @cache
-def _code(*made: Any) -> str:
-    """Return the `code` of factories and modules; those that were edited and loaded again are others."""
-    own = map(inspect.getmodule, made)
-    files = dict.fromkeys(file for module in own if module for file in sources(module))
-    return hash_code(Path(__file__).parents[1], [*files], "".join(map(_cell, made)))
-
-
-def _cell(made: Any) -> str:
-    """Return the source of a factory that is in no file but a notebook's cell, where Python knows it."""
-    if isinstance(made, bytes):
-        return made.hex()
-    try:
-        return "" if getattr(inspect.getmodule(made), "__file__", None) else inspect.getsource(made)
-    except (OSError, TypeError):
-        return ""
+def _code(*parts: Any) -> str:
+    """Return the `code` of factories, modules, and hashes of bundles with the sets of files that these cover."""
+    covered = {file for each in parts if isinstance(each, frozenset) for file in each}
+    own = (inspect.getmodule(each) for each in parts if not isinstance(each, str | frozenset))
+    files = dict.fromkeys(file for module in own if module for file in sources(module) if file not in covered)
+    return hash_code(Path(__file__).parents[1], [*files], "".join(each for each in parts if isinstance(each, str)))
 
 
 def sources(module: ModuleType) -> list[Path]:

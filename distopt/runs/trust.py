@@ -14,11 +14,12 @@ from datetime import datetime
 from pathlib import Path
 from typing import Any
 
+from distopt import plugins
 from distopt.errors import ConfigError, listed
 from distopt.files import bundle, digest
 from distopt.files.untrusted import BROKEN, read_mapping, regular
+from distopt.runs import code
 
-IMPORTED = ("optimizer", "name"), ("model", "name"), ("dataset", "factory"), ("dataset", "validation_factory")
 SIGNATURE = ".signature"
 STARTUP_S = 30  # at most between writing `config.yaml` and the recorded start
 SKEW_S = 0.02  # between the clocks of process and file system
@@ -26,12 +27,9 @@ SKEW_S = 0.02  # between the clocks of process and file system
 
 def privileged(config: Mapping[str, Any]) -> list[str]:
     """Return the settings through which a configuration can run code that no installed package registers."""
-
-    def value(group: str, key: str) -> Any:
-        return config[group].get(key) if isinstance(config.get(group), Mapping) else None
-
-    found = [f"{group}.{key}={value(group, key)}" for group, key in IMPORTED if ":" in str(value(group, key))]
-    if (address := value("launcher", "address")) not in (None, "auto"):  # a driver unpickles what a cluster sends
+    found = [f"{key}={name}" for key, name in plugins.named(config).items()]
+    address = launcher.get("address") if isinstance(launcher := config.get("launcher"), Mapping) else None
+    if address not in (None, "auto"):  # a driver unpickles what a cluster sends
         found.append(f"launcher.address={address}")
     if config.get("trust_code") and config.get("teacher"):
         found.append(f"teacher={config['teacher']}")
@@ -40,11 +38,16 @@ def privileged(config: Mapping[str, Any]) -> list[str]:
 
 def require(folder: Path, config: Mapping[str, Any], opt_in: str) -> None:
     """Raise ConfigError if settings from a foreign folder would run unpackaged code; `opt_in` is how to allow it."""
-    if (named := privileged(config)) and not (_signed(folder) or _written_in_place(folder)):
+    if (named := privileged(config)) and not is_own(folder):
         raise ConfigError(
             f"{folder}: is not known to be a run of yours, and its config.yaml can run arbitrary code through "
             f"{listed(named)}; read that file, and if you trust it add {opt_in}"
         )
+
+
+def is_own(folder: Path) -> bool:
+    """Return whether a folder is known to hold a run of this user."""
+    return _signed(folder) or _written_in_place(folder)
 
 
 def sign(folder: Path, config: Mapping[str, Any]) -> None:
@@ -55,10 +58,10 @@ def sign(folder: Path, config: Mapping[str, Any]) -> None:
             (folder / SIGNATURE).write_bytes(_signature(folder))
 
 
-def keep_code(folder: Path, config: Mapping[str, Any], sources: bundle.Bundle) -> None:
-    """Copy a model's sources into its run's folder. The signature covers them, if the folder has a valid one."""
+def keep_code(folder: Path, config: Mapping[str, Any], bundles: Mapping[str, bundle.Bundle]) -> None:
+    """Copy the user's code into a run's folder. The signature covers them, if the folder has a valid one."""
     signed = _signed(folder)
-    bundle.store(sources, folder)
+    code.store(bundles, folder)
     if signed:
         sign(folder, config)
 

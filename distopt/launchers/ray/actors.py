@@ -3,7 +3,7 @@
 from collections.abc import Callable, Hashable, Iterable
 from typing import Any
 
-from distopt import modes
+from distopt import modes, plugins
 from distopt.datasets.encoding import Encoding
 from distopt.launchers.ray.control.client import Client
 from distopt.launchers.ray.control.mode import ServerSpec
@@ -35,6 +35,8 @@ class Actors:
         self._first: Any = None  # the first server
         self._data = ray.put(experiment.dataset and experiment.dataset._replace(encoding=Encoding()))
         self._weights, self._converted = ray.put(experiment.weights), ray.put(experiment.model.converted)
+        own = plugins.bundles(experiment.config)  # last, in case their modules have the names of others
+        self._code = ray.put({name: each for name, each in plugins.held().items() if name not in own} | own)
         bundle = {"CPU": layout.cpus} | ({"GPU": layout.gpus} if layout.gpus else {})
         strategy = experiment.config["launcher"]["placement"]
         self._idle, self._keys = idle or Idle(ray), dict[Any, Hashable]()
@@ -90,7 +92,7 @@ class Actors:
     def _group(self, host: type[Host], place: Hashable, hosted: list[int], **options: Any) -> Any:
         options["devices"] = self._experiment.devices
         given: tuple[Any, ...] = self._client, self._experiment.config, self._data, hosted, self._first
-        given += self._weights, self._experiment.sources, self._converted
+        given += self._weights, self._converted
         return self._actor(host, place, WORKER, *given, **options)
 
     def _actor(
@@ -111,7 +113,8 @@ class Actors:
         precision = self._experiment.config["matmul_precision"]
         variables = environment(cpus or idle or threads, gpus, devices)
         variables |= {"JAX_DEFAULT_MATMUL_PRECISION": precision} if precision else {}
-        key, given = (host, place, options["max_concurrency"], *variables.items()), packed(self._ray, *arguments)
+        key = host, place, options["max_concurrency"], *variables.items()
+        given = packed(self._ray, *arguments, code=self._code)
         if self._arrivals is not None and (actor := self._idle.take(key)) is not None:
             self._arrivals.append(actor.rehost.remote(target, given))
         else:

@@ -14,7 +14,6 @@ import numpy as np
 
 from distopt import process
 from distopt.datasets import Dataset
-from distopt.files.bundle import Bundle, pin
 from distopt.launchers.ray.control.client import Client, Ended, PendingReply
 from distopt.launchers.ray.control.membership import Place, Start
 from distopt.launchers.ray.transport.channel import Endpoint
@@ -49,12 +48,9 @@ class WorkerGroup:
         workers: list[int],
         server: Any,
         weights: Weights | None = None,
-        sources: Bundle | None = None,
         converted: Converted | None = None,
     ) -> None:
         group = client.rendezvous(server, config, workers) if workers else None  # before JAX is used
-        if sources:
-            pin(sources)
         (self._experiment,) = building.taught([building.build(config, data, weights, converted)])
         self._rule = self._experiment.optimizer.worker
         self._workers = workers

@@ -4,22 +4,18 @@ import json
 from collections.abc import Callable, Hashable, Mapping
 from typing import Any
 
-from distopt import models, optimizers, plugins
+from distopt import local, models, optimizers, plugins
 
 
 def once(make: Callable[..., Any], *arguments: Any) -> Any:
     """Call `make` once for equal arguments, so that equal experiments have the same functions and share programs.
 
-    An optimizer or model that was edited since, as in a notebook, is made again.
+    Code that was edited since, as in a notebook, is made again.
     """
-    factory: Any = None
-    if make is optimizers.from_config:
-        factory = optimizers.factory(arguments[0]["optimizer"]["name"])
-    elif make is models.build:
-        factory, sources = plugins.find("models", arguments[0]["name"]), plugins.bundle_of(arguments[0]["name"])
-        factory = tuple(sources.files.values()) if sources else factory
+    group = {models.build: "model", local.build: "local"}.get(make)
+    named = {group: arguments[0]} if group else arguments[0] if make is optimizers.from_config else {}
     settings = [json.dumps(each, sort_keys=True) if isinstance(each, Mapping) else each for each in arguments]
-    key = make, factory, *settings
+    key = make, plugins.version(named), *settings
     if key not in _built:
         _built[key] = make(*arguments)
     return _built[key]

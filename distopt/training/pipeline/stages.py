@@ -13,7 +13,7 @@ from typing import Any, NamedTuple
 import jax
 import optax
 
-from distopt import local, optimizers
+from distopt import local, optimizers, plugins
 from distopt.rules import DistributedOptimizer, Statistic
 from distopt.settings import changed
 from distopt.training.pipeline import statistics
@@ -61,10 +61,11 @@ class Source(NamedTuple):
         evaluate, schedule = config["evaluate"], config["schedule"]
         rules = [rules_of(config), config["local"], schedule, evaluate.get("average"), evaluate.get("decay")]
         reach = self.reach.get("updates") if schedule["name"] != "constant" else None  # at the server a constant
-        factory = optimizers.factory(config["optimizer"]["name"])  # which a notebook may edit
-        return factory, json.dumps([*rules, reach], sort_keys=True), tuple(names), self.statistics
+        code = plugins.version({group: config[group] for group in ("optimizer", "local")})
+        return code, json.dumps([*rules, reach], sort_keys=True), tuple(names), self.statistics
 
     def key_of_steps(self, names: Sequence[str]) -> Hashable:
         """Return everything that local steps follow from but these settings, if the optimizer leaves them alone."""
         config = changed(self.config, dict.fromkeys(names))
-        return json.dumps([config["local"], config["schedule"], config["attack"]], sort_keys=True), tuple(names)
+        code = plugins.version({"local": config["local"]})
+        return code, json.dumps([config["local"], config["schedule"], config["attack"]], sort_keys=True), tuple(names)

@@ -14,7 +14,7 @@ from contextlib import suppress
 from operator import attrgetter
 from typing import Any
 
-from distopt import garbage, process
+from distopt import garbage, plugins, process
 
 
 class Host:
@@ -72,13 +72,14 @@ class Host:
         return self._entrance and self._entrance.address
 
 
-def packed(ray: Any, *arguments: Any) -> list[Any]:
-    """Return arguments as `Host` takes them."""
-    return [ray.put(arguments)]
+def packed(ray: Any, *arguments: Any, code: Any = None) -> list[Any]:
+    """Return arguments as `Host` takes them; `code` refers to the bundles of the user's code."""
+    return [ray.put(arguments), code]
 
 
 def _made(target: str, packed: list[Any]) -> Any:
     module, _, name = target.partition(":")
+    plugins.receive(_unpacked(packed[1]) or {})  # first, as arguments may be objects of that code
     arguments = [_unpacked(each) for each in _unpacked(packed[0])]
     made = getattr(importlib.import_module(module), name)
     garbage.look_as_usual()  # before the object is made, which `vacate` must be able to collect

@@ -1,0 +1,94 @@
+"""Which version of the user's code a name stands for: what is on disk or in the notebook, or a copy of it.
+
+A command reads each file once (`frozen`), so an edit cannot change a sweep halfway. It hands these bundles to its other
+processes (`held`, `receive`). A resumed or replayed run takes them from its folder.
+"""
+
+import sys
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
+from operator import attrgetter
+from pathlib import Path
+from typing import Any
+
+from distopt.files import bundle
+from distopt.files.bundle import Bundle
+from distopt.plugins import pickled
+
+MAIN = "__main__"
+
+_copies: dict[str, Bundle] = {}  # from another process or from a run's folder, by name
+_read: dict[str, Bundle | None] | None = None  # by this process, within `frozen`
+_imported: dict[str, tuple[Any, Bundle | None]] = {}  # by module: its specification, and its sources at that time
+objects: dict[str, Any] = {}  # that were passed in Python and have no importable name
+
+
+def file_of(name: str) -> tuple[Path, str] | None:
+    """Return the file and the attribute of a name such as `./model.py:Net`; None for any other name."""
+    path, _, attribute = name.rpartition(":")
+    return (Path(path).expanduser().absolute(), attribute) if path.endswith(".py") else None
+
+
+def copy_of(name: str) -> Bundle | None:
+    """Return the copy that takes the place of what a name means in this process."""
+    return _copies.get(name)
+
+
+def bundle_of(name: str) -> Bundle | None:
+    """Return the sources of what a name stands for; None if it is installed. Raises one of `untrusted.BROKEN`."""
+    if name in _copies or ":" not in name:
+        return _copies.get(name)
+    known = {} if _read is None else _read
+    if name not in known:
+        known[name] = _current(name)
+    return known[name]
+
+
+def _current(name: str) -> Bundle | None:
+    if file := file_of(name):
+        return bundle.of(file[0])
+    home, _, attribute = name.partition(":")
+    if name in objects:
+        return pickled.of(attribute, objects[name])
+    if (module := sys.modules.get(home)) is None:
+        return bundle.of_module(home)
+    if home == MAIN or module.__spec__ is None:
+        return pickled.of(attribute, attrgetter(attribute)(module))
+    if home not in _imported or _imported[home][0] is not module.__spec__:  # an edit counts once it is reloaded
+        _imported[home] = module.__spec__, bundle.of_module(home)
+    return _imported[home][1]
+
+
+@contextmanager
+def frozen(copies: Mapping[str, Bundle] | None = None) -> Iterator[None]:
+    """Read the sources of each name only once within a block, and use `copies` for the names that they have."""
+    global _copies, _read
+    before = _copies, _read
+    _read = {} if _read is None else _read
+    _copies = _copies | (added := _needed(copies or {}))
+    try:
+        yield
+    finally:
+        _copies, _read = before
+        for each in added.values():
+            if each.module:  # else a later `import` would find the copy
+                bundle.forget(each)
+
+
+def held() -> dict[str, Bundle]:
+    """Return the bundles in use within `frozen`, for `receive` in another process."""
+    return {name: each for name, each in (_read or {}).items() if each} | _copies
+
+
+def receive(bundles: Mapping[str, Bundle]) -> None:
+    """Use the bundles of another process from now on; objects of their modules can then be unpickled."""
+    global _copies
+    _copies = _needed(bundles)
+    for each in _copies.values():
+        bundle.activate(each)
+
+
+def _needed(copies: Mapping[str, Bundle]) -> dict[str, Bundle]:
+    """Return copies without those whose original this process has."""
+    known = _read or {}
+    return {name: each for name, each in copies.items() if known.get(name) != each and not bundle.importable(each)}

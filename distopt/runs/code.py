@@ -1,0 +1,76 @@
+"""The folder `code/` of a run: copies of the user's files, and `index.json`, which says what they are copies of."""
+
+import json
+import shutil
+from collections.abc import Iterable, Mapping
+from itertools import count
+from pathlib import Path
+from typing import Any
+
+from distopt import plugins
+from distopt.errors import ResultsError
+from distopt.files import bundle
+from distopt.files.atomic import write_atomically
+from distopt.files.bundle import FOLDER, Bundle
+from distopt.files.untrusted import BROKEN, read_mapping, reason, regular
+
+INDEX = "index.json"
+MOST_BYTES = 2**23  # of a pickled function that is kept; a tuning has hundreds of runs
+
+
+def refusal(sources: Bundle) -> str | None:
+    """Return why a run's folder gets no copy of a bundle; None if it gets one."""
+    large = sources.checksum and len(sources.files[sources.entry]) > MOST_BYTES
+    return f"it reads more than {MOST_BYTES // 2**20} MB of variables" if large else sources.problem
+
+
+def store(bundles: Mapping[str, Bundle], folder: Path) -> None:
+    """Copy bundles into a run's folder, in place of earlier ones. Where file names clash, one gets a subfolder."""
+    files: dict[Path, bytes] = {}
+    index: dict[str, Any] = {}
+    for name, each in bundles.items():
+        if not refusal(each):
+            places = (Path(str(n or "")) for n in count())
+            place = next(p for p in places if all(files.get(p / f, text) == text for f, text in each.files.items()))
+            files |= {place / file: source for file, source in each.files.items()}
+            index[name] = each._asdict() | {"files": [*each.files], "folder": str(place)}
+    files[Path(INDEX)] = json.dumps(index, indent=1).encode()
+    if (folder / FOLDER).is_symlink():  # in a foreign folder it could point to any of the user's files
+        (folder / FOLDER).unlink()
+    shutil.rmtree(folder / FOLDER, ignore_errors=True)
+    for file, source in files.items():
+        (path := folder / FOLDER / file).parent.mkdir(parents=True, exist_ok=True)
+        write_atomically(path, source)
+
+
+def copies(folder: Path, config: Mapping[str, Any]) -> dict[str, Bundle]:
+    """Return a run's copies of the code that some of its settings name, for `plugins.frozen`; check its trust first.
+
+    Raises:
+        ResultsError: they are damaged.
+    """
+    names, index = plugins.named(config).values(), folder / FOLDER / INDEX
+    try:
+        if not (names and index.exists()):
+            return _without_index(folder, names)
+        entries = read_mapping(index)
+        return {name: _read(index.parent, **entries[name]) for name in names if name in entries}
+    except BROKEN as error:
+        way = "restore it, or remove it to use the original files"
+        raise ResultsError(f"{folder / FOLDER}: the run's code cannot be read ({reason(error)}); {way}") from None
+
+
+def _read(code: Path, folder: str, files: list[str], **fields: Any) -> Bundle:
+    if fields["entry"] not in files or any(Path(f).is_absolute() or ".." in Path(f).parts for f in (folder, *files)):
+        raise ValueError(f"{INDEX} names a file that is not in it")
+    return Bundle(files={file: regular(code / folder / file).read_bytes() for file in files}, **fields)
+
+
+def _without_index(folder: Path, names: Iterable[str]) -> dict[str, Bundle]:
+    """Return the copy that release 0.3 made of a model's file."""
+    found = {}
+    for name in names:
+        if (file := plugins.file_of(name)) and (copy := bundle.stored(folder, file[0])):
+            sources = bundle.of(copy)
+            found[name] = sources._replace(root=str(file[0].parents[sources.entry.count("/")]))
+    return found

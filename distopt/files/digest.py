@@ -8,6 +8,7 @@ from typing import Any
 
 import numpy as np
 
+from distopt.files.image_folders import images_in, is_image_folder
 from distopt.files.shards import files_of, is_pattern
 from distopt.files.untrusted import regular
 
@@ -17,7 +18,8 @@ CHUNK = 1 << 20  # bytes of an array that are hashed at once
 def of_file(name: str | Path) -> str:
     """Return a hash of the content of a file, or of the files that make up a folder of data or match a pattern.
 
-    Of a folder, the files directly in it count, but for hidden ones and those that libraries cache there.
+    Of a folder, the files directly in it count, but for hidden ones and those that libraries cache there. Of a
+    folder of images by class, the images count, with their paths within it.
 
     Raises:
         OSError, RuntimeError, ValueError: it cannot be read.
@@ -25,6 +27,8 @@ def of_file(name: str | Path) -> str:
     path = Path(name).expanduser()
     if is_pattern(path):
         kept = files_of(path)
+    elif is_image_folder(path):
+        return of_images(path)
     elif path.is_dir():
         kept = [each for each in sorted(path.iterdir()) if each.is_file() and not each.name.startswith((".", "cache-"))]
     else:
@@ -32,6 +36,25 @@ def of_file(name: str | Path) -> str:
     digest = hashlib.blake2b()
     for each in kept:
         digest.update(f"{each.name}\0{_of_file(each)}\0".encode(errors="surrogateescape"))
+    return digest.hexdigest()
+
+
+def of_images(folder: Path) -> str:
+    """Return a hash of the images in a folder at any depth, and of their paths within it; raises as `of_file`."""
+    states = (
+        (told.st_ino, told.st_size, told.st_mtime_ns, each) for each in images_in(folder) for told in [each.stat()]
+    )
+    return _hashed_images(folder.absolute(), hash((*map(hash, states),)))
+
+
+@lru_cache(maxsize=8)
+def _hashed_images(folder: Path, changes: int) -> str:
+    """Hash images; once in a process unless one changes. They would crowd other files out of the cache of `_hashed`."""
+    del changes
+    digest = hashlib.blake2b()
+    for each in images_in(folder):
+        content = _hashed.__wrapped__(regular(each))
+        digest.update(f"{each.relative_to(folder)}\0{content}\0".encode(errors="surrogateescape"))
     return digest.hexdigest()
 
 

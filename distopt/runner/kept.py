@@ -16,6 +16,7 @@ from distopt.errors import unwritten
 from distopt.files.atomic import replacing, write_atomically
 from distopt.files.lock import Lock
 from distopt.files.untrusted import reason
+from distopt.launchers.workload import pulls_apart
 from distopt.records import CLIENTS, SHOWN, News, Outcome
 from distopt.robust import attackers
 from distopt.runner.client_table import client_table
@@ -109,7 +110,7 @@ class Records:
         finished = self._recorder.finish(
             told,
             seconds,
-            pulls=rules.pulls_apart,
+            pulls=pulls_apart(self._experiment),
             fetch=rules.synchrony.fetch,
             evaluated=rules.evaluated_words,
         )

@@ -178,6 +178,8 @@ _RULES: dict[str, Check] = {
     "factory": _FACTORY,
     "validation_factory": or_null(_FACTORY),
     "arguments": NAMED,
+    "augmentation": one_of("fresh", "frozen"),
+    "classes": or_null(whole(2)),
     "curvatures": _of_functions(number(0, above=True), "numbers > 0"),
     "optima": _of_functions(number(), "numbers"),
     "functions": or_null(whole(1)),
@@ -194,7 +196,8 @@ _RULES: dict[str, Check] = {
     "spectrum": list_of(number(0, above=True), "a list of numbers > 0", least=1),
 }
 _OF: dict[tuple[str, str], Check] = {  # where a key means another thing
-    ("object", "kind"): one_of("classes", "numbers", "tokens"),
+    ("object", "kind"): one_of("auto", "arrays", "classes", "numbers", "tokens"),
+    ("object", "key"): or_null(_COLUMN._replace(words="the name or position of a field")),
     ("ratings", "kind"): one_of("ratings", "ranking"),
     ("svmlight", "features"): or_null(whole(1)),
     ("zipf", "features"): whole(1),

@@ -88,6 +88,7 @@ SETTINGS = {
     "cluster.network.group_size": Setting(RESULTS, formerly=None),
     **each(("cluster.network.local.latency_s", "cluster.network.local.bytes_per_s"), Setting(RESULTS, formerly=None)),
     "cluster.server.count": Setting(RESULTS, absent=1),
+    "cluster.server.pull": Setting(TRAINING, absent="immediate"),
     "dataset": Setting(PROBLEM, costly=True),
     **each(("dataset.partition", "dataset.alpha"), Setting(TRAINING)),
     **each(("dataset.file", "dataset.validation_file"), Setting(PROBLEM, text=FILE)),

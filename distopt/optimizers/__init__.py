@@ -16,7 +16,7 @@ from distopt.optimizers.parts import diagnostics
 from distopt.optimizers.parts.federated import federated
 from distopt.optimizers.parts.fragments import Encoder, fragmented
 from distopt.optimizers.parts.quorum import partial
-from distopt.rules import DistributedOptimizer, Result
+from distopt.rules import DistributedOptimizer, Result, ServerRule, Synchrony, WorkerRule
 from distopt.settings import without_tune
 from distopt.topologies import Topology
 
@@ -32,8 +32,14 @@ def factory(name: str) -> Callable[..., DistributedOptimizer]:
     Raises:
         ConfigError: no such optimizer, or one that cannot be imported.
     """
-    if elsewhere := plugins.find("optimizers", name):
+    elsewhere = plugins.find("optimizers", name)
+    if isinstance(elsewhere, DistributedOptimizer):
+        return lambda: elsewhere
+    if callable(elsewhere):
         return elsewhere
+    if ":" in name:
+        way = "name a function that returns a DistributedOptimizer"
+        raise ConfigError(f"optimizer={name}: it is {type(elsewhere).__name__}; {way}")
     try:
         return getattr(importlib.import_module(f"distopt.optimizers.{name}"), name)
     except (ModuleNotFoundError, AttributeError) as error:
@@ -56,19 +62,23 @@ def build(settings: Mapping[str, Any], local: optax.GradientTransformation, work
     make = factory(settings["name"])
     own = without_tune({"optimizer": settings})["optimizer"]
     arguments = {key: value for key, value in own.items() if key not in LAUNCHER_SETTINGS}
-    given = {"local": local, "workers": workers}
-    arguments |= {name: given[name] for name in GIVEN & set(inspect.signature(make).parameters)}
+    given = {"local": local, "workers": workers} | ({"window": own["window"]} if "window" in own else {})
+    arguments |= {name: given[name] for name in given.keys() & inspect.signature(make).parameters}
+    named = f"optimizer={plugins.short(settings['name'])}"
     try:
         inspect.signature(make).bind(**arguments)
         optimizer = make(**arguments)
     except (TypeError, ValueError) as error:
-        raise ConfigError(f"optimizer={settings['name']}: {error}") from None
+        raise ConfigError(f"{named}: {error}{plugins.line_of(error)}") from None
     except Exception as error:  # factories of other packages may raise anything
-        raise ConfigError(f"optimizer={settings['name']}: {type(error).__name__}: {error}") from error
+        raise ConfigError(f"{named}: {type(error).__name__}: {error}{plugins.line_of(error)}") from error
     if not isinstance(optimizer, DistributedOptimizer):
-        raise ConfigError(
-            f"optimizer={settings['name']}: the factory returns {type(optimizer)}, no DistributedOptimizer"
-        )
+        told = f"the factory returns {type(optimizer)}, no DistributedOptimizer"
+        raise ConfigError(f"{named}: {told}{plugins.line_of(make)}")
+    for field, kind in {"worker": WorkerRule, "server": ServerRule, "synchrony": Synchrony}.items():
+        if not isinstance(part := getattr(optimizer, field), kind):
+            told = f"DistributedOptimizer.{field} must be a {kind.__name__}, not {type(part).__name__}"
+            raise ConfigError(f"{named}: {told}{plugins.line_of(make)}")
     return optimizer
 
 

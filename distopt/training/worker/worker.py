@@ -97,7 +97,7 @@ class Worker:
         self._brief = brief
         self._model, self._local, self._rules = experiment.model, experiment.local, experiment.optimizer
         self._schedule, self._workers = experiment.schedule, experiment.workers
-        self._rate = experiment.config["local"]["learning_rate"]
+        self._rate = experiment.config["local"].get("learning_rate", 1.0)
         self._micro = experiment.config["micro_batch_size"]
         self._seen = mislabeled(experiment)
         self.reset = experiment.config["local"]["on_pull"] == "reset"

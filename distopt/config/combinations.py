@@ -3,11 +3,12 @@
 import itertools
 import math
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from typing import TYPE_CHECKING, NamedTuple
 
 from omegaconf import DictConfig, OmegaConf
 
+from distopt.config import own_inner
 from distopt.config.grammar import swept
 from distopt.config.inferred import with_reader
 from distopt.config.overrides import (
@@ -90,10 +91,32 @@ def combine(
             values["experiment"] = _values(override)
     _limit(math.prod(map(len, values.values())))
     runs: list[Combination] = []
-    for each in itertools.product(*values.values()):
-        runs += _per_seed(Combination(each, compose_unchecked(each, folder, name)))
+    for each in _composed(itertools.product(*values.values()), folder, name):
+        runs += _per_seed(each)
         _limit(len(runs))
     return _named(runs)
+
+
+def _composed(every: Iterable[tuple[str, ...]], folder: str | None, name: str) -> Iterator[Combination]:
+    """Compose combinations. Overrides of `local` are for the optimizers that run it; at least one must."""
+    without, refusal, applied = set[tuple[str, ...]](), None, False
+    for each in every:
+        try:
+            yield Combination(each, compose_unchecked(each, folder, name))
+            applied = True
+        except own_inner.InapplicableError as error:
+            refusal, rest = error, tuple(word for word in each if word not in own_inner.inapplicable(each))
+            if rest not in without:
+                without.add(rest)
+                yield Combination(rest, compose_unchecked(rest, folder, name))
+    if refusal and not applied:
+        raise refusal
+
+
+def labels(runs: Sequence[Combination]) -> list[str]:
+    """Return for each run the overrides that not all runs share."""
+    shared = set(runs[0].words).intersection(*(run.words for run in runs))
+    return [" ".join(word for word in run.words if word not in shared) or "the only run" for run in runs]
 
 
 def plugin_words(overrides: Sequence[str], folder: str | None = None, name: str = "config") -> tuple[str, ...] | None:

@@ -13,10 +13,11 @@ from typing import TYPE_CHECKING, Any
 from omegaconf import DictConfig, OmegaConf, open_dict
 from omegaconf.errors import OmegaConfBaseException
 
+from distopt import plugins
 from distopt.choices import SUFFIXES
 from distopt.compat import ADDED
 from distopt.compat.settings import completed
-from distopt.config import model_files
+from distopt.config import code_choices, model_files, own_inner
 from distopt.config.grammar import parse
 from distopt.config.quoting import in_grammar
 from distopt.errors import ConfigError
@@ -37,6 +38,13 @@ def compose_unchecked(overrides: Sequence[str], folder: str | None = None, name:
     Raises:
         ConfigError: something that cannot be set.
     """
+    config = as_given(overrides, folder, name)
+    own_inner.settle(config, overrides)
+    return config
+
+
+def as_given(overrides: Sequence[str], folder: str | None = None, name: str = "config") -> DictConfig:
+    """Compose as `compose_unchecked` does, with the chosen inner optimizer whether it is used or not."""
     parsed = parse(overrides)
     chosen = tuple(word for word, override in zip(overrides, parsed, strict=True) if chooses(override))
     config = pickle.loads(pickle.dumps(base(chosen, folder, name)[1]))  # four times as fast as copy.deepcopy
@@ -45,6 +53,8 @@ def compose_unchecked(overrides: Sequence[str], folder: str | None = None, name:
     for override in parsed:
         if not (chooses(override) or _names_code(override)):
             value = override.value()
+            if plugins.named({override.key_or_group: value}) and not override.key_or_group.endswith(".name"):
+                value = code_choices.located(value) if isinstance(value, str) else value
             own = override.key_or_group.startswith("model.") and any(map(_names_code, parsed))
             try:  # names in a mapping are checked with all others, and some belong to the user
                 OmegaConf.update(
@@ -66,15 +76,40 @@ def compose_unchecked(overrides: Sequence[str], folder: str | None = None, name:
 def base(chosen: Sequence[str], folder: str | None = None, name: str = "config") -> tuple[DictConfig, DictConfig]:
     """Compose the files that overrides choose; return Hydra's own settings and all others, not to be changed.
 
-    The groups' search spaces are among the former, under `tune`. The packaged files do not change, so equal
-    choices are composed once.
+    The groups' search spaces are among the former, under `tune`. Equal choices are composed once, and again
+    when one of the user's files has changed.
     """
-    return _load(tuple(chosen), folder, name) if folder else _packaged(tuple(chosen), name)
+    chosen, folder = tuple(chosen), os.path.abspath(folder) if folder else None
+    slot = _slot(chosen, folder, name, *code_choices.files(chosen, folder).values())
+    if not slot or slot["state"] != _state(slot["files"]):
+        slot["composed"], files = _load(chosen, folder, name), _dependencies(folder)
+        slot.update(files=files, state=_state(files), spaces=slot["composed"][0].tune.local)
+    hydra, composed = slot["composed"]
+    if (unused := own_inner.applies(composed)) != (hydra.tune.local is None):  # which an edit of its code may change
+        hydra.tune.local = None if unused else slot["spaces"]
+    return hydra, composed
 
 
 @lru_cache(maxsize=1024)
-def _packaged(chosen: tuple[str, ...], name: str) -> tuple[DictConfig, DictConfig]:
-    return _load(chosen, None, name)
+def _slot(*key: Any) -> dict[str, Any]:
+    """Return the place of a composition in the cache."""
+    del key
+    return {}
+
+
+def _dependencies(folder: str | None) -> list[str]:
+    """Return the user's files on which the last composition depends, with those that it looked for in vain."""
+    from distopt.config import own_files
+
+    if folder is None:
+        return []
+    return [*map(str, own_files.asked), *(f"{folder}/{name}{suffix}" for name in ADDED for suffix in SUFFIXES)]
+
+
+def _state(files: Sequence[str]) -> list[Any]:
+    """Return the contents of files, and the environment if they read it."""
+    contents = {file: Path(file).read_bytes() for file in files if os.path.isfile(file)}
+    return [contents, any(b"oc.env" in each for each in contents.values()) and dict(os.environ)]
 
 
 @contextmanager
@@ -87,8 +122,12 @@ def composing(chosen: Sequence[str], folder: str | None) -> Iterator[list[str]]:
     callers = GlobalHydra.instance().hydra  # of an application that uses Hydra itself
     GlobalHydra.instance().clear()
     try:
-        with initialize_config_module("distopt.conf", version_base="1.3"), _searching(folder):
-            yield in_grammar(chosen)
+        with (
+            code_choices.stored(chosen, folder) as words,
+            initialize_config_module("distopt.conf", version_base="1.3"),
+            _searching(folder),
+        ):
+            yield in_grammar(words)
     except HydraException as error:
         raise ConfigError(_told(error)) from None
     finally:

@@ -68,6 +68,8 @@ def _settings(plain: Mapping[str, Any]) -> dict[str, Any]:
     found = {key: value for key, value in flat(plain).items() if key not in SETTINGS or value != SETTINGS[key].absent}
     if found.get("dataset.partition") == "key":  # the data decide it, and a run records what they gave
         found.pop("workers", None)
+    if found.get("dataset.name") == "object" and found.get("dataset.key") is None:  # earlier releases lack it there
+        found.pop("dataset.key", None)
     return found
 
 

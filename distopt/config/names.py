@@ -2,7 +2,8 @@
 
 import difflib
 import itertools
-from collections.abc import Iterator, Sequence
+import os
+from collections.abc import Iterator, Mapping, Sequence
 from importlib import resources
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -10,11 +11,13 @@ from typing import TYPE_CHECKING, Any
 from omegaconf import DictConfig, OmegaConf
 from omegaconf.errors import OmegaConfBaseException
 
+from distopt import plugins
 from distopt.choices import SUFFIXES, described, descriptions, suggest
 from distopt.compat import ADDED
-from distopt.config import model_files
-from distopt.config.composition import compose_unchecked
+from distopt.config import code_choices, model_files, own_inner
+from distopt.config.composition import as_given
 from distopt.config.grammar import parse
+from distopt.config.quoting import quoted
 from distopt.errors import ConfigError, listed
 from distopt.files.encodings import decoded
 from distopt.files.untrusted import BROKEN, read_mapping, reason, regular
@@ -45,15 +48,13 @@ def check_overrides(overrides: Sequence[str], folder: str | None = None) -> None
             named = [shown(value) for value in itertools.islice(_chosen(override, offered[group]), MOST_CHOICES)]
             named = [name for name in named if not (group == "model" and model_files.asked([f"model={name}"]))]
             there_are = {*offered[group], *(["null"] if group == "experiment" else [])}
-            for each in (name for name in named if name not in there_are):
-                meant = [f"{other}={each}" for other, names in offered.items() if each in names]  # such as local=adam
-                hint_at = meant[0] if len(meant) == 1 else suggest(group, each, offered[group])
-                problems.append(unknown(f"{key}={each}", each, offered[group], hint_at=hint_at))
-            if valid := [each for each in named if each in there_are]:
-                known[key] = f"{key}={valid[0]}"
+            coded = {name for name in named if key == group and code_choices.name_of(group, name, folder)}
+            problems += [_no_choice(key, each, offered) for each in named if each not in there_are | coded]
+            if valid := [quoted(each) if each in coded else each for each in named if each in there_are | coded]:
+                known[key] = f"{key}={valid[0]}" if override.is_sweep_override() or not coded else override.input_line
         elif group.startswith("hydra") and not override.is_sweep_override():
             known[override.input_line] = override.input_line
-    there = compose_unchecked([*known.values()], folder)
+    there = as_given([*known.values()], folder)
     for override in parsed:
         key = override.key_or_group
         if key in GROUPS or key.startswith("hydra") or override.is_add() or override.is_delete():
@@ -65,12 +66,32 @@ def check_overrides(overrides: Sequence[str], folder: str | None = None) -> None
                 problems.append(f"{key}: {parent} holds only what you add; write +{override.input_line}")
                 continue
             close = nearest(key, keys(there))
-            if (close or "").rpartition(".")[2] != last and (others := _with(key)):
+            if plugins.named(
+                {parent: {"name": OmegaConf.select(there, f"{parent}.name") if parent in GROUPS else None}}
+            ):
+                problems.append(unknown(key, name, _siblings(there, parent), "key"))
+            elif (close or "").rpartition(".")[2] != last and (others := _with(key)):
                 problems.append(f"{key}: no such key; it belongs to {key.partition('.')[0]}={listed(others)}")
             else:
                 problems.append(unknown(key, name, _siblings(there, parent), "key", close))
     if problems:
         raise ConfigError(problems)
+    own = [each for each in parsed if each.key_or_group.partition(".")[0] == "optimizer"]
+    if own_inner.applies(there) and not any(each.is_sweep_override() and each.key_or_group in GROUPS for each in own):
+        values = [each.input_line for each in own if not each.is_sweep_override()]
+        own_inner.settle(as_given([*known.values(), *values], folder), overrides)
+
+
+def _no_choice(key: str, name: str, offered: Mapping[str, Sequence[str]]) -> str:
+    """Return the message for a choice that its group does not have."""
+    group = key.partition("@")[0]
+    names = [*dict.fromkeys((*offered[group], *code_choices.installed(group)))]
+    meant = [f"{other}={name}" for other, each in offered.items() if name in each]  # such as local=adam
+    if group == "optimizer" and not meant and name in code_choices.installed("local"):
+        meant = [f"local={name}"]
+    if group in (*code_choices.MARKS, "model") and os.path.isfile(f"{name}.py"):
+        meant = [f"{group}={name}.py"]
+    return unknown(f"{key}={name}", name, names, hint_at=meant[0] if len(meant) == 1 else suggest(group, name, names))
 
 
 def keys(config: DictConfig) -> list[str]:

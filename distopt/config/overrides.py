@@ -63,10 +63,11 @@ def canonical(overrides: Sequence[str], folder: str | None = None) -> list[str]:
     def spelled(override: str) -> str:
         key, _, value = override.partition("=")
         group = key.partition("@")[0]
-        if group not in GROUPS or not re.fullmatch(r"[\w/,! -]+", value):  # the rest is Hydra's grammar
+        if group not in GROUPS or not re.fullmatch(r"[\w/,! .:~-]+", value):  # the rest is Hydra's grammar
             return override
         offered = choices(group, folder)
-        return f"{key}={','.join(dict.fromkeys(resolve(group, name, offered) for name in value.split(',')))}"
+        names = (name if {*name} & {*".:~"} else resolve(group, name, offered) for name in value.split(","))
+        return f"{key}={','.join(dict.fromkeys(names))}"
 
     return [spelled(override) for override in model_files.plain(overrides)]
 
@@ -76,5 +77,5 @@ def check_single(overrides: Sequence[str]) -> None:
     for override in parse(overrides):
         if override.is_sweep_override():
             raise ConfigError(
-                f"{override.input_line}: several values are several runs: `distopt run -m`, or one call per value"
+                f"{override.input_line}: several values are several runs: `distopt run -m`, or `distopt.sweep`"
             )

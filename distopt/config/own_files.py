@@ -15,12 +15,15 @@ from omegaconf import OmegaConf
 from distopt.choices import SUFFIXES
 from distopt.files.encodings import decoded
 
+asked: set[Path] = set()  # the files that Hydra has looked for since `registered` began, whether they exist or not
+
 
 class FileConfigSource(file_config_source.FileConfigSource):
     """Has the name of Hydra's own class, since its registry tells sources apart by their names."""
 
     def _file(self, config_path: str) -> Path | None:
-        named = (Path(self.path, config_path.removesuffix(suffix) + suffix) for suffix in SUFFIXES)
+        named = [Path(self.path, config_path.removesuffix(suffix) + suffix) for suffix in SUFFIXES]
+        asked.update(named)
         return next(filter(Path.is_file, named), None)
 
     def is_config(self, config_path: str) -> bool:
@@ -39,6 +42,7 @@ class FileConfigSource(file_config_source.FileConfigSource):
 @contextmanager
 def registered() -> Iterator[None]:
     """Let Hydra read folders with this class, for the duration of a block."""
+    asked.clear()
     Plugins.instance()  # registers Hydra's own sources
     with patch.dict(SourcesRegistry.instance().types, file=FileConfigSource):
         yield

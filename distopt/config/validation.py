@@ -7,7 +7,7 @@ from omegaconf import MISSING, DictConfig, OmegaConf
 from omegaconf.errors import OmegaConfBaseException
 
 from distopt import cluster, datasets
-from distopt.choices import packaged
+from distopt.choices import descriptions, packaged
 from distopt.compat.settings import completed
 from distopt.config.overrides import GROUPS, unknown
 from distopt.errors import ConfigError, listed
@@ -53,7 +53,7 @@ def validate(config: DictConfig) -> dict[str, Any]:
     for key, check in CHECKS.items():
         group, _, name = key.rpartition(".")
         node = plain[group] if group else plain
-        if name in node and (words := problem(key, node[name], check)):
+        if name in node and not _unchecked(key, node) and (words := problem(key, node[name], check)):
             problems.append(words)
     problems += datasets.check_settings(plain["dataset"], tokenized=plain["model"]["name"] == "hf")
     problems += cluster.check_settings(plain["cluster"])
@@ -62,6 +62,13 @@ def validate(config: DictConfig) -> dict[str, Any]:
     if problems:
         raise ConfigError(problems)
     return plain
+
+
+def _unchecked(key: str, group: Mapping[str, Any]) -> bool:
+    """Return whether a setting of an inner optimizer only shares its name with one of the packaged methods."""
+    if not key.startswith("local.") or key in ("local.learning_rate", "local.on_pull"):
+        return False
+    return ":" in group["name"] or (group["name"] not in descriptions("local") and group[key.partition(".")[2]] is None)
 
 
 def _plain(config: DictConfig) -> dict[str, Any]:
@@ -143,6 +150,9 @@ def _refused(plain: Mapping[str, Any], *, sound: bool) -> list[str]:
     def rules() -> None:
         if sound:
             bare = optimizers.build(plain["optimizer"], optax.identity(), plain["workers"])
+            name = plain["optimizer"]["name"]
+            if plain["local"]["name"] == local.OWN and local.is_used(optimizers.factory(name), bare):
+                raise ConfigError(f"local={local.OWN}: optimizer={name} has no inner optimizer of its own; choose one")
             support.require(plain, modes.select(plain, peers=bool(bare.peers), regions=bool(bare.above)))
         if plain["dataset"].get("partition") != "key":  # else the data tell how many workers there are
             checked = plain if sound else {**plain, "clients": None}

@@ -9,14 +9,26 @@ import optax
 
 from distopt.declarations import elementwise
 from distopt.errors import ConfigError
+from distopt.local import others
 from distopt.local.keras_adam import keras_adam
 from distopt.local.muon import muon, orthogonalised
 from distopt.local.names import mask
 from distopt.local.schedule_free import averages, paired, schedule_free_adamw, schedule_free_sgd
-from distopt.rules import Params
+from distopt.rules import DistributedOptimizer, Params
 from distopt.settings import FLAG, TEXT, Check, list_of, number, or_null, present, problem
 
-__all__ = ["MAKERS", "averages", "build", "coupling", "has_units", "orthogonalised", "paired"]
+__all__ = [
+    "MAKERS",
+    "OWN",
+    "averages",
+    "build",
+    "coupling",
+    "has_units",
+    "is_used",
+    "orthogonalised",
+    "paired",
+    "with_factor",
+]
 
 MAKERS: dict[str, Callable[..., optax.GradientTransformation]] = {
     "sgd": optax.sgd,
@@ -32,6 +44,7 @@ MAKERS: dict[str, Callable[..., optax.GradientTransformation]] = {
     "schedule_free_sgd": schedule_free_sgd,
     "schedule_free_adamw": schedule_free_adamw,
 }
+OWN = "own"  # the name in runs whose distributed optimizer brings its inner optimizer, or needs none
 DECAYING = ("muon", "schedule_free_sgd", "schedule_free_adamw")  # with the decay inside
 
 COMMON: dict[str, Check] = {
@@ -49,7 +62,8 @@ def build(settings: Mapping[str, Any], scheduled: bool = False) -> optax.Gradien
 
     A step is θ ← θ + f (U(g') − η w m ⊙ θ), where U is the method's step with the learning rate η, f the factor of a
     schedule, w the decoupled weight decay and m 1 for the parameters that decay. With `coupled_decay` it is
-    θ ← θ + f U(g' + w m ⊙ θ), as in `torch.optim.SGD` and `Adam`.
+    θ ← θ + f U(g' + w m ⊙ θ), as in `torch.optim.SGD` and `Adam`. A method of optax or of the user that has a
+    parameter `weight_decay` applies w itself.
 
     Args:
         settings: `name`, `learning_rate` η, `on_pull` (read by the worker), `clip_norm` c, with which a gradient g
@@ -65,6 +79,13 @@ def build(settings: Mapping[str, Any], scheduled: bool = False) -> optax.Gradien
     if problems := [words for key in COMMON if (words := _problem(settings, key))]:
         raise ConfigError(problems)
     name = settings["name"]
+    if name == OWN:
+        if given := [key for key, value in settings.items() if value and key not in ("name", "on_pull")]:
+            raise ConfigError(f"local.{given[0]}={settings[given[0]]}: local={OWN} takes no settings; leave it out")
+        return optax.identity()
+    if (make := MAKERS.get(name) or others.maker(str(name))) is None:
+        way = f"choose from {', '.join(MAKERS)}, another name of optax, or FILE.py:NAME"
+        raise ConfigError(f"local.name={name}: no such optimizer; {way}")
     if str(name).startswith("schedule_free") and settings.get("max_norm") is not None:
         raise ConfigError(
             f"local.max_norm={settings['max_norm']} local={name}: it would move the parameters away from their "
@@ -81,18 +102,35 @@ def build(settings: Mapping[str, Any], scheduled: bool = False) -> optax.Gradien
             arguments |= {"weight_decay": weight, "mask": mask(patterns)}
         elif name in DECAYING:
             arguments |= {"weight_decay": weight, "decayed": patterns}
-        parts.append(MAKERS[name](**arguments))
-        if present(weight) and name not in ("adamw", *DECAYING):
+        packaged = name in MAKERS
+        parts.append(make(**arguments) if packaged else others.made(make, name, arguments, weight, patterns))
+        decays = name in ("adamw", *DECAYING) if packaged else others.parameter(make, ["weight_decay"])
+        if present(weight) and not decays:
             parts.append(optax.add_decayed_weights(-weight * settings["learning_rate"], mask(patterns)))
         if scheduled:
             parts.append(_scaled())
         if (radius := settings.get("max_norm")) is not None:
             parts.append(projected(radius))
-        return elementwise(optax.chain(*parts) if len(parts) > 1 else parts[0], coupling(settings) is None)
-    except KeyError:
-        raise ConfigError(f"local.name={name}: no such optimizer; choose from {', '.join(MAKERS)}") from None
+        separable = coupling(settings) is None and (packaged or None)  # None: runs that rely on it probe it
+        return elementwise(optax.chain(*parts) if len(parts) > 1 else parts[0], separable)
     except TypeError as error:
         raise ConfigError(f"local={name}: {error}") from None
+
+
+def is_used(factory: Callable[..., Any], rules: DistributedOptimizer) -> bool:
+    """Return whether the configured inner optimizer runs: on the workers, or wherever the factory puts it."""
+    return (rules.local is None and rules.worker.steps.takes != "gradients") or bool(
+        others.parameter(factory, ["local"])
+    )
+
+
+def with_factor(method: optax.GradientTransformation) -> optax.GradientTransformation:
+    """Return a method whose steps are multiplied by the keyword `factor`; its state stays as rules expect it."""
+
+    def update(gradient: Params, state: Any, params: Any = None, **more: Any) -> tuple[Params, Any]:
+        return _scaled().update(*method.update(gradient, state, params), **more)
+
+    return optax.GradientTransformationExtraArgs(method.init, update)
 
 
 def coupling(settings: Mapping[str, Any]) -> str | None:

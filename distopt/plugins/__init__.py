@@ -38,6 +38,7 @@ __all__ = [
     "name_of",
     "named",
     "receive",
+    "registered",
     "short",
     "version",
 ]
@@ -90,10 +91,10 @@ def find(kind: str, name: str, key: str | None = None) -> Any | None:
         ConfigError: it cannot be imported, or has the name of a packaged one.
     """
     given = f"{key or f'{kind[:-1]}.name'}={name}"
-    if ":" not in name and (registered := _registered(kind).get(name)):
+    if ":" not in name and (target := _registered(kind).get(name)):
         if key is None and name in descriptions(kind[:-1]) and f"{kind[:-1]}/{name}" not in ADDED:
-            raise ConfigError(f"{given}: {registered} is registered by the name of a packaged one; rename it")
-        name = registered
+            raise ConfigError(f"{given}: {target} is registered by the name of a packaged one; rename it")
+        name = target
     module, colon, attribute = name.rpartition(":")
     if not colon:
         return None
@@ -183,6 +184,11 @@ def _in_bundle(copy: bundle.Bundle, attribute: str, given: str) -> Any:
     except AttributeError:
         own = [name for name, it in vars(module).items() if getattr(it, "__module__", None) == module.__name__]
         raise ConfigError(f"{given}: the file has no {attribute}; it defines {listed(own) or 'nothing'}") from None
+
+
+def registered(kind: str) -> list[str]:
+    """Return the names of the entry points of a kind; see `find`."""
+    return [*_registered(kind)]
 
 
 @cache

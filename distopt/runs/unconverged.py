@@ -33,9 +33,10 @@ def still_improving(run: Run) -> str | None:
     before = float(np.interp((1 - LAST) * x[-1], x, y))
     if before - y[-1] < FAST * (y[0] - y[-1]):
         return None
+    tuned = "local.learning_rate" if "learning_rate" in run.config["local"] else "the optimizer"
     return (
         f"the {split} loss was still falling fast at the end ({before:.4g} to {y[-1]:.4g} in the last quarter): "
-        f"raise {budget}, or tune local.learning_rate with `distopt tune`"
+        f"raise {budget}, or tune {tuned} with `distopt tune`"
     )
 
 

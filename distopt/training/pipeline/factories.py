@@ -1,5 +1,6 @@
 """Parts of an experiment from their settings: made once for equal settings, or anew for traced ones."""
 
+import inspect
 import json
 from collections.abc import Callable, Hashable, Mapping
 from typing import Any
@@ -36,10 +37,11 @@ Build = Callable[..., Any]
 def rules_of(config: Mapping[str, Any]) -> dict[str, Any]:
     """Return the settings that decide the rules.
 
-    The window is none of them, as launchers read it; it only has to be longer than what fragments overlap.
+    The window is none of them, as launchers read it, unless fragments overlap it or the factory asks for it.
     """
     named = ("optimizer", "compression", "fold", "attack", "fragments", "quorum", "diagnostics", "workers", "clients")
     found = {key: config.get(key) for key in named} | {"local": {"on_pull": config["local"].get("on_pull")}}
-    if not (found["fragments"] or {}).get("overlap"):
+    asked = "window" in inspect.signature(optimizers.factory(config["optimizer"]["name"])).parameters
+    if not (asked or (found["fragments"] or {}).get("overlap")):
         found["optimizer"] = {**config["optimizer"], "window": 1}
     return found

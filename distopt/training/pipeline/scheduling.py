@@ -58,7 +58,7 @@ def follow(
     length = _length(schedule, clock, reach[clock])
     try:
         if clock == "updates":
-            rate = (config["optimizer"].get("server") or config["local"])["learning_rate"] if at_server else 1.0
+            rate = _server_rate(config) if at_server else 1.0
             moved = build(scheduled.moved, optimizer, schedule, length, rate)
             return optimizer.local or method, moved, None
         method = build(local.build, config["local"], True)
@@ -66,7 +66,15 @@ def follow(
         rules = build(scheduled.counted, rules) if clock == "samples" else rules
     except ValueError as error:
         raise ConfigError(f"schedule.clock={clock} {named}: {error}") from None
+    if rules.local and config["local"]["name"] == local.OWN:
+        return build(local.with_factor, rules.local), rules, schedule._replace(clock=clock)
     return rules.local or method, rules, schedule._replace(clock=clock)
+
+
+def _server_rate(config: Mapping[str, Any]) -> Any:
+    """Return the learning rate of the steps at the server; 1 if it is unknown, so that the factor is recorded."""
+    server = config["optimizer"].get("server")
+    return (server if isinstance(server, Mapping) else config["local"]).get("learning_rate", 1.0)
 
 
 def _by_speed(config: Mapping[str, Any], optimizer: DistributedOptimizer) -> bool:

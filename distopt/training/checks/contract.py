@@ -1,0 +1,178 @@
+"""Checks by tracing that a user's rules and inner optimizer keep their contract; messages name the user's line."""
+
+from collections.abc import Callable, Hashable, Iterator
+from contextlib import contextmanager
+from typing import Any
+
+import jax
+import jax.numpy as jnp
+import numpy as np
+import optax
+
+from distopt import local, plugins
+from distopt.declarations import declared
+from distopt.errors import ConfigError
+from distopt.files.untrusted import reason
+from distopt.optimizers import factory
+from distopt.records import RECORDED
+from distopt.rules import Commits, DistributedOptimizer, Judged, Params, State, Update, Window
+from distopt.settings import numbers
+from distopt.training.checks.shape_check import difference
+from distopt.training.pipeline.stages import unwrapped
+from distopt.training.pipeline.trial import exchange
+from distopt.training.plan.experiment import Experiment
+
+TRACED = "its values are traced by JAX: use jax.numpy, and jnp.where in place of `if`"
+UNTRACEABLE = jax.errors.ConcretizationTypeError, jax.errors.TracerArrayConversionError
+
+_passed: dict[Hashable, list[str]] = {}  # with their warnings; the trials of a tuning differ only in numbers
+
+
+class _BrokenError(Exception):
+    """A function has returned something that it must not."""
+
+
+def check(experiment: Experiment) -> list[str]:
+    """Trace a local step and an exchange, unless both optimizers are packaged; return warnings.
+
+    Raises:
+        ConfigError: a function fails, or changes the shape or dtype of the center, the parameters or a state.
+    """
+    config, source = experiment.config, experiment.source
+    foreign = not str(getattr(factory(config["optimizer"]["name"]), "__module__", "")).startswith("distopt.")
+    if not foreign and ":" not in config["optimizer"]["name"] and config["local"]["name"] in local.MAKERS:
+        return []
+    params = jax.tree.map(lambda leaf: jax.ShapeDtypeStruct(leaf.shape, leaf.dtype), experiment.model.initial[0])
+    if source is None:
+        return _checked(experiment, params)
+    if (key := (source.key([*numbers(config)]), str(params))) not in _passed:
+        _passed[key] = _checked(experiment, params)
+    return [*_passed[key]]
+
+
+@contextmanager
+def explained(draft: Experiment) -> Iterator[None]:
+    """Report a broken contract in place of what it causes in a block that wraps or traces the rules."""
+    try:
+        yield
+    except Exception:
+        check(draft)
+        raise
+
+
+def _checked(experiment: Experiment, params: Params) -> list[str]:
+    config, bare = experiment.config, unwrapped(experiment.config)
+    inner, named = (f"{group}={plugins.short(config[group]['name'])}" for group in ("local", "optimizer"))
+    make = factory(config["optimizer"]["name"])
+    factor = {} if experiment.schedule is None else {"factor": np.float32(1)}
+
+    def trial(rules: DistributedOptimizer) -> Callable[[Params], Any]:
+        return lambda params: (_step(experiment.local, params, **factor), _exchange(rules, params, experiment.workers))
+
+    if problem := _problem(lambda params: _step(local.build(config["local"]), params), params):
+        raise ConfigError(f"{inner}: its updates {problem}; they get only gradients, state and parameters")
+    try:
+        first, second = (jax.make_jaxpr(trial(experiment.optimizer))(params) for _ in range(2))
+    except ConfigError:
+        raise
+    except Exception as error:  # code of others may fail in any way
+        problem = _problem(trial(bare), params) or _told(error)  # without wrappers, which hide the user's functions
+        where = "" if " (line " in problem else plugins.line_of(make)
+        raise ConfigError(f"{named}: its rules {problem}{where}") from error
+    warnings = []
+    if _constants(first) != _constants(second):
+        warnings.append(
+            f"{named}{plugins.line_of(make)}: two calls of its rules differ. They are compiled once, so Python's "
+            "variables and NumPy's random numbers become constants; use the rule's state, and `window.key`"
+        )
+    if config["local"]["name"] != local.OWN and not local.is_used(make, bare):
+        warnings.append(f"{inner} has no effect: {named} does not run the configured inner optimizer")
+    return warnings
+
+
+def _constants(traced: Any) -> list[bytes]:
+    literals = [each.val for equation in traced.eqns for each in equation.invars if hasattr(each, "val")]
+    keyless = (each for each in (*traced.consts, *literals) if not str(getattr(each, "dtype", "")).startswith("key"))
+    return [np.asarray(each).tobytes() for each in keyless]
+
+
+def _problem(trial: Callable[[Params], Any], params: Params) -> str | None:
+    try:
+        jax.eval_shape(trial, params)
+    except Exception as error:  # code of others may fail in any way
+        return _told(error)
+    return None
+
+
+def _told(error: Exception) -> str:
+    if isinstance(error, _BrokenError):
+        return str(error)
+    return f"cannot be traced{plugins.line_of(error)}: {TRACED if isinstance(error, UNTRACEABLE) else reason(error)}"
+
+
+def _require(function: Any, problem: str | None) -> None:
+    if problem:
+        raise _BrokenError(problem + plugins.line_of(declared(function).update))
+
+
+def _kept(function: Any, what: str, before: Any, after: Any) -> None:
+    problem = difference(*jax.tree.map(jnp.asarray, (before, after)))
+    _require(function, problem and f"change {what}: {problem}")
+
+
+def _pair(function: Any, found: Any, words: str) -> Any:
+    paired = isinstance(found, tuple | list) and len(found) == 2
+    _require(function, None if paired else f"must return {words}, not {type(found).__name__}")
+    return found
+
+
+def _step(method: optax.GradientTransformation, params: Params, **factor: Any) -> Params:
+    state = method.init(params)
+    found = optax.with_extra_args_support(method).update(params, state, params, **factor)
+    updates, after = _pair(method.update, found, "(updates, state) from update")
+    _kept(method.update, "the inner optimizer's state", state, after)
+    _kept(method.update, "the parameters", params, optax.apply_updates(params, updates))
+    return updates
+
+
+def _exchange(rules: DistributedOptimizer, params: Params, workers: int) -> Any:
+    """Call every function of the rules once, and check what each returns."""
+    worker, server, first = rules.worker, rules.server, rules.worker.init(params)
+
+    def commit(window: Window, state: State) -> Any:
+        return _pair(worker.commit, worker.commit(window, state), "(message, state) from commit")
+
+    def adopt(reply: Any, window: Window, state: State) -> Any:
+        found = _pair(worker.adopt, worker.adopt(reply, window, state), "(parameters, state) from adopt")
+        _kept(worker.adopt, "the parameters", params, found[0])
+        _kept(worker.commit if found[1] is state else worker.adopt, "the worker's state", first, found[1])
+        return found
+
+    def update(commits: Commits, state: State, center: Params) -> Update:
+        found = server.update(commits, state, center)
+        _require(server.update, _malformed(found, len(commits.worker)))
+        _kept(server.update, "the center", center, found.center)
+        _kept(server.update, "the server's state", state, found.state)
+        rules.evaluated(found.center, found.state)
+        return found
+
+    if correct := worker.steps.correct:
+        _kept(correct, "the gradient", params, correct(params, params, params, first))
+    if isinstance(until := worker.steps.until, Judged):
+        total = None if worker.steps.takes == "local" else params
+        until.ends(Window(params, params, jnp.ones((), jnp.int32), total), params, first)
+    guarded = rules._replace(worker=worker._replace(commit=commit, adopt=adopt), server=server._replace(update=update))
+    return exchange(guarded, params, workers)
+
+
+def _malformed(found: Any, commits: int) -> str | None:
+    """Return what is wrong with the result of a server rule for so many commits."""
+    if not isinstance(found, Update):
+        return f"must return Update(center, state) from update, not {type(found).__name__}"
+    if taken := RECORDED.intersection(found.metrics):
+        return f"measure {min(taken)}, which all commits have; rename it"
+    if odd := [name for name, value in found.metrics.items() if jnp.shape(value) not in ((), (1,), (commits,))]:
+        return f"measure {odd[0]} as an array; give one number, or one for each commit"
+    if any(jnp.shape(leaf)[:1] != (commits,) for leaf in jax.tree.leaves(found.replies)):
+        return "must give replies a leading axis with one entry for each commit"
+    return None

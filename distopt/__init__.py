@@ -1,49 +1,114 @@
 """distopt: compare distributed optimizers under one roof.
 
-`run` trains, `load` reads a run's folder, `compare` makes a table of several runs. Importing this package is cheap; the
+`run` trains once, `sweep` trains every combination of some values, and `tune` searches each optimizer's best settings.
+`load` reads a run's folder, `compare` makes a table, and `plot` draws figures. Importing this package is cheap; the
 functions import what they need.
 """
 
 from __future__ import annotations
 
 import sys
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, TypeVar
 
 if TYPE_CHECKING:
     import pandas as pd
+    from matplotlib.figure import Figure
     from omegaconf import DictConfig
 
+    from distopt.api import Runs
     from distopt.runs.results import Run
     from distopt.trained.run import TrainedRun
+    from distopt.tuning.result import TuningResult
 
-__all__ = ["compare", "load", "run"]
+    Overrides = str | Sequence[str] | Mapping[str, Any] | Callable[..., Any]
+    Results = Run | TuningResult | str | Path
+
+__all__ = ["compare", "load", "plot", "run", "sweep", "tunable", "tune"]
+
+_Factory = TypeVar("_Factory", bound=Callable[..., Any])
 
 if sys.platform == "win32":  # an ImportError would bury this in a traceback of the command's script
     raise SystemExit("distopt: Windows is not supported; run it in WSL, the Windows Subsystem for Linux")
 
 
-def run(config: str | Sequence[str] | Mapping[str, Any] | DictConfig) -> TrainedRun:
-    """Run one experiment and return its results.
+def run(
+    config: Overrides | DictConfig = (), *more: Overrides, config_dir: str | Path | None = None, **settings: Any
+) -> TrainedRun:
+    """Run one experiment and return its results: `distopt.run("launcher=sim workers=8", optimizer=signum)`.
 
     Args:
-        config: overrides as on the command line (`["optimizer=agn", "workers=8"]`, `["resume=DIR"]`), one string with
-            spaces between them, or a whole configuration as `distopt.config.compose` returns it, or as `Run.config` is.
+        config: overrides as on the command line, in a string or a list (`["optimizer=agn", "workers=8"]`), or in a
+            mapping (`{"optimizer": signum, "optimizer.window": 5}`), where optimizer, inner optimizer, model and data
+            set may be functions. Or a whole configuration, as `distopt.config.compose` returns it or `Run.config` is.
+        *more: further overrides.
+        config_dir: a folder with your own configuration files.
+        **settings: further overrides, by name.
 
     Raises:
         ConfigError: anything wrong with the configuration, before anything starts.
         DistoptError: the run could not be started or recorded.
     """
-    from distopt.config import compose, recorded, words
-    from distopt.runner import run as runner
-    from distopt.trained.run import TrainedRun
+    from distopt import api
 
-    if isinstance(config, Mapping):
-        return TrainedRun.of(runner.run(config), trust_code=True)
-    overrides = words(config)
-    resumed = recorded(overrides)
-    return TrainedRun.of(runner.run(compose(overrides) if resumed is None else resumed), trust_code=True)
+    return api.run([config, *more, settings], config_dir)
+
+
+def sweep(*overrides: Overrides, config_dir: str | Path | None = None, progress: bool = True, **settings: Any) -> Runs:
+    """Run every combination of values, as `distopt run -m` does, and return a list of runs that has a `table`.
+
+    Finished runs are not repeated. Runs that fail give a warning; those that could not start are not in the list.
+
+    Args:
+        *overrides: as for `run`. In a mapping, a list has the values to try, as in `{"workers": [4, 8]}`. A setting
+            whose value is a list is swept by a list of lists.
+        config_dir: a folder with your own configuration files.
+        progress: print progress and warnings.
+        **settings: further overrides, by name.
+
+    Raises:
+        ConfigError: an unknown name, or no run could start.
+    """
+    from distopt import api
+
+    return api.sweep([*overrides, settings], config_dir, progress)
+
+
+def tune(
+    *overrides: Overrides, config_dir: str | Path | None = None, progress: bool = True, **settings: Any
+) -> TuningResult:
+    """Tune optimizers as `distopt tune` does: `distopt.tune("launcher=sim", optimizer=[signum, "adag"], target=0.9)`.
+
+    The result's `table` is a DataFrame with the columns of `--format json`. Repeat an interrupted call to resume it.
+
+    Args:
+        *overrides: as for `sweep`, with the settings of the tuning, such as `trials`.
+        config_dir: a folder with your own configuration files.
+        progress: print a line per trial.
+        **settings: further overrides, by name.
+
+    Raises:
+        ConfigError: anything wrong with the overrides, before a run starts.
+    """
+    from distopt import api
+
+    return api.tune([*overrides, settings], config_dir, progress)
+
+
+def tunable(**spaces: Any) -> Callable[[_Factory], _Factory]:
+    """Return a decorator that declares where `tune` searches the settings of an optimizer or an inner optimizer.
+
+    Args:
+        **spaces: for each setting a range `(low, high)` or `(low, high, "log")`, a list of values, or None to keep its
+            default. An optimizer may also give `includes`, `local` and `min_rounds`, as its YAML file would.
+    """
+
+    def declare(factory: _Factory) -> _Factory:
+        vars(factory)["tune"] = spaces
+        return factory
+
+    return declare
 
 
 def load(folder: str | Path, *, trust_code: bool = False) -> TrainedRun:
@@ -59,9 +124,22 @@ def load(folder: str | Path, *, trust_code: bool = False) -> TrainedRun:
     return TrainedRun.of(results.load(folder), trust_code)
 
 
-def compare(runs: Run | str | Path | Iterable[Run | str | Path], **options: Any) -> pd.DataFrame:
+def compare(runs: Results | Iterable[Results], **options: Any) -> pd.DataFrame:
     """Compare runs, or the runs below folders; see `distopt.report.comparison.compare.compare`."""
     from distopt.report.comparison.compare import compare as compared
 
-    several = isinstance(runs, Iterable) and not isinstance(runs, str | bytes)
-    return compared(list(runs) if several else [runs], **options)  # type: ignore[arg-type, list-item]
+    return compared(_several(runs), **options)
+
+
+def plot(runs: Results | Iterable[Results], **options: Any) -> dict[str, Figure]:
+    """Return the matplotlib figures of runs, a sweep, a tuning or folders by name, the main one first.
+
+    Nothing is written. `names=["scaling"]` draws only some; see `distopt.report.figures.plots.figures` for all options.
+    """
+    from distopt.report.figures.plots import figures
+
+    return figures(_several(runs), **options)
+
+
+def _several(runs: Any) -> list[Any]:
+    return list(runs) if isinstance(runs, Iterable) and not isinstance(runs, str | bytes) else [runs]

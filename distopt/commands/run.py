@@ -1,6 +1,7 @@
 """`distopt run`: one run, or with `-m` one run per combination, configured by Hydra overrides."""
 
 import argparse
+import re
 import shlex
 import sys
 from collections.abc import Sequence
@@ -40,13 +41,15 @@ def main(arguments: list[str]) -> int:
     parser = argparse.ArgumentParser(prog="distopt run", add_help=False, allow_abbrev=False)
     add_arguments(parser)
     if any(argument.partition("=")[0] in INFORMING for argument in arguments):
+        from distopt.config.code_choices import stored
         from distopt.config.inferred import with_reader
         from distopt.config.model_files import for_hydra
         from distopt.config.overrides import canonical
         from distopt.config.quoting import in_grammar, single
 
         folder = parser.parse_known_args([each for each in arguments if each not in INFORMING])[0].config_dir
-        return _inform(for_hydra(in_grammar(with_reader(single(canonical(arguments, folder)), folder))))
+        with stored(with_reader(single(canonical(arguments, folder)), folder), folder) as chosen:
+            return _inform(for_hydra(in_grammar(chosen)))
     given, unknown = parser.parse_known_intermixed_args(arguments)
     if unknown:
         return _inform(arguments)
@@ -103,19 +106,28 @@ def _run_several(
     runs: Sequence["Combination"], arguments: list[str], processes: int | None, plugin: "Plugin | None"
 ) -> int:
     """Carry out a sweep and print its table, and after an interruption the command to go on."""
+    from distopt import process
+    from distopt.config.combinations import labels
     from distopt.report import ends
     from distopt.runner.display import Terminal
     from distopt.runner.sweep import FEW, Sweep
 
+    hints: dict[str, list[str]] = {}  # by their first words without numbers
+
     def show(end: "End", run: "Run | None") -> None:
-        if run:
-            _show(run, figures=len(runs) <= FEW)
-        elif end.before:
-            say(f"{end.label}: finished before, not repeated\nresults: {end.folder}", flush=True)
+        process.mute_unread_output()
+        for hint in _hints(run) if run else ():
+            hints.setdefault(re.sub(r"\S*\d\S*", "", hint.partition(":")[0]), []).append(f"{end.label}: {hint}")
+        if run and len(runs) <= FEW:
+            _draw(run)
+        if end.folder and not sys.stdout.isatty():  # for scripts, which may start on a run before the table is there
+            say(f"{end.label}: finished before, not repeated\n" * end.before + f"results: {end.folder}", flush=True)
 
     carried_out = Sweep(Terminal(), show, processes=processes, plugin=plugin.launch if plugin else None).run(
         list(zip(labels(runs), (run.config for run in runs), strict=True))
     )
+    for first, *others in hints.values():
+        say(f"note: {f'in {len(others) + 1} runs, such as ' * bool(others)}{first}", file=sys.stderr)
     code = max(EXIT_CODES.get(end.status, 1) for end in carried_out)
     _compare([str(end.folder) for end in carried_out if end.folder])
     say(ends.table(carried_out), end="", flush=True)
@@ -124,27 +136,37 @@ def _run_several(
     return code
 
 
-def labels(runs: Sequence["Combination"]) -> list[str]:
-    """Return for each run the overrides that not all runs share."""
-    shared = set(runs[0].words).intersection(*(run.words for run in runs))
-    return [" ".join(word for word in run.words if word not in shared) or "the only run" for run in runs]
+def _hints(run: "Run") -> list[str]:
+    """Return what the summary of a single run would warn of."""
+    from distopt.report.order import round_robin
+    from distopt.runs.unconverged import ended_early
+
+    if not run.summary["commits"]:
+        return []
+    lost = "workers were lost; see events.parquet in its folder" if (run.events["kind"] == "lost").any() else None
+    return [*filter(None, (ended_early(run), round_robin(run), lost))]
 
 
-def _show(run: "Run", *, figures: bool = True) -> None:
-    """Print how a run ended, and draw its figures, which takes longer than to make a short run."""
+def _show(run: "Run") -> None:
+    """Print how a run ended, and draw its figures."""
     from distopt import process
     from distopt.report import ends
 
     process.mute_unread_output()
-    say(ends.summary(run, figures=figures), flush=True)
-    if figures and len(run.commits):
+    say(ends.summary(run), flush=True)
+    _draw(run)
+    say(f"results: {run.folder}", flush=True)
+
+
+def _draw(run: "Run") -> None:
+    """Draw the figures of a run, which takes longer than to make a short run."""
+    if len(run.commits):
         from distopt.report.figures import plots  # imports matplotlib: nobody waits for that to read the end
 
         try:
             plots.plot_run(run, run.folder / "plots")
         except OSError as error:
             say(f"distopt: no figures: {unwritten(error)}", file=sys.stderr)
-    say(f"results: {run.folder}", flush=True)
 
 
 def _compare(folders: list[str]) -> None:

@@ -1,5 +1,6 @@
 """Shows the progress of a run: a live line in a terminal, elsewhere a plain line every `LOG_EVERY_S` seconds."""
 
+import sys
 import time
 from collections import deque
 from collections.abc import Sequence
@@ -22,7 +23,8 @@ class Terminal(Console):
     """Where a command shows its progress: on stderr, as long as somebody reads it."""
 
     def __init__(self) -> None:
-        super().__init__(stderr=True)
+        notebook = "ipykernel" in sys.modules  # which asks for colours, but cannot redraw a line
+        super().__init__(stderr=True, force_jupyter=False, force_terminal=False if notebook else None)
 
     def render_str(self, text: str, **options: Any) -> Text:
         """Take every text as it is: without markup, names of emoji and control characters."""
@@ -44,8 +46,10 @@ class Display:
         updates: int | None,
         metrics: Sequence[Metric] = (LOSS,),
         evaluated: str = "center",
+        *,
+        titled: bool = True,
     ) -> None:
-        self._console = console
+        self._console, self._titled = console, titled
         self._title = Text(printable(title))
         self._train_samples = train_samples
         self._updates = updates
@@ -61,7 +65,7 @@ class Display:
         """Start showing."""
         if self._console.is_terminal:
             self._live.start()
-        else:
+        elif self._titled:  # a sweep has its own line for each run
             self._console.print(self._title, soft_wrap=True, highlight=False)
         return self
 

@@ -41,19 +41,20 @@ class Records:
     """What is kept of one run: its folder, and the trackers that follow it."""
 
     def __init__(
-        self, experiment: Experiment, clock: str, together: int, console: Console, cut: Cut | None = None
+        self, experiment: Experiment, clock: str, together: int, console: Console, cut: Cut | None, said: set[str]
     ) -> None:
         self._experiment = experiment
-        self._console = console
+        self._console, self._said = console, said
         self._cut = cut
         self._info = _info(experiment, clock) | (cut.info if cut else {})
         if together > 1:
             self._info["trained_together"] = together
 
-    def warn(self, warning: str, silently: bool = False) -> None:
-        """Keep a warning for `run.json` and show it."""
+    def warn(self, warning: str) -> None:
+        """Keep a warning for `run.json` and show it, unless an earlier run has."""
         self._info["warnings"].append(warning)
-        if not silently:
+        if warning not in self._said:
+            self._said.add(warning)
             self._console.print(f"warning: {warning}", style="yellow", markup=False, soft_wrap=True, highlight=False)
 
     def open(self, locks: ExitStack) -> None:

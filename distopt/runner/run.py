@@ -19,7 +19,7 @@ from distopt.runner.resume import Cut, earlier_attempt, kept_code, pick_up
 from distopt.runs.checkpoints import wanted
 from distopt.signals import Interrupt
 from distopt.training import building
-from distopt.training.checks import probes
+from distopt.training.checks import contract, probes
 from distopt.training.checks.runnable import require_runnable
 from distopt.training.checks.warnings import warnings_of
 from distopt.training.plan.experiment import Experiment
@@ -54,7 +54,7 @@ def run(
     """
     composed = config if isinstance(config, DictConfig) else configuration.from_plain(config)
     if composed.get("seeds") is not None:
-        raise ConfigError(f"seeds={composed.seeds} are several runs: use `distopt run`, or call this once per seed")
+        raise ConfigError(f"seeds={composed.seeds} are several runs: use `distopt run`, or `distopt.sweep` in Python")
     with plugins.frozen(kept_code(composed, console or Console(quiet=True))):
         if folder := earlier_attempt(configuration.validate(composed), console or Console(quiet=True)):
             composed = configuration.continuing(composed, folder)
@@ -74,7 +74,7 @@ def run_together(
     """Run experiments that differ only in seed and numbers; several need a launcher with `TOGETHER`. See `run`.
 
     Each leaves the same folder as if it had run alone; the seconds in `run.json` are its share of the whole. What
-    earlier runs have `said` of their data is not shown again.
+    earlier runs have `said` in a sweep, of their data or as a warning, is not shown again.
     """
     watch = watch or Watch()
     console = console or Console(quiet=True)
@@ -88,7 +88,7 @@ def run_together(
                 record.open(locks)
             for start in [cut.start for cut in cuts if cut and cut.start]:
                 watch.add(start.numbers["seconds"])
-            outcomes = _drive(built, launcher_of(plain[0]), records, watch, console, interrupt)
+            outcomes = _drive(built, launcher_of(plain[0]), records, watch, console, interrupt, said is None)
             watch.enter("evaluate")
             seconds = {phase: value / len(built) for phase, value in watch.seconds.items()}
             finished = [record.finish(outcome, seconds) for record, outcome in zip(records, outcomes, strict=True)]
@@ -110,16 +110,16 @@ def _prepare(
     built = [each._replace(start=cut and cut.start) for each, cut in zip(built, cuts, strict=True)]
     launcher, found = launcher_of(plain[0]), check(built)
     records = [
-        Records(experiment, launcher.CLOCK, len(built), console, cut)
+        Records(experiment, launcher.CLOCK, len(built), console, cut, said)
         for experiment, cut in zip(built, cuts, strict=True)
     ]
     for line in (*(first.dataset.told if first.dataset else ()), *probes.told(first)):
         if line not in said:
             console.print(line, markup=False, soft_wrap=True, highlight=False)
             said.add(line)
-    for i, (record, warnings) in enumerate(zip(records, found, strict=True)):
+    for record, warnings in zip(records, found, strict=True):
         for warning in warnings:
-            record.warn(warning, silently=i > 0)
+            record.warn(warning)
     return built, records
 
 
@@ -129,11 +129,12 @@ def check(built: Sequence[Experiment]) -> list[list[str]]:
     Raises:
         DistoptError: they cannot run.
     """
+    noted = contract.check(built[0])
     require_runnable(built[0])
     launcher = launcher_of(built[0].config)
     found = [warnings_of(experiment) + launcher.check(experiment) for experiment in built]
     doubts = probes.warnings(built[0])  # last, as it computes
-    return [doubts + each for each in found]
+    return [doubts + noted + each for each in found]
 
 
 def is_virtual(config: Mapping[str, Any]) -> bool:
@@ -168,6 +169,7 @@ def _drive(
     watch: Watch,
     console: Console,
     interrupted: Interrupt,
+    titled: bool,
 ) -> list[Outcome]:
     """Let the launcher train while its news are recorded and shown; every end becomes an outcome."""
     garbage.look_as_usual()
@@ -179,6 +181,7 @@ def _drive(
         updates,
         built[0].model.metrics,
         built[0].optimizer.evaluated_words,
+        titled=titled,
     ) as display:
         training = launcher.launch(built, watch, interrupted)
         try:

@@ -2,6 +2,7 @@
 
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import nullcontext
 from functools import lru_cache, partial
 from math import gcd
 from pathlib import Path
@@ -9,6 +10,8 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from omegaconf import DictConfig
 from rich.console import Console
+from rich.live import Live
+from rich.text import Text
 
 from distopt import config as configuration
 from distopt import plugins
@@ -22,6 +25,7 @@ from distopt.runner.finished import History, Past, expect
 from distopt.runner.grouping import MANY, alike, even, in_turn, together, twins_of
 from distopt.runner.resume import by_other_code
 from distopt.runs import provenance
+from distopt.terminal import printable
 
 if TYPE_CHECKING:
     from distopt.runs.results import Run
@@ -77,6 +81,7 @@ class Sweep:
         self._interrupted = False
         self._history = lru_cache(1)(History)  # a search makes many small sweeps in one large folder
         self._said: set[str] = set()  # what need not be said again
+        self._line = Live(console=self._console, transient=True, redirect_stdout=False)
 
     @plugins.frozen()
     def run(self, configs: Sequence[tuple[str, DictConfig]]) -> list[End]:
@@ -88,7 +93,7 @@ class Sweep:
                 jobs[i] = Job.of(label, config)
             except DistoptError as error:
                 ends[i] = self._tell(End(label, "failed", str(error)))
-        with reuse.across_runs():
+        with reuse.across_runs(), self._line if self._redraws else nullcontext():
             for numbers in in_turn(jobs):
                 if not self._interrupted:
                     # What a teacher says decides a run's numbers: its fingerprint is known once the teacher is there.
@@ -199,7 +204,7 @@ class Sweep:
             about = f" (about {duration(expected / self._at_once(left))} left)" if expected and begun else ""
             first = len(pending) - len(left) + 1
             which = f"run {first}" if len(numbers) == 1 else f"runs {first} to {first + len(numbers) - 1}"
-            self._say(f"{which} of {len(pending)}{about}: {', '.join(pending[i].label for i in numbers)}")
+            self._progress(f"{which} of {len(pending)}{about}: {', '.join(pending[i].label for i in numbers)}")
 
         beside = [group for group in groups if self._processes > 1 and runner.is_virtual(pending[group[0]].config)]
         for numbers, made in side_by_side(beside, pending, self._processes) if beside else ():
@@ -239,11 +244,26 @@ class Sweep:
         ]
 
     def _tell(self, end: End, run: "Run | None" = None) -> End:
+        for warning in run.info["warnings"] if run else ():  # other processes print none
+            if warning not in self._said:
+                self._said.add(warning)
+                self._say(f"warning: {warning}", "yellow")
         if end.status not in FINISHED and not end.before:
             self._say(f"{end.status}: {end.label}: {end.reason}", "red")
         if self._ended:
             self._ended(end, run)
         return end
+
+    @property
+    def _redraws(self) -> bool:
+        return self._console.is_terminal and not self._console.quiet
+
+    def _progress(self, words: str) -> None:
+        """Show which runs are being made: in a terminal in one line that changes, elsewhere in a new line."""
+        if self._redraws:
+            self._line.update(Text(printable(words), no_wrap=True, overflow="ellipsis"), refresh=True)
+        else:
+            self._say(words)
 
     def _say(self, words: str, style: str | None = None) -> None:
         self._console.print(words, style=style, markup=False, soft_wrap=True, highlight=False)

@@ -27,7 +27,7 @@ from distopt.runs.summary import metrics, summarize, twice
 Columns = dict[str, npt.NDArray[Any]]
 
 
-@dataclass(frozen=True, eq=False)
+@dataclass(frozen=True, eq=False, repr=False)
 class Run:
     """One run read from its folder: resolved configuration, `run.json`, evaluations, summary.
 
@@ -40,6 +40,13 @@ class Run:
     info: dict[str, Any]
     columns: Columns
     summary: dict[str, Any]
+
+    def __repr__(self) -> str:
+        """Return status, final value of the primary metric, and folder."""
+        keys = (f"{split}_{metric.name}_final" for split in ("validation", "train") for metric in self.metrics)
+        key = next((key for key in keys if self.summary.get(key) is not None), None)
+        final = f", {key.removesuffix('_final').replace('_', ' ')} {self.summary[key]:.4g}" if key else ""
+        return f"<Run of {self.optimizer.rpartition(':')[2]}: {self.status}{final}, in {self.folder}>"
 
     @cached_property
     def evals(self) -> pd.DataFrame:

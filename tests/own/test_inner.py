@@ -1,0 +1,86 @@
+"""Any inner optimizer: optax's by name, or from a file. Its settings apply, or are refused."""
+
+import jax.numpy as jnp
+import numpy as np
+import optax
+import pytest
+
+import distopt
+from distopt import local
+from distopt.config import combine, compose, validate
+from distopt.errors import ConfigError
+from distopt.tuning.contenders import contenders
+from tests.own.sources import BOOTH, SGD, center, edit
+
+PARAMS = {"kernel": jnp.array([1.0, -2.0]), "bias": jnp.array([0.5, 3.0])}
+KERNEL = {"kernel": True, "bias": False}
+DECAY = "local.learning_rate=0.1 local.weight_decay=0.2 local.decayed=[kernel]"
+
+
+def three_steps(method):
+    params, state = PARAMS, method.init(PARAMS)
+    for _ in range(3):
+        updates, state = method.update({name: value**2 for name, value in params.items()}, state, params)
+        params = optax.apply_updates(params, updates)
+    return np.concatenate([*params.values()])
+
+
+@pytest.mark.parametrize(
+    ("words", "expected"),
+    [
+        ("local=Adadelta local.rho=0.5", optax.adadelta(1.0, rho=0.5)),
+        ("local=nadam", optax.nadam(1e-3)),
+        ("local=adafactor", optax.adafactor(0.01)),
+        ("local=optax:yogi local.clip_norm=0.01", optax.chain(optax.clip_by_global_norm(0.01), optax.yogi(1e-3))),
+        (f"local=lamb {DECAY}", optax.lamb(0.1, weight_decay=0.2, mask=KERNEL)),
+        (f"local=adamax {DECAY}", optax.adamaxw(0.1, weight_decay=0.2, mask=KERNEL)),
+        (f"local=inner.py {DECAY}", optax.chain(optax.add_decayed_weights(0.2, KERNEL), optax.sgd(0.1))),
+        ("local=inner.py:fixed", optax.sgd(0.01)),
+    ],
+)
+def test_steps_are_those_of_optax(words, expected):
+    built = local.build(validate(compose(words))["local"])
+    np.testing.assert_allclose(three_steps(built), three_steps(expected), rtol=1e-6)
+
+
+def test_a_schedule_applies_to_a_file_and_to_an_optimizers_own():
+    each = f"optimizer=agn {SGD}", "optimizer=agn local=inner.py", "optimizer=whole.py"
+    packaged, filed, own = (distopt.run(BOOTH, "schedule=cosine", words) for words in each)
+    np.testing.assert_allclose([center(filed), center(own)], [center(packaged)] * 2, rtol=1e-5)
+    assert own.config["local"]["name"] == "own"
+    edit("inner.py", "/ 2", "/ 4")
+    assert not np.allclose(center(distopt.run(BOOTH, "schedule=cosine", each[1])), center(filed))
+
+
+@pytest.mark.parametrize(
+    ("words", "told"),
+    [
+        ("optimizer=whole.py local.learning_rate=0.1", "local.learning_rate=0.1: .* cannot apply"),
+        ("optimizer=whole.py local=adam local.clip_norm=1", "local=adam local.clip_norm=1: .* cannot apply"),
+        ("local=own", "optimizer=adag has no inner optimizer of its own"),
+        ("local=inner.py:fixed local.learning_rate=0.1", "local.learning_rate: no such key"),
+        ("local=inner.py:fixed local.weight_decay=0.1", "needs a learning rate"),
+        ("local=novograd local.weight_decay=0.1 local.decayed=[x]", "it decays all parameters"),
+        ("local=lbfgs", "local=lbfgs: .*they get only gradients"),
+        ("local=adabeleif", r"did you mean adabelief\?"),
+        ("local=whole.py:whole", "it returns DistributedOptimizer.*line 5 of whole.py"),
+    ],
+)
+def test_what_cannot_apply_is_refused(words, told):
+    with pytest.raises(ConfigError, match=told):
+        distopt.run(BOOTH, words)
+
+
+def test_settings_of_the_inner_optimizer_are_for_the_optimizers_that_run_it():
+    assert compose(f"optimizer=whole.py optimizer.own=false {SGD}").local.learning_rate == 0.01
+    runs = combine("optimizer=whole.py,agn local.learning_rate=0.1,0.2")
+    assert [each.config.local.get("learning_rate") for each in runs] == [None, 0.1, 0.2]
+    own, agn = contenders([*BOOTH.split(), "optimizer=whole.py,agn", "local=adabelief"])
+    assert ({*own.space}, {*agn.space}) == ({"optimizer.window"}, {"optimizer.window", "local.learning_rate"})
+    with pytest.raises(ConfigError, match="cannot apply"):
+        contenders([*BOOTH.split(), "optimizer=whole.py", "local.learning_rate=0.1,0.2"])
+
+
+def test_a_whole_configuration_with_an_unused_inner_optimizer_runs_with_a_warning():
+    stored = validate(compose(f"{BOOTH} optimizer=whole.py")) | {"local": validate(compose())["local"]}
+    assert distopt.run(stored).info["warnings"][0].startswith("local=adam has no effect")

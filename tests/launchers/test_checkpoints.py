@@ -43,6 +43,7 @@ def train(overrides: Sequence[str], start: Checkpoint | None = None) -> Ended:
     ("engine", "overrides"),
     [
         (Single, ["optimizer=adag", *BOOTH, *FAILING]),
+        (Single, ["optimizer=adag", *BOOTH, *FAILING, "cluster.server.pull=queued", "cluster.server.seconds=0.02"]),
         thorough(Single, ["optimizer=gem", *BOOTH, *FAILING]),
         slow(Single, ["optimizer=aeasgd", "optimizer.equilibrium=relative", *BOOTH, *FAILING]),
         slow(Single, ["optimizer=fedbuff", "optimizer.buffer=3", "compression=topk", "model=logistic"]),

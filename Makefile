@@ -52,8 +52,9 @@ fuzz: $(READY)  ## damaged files and strange settings, as many as there are in h
 chaos: $(READY)  ## every optimizer trains while its processes are killed and its messages lost; resumable
 	$(BIN)/python -m scripts.chaos --page
 
-plots: $(READY)  ## redraw the figures of the runs under results/
-	$(BIN)/distopt plot results
+plots: $(READY)  ## redraw the figures of the runs and tunings under results/, tuning/ and study/
+	folders=$$(find $(wildcard results tuning study) -name run.json | cut -d/ -f1 | uniq); \
+	for folder in $${folders:-results}; do $(BIN)/distopt plot $$folder || failed=1; done; exit $${failed:-0}
 
 lint: $(READY)  ## style, types, what may import what, and the image
 	$(BIN)/ruff check .

@@ -12,7 +12,10 @@ from distopt.terminal import say
 if TYPE_CHECKING:
     import pandas as pd
 
+    from distopt.report.comparison.sources import Sources
     from distopt.runs.results import Run
+
+SPLITS = ("validation", "test", "train")
 
 
 def finite(text: str, least: float = -math.inf) -> float:
@@ -28,17 +31,18 @@ def finite(text: str, least: float = -math.inf) -> float:
 
 def add_runs(parser: argparse.ArgumentParser, reference: str) -> None:
     """Declare which runs a command reads, and what it compares of them; `reference` says what is relative to one."""
-    parser.add_argument("paths", nargs="+", metavar="DIR", help="a run's folder, or a folder with runs below it")
+    parser.add_argument("paths", nargs="+", metavar="DIR", help="the folder of a run or tuning, or one above such")
     parser.add_argument("--reference", help=f"run, configuration or optimizer that {reference} relative to")
     parser.add_argument(
-        "--target", type=finite, help="value to reach; default: the best that every finished run reached"
+        "--target", type=finite, help="value to reach; default: a tuning's, or the best that every finished run reached"
     )
+    parser.add_argument("--trials", action="store_true", help="show all runs of a tuning, instead of its result")
 
 
 def add_measure(parser: argparse.ArgumentParser) -> None:
     """Declare the metric by which a command compares runs."""
     parser.add_argument("--metric", help="such as accuracy or loss; default: the primary one of the runs")
-    parser.add_argument("--split", choices=("validation", "train"), help="default: validation where there is one")
+    parser.add_argument("--split", choices=SPLITS, help="default: validation where there is one")
 
 
 def add_labels(parser: argparse.ArgumentParser) -> None:
@@ -47,20 +51,14 @@ def add_labels(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--label", nargs=2, action="append", default=[], metavar=("NAME", "TEXT"), help=about)
 
 
-def load_sound(paths: Sequence[str], read: Callable[["Run"], object]) -> tuple[list["Run"], list[str]]:
-    """Return the runs at and below `paths` of which `read` finds no table damaged, and a line for each problem."""
-    from distopt.errors import ResultsError
-    from distopt.runs.results import load_all
+def gathered(args: argparse.Namespace, read: Callable[["Run"], object] = id) -> "Sources":
+    """Return the tunings and runs that `add_runs` names, without runs of which `read` finds a table damaged."""
+    from distopt.report.comparison.sources import gather
 
-    runs, problems = load_all(paths)
-    sound = []
-    for run in runs:
-        try:
-            read(run)
-            sound.append(run)
-        except ResultsError as error:
-            problems.append(str(error))
-    return sound, problems
+    found = gather(args.paths, trials=args.trials, read=read)
+    for note in found.notes:
+        say(note, file=sys.stderr)
+    return found
 
 
 def skipped(problems: Sequence[str], done: str) -> int:
@@ -72,17 +70,30 @@ def skipped(problems: Sequence[str], done: str) -> int:
     return int(bool(problems))
 
 
-def titled(format: str, lines: Sequence[str], table: "pd.DataFrame", headers: Mapping[str, str]) -> str:
-    """Return a table for readers below lines that explain it, no wider than the terminal if it goes to one."""
+def titled(
+    format: str, lines: Sequence[str], table: "pd.DataFrame", headers: Mapping[str, str], width: int | None = None
+) -> str:
+    """Return a table for readers below lines that explain it, no wider than the terminal, or else than `width`."""
     from distopt.report.table import render
 
-    width = shutil.get_terminal_size().columns if sys.stdout.isatty() else None
-    return remarks(format, lines) + ("\n" if format == "latex" else "\n\n") + render(table, format, headers, width)
+    return (
+        remarks(format, lines, width)
+        + ("\n" if format == "latex" else "\n\n")
+        + render(table, format, headers, columns(width))
+    )
 
 
-def remarks(format: str, lines: Sequence[str]) -> str:
+def columns(default: int | None) -> int | None:
+    """Return the width of the terminal, if output goes to one."""
+    return shutil.get_terminal_size().columns if sys.stdout.isatty() else default
+
+
+def remarks(format: str, lines: Sequence[str], width: int | None = None) -> str:
     """Return lines of text that go with a table of some format; in LaTeX they are comments."""
     from distopt.report.markdown import escaped
+    from distopt.report.table import wrapped
 
     parts = [part for line in lines for part in line.splitlines()]
+    if format == "table" and width:
+        parts = [piece for part in parts for piece in wrapped(part, columns(width) or width, "  ")]
     return "\n".join(map(escaped, parts) if format == "markdown" else ("% " * (format == "latex") + p for p in parts))

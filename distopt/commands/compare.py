@@ -3,8 +3,9 @@
 import argparse
 from typing import TYPE_CHECKING, Any
 
-from distopt.commands import add_labels, add_measure, add_runs, skipped, titled
+from distopt.commands import add_labels, add_measure, add_runs, gathered, remarks, skipped, titled
 from distopt.errors import ResultsError
+from distopt.records import FINISHED
 from distopt.terminal import say
 
 if TYPE_CHECKING:
@@ -13,6 +14,7 @@ if TYPE_CHECKING:
     import pandas as pd
 
     from distopt.report.comparison.compare import Comparison
+    from distopt.report.comparison.grouping import Group
 
 HELP = "compare runs: convergence, efficiency, staleness and cost of each configuration in a table"
 
@@ -65,6 +67,8 @@ MAIN = (
     "p_value",
     APART,
 )
+TIMED = ("configuration", "seeds", "status", "time_to_target_s", "slowdown", "success_rate")  # of a tuning
+UNTIMED = ("configuration", "seeds", "status", "final", "difference", "p_value")
 ABOUT = {
     "profile": [
         "performance profile of the time to target over workloads (settings that at least two optimizers ran with)",
@@ -100,24 +104,23 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 def main(args: argparse.Namespace) -> int:
     """Print the comparison; return 1 if a folder could not be read or there is no run."""
     from distopt.report.comparison.compare import compare_runs
-    from distopt.runs.results import load_all
 
     if args.format in ("csv", "json") and (args.columns or args.label):
         raise ResultsError(f"--format {args.format}: always has all columns and names; omit --columns and --label")
-    runs, problems = load_all(args.paths)
+    found = gathered(args)
     chosen = {"reference": args.reference, "target": args.target, "metric": args.metric, "split": args.split}
     if args.format == "json":
-        say(_json(compare_runs(runs, **chosen) if runs else None, args, problems), end="")
-    elif runs:
-        say(_text(compare_runs(runs, **chosen), args), end="")
-    return skipped(problems, f"{len(runs)} compared")
+        say(_json(None if found.empty else compare_runs(found, **chosen), args, [*found.problems]), end="")
+    elif not found.empty:
+        say(_text(compare_runs(found, **chosen), args), end="")
+    return skipped(found.problems, f"{len(found.every)} compared")
 
 
 def _text(found: "Comparison", args: argparse.Namespace) -> str:
     from distopt.report.comparison.samples import told
     from distopt.report.comparison.untuned import untuned
     from distopt.report.labels import own_labels
-    from distopt.report.table import render
+    from distopt.report.table import WIDTH, render
 
     rows = found.rows if args.table == "configurations" else getattr(found, args.table)
     if args.format == "csv":
@@ -130,15 +133,28 @@ def _text(found: "Comparison", args: argparse.Namespace) -> str:
         named = {"best": f"best\n{metrics}", "score": f"score on\n{metrics}"} if args.format == "latex" else {}
         return titled(args.format, ABOUT[args.table], shown, HEADERS | named)
     parts = []
-    for group, rows in found.parts:
-        unused = {"runs": (rows["runs"] == rows["seeds"]).all(), APART: rows[APART].isna().all()}
-        names = list(rows.columns) if args.all else MAIN
-        usual = [name for name in names if name not in HEADED and not unused.get(name)]
-        shown = _shown(rows, "configuration", usual, args.columns, labels)
-        lines = [*_heading(rows), *filter(None, [told(group.left_out), untuned(group)])]
+    for group, rows in found.tables:
+        shown = _shown(rows, "configuration", _usual(group, rows, args), args.columns, labels)
         headers = HEADERS | _explicit(rows, labels) if args.format == "latex" else HEADERS
-        parts.append(titled(args.format, lines, shown, headers))
+        if tuning := group.tuning:
+            over = args.reference and f"TE and differences: {_over([*dict.fromkeys(rows['reference'].dropna())])}"
+            lines = [*filter(None, [group.name, tuning.caption, *tuning.legend, over, told(group.left_out)])]
+            parts.append(titled(args.format, lines, shown, headers, WIDTH))
+            parts += [remarks(args.format, tuning.audit, WIDTH) + "\n"] * bool(tuning.audit)
+        else:
+            lines = [*_heading(rows), *filter(None, [told(group.left_out), untuned(group)])]
+            parts.append(titled(args.format, lines, shown, headers, None if args.all or args.columns else WIDTH))
     return "\n".join(parts)
+
+
+def _usual(group: "Group", rows: "pd.DataFrame", args: argparse.Namespace) -> list[str]:
+    """Return the columns that are shown unless the user names others."""
+    unused = {"runs": (rows["runs"] == rows["seeds"]).all(), APART: rows[APART].isna().all()}
+    names: Sequence[str] = list(rows.columns) if args.all else MAIN
+    if group.tuning and not args.all:
+        unused["status"] = rows["status"].isin(FINISHED).all()
+        names = UNTIMED if group.tuning.goal.target is None else (*TIMED, *["te_target"] * bool(args.reference))
+    return [name for name in names if name not in HEADED and not unused.get(name)]
 
 
 def _shown(
@@ -146,12 +162,13 @@ def _shown(
 ) -> "pd.DataFrame":
     """Return the columns that were asked for, or the usual ones, with their intervals and the user's labels."""
     from distopt.report.labels import relabel
+    from distopt.report.table import ENDS
 
     names = [first, *(name.strip() for name in asked.split(","))] if asked else usual
     if unknown := [name for name in names if name not in rows]:
-        known = ", ".join(name for name in rows.columns if not name.endswith(("_low", "_high")))
+        known = ", ".join(name for name in rows.columns if not name.endswith(ENDS))
         raise ResultsError(f"--columns {unknown[0]}: no such column; there are {known}")
-    columns = dict.fromkeys(name + end for name in names for end in ("", "_low", "_high") if name + end in rows)
+    columns = dict.fromkeys(name + end for name in names for end in ("", *ENDS) if name + end in rows)
     return rows.assign(**{first: [relabel(label, labels) for label in rows[first]]})[list(columns)]
 
 
@@ -195,6 +212,10 @@ def _over(references: "Sequence[str]") -> str:
     return f"over {references[0]}" if len(references) else "not available, there is no reference in this group"
 
 
+def _described(group: "Group") -> dict[str, Any]:
+    return {"name": group.name, "differs": dict(group.setting)} | (group.tuning.audited if group.tuning else {})
+
+
 def _json(found: "Comparison | None", args: argparse.Namespace, problems: list[str]) -> str:
     import json
 
@@ -205,7 +226,7 @@ def _json(found: "Comparison | None", args: argparse.Namespace, problems: list[s
     for key in ("target", "reference"):
         different = {row[key] for row in rows}
         values[key] = different.pop() if len(different) == 1 else values[key]
-    values["groups"] = [{"name": group.name, "differs": dict(group.setting)} for group in found.groups] if found else []
+    values["groups"] = [_described(group) for group in found.groups] if found else []
     left_out = [one for group in found.groups for one in group.left_out] if found else []
     values["left_out"] = [{"folder": str(one.run.folder), "reason": one.reason} for one in left_out]
     values |= {name: records(getattr(found, name)) if found else [] for name in ABOUT}

@@ -2,22 +2,19 @@
 
 import argparse
 import sys
-from collections.abc import Sequence
-from contextlib import suppress
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from distopt.commands import add_labels, add_runs, finite, load_sound, skipped
-from distopt.errors import ResultsError
+from distopt.commands import SPLITS, add_labels, add_runs, finite, gathered, skipped
+from distopt.errors import ResultsError, listed
 from distopt.terminal import say
 
 if TYPE_CHECKING:
-    from distopt.report.figures.options import Options
-    from distopt.runs.results import Run
+    from distopt.report.comparison.compare import Comparison
+    from distopt.report.comparison.sources import Sources
 
 HELP = "plot convergence, staleness, efficiency, scaling and more, as PNG, SVG or PDF"
-INCHES = (2.5, 20)  # the range of widths
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
@@ -37,7 +34,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         help="folder for the figures, without those of single runs; default: plots/ in the one DIR given, else ./plots,"
         " and in each run if these are few",
     )
-    parser.add_argument("--split", choices=("validation", "train"), help="plot only this split; default: both")
+    parser.add_argument("--split", choices=SPLITS, help="plot only this split; default: both")
     parser.add_argument("--format", action="append", choices=("png", "svg", "pdf"), help="default: png and svg")
     parser.add_argument("--width", type=_inches, help="column (3.4 in), page (7 in), or inches; default: by figure")
     parser.add_argument("--no-caption", action="store_true", help="omit the settings printed below each figure")
@@ -49,70 +46,50 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def _inches(text: str) -> float:
-    from distopt.report.figures.style import COLUMN, PAGE
+    from distopt.report.figures.arguments import inches
 
-    with suppress(ValueError):
-        inches = {"column": COLUMN, "page": PAGE}.get(text) or float(text.removesuffix("in"))
-        if INCHES[0] <= inches <= INCHES[1]:
-            return inches
-    raise argparse.ArgumentTypeError(f"{text} must be column, page, or inches from {INCHES[0]} to {INCHES[1]}")
+    try:
+        return inches(text)
+    except ResultsError as error:
+        raise argparse.ArgumentTypeError(str(error).removeprefix("width=")) from None
 
 
 def main(args: argparse.Namespace) -> int:
-    """Write the figures and print their paths; return 1 if a folder could not be read or there is no run."""
+    """Write the figures and say where they are; return 1 if a folder could not be read or there is no run."""
+    from distopt.report.figures.arguments import checked
     from distopt.report.figures.options import using
+    from distopt.report.figures.plots import compared
 
-    readable, problems = load_sound(args.paths, lambda run: (run.commits, run.peering))
-    with using(_options(args, readable)):
-        problems += _draw(args, readable)
-    return skipped(problems, f"{len(readable)} drawn")
-
-
-def _options(args: argparse.Namespace, runs: Sequence["Run"]) -> "Options":
-    """Return the options of the figures; raise ResultsError if they do not suit the runs."""
-    from distopt.report.comparison.grouping import group
-    from distopt.report.figures.curves import is_score
-    from distopt.report.figures.options import DEFAULTS, Options
-    from distopt.report.labels import own_labels
-
-    if not runs:
-        return DEFAULTS
-    if args.ylim and args.ylim[0] >= args.ylim[1]:
-        raise ResultsError(f"--ylim {args.ylim[0]:g} {args.ylim[1]:g}: LOW must be below HIGH")
-    if args.split and not any((run.columns["split"] == args.split).any() for run in runs):
-        raise ResultsError(f"--split {args.split}: no run was evaluated on it; leave it out")
-    metrics = args.metric or [metric.name for run in runs for metric in run.metrics]
-    if args.log_error and not any(map(is_score, metrics)):
-        raise ResultsError(f"--log-error: {metrics[0]} is not a score up to 1, such as accuracy; use --ylim instead")
-    return Options(
-        formats=list(dict.fromkeys(args.format or DEFAULTS.formats)),
-        width=args.width,
-        caption=not args.no_caption,
-        labels=own_labels(args.label, group(runs)),
-        split=args.split,
-        error=args.log_error,
-        ylim=args.ylim,
-    )
+    sources = gathered(args, lambda run: (run.commits, run.peering))
+    problems = [*sources.problems]
+    if not sources.empty:
+        found = compared(sources, args.x, args.metric, args.reference, args.target, args.split)
+        layout = {name: getattr(args, name) for name in ("split", "width", "log_error", "ylim")}
+        options = checked(found.groups, args.metric, caption=not args.no_caption, labels=dict(args.label), **layout)
+        with using(options._replace(formats=[*dict.fromkeys(args.format or options.formats)])):
+            problems += _draw(args, sources, found)
+    return skipped(problems, f"{len(sources.every)} drawn")
 
 
-def _draw(args: argparse.Namespace, readable: list["Run"]) -> list[str]:
-    """Write the figures and print their paths; return the problems."""
+def _draw(args: argparse.Namespace, sources: "Sources", found: "Comparison") -> list[str]:
+    """Write the figures and say where they are; return the problems."""
     from distopt.report.figures.animation import animate
-    from distopt.report.figures.plots import MANY, plot_run, plot_runs
+    from distopt.report.figures.plots import MANY, drawings, plot_run, write
 
-    default = Path(args.paths[0]) / "plots" if len(args.paths) == 1 else Path("plots")
-    written: list[Path] = []
-    if readable:
-        chosen = {"reference": args.reference, "target": args.target}
-        warn = partial(say, file=sys.stderr)
-        written = plot_runs(readable, args.output or default, args.x, args.metric, **chosen, say=warn)
-        say(*written, sep="\n")
-    if not args.output and len(readable) <= MANY:  # with more runs this takes long
-        for run in readable:
-            say(*plot_run(run, run.folder / "plots", args.x, written), sep="\n")
+    folder = Path(args.output or (Path(args.paths[0]) / "plots" if len(args.paths) == 1 else "plots"))
+    written = write(drawings(found, args.x, args.metric, partial(say, file=sys.stderr)), folder)
+    count = len({path.stem for path in written})
+    say(f"{count} figure{'s' * (count > 1)} in {folder}")
+    for i, group in enumerate(found.groups if found.groups[1:] else (), start=1):
+        say(f"  *_{i}: {listed(group.optimizers, 5)}" + f" ({group.name})" * bool(group.name))
+    if not args.output and 0 < len(sources.runs) <= MANY:  # with more runs this takes long
+        for run in sources.runs:
+            plot_run(run, run.folder / "plots", args.x, written)
+        say("the figures of a single run are in plots/ in its folder")
+    say(f"open first: {written[0]}")
     if args.animate:
         try:
-            say(*animate(readable, Path(args.output or default)), sep="\n")
+            say(*animate(sources.every, folder), sep="\n")
         except ResultsError as error:
             return [str(error)]
     return []

@@ -3,7 +3,7 @@
 import argparse
 from pathlib import Path
 
-from distopt.commands import add_measure, add_runs, load_sound, skipped
+from distopt.commands import add_measure, add_runs, gathered, skipped
 from distopt.terminal import say
 
 HELP = "write one self-contained page over runs: answers, tables, interactive curves, provenance"
@@ -23,9 +23,9 @@ def main(args: argparse.Namespace) -> int:
     from distopt.report import page
     from distopt.report.comparison.compare import compare_runs
 
-    readable, problems = load_sound(args.paths, lambda run: run.sent)
-    if readable:
+    found = gathered(args, lambda run: run.sent)
+    if not found.empty:
         chosen = {"reference": args.reference, "target": args.target, "metric": args.metric, "split": args.split}
         folder = Path(args.paths[0]) if len(args.paths) == 1 else Path()
-        say(page.write(compare_runs(readable, **chosen), problems, args.output or folder / "report.html"))
-    return skipped(problems, f"{len(readable)} in the report")
+        say(page.write(compare_runs(found, **chosen), found.problems, args.output or folder / "report.html"))
+    return skipped(found.problems, f"{len(found.every)} in the report")

@@ -1,4 +1,7 @@
-"""Tiers of methods by a stratified bootstrap whose unit is a whole search.
+"""Tiers of methods, and intervals by a stratified bootstrap whose unit is a whole search.
+
+A worse search never improves a method's place. Tiers therefore rest on the size of a difference, and a clear lead on a
+rank test. A t-test would not do: one bad search adds variance, and so hides the difference that it enlarges.
 
 Source: R. Agarwal et al., "Deep Reinforcement Learning at the Edge of the Statistical Precipice", 2021. Its percentile
 intervals are too short with three units per stratum. Here n − 1 of n units are drawn, which makes the bootstrap
@@ -10,20 +13,23 @@ from typing import NamedTuple
 
 import numpy as np
 import numpy.typing as npt
-from scipy import stats
+import scipy
 
-from distopt.metrics.statistics import Interval, holm
+from distopt.metrics.statistics import UNKNOWN, Interval
 
 Array = npt.NDArray[np.float64]
 RESAMPLES = 4000
 LEVEL = 0.05
+FEWEST_UNITS = 3  # of each of two methods, with which the rank test can reach that level
+MARGIN = float(np.log(1.1))  # of log times in one tier; evaluations are 7 % apart
 
 
 class Ranked(NamedTuple):
     """A method's place."""
 
-    tier: int  # from 1; no member is significantly worse than the tier's best
+    tier: int  # from 1
     behind: Interval  # its mean cost less that of the best method
+    beaten: bool = False  # whether the best method is significantly better
 
 
 def estimate(strata: Sequence[Array]) -> tuple[Interval, float]:
@@ -40,29 +46,43 @@ def estimate(strata: Sequence[Array]) -> tuple[Interval, float]:
     if (error := np.sqrt(variances.sum()) / len(strata)) < 1e-12:
         return unknown
     freedom = variances.sum() ** 2 / sum(v**2 / (len(each) - 1) for v, each in zip(variances, strata, strict=True))
-    half = float(stats.t.ppf(1 - LEVEL / 2, freedom) * error)
-    return Interval(value, value - half, value + half), float(2 * stats.t.sf(abs(value) / error, freedom))
+    half = float(scipy.special.stdtrit(freedom, 1 - LEVEL / 2) * error)
+    return Interval(value, value - half, value + half), float(2 * scipy.special.stdtr(freedom, -abs(value) / error))
 
 
-def tiers(costs: Mapping[str, Sequence[Array]]) -> dict[str, Ranked]:
-    """Return the places of methods, the best first.
+def tiers(
+    costs: Mapping[str, Sequence[Array]], missed: Mapping[str, int] | None = None, margin: float | None = MARGIN
+) -> dict[str, Ranked]:
+    """Return the places of methods: those with the fewest misses first, and among them the lowest mean cost.
 
-    The best method opens a tier, which ends before the first one that is significantly worse; that one opens the next.
-    Comparisons are paired by unit, and corrected by Holm's method for all that are made with a tier's best.
+    The best method opens a tier, which holds all with as many misses whose mean is within a margin of its own. The next
+    method opens the next tier. No method with a miss is in the first.
 
     Args:
-        costs: by method, one array per stratum with a finite cost per unit; the same strata and units for all.
+        costs: by method, one array per stratum with a cost per unit; the same strata and units for all.
+        missed: by method, how many of its costs are only lower bounds.
+        margin: None, for costs without a natural scale: up to the worst unit of the tier's best.
     """
-
-    def against(name: str, other: str) -> tuple[Interval, float]:
-        return estimate([a - b for a, b in zip(costs[name], costs[other], strict=True)])
-
-    order = sorted(costs, key=lambda name: np.mean([np.mean(each) for each in costs[name]]))
+    misses = {name: (missed or {}).get(name, 0) for name in costs}
+    means = {name: float(np.mean([np.mean(each) for each in own])) for name, own in costs.items()}
+    units = {name: np.mean([*zip(*own, strict=False)], axis=1) for name, own in costs.items()}
+    order = sorted(costs, key=lambda name: (misses[name], means[name]))
     found: dict[str, Ranked] = {}
-    tier = 0
-    while left := [name for name in order if name not in found]:
-        tier += 1
-        worse = holm([against(name, left[0])[1] for name in left[1:]]) < LEVEL
-        size = 1 + int(np.argmax(np.append(worse, True)))
-        found |= {name: Ranked(tier, against(name, order[0])[0]) for name in left[:size]}
+    tier, limit = int(all(misses.values())), (-1, 0.0)
+    for name in order:
+        if (misses[name], means[name]) > limit:
+            tier += 1
+            limit = misses[name], max(means[name], *units[name]) if margin is None else means[name] + margin
+        pairs = zip(costs[name], costs[order[0]], strict=True)
+        behind = estimate([a - b for a, b in pairs])[0] if np.isfinite(means[name] + means[order[0]]) else UNKNOWN
+        found[name] = Ranked(tier, behind, _beats(units[order[0]], units[name]))
     return found
+
+
+def _beats(one: Array, other: Array) -> bool:
+    """Return whether costs are lower than others by the one-sided Mann-Whitney test; a tie counts against them."""
+    if min(one.size, other.size) < FEWEST_UNITS:
+        return False
+    ranks = np.argsort(np.argsort(np.append(other, one), kind="stable"))
+    test = scipy.stats.mannwhitneyu(ranks[other.size :], ranks[: other.size], alternative="less")
+    return bool(round(test.pvalue, 9) <= LEVEL)

@@ -3,19 +3,19 @@
 import re
 from collections.abc import Mapping, Sequence
 
-from distopt.choices import resolve
 from distopt.errors import ResultsError, listed
 from distopt.report.comparison.grouping import Group
+from distopt.tuning.names import resolved
 
 
 def own_labels(pairs: Sequence[Sequence[str]], groups: Sequence[Group]) -> dict[str, str]:
     """Return the text for each name of `--label NAME TEXT`; raise ResultsError if no configuration has a name."""
-    every = [configuration for group in groups for configuration in group.configurations]
-    optimizers = {configuration.optimizer for configuration in every}
-    labels = {resolve("optimizer", name, optimizers): " ".join(text.split()) for name, text in pairs}
+    every = [label for group in groups for label in group.labels]
+    optimizers = {name for group in groups for name in group.optimizers}
+    labels = {resolved(name, optimizers): " ".join(text.split()) for name, text in pairs}
     for name in labels:
-        if not any(f" {name} " in f" {configuration.label} " for configuration in every):
-            known = listed(dict.fromkeys(repr(configuration.label) for configuration in every))
+        if not any(f" {name} " in f" {label} " for label in every):
+            known = listed(dict.fromkeys(map(repr, every)))
             raise ResultsError(f"--label {name}: no such optimizer or configuration; give a word or all of {known}")
     return labels
 

@@ -3,6 +3,8 @@
 import json
 import math
 from collections.abc import Iterator, Mapping
+from itertools import zip_longest
+from textwrap import wrap
 from typing import Any
 
 import numpy as np
@@ -17,6 +19,9 @@ from distopt.terminal import printable
 HUGE = 1e9  # from here on what is no count has an exponent, as in tables of runs that diverged
 COUNTS = ("updates", "commits", "samples", "seeds", "runs", "window")
 SYMMETRIC = ("final", "best", "difference")
+ENDS = ("_low", "_high", "_bound")  # of the names of columns that are shown with another one
+WIDTH = 120  # of what is written for a terminal of unknown width
+NARROWEST = 40  # column in which text is wrapped
 GAP = "   "
 FORMATS = ("table", "csv", "markdown", "latex", "json")
 
@@ -34,7 +39,7 @@ def render(frame: pd.DataFrame, format: str, headers: Mapping[str, str] | None =
         return to_csv(frame)
     if format == "json":
         return json.dumps(records(frame), indent=1) + "\n"
-    ends = {f"{column}{end}" for column in frame for end in ("_low", "_high")}
+    ends = {f"{column}{end}" for column in frame for end in ENDS}
     shown = [str(column) for column in frame if column not in ends]
     cells = [[printable(with_interval(column, row)) for column in shown] for row in frame.to_dict("records")]
     names = [printable((headers or {}).get(column, column), keep="\n") for column in shown]
@@ -69,9 +74,14 @@ def with_interval(column: str, row: Mapping[Any, Any]) -> str:
     """Return a value of `row` as text, with its interval if the row has columns for its ends.
 
     Student's intervals, which are symmetric, are written `mean ± half` with two digits of the half; others are written
-    `value [low, high]` with three digits. A dash stands for an interval that is not available.
+    `value [low, high]` with three digits. A dash stands for an interval that is not available. A value of which
+    only a lower bound is known is written `> bound`, and the ratio of equal times `1`.
     """
-    value = row[column]
+    value, bound = row[column], row.get(f"{column}_bound")
+    if bound is not None and math.isfinite(bound):
+        return f"> {_three(bound)}"
+    if column == "slowdown" and value == 1 and not row["slowdown_low"] < row["slowdown_high"]:
+        return "1"
     low, high = (row.get(f"{column}{end}") for end in ("_low", "_high"))
     if low is None or high is None or text(column, value) == "–":
         return text(column, value)
@@ -138,6 +148,8 @@ def _terminal(names: list[str], cells: list[list[str]], right: list[bool], width
     """Yield tables no wider than `width`: the first column and as many others as fit, the rest in further tables."""
     lengths = [max(map(cell_len, [*name.split("\n"), *(row[i] for row in cells)])) for i, name in enumerate(names)]
     rest = list(range(1, len(names)))
+    room = max(NARROWEST, width - lengths[0] - len(GAP)) if width else max(lengths)
+    lengths[1:] = [min(length, room) for length in lengths[1:]]
     while True:
         taken, used = [0], lengths[0]
         while rest and (width is None or len(taken) == 1 or used + len(GAP) + lengths[rest[0]] <= width):
@@ -145,7 +157,7 @@ def _terminal(names: list[str], cells: list[list[str]], right: list[bool], width
             taken.append(rest.pop(0))
         height = max(names[i].count("\n") for i in taken) + 1
         heads = [[""] * (height - 1 - names[i].count("\n")) + names[i].split("\n") for i in taken]
-        lines = [*map(list, zip(*heads, strict=True)), *([row[i] for i in taken] for row in cells)]
+        lines = [*map(list, zip(*heads, strict=True)), *(line for row in cells for line in _lines(row, taken, room))]
         shown = [
             GAP.join(_padded(cell, lengths[i], right[i]) for cell, i in zip(line, taken, strict=True)).rstrip()
             for line in lines
@@ -153,6 +165,19 @@ def _terminal(names: list[str], cells: list[list[str]], right: list[bool], width
         yield "\n".join([*shown[:height], "─" * used, *shown[height:]]) + "\n"
         if not rest:
             return
+
+
+def _lines(row: list[str], taken: list[int], room: int) -> Iterator[list[str]]:
+    """Return the lines of a row: several if a cell is too long even for a table of its own."""
+    parts = [wrapped(row[i], room) if i else [row[i]] for i in taken]
+    return map(list, zip_longest(*parts, fillvalue=""))
+
+
+def wrapped(line: str, width: int, indent: str = "") -> list[str]:
+    """Return a line, broken at spaces if it is too long."""
+    if len(line) <= width:
+        return [line]
+    return wrap(line, width, subsequent_indent=indent, break_long_words=False, break_on_hyphens=False)
 
 
 def _padded(cell: str, length: int, right: bool) -> str:

@@ -75,14 +75,17 @@ def winners(found: Outcome) -> pd.DataFrame:
             lower = own["better"].iloc[0] == "lower"
             best = ended.sort_values("final", ascending=lower, kind="stable").iloc[0]
             row |= (
-                {"best": best["optimizer"]} | _of(best, "final") | _of(best, "difference") | {"p_holm": best["p_holm"]}
+                {"best": _level_names([*ended["optimizer"][ended["final"] == best["final"]]])}
+                | _of(best, "final")
+                | _of(best, "difference")
+                | {"p_holm": best["p_holm"]}
             )
         rows.append(row)
     return pd.DataFrame(rows)
 
 
 def _of(row: "pd.Series[Any]", column: str) -> dict[str, Any]:
-    return {key: row[key] for key in (column, f"{column}_low", f"{column}_high")}
+    return {key: row[key] for key in (column, f"{column}_low", f"{column}_high", f"{column}_bound") if key in row}
 
 
 def failures(results: Sequence[Result]) -> list[str]:

@@ -2,7 +2,8 @@
 
 import hashlib
 import json
-from collections.abc import Iterator, Sequence
+from collections import Counter
+from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import NamedTuple
 
@@ -18,13 +19,16 @@ from distopt.runner.sweep import duration
 from distopt.runs.provenance import code_of
 from distopt.study.plan import Study, Workload
 from distopt.study.transfer import offered
-from distopt.tuning import notes, outcome
+from distopt.tuning import record
 from distopt.tuning.audit import Finding, audit
 from distopt.tuning.goal import Goal
+from distopt.tuning.journal import turn
 from distopt.tuning.protocol import Tuning, retune, tune
-from distopt.tuning.tuned import Tuned
+from distopt.tuning.record import Record
+from distopt.tuning.tuned import Tuned, by_label
 
 DERIVED = ("target", "within", "horizon", "equal")  # the parts of a goal that only a tuning finds
+FORMER_FINAL_SEEDS = 5  # the default up to 0.3
 
 
 class Result(NamedTuple):
@@ -34,6 +38,7 @@ class Result(NamedTuple):
     goal: Goal  # with the target, also if that was derived
     tuned: list[Tuned]  # every search of every contender
     sources: tuple[str, ...] = ()  # the workloads whose best settings these have tried
+    special: Mapping[str, Mapping[str, int]] = {}  # by label, how many searches chose each special case
 
     @property
     def group(self) -> frozenset[str]:
@@ -44,6 +49,31 @@ class Result(NamedTuple):
     def findings(self) -> list[Finding]:
         """What speaks against it."""
         return audit(self.tuned, self.goal, {each.label: each.min_rounds for each in self.workload.contenders})
+
+    @property
+    def record(self) -> Record:
+        """What tables, figures and reports need of it."""
+        workload, searches = self.workload, [each.stored for each in self.tuned]
+        asked = f"{workload.settings.tuned_for()} {self.goal.reported_on}"
+        notes = tuple(f"{name} cannot run on {workload.name}: {why}" for name, why in workload.unfit.items())
+        return Record(workload.folder, workload.shared, self.goal, searches, self.findings, self.special, asked, notes)
+
+
+def recorded(result: Result) -> Result:
+    """Return a result with its special cases, and write its record if its runs are there."""
+    own = by_label(result.tuned)
+    special = {
+        each.label: Counter(
+            name for one in own[each.label] if one.chosen is not None for name in each.reduces_to(one.chosen)
+        )
+        for each in result.workload.contenders
+    }
+    result, folder = result._replace(special=special), result.workload.folder
+    finals = [score for each in result.tuned for score in each.final if score.ending != "failed"]
+    if folder.is_dir() and all(score.folder for score in finals):
+        with turn(folder):
+            record.write(result.record)
+    return result
 
 
 def carry_out(study: Study, console: Console, *, any_code: bool = False) -> Iterator[Result]:
@@ -64,40 +94,55 @@ def carry_out(study: Study, console: Console, *, any_code: bool = False) -> Iter
     names, done = study.asked.workloads, dict[str, Result]()
     for i, name in enumerate(names, start=1):
         console.rule(f"{name}, workload {i} of {len(names)}", align="left", style="dim")
-        workload, path = study.workload(name), study.output / "searches" / f"{name}.json"
-        marks = _marks(workload)
-        result = _stored(path, workload, marks, any_code=any_code)
-        if result is None:
-            result = Result(workload, *tune(workload.contenders, workload.settings, workload.goal, console))
-            _store(study, path, result, marks)
-        done[name] = result
-        yield result
+        workload = study.workload(name)
+        if any_code and not any(word.startswith("final_seeds=") for word in names[name]):
+            former = workload._replace(settings=workload.settings._replace(final_seeds=FORMER_FINAL_SEEDS))
+            workload = former if _stored(_file(former), former, _marks(former), any_code=True) else workload
+        done[name] = searched(workload, console, any_code=any_code)
+        yield done[name]
         group = next((each for each in study.asked.transfer if name in each and {*each} <= {*done}), ())
-        for member in group:
-            others = [done[other] for other in group if other != member]
-            yield _transferred(study, done[member], others, console, any_code=any_code)
+        yield from transferred([done[member] for member in group], console, any_code=any_code)
 
 
-def _transferred(study: Study, own: Result, others: Sequence[Result], console: Console, *, any_code: bool) -> Result:
-    """Return a workload's result after its searches have tried the best settings of other workloads."""
-    workload, sources = own.workload, tuple(each.workload.name for each in others)
-    console.rule(f"{workload.name}, transfer from {listed(sources)}", align="left", style="dim")
-    more = [offered(workload, each, [(other.workload, other.tuned) for other in others]) for each in own.tuned]
-    marks = _marks(workload) | {"transfer": _hashed([[each.portable for each in own.tuned], more])}
-    path = study.output / "searches" / "transfer" / f"{workload.name}.json"
-    result = _stored(path, workload, marks, any_code=any_code)
+def searched(workload: Workload, console: Console, *, any_code: bool = False) -> Result:
+    """Return the result of a workload's searches: the stored one, or else a new one, which is stored."""
+    marks = _marks(workload)
+    result = _stored(_file(workload), workload, marks, any_code=any_code)
     if result is None:
-        tuning = retune(workload.contenders, workload.settings, Tuning(own.goal, own.tuned), more, console)
-        result = Result(workload, *tuning)
-        _store(study, path, result, marks, own.tuned)
-    return result._replace(sources=sources)
+        result = Result(workload, *tune(workload.contenders, workload.settings, workload.goal, console))
+        _store(_file(workload), result, marks)
+    return recorded(result)
+
+
+def transferred(group: Sequence[Result], console: Console, *, any_code: bool = False) -> Iterator[Result]:
+    """Yield the result of each workload after its searches have tried the best settings of the others."""
+    for own in group:
+        workload, others = own.workload, [(each.workload, each.tuned) for each in group if each is not own]
+        sources = tuple(other.name for other, _ in others)
+        console.rule(f"{workload.name}, transfer from {listed(sources)}", align="left", style="dim")
+        more = [offered(workload, each, others) for each in own.tuned]
+        marks = _marks(workload) | {"transfer": _hashed([[each.portable for each in own.tuned], more])}
+        result = _stored(_file(workload, "transfer"), workload, marks, any_code=any_code)
+        if result is None:
+            tuning = retune(workload.contenders, workload.settings, Tuning(own.goal, own.tuned), more, console)
+            result = Result(workload, *tuning)
+            _store(_file(workload, "transfer"), result, marks)
+        yield recorded(result._replace(sources=sources))
+
+
+def _file(workload: Workload, stage: str = "") -> Path:
+    return workload.folder.parent / "searches" / stage / f"{workload.name}.json"
 
 
 def _marks(workload: Workload) -> dict[str, str]:
     """Return hashes of all that was asked for on a workload, and of the code that computes it."""
     every = [variant for each in workload.contenders for variant in (each, *each.variants)]
     configs = [validate(each.config()) for each in every]
-    spaces = [(each.label, sorted(each.space.items()), each.includes) for each in every]
+    # Special cases that refer to another setting are newer than 0.3, whose studies must still match.
+    spaces = [
+        (each.label, sorted(each.space.items()), [r for r in each.includes if "${" not in "".join(r.set)])
+        for each in every
+    ]
     told = {
         "asked": (spaces, [*map(fingerprint, configs)], workload.settings._replace(processes=1)),
         "code": [*map(code_of, configs)],
@@ -120,15 +165,11 @@ def _stored(path: Path, workload: Workload, marks: dict[str, str], *, any_code: 
         raise ResultsError(f"{path}: cannot be read ({reason(error)}); remove it to repeat the workload") from None
 
 
-def _store(study: Study, path: Path, result: Result, marks: dict[str, str], replaced: Sequence[Tuned] = ()) -> None:
-    """Write a result, and its audit into the folders of its final runs and of those that it replaces."""
-    rows = outcome.table(result.tuned, result.goal)
-    winner, verdict = outcome.verdict_of(rows, result.findings, result.workload.settings.searches)
-    notes.write(outcome.final_folders([*result.tuned, *replaced]), winner, verdict, result.findings)
+def _store(path: Path, result: Result, marks: dict[str, str]) -> None:
     path.parent.mkdir(parents=True, exist_ok=True)
-    formats.stamp_folder("study", study.output)
+    formats.stamp_folder("study", result.workload.folder.parent)
     goal = {key: getattr(result.goal, key) for key in DERIVED}
-    kept = marks | {"goal": goal, "searches": [each.portable for each in result.tuned]}
+    kept = marks | {"goal": goal, "searches": [each.stored for each in result.tuned]}
     write_atomically(path, json.dumps(kept, separators=(",", ":")).encode())
 
 

@@ -1,5 +1,6 @@
 """The tiers of optimizers on each cluster, over all workloads that ran on it."""
 
+from collections import Counter
 from collections.abc import Sequence
 from statistics import median_low
 from typing import Any
@@ -7,14 +8,15 @@ from typing import Any
 import numpy as np
 import pandas as pd
 
-from distopt.metrics.tiers import Array, tiers
+from distopt.metrics.tiers import Array
 from distopt.study.carry_out import Result
 from distopt.tuning import outcome as tuning
 from distopt.tuning.contenders import as_point
+from distopt.tuning.record import in_words
 from distopt.tuning.tuned import Tuned, by_label
 
 COLUMNS = ["cluster", "optimizer", "tier", "slowdown", "slowdown_low", "slowdown_high", "reached_share", "findings"]
-COLUMNS += ["family", "window", "workloads", "round_steps", "searches"]
+COLUMNS += ["family", "window", "workloads", "round_steps", "searches", "slowdown_bound", "beaten", "special_case"]
 
 
 def by_cluster(results: Sequence[Result]) -> dict[str, list[Result]]:
@@ -41,6 +43,7 @@ def cluster_tiers(results: Sequence[Result]) -> tuple[pd.DataFrame, dict[str, st
     `slowdown` is the time to the target over that of the cluster's best optimizer, as the geometric mean over its
     workloads and searches, with a bootstrap interval over searches. `reached_share` is of those searches. An optimizer
     that did not run on all of a cluster's workloads is left out there, and so is a workload that nobody solved.
+    After a missed search the slowdown is only a lower bound, which `slowdown_bound` repeats.
     `window` is the median of those that the searches chose; `round_steps` is the time of a round of synchronous SGD.
     """
     rows: list[dict[str, Any]] = []
@@ -51,38 +54,35 @@ def cluster_tiers(results: Sequence[Result]) -> tuple[pd.DataFrame, dict[str, st
         searches = min(each.workload.settings.searches for each in own)
         shared = {"cluster": cluster, "workloads": len(solved), "round_steps": _order(own)[1], "searches": searches}
         rows += [shared | row for row in found]
-        first = [row["optimizer"] for row in found if row["tier"] == 1]
-        slower = {row["optimizer"]: row["slowdown"] if row["reached_share"] == 1 else np.inf for row in found}
         findings = [finding for each in solved for finding in each.findings]
-        _, verdicts[cluster] = tuning.verdict(first, slower, findings, searches)
+        _, verdicts[cluster] = tuning.verdict_of(pd.DataFrame(found, columns=COLUMNS), findings, searches)
     return pd.DataFrame(rows, columns=COLUMNS).astype({"window": float}), verdicts
 
 
 def _rows(results: Sequence[Result]) -> list[dict[str, Any]]:
     grouped = [by_label(each.tuned) for each in results]
     labels = [label for label in (grouped[0] if grouped else ()) if all(label in each for each in grouped)]
-    pairs = [*zip((each.goal for each in results), grouped, strict=True)]
-    times = {
-        label: [np.array([goal.value(each.final) for each in own[label]]) for goal, own in pairs] for label in labels
-    }
-    costs = {label: _strata(results, times[label]) for label in labels}
+    own = {label: [*zip(results, (each[label] for each in grouped), strict=True)] for label in labels}
+    missed = {label: sum(tuning.misses(searches, result.goal) for result, searches in own[label]) for label in labels}
     findings = [finding for each in results for finding in each.findings]
-    return [
-        {"optimizer": label, "tier": place.tier}
-        | {key: float(np.exp(value)) for key, value in place.behind.columns("slowdown").items()}
-        | {"reached_share": float(np.isfinite(np.concatenate(times[label])).mean())}
-        | {"findings": ", ".join(dict.fromkeys(each.kind for each in findings if each.optimizer == label))}
-        | {"family": results[0].workload.families.get(label, "")}
-        | {"window": _window([tuned for own in grouped for tuned in own[label]])}
-        for label, place in tiers(costs).items()
-    ]
+    rows = []
+    for label, place in tuning.standings({label: _strata(own[label]) for label in labels}, missed).items():
+        searches = [tuned for each in grouped for tuned in each[label]]
+        special = sum((Counter(each.special.get(label, {})) for each in results), Counter[str]())
+        rows.append(
+            {"optimizer": label, **place, "reached_share": 1 - missed[label] / len(searches)}
+            | {"findings": ", ".join(dict.fromkeys(each.kind for each in findings if each.optimizer == label))}
+            | {"family": results[0].workload.families.get(label, ""), "window": _window(searches)}
+            | {"special_case": in_words(special, len(searches))}
+        )
+    return rows
 
 
-def _strata(results: Sequence[Result], times: Sequence[Array]) -> list[Array]:
+def _strata(own: Sequence[tuple[Result, Sequence[Tuned]]]) -> list[Array]:
     """Return independent strata of log times; workloads linked by transfer share one, of their common repetitions."""
     groups: dict[frozenset[str], list[Array]] = {}
-    for result, own in zip(results, times, strict=True):
-        groups.setdefault(result.group, []).append(tuning.log_times(own, result.goal))
+    for result, searches in own:
+        groups.setdefault(result.group, []).append(tuning.log_times(searches, result.goal))
     return [np.mean([*zip(*each, strict=False)], axis=1) for each in groups.values()]
 
 

@@ -1,6 +1,7 @@
 """What a study file says, read and checked."""
 
 import re
+import shlex
 from collections.abc import Mapping, Sequence
 from fnmatch import fnmatchcase
 from importlib import resources
@@ -87,7 +88,7 @@ def read(name: str, words: Sequence[str] = ()) -> Asked:
     common += split(given.get("settings") or "")
     own = dict(word.split("=", 1) for word in words if word.startswith(("optimizer=", "output=")))
     words = [word for word in words if word.partition("=")[0] not in own]
-    optimizers = given["optimizers"]
+    optimizers = [_beside(path, each) for each in given["optimizers"]]
     if chosen := own.get("optimizer"):  # several, or one with settings of its own
         optimizers = [chosen] if " " in chosen else chosen.split(",")
         if told := problem("optimizer", optimizers, CHECKS["optimizers"]):
@@ -107,6 +108,14 @@ def read(name: str, words: Sequence[str] = ()) -> Asked:
         _groups(given.get("transfer") or (), [*given["workloads"]], path),
         unreported,
     )
+
+
+def _beside(study: Path, optimizer: str) -> str:
+    """Return an optimizer whose file is looked for beside the study's, and only then in the working directory."""
+    found = re.match(r"([^\s\"']+\.py)(:\w+)?(?= |$)", optimizer)
+    if not found or study.parent == Path() or not (file := study.parent / found[1]).is_file():
+        return optimizer
+    return shlex.quote(f"{file.absolute()}{found[2] or ''}") + optimizer[found.end() :]
 
 
 def _groups(patterns: Sequence[str], names: Sequence[str], path: Path) -> tuple[tuple[str, ...], ...]:

@@ -13,10 +13,12 @@ from distopt.report.comparison.grid import Profiles, profiles
 from distopt.study.carry_out import Result
 from distopt.study.clusters import cluster_tiers
 from distopt.tuning import outcome as tuning
+from distopt.tuning.record import in_words
 from distopt.tuning.tuned import Tuned, by_label
 
 Array = npt.NDArray[np.float64]
 RACE = ["optimizer", "other", "workloads", "pairs", "speed_ratio", "speed_ratio_low", "speed_ratio_high", "p_value"]
+RELATIVE = ["time_to_target_s_bound", "slowdown", "slowdown_low", "slowdown_high", "slowdown_bound"]
 TAKEN = ["typical_worse_by", "failed", "samples", "time_s", "setting", "default"]  # from the table of a tuning
 
 
@@ -104,7 +106,10 @@ def _rows(seen: _Seen, reference: str) -> pd.DataFrame:
     frame = _corrected(pd.DataFrame(rows)).join(told[TAKEN], "optimizer")
     where = {"cluster": workload.cluster, **workload.conditions._asdict(), "searches": workload.settings.searches}
     where |= {"model": workload.model, "fixed": [workload.fixed.get(name, "") for name in frame["optimizer"]]}
-    return frame.assign(**where).sort_values("time_to_target_s", kind="stable")
+    searches = workload.settings.searches
+    where["special_case"] = [in_words(seen.result.special.get(name, {}), searches) for name in frame["optimizer"]]
+    frame = frame.assign(**where).join(told.reindex(columns=RELATIVE), "optimizer")
+    return frame.sort_values("optimizer", key=lambda names: names.map(told.index.get_loc))
 
 
 def _successes(tuned: Tuned) -> float:

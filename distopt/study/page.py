@@ -17,6 +17,7 @@ from distopt.report.figures.heatmap import times_figure
 from distopt.report.figures.plots import save
 from distopt.report.figures.profile import profile_figure
 from distopt.report.figures.style import styled
+from distopt.report.figures.tuned import scaling_of, scalings
 from distopt.report.markdown import code, escaped
 from distopt.report.table import render
 from distopt.study.answers import answers, failures, winners
@@ -27,6 +28,7 @@ from distopt.study.outcome import Outcome, judge
 from distopt.study.plan import Study, Workload
 from distopt.tuning.audit import Finding
 from distopt.tuning.goal import HOLD
+from distopt.tuning.result import assembled
 
 HEADERS = {
     "score": "score",
@@ -44,19 +46,22 @@ HEADERS = {
     "default": "time with defaults (s)",
     "slowdown": "time over the best's",
     "window": "median window",
+    "special_case": "best setting makes it",
 }
 HIDDEN = ["typical_worse_by", "workload", "metric", "better", "target", "overrides", "samples", "p_value"]
 HIDDEN += ["cluster", "searches", "model", "fixed", *Conditions._fields]
 FIGURES = {
+    "scaling": "Time to the target and speed-up of every optimizer against the number of workers",
     "map": "Time to the target of every optimizer on every cluster over that of the best",
     "times": "Time to the target of the best optimizers on every workload over that of the fastest",
     "profile": "Share of workloads on which an optimizer needs at most q times the time of the fastest",
 }
 TIERS = (
-    "Times are geometric means over a cluster's workloads and searches; a search that misses the target counts with "
-    "twice the budget. Intervals are 95 % bootstrap intervals over whole searches, and need at least two. No member of "
-    "a *tier* is significantly slower than its best (Holm-corrected). A winner is alone in the first tier, and no "
-    "finding of the audit undermines it."
+    "Times are geometric means over a cluster's workloads and searches. Intervals are 95 % bootstrap intervals over "
+    "whole searches, and need at least two. A search that misses the target would take longer than the budget, so it "
+    "gives only a lower bound (>), and optimizers with fewer misses come first. The members of a *tier* take at most "
+    "10 % longer than its best; that is no test. A winner is alone in the first tier, is faster than every rival by "
+    "a rank test over searches, and no finding of the audit undermines it."
 )
 RANKING = (
     "A *score* of 1 is always the fastest; 0 is never within four times the time of the fastest. Where an optimizer "
@@ -83,7 +88,7 @@ PAGE = """<!doctype html>
 </html>
 """
 STYLE_OF_TEXT = """
-main { padding-top: 2rem; } h2 { margin-top: 2rem; } p, ul { margin: .75rem 0; } img { max-width: 34rem; width: 100%; }
+main { padding-top: 2rem; } h2 { margin-top: 2rem; } p, ul { margin: .75rem 0; } img { max-width: 100%; zoom: 1.3; }
 table { display: block; overflow-x: auto; border-collapse: collapse; font-size: .85rem; }
 th, td { padding: .3rem .7rem; border-bottom: 1px solid var(--line); white-space: nowrap; }
 """
@@ -104,7 +109,11 @@ def write(study: Study, results: Sequence[Result]) -> Path:
         write_atomically(study.output / f"{name}.csv", to_csv(table, "%.6g").encode())
     names = [each.workload.name for each in results if len(each.workload.contenders) > 1]
     with styled():
+        scaled = [
+            each for result in assembled(r.record for r in results if r.workload.shared) for each in scalings(result)
+        ]
         figures = {
+            **{f"scaling_{i}" if i > 1 else "scaling": scaling_of(each) for i, each in enumerate(scaled, start=1)},
             "map": map_figure(found.tiers),
             "times": times_figure(found.profiles, names),
             "profile": profile_figure(found.profiles, []),
@@ -131,12 +140,12 @@ def _lines(study: Study, results: Sequence[Result], found: Outcome, drawn: Seque
         yield f"**Incomplete: {len(results)} of {workloads} workloads are done.**\n"
     yield from (f"- {escaped(sentence)}" for sentence in answers(found))
     yield f"\n{_how(len(study.asked.optimizers), [each.workload for each in results])}\n"
-    yield from (f"![{FIGURES[name]}]({name}.svg)\n" for name in drawn)
+    yield from (f"![{FIGURES[name.partition('_')[0]]}]({name}.svg)\n" for name in drawn)
     yield f"## On each cluster\n\n{TIERS}\n"
     for cluster, verdict in found.verdicts.items():
         yield f"### {escaped(cluster)}\n\n{escaped(verdict[:1].upper() + verdict[1:])}.\n"
         if len(rows := found.tiers[found.tiers["cluster"] == cluster]):
-            yield _table(rows.drop(columns=["cluster", "workloads", "round_steps", "searches"]), found)
+            yield _table(rows.drop(columns=["cluster", "workloads", "round_steps", "searches", "beaten"]), found)
     yield f"## Over all workloads\n\n{RANKING.format(reference=escaped(found.reference))}\n"
     yield _table(found.ranking.drop(columns=["workloads", "p_value"]), found)
     yield f"## On each workload\n\n{ENDS.format(reference=escaped(found.reference))}\n"
@@ -195,6 +204,6 @@ def _html(title: str, text: str, folder: Path) -> str:
         image = base64.b64encode((folder / match[1]).read_bytes()).decode()
         return f'src="data:image/svg+xml;base64,{image}"'
 
-    body = re.sub(rf'src="((?:{"|".join(FIGURES)})\.svg)"', inline, MarkdownIt("js-default").render(text))
+    body = re.sub(rf'src="((?:{"|".join(FIGURES)})(?:_\d+)?\.svg)"', inline, MarkdownIt("js-default").render(text))
     style = resources.files("distopt.report.page").joinpath("page.css").read_text(encoding="utf-8")
     return PAGE.format(title=escape(title), style=style + STYLE_OF_TEXT, body=body)

@@ -7,7 +7,6 @@ from pathlib import Path
 from typing import NamedTuple
 from zlib import crc32
 
-from distopt.choices import resolve
 from distopt.config import validate
 from distopt.config.combinations import combine
 from distopt.config.overrides import chooses, compose_unchecked, exists, parse
@@ -19,9 +18,11 @@ from distopt.study.conditions import Conditions, conditions
 from distopt.study.families import family
 from distopt.study.file import Asked
 from distopt.tuning import settings as tuning
-from distopt.tuning.contenders import ONCE, Contender, contenders, last
+from distopt.tuning.contenders import ONCE, Contender, as_point, contenders, last, with_function
 from distopt.tuning.goal import Goal
-from distopt.tuning.protocol import goal_of
+from distopt.tuning.names import short_names
+from distopt.tuning.protocol import goal_of, reference_of
+from distopt.tuning.record import OWN, workload_of
 
 SHARE = "95%"  # of the reference's best, where no target is given
 SEEDS = 1000  # of a workload, apart from those of others, so that runs on different workloads are independent
@@ -42,6 +43,8 @@ class Workload(NamedTuple):
     model: str = ""  # its name
     families: Mapping[str, str] = {}  # of the contenders, by label
     fixed: Mapping[str, str] = {}  # by label, the overrides that a contender's best setting presupposes
+    shared: Mapping[str, str] = {}  # the settings that all contenders have, by which tunings are told apart
+    folder: Path = Path()  # of its runs
 
 
 class Study(NamedTuple):
@@ -54,6 +57,13 @@ class Study(NamedTuple):
     def output(self) -> Path:
         """The folder of runs and results."""
         return self.asked.output
+
+    @property
+    def labels(self) -> dict[str, str]:
+        """What tables call each optimizer."""
+        given = {each: split(f"optimizer={each}") for each in self.asked.optimizers}
+        whole = [with_function(each, words, self.folder) for each, words in given.items()]
+        return dict(zip(given, short_names(whole), strict=True))
 
     def settings(self, name: str) -> tuning.Settings:
         """Return what decides the number of runs on a workload."""
@@ -78,11 +88,13 @@ class Study(NamedTuple):
         settings, common = tuning.read(last(words))
         found: dict[str, list[Contender]] = {}
         unfit: dict[str, str] = {}
+        short = self.labels
         for optimizer in chosen:
             try:
                 own = split(f"optimizer={optimizer}")
                 each = contenders([*(word for word in common if _has(own, word, self.folder)), *own], self.folder)
-                found[optimizer] = [one._replace(label=optimizer) for one in each] if len(each) == 1 else each
+                label = short.get(optimizer, optimizer)
+                found[optimizer] = [one._replace(label=label) for one in each] if len(each) == 1 else each
             except ConfigError as error:
                 unfit[optimizer] = error.problems[0]
         try:
@@ -92,9 +104,8 @@ class Study(NamedTuple):
             found = {optimizer: each for optimizer, each in found.items() if optimizer not in unfit}
             settings = settings._replace(reference=None) if settings.reference in unfit else settings
             goal = goal_of(_joined(found), settings) if found else None
-        if settings.reference:
-            labels = [each.label for each in _joined(found)]
-            settings = settings._replace(reference=resolve("optimizer", settings.reference, labels))
+        if settings.reference and found:
+            settings = settings._replace(reference=reference_of(_joined(found), settings))
         if goal is None:
             raise ConfigError(f"workloads.{name}: {unfit[chosen[0]]}")
         if goal.metric.vanishes and settings.target is None:
@@ -107,7 +118,8 @@ class Study(NamedTuple):
         families = {each.label: family(validate(each.config())) for each in _joined(found)}
         fixed = {each.label: _fixed(each) for each in _joined(found)}
         described = *cluster, conditions(config), config["model"]["name"], families, fixed
-        return Workload(name, told, _joined(found), settings, goal, unfit, *described)
+        shared = shared_by(_joined(found))
+        return Workload(name, told, _joined(found), settings, goal, unfit, *described, shared, self.output / name)
 
 
 def plan(asked: Asked, folder: str | None = None) -> Study:
@@ -129,7 +141,8 @@ def plan(asked: Asked, folder: str | None = None) -> Study:
     left = dict.fromkeys(asked.optimizers, "")  # those that suited no workload so far, with the reason
     for name in asked.workloads:
         reference = study.settings(name).reference
-        known = [reference] if reference in fit else fit[:1]  # a workload is checked with one that is known to run
+        # a workload is checked with one that is known to run
+        known = [each for each in fit if reference in (each, study.labels[each])] or fit[:1]
         try:
             found = study.workload(name, [*known, *left])
         except ConfigError:  # then it has to be one of the others
@@ -139,6 +152,14 @@ def plan(asked: Asked, folder: str | None = None) -> Study:
     for optimizer, why in left.items():
         raise ConfigError(f"optimizers: {optimizer} suits no workload: {why}")
     return study
+
+
+def shared_by(contenders: Sequence[Contender]) -> dict[str, str]:
+    """Return the settings of a workload, with its first seed and the hyperparameters that are fixed for all."""
+    configs = [validate(each.config()) for each in contenders]
+    fixed = as_point(word for word in contenders[0].words if all(word in each.words for each in contenders))
+    own = {key: value for key, value in fixed.items() if key.startswith(OWN) and key != "optimizer"}
+    return workload_of(configs) | own | {"seed": str(configs[0]["seed"])}
 
 
 def _has(own: Sequence[str], word: str, folder: str | None) -> bool:

@@ -7,8 +7,7 @@ import numpy as np
 
 from distopt.errors import listed
 from distopt.metrics.statistics import paired_difference
-from distopt.tuning.contenders import NO_TEST
-from distopt.tuning.goal import GROWTH, SPAN, Goal
+from distopt.tuning.goal import GROWTH, NO_TEST, SPAN, Goal
 from distopt.tuning.tuned import Tuned, by_label
 
 CLEAR = 1.25  # ratio of times from which a method has lost to its special case
@@ -17,7 +16,7 @@ DISAGREE = 1.5  # ratio of the slowest search's time to the fastest one's
 SHIFT = 2.0  # ratio of the times of final runs and chosen trials; selection bias typically gives up to 1.3
 HOPELESS = 4.0  # a rival that is so many times slower would not win with a better search either
 #: findings that mean a contender could only do better, so that they do not speak against its own win
-UNDERTUNED = ("edge", "failed")
+UNDERTUNED = ("edge", "failed", "repeats")
 
 
 class Finding(NamedTuple):

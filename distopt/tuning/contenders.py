@@ -1,5 +1,6 @@
 """Who takes part in a tuning, and where each of them is searched."""
 
+import re
 from collections.abc import Iterable, Mapping, Sequence
 from math import ceil
 from typing import TYPE_CHECKING, NamedTuple
@@ -11,14 +12,14 @@ from distopt.config.inferred import with_reader
 from distopt.config.overrides import GROUPS, chooses, compose_unchecked, exists, parse
 from distopt.config.spaces import Choices, Inclusion, Space, declared, searched, space
 from distopt.errors import ConfigError
+from distopt.tuning.goal import NO_TEST
+from distopt.tuning.names import short_name, short_names
 
 if TYPE_CHECKING:
     from hydra.core.override_parser.types import Override
 
 OWN = ("held_out", "name", "resume")
 """Settings of runs that a tuning sets itself."""
-NO_TEST = "held_out=validation"
-"""The override with which the final runs use the validation half too."""
 BUDGETS = {"epochs": True, "steps": False, "tokens": False, "stop.updates": False, "stop.seconds": True}
 """What ends a run by its length, and whether it may be a fraction."""
 SAME = {"model", "dataset", "launcher", "cluster", "experiment", "workers", "output", "evaluate", "stop", *BUDGETS}
@@ -66,6 +67,14 @@ class Contender(NamedTuple):
     def is_special(self, word: str) -> bool:
         """Return whether an override is one that turns the method into a special case."""
         return any(word in relation.set for relation in self.includes)
+
+    def reduces_to(self, words: Sequence[str]) -> list[str]:
+        """Return the simpler methods that a setting turns this one into."""
+
+        def needs(relation: Inclusion) -> list[str]:
+            return [*relation.set, *(word for word in relation.when if not word.startswith("optimizer"))]
+
+        return [relation.other for relation in self.includes if self.has(words, needs(relation))]
 
     def space_of(self, words: Sequence[str]) -> Space:
         """Return the space of a setting, which depends on its inner optimizer."""
@@ -115,7 +124,8 @@ def contenders(words: Sequence[str], folder: str | None = None) -> list[Contende
     had = [[word for word in values if exists(compose_unchecked(each, folder), _key(word))] for each in chosen]
     if unknown := [word for word in values if not any(word in own for own in had)]:
         check_overrides([*chosen[0], *unknown], folder)
-    return [_contender(_label(each, chosen), each, own, folder) for each, own in zip(chosen, had, strict=True)]
+    labels = short_names([with_function(_label(each, chosen), each, folder) for each in chosen])
+    return [_contender(*each, folder) for each in zip(labels, chosen, had, strict=True)]
 
 
 def last(words: Iterable[str]) -> list[str]:
@@ -144,6 +154,15 @@ def _label(words: Sequence[str], every: Sequence[Sequence[str]]) -> str:
     return " ".join(word.removeprefix("optimizer=") for word in words if word not in shared)
 
 
+def with_function(label: str, files: Sequence[str], folder: str | None) -> str:
+    """Return a label in which an optimizer's file or module is written as runs record it, with its function."""
+    given = as_point(files).get("optimizer", "")
+    if short_name(given) == given:
+        return label
+    name = compose_unchecked([f"optimizer={given}"], folder).optimizer.name
+    return " ".join([name, *re.sub(f"'?{re.escape(given)}'?", "", label, count=1).split()])
+
+
 def _key(word: str) -> str:
     return word.partition("=")[0]
 
@@ -169,7 +188,7 @@ def _searched(label: str, files: Sequence[str], values: Sequence[str], folder: s
     validate(config)
     wanted = own.spaces | spaces
     dimensions = space([word for key, word in wanted.items() if key not in fixed], config)
-    found = Contender(label or str(config.optimizer.name), words, dimensions, folder)
+    found = Contender(label or short_name(config.optimizer.name), words, dimensions, folder)
     found = found._replace(includes=own.includes, min_rounds=own.min_rounds, given=frozenset(spaces))
     for relation in own.includes:
         check_overrides([*files, *relation.set], folder)

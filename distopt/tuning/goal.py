@@ -9,8 +9,9 @@ from distopt.metrics.convergence import Curve, best, curve, to_hold
 from distopt.metrics.statistics import Interval, mean_interval, median_interval
 from distopt.records import Metric
 from distopt.runs.results import Run
-from distopt.training.evaluation.targets import DEADLINE
 
+DEADLINE = "stop.deadline"
+NO_TEST = "held_out=validation"  # the override with which the final runs use the validation half too
 HOLD = 1.5  # a target that is reached at time t must hold until HOLD · t
 SPAN = 100  # the first evaluation is at this fraction of the horizon
 GROWTH = 1.07  # ratio of the times of consecutive evaluations
@@ -63,11 +64,24 @@ class Goal(NamedTuple):
     @property
     def words(self) -> str:
         """Return the goal in words."""
+        return self._words(self.metric.name)
+
+    @property
+    def reported(self) -> str:
+        """The goal of the final runs in words."""
+        return self._words(self.measure)
+
+    def _words(self, name: str) -> str:
         sign = "<=" if self.metric.better == "lower" else ">="
         within = "" if self.within is None else f" within {self.within:.4g} s"
         if self.target is None:
-            return f"{self.metric.name}{within}" if within else f"final {self.metric.name}"
-        return f"time to {self.metric.name} {sign} {self.target:.4g}{within}"
+            return f"{name}{within}" if within else f"final {name}"
+        return f"time to {name} {sign} {self.target:.4g}{within}"
+
+    @property
+    def measure(self) -> str:
+        """The metric with the samples that evaluate the final runs, such as `test accuracy`."""
+        return f"{self.reported_on if self.split == 'validation' else self.split} {self.metric.name}"
 
     @property
     def budget(self) -> tuple[str, ...]:

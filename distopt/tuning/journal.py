@@ -15,8 +15,8 @@ from distopt.errors import ResultsError, unwritten
 from distopt.files import formats
 from distopt.files.lock import Claim
 from distopt.files.untrusted import regular
+from distopt.tuning.record import JOURNAL
 
-JOURNAL = "tuning.journal"
 POLL_S = 0.05
 OPENING = b'{"op_code"'  # of every record
 

@@ -4,7 +4,6 @@ from collections.abc import Callable, Sequence
 from concurrent.futures import ProcessPoolExecutor
 from concurrent.futures.process import BrokenProcessPool
 from contextlib import ExitStack
-from multiprocessing import get_context
 from typing import Any, TypeVar
 
 from rich.console import Console
@@ -60,8 +59,7 @@ class Pool(ExitStack):
         """Return processes that take more tasks. `max_tasks_per_child` is no way: it hangs (CPython issue 115634)."""
         if self._pool is None or not self._left:
             self._stop(None)
-            spawn, threads = get_context("spawn"), max(1, cores() // self._processes)  # JAX does not survive a fork
-            self._pool = ProcessPoolExecutor(self._processes, spawn, attempts.set_up, (threads,))
+            self._pool = attempts.pool(self._processes, max(1, cores() // self._processes))
             self._left = TASKS * self._processes
         return self._pool
 

@@ -8,7 +8,6 @@ import numpy as np
 from rich.console import Console
 
 from distopt import config as configuration
-from distopt.choices import resolve
 from distopt.config.validation import CHECKS
 from distopt.datasets.dataset import Dataset, length
 from distopt.errors import ConfigError, listed
@@ -17,9 +16,10 @@ from distopt.runner.run import check, is_virtual
 from distopt.settings import problem
 from distopt.training import building
 from distopt.training.worker import devices
-from distopt.tuning.contenders import NO_TEST, Contender
-from distopt.tuning.goal import Goal
+from distopt.tuning.contenders import Contender
+from distopt.tuning.goal import NO_TEST, Goal
 from distopt.tuning.journal import journal
+from distopt.tuning.names import resolved
 from distopt.tuning.pool import Pool
 from distopt.tuning.search import Search, Task, conclude, explore, extend
 from distopt.tuning.settings import COORDINATE, QUASI_RANDOM, REFERENCE, Settings
@@ -147,12 +147,19 @@ def _concluded(
     return [each._replace(included=included) for each, (_, included) in zip(found, special, strict=True)]
 
 
+def reference_of(contenders: Sequence[Contender], settings: Settings) -> str:
+    """Return the label of the contender that targets refer to; raises ConfigError."""
+    labels, given = [contender.label for contender in contenders], settings.reference
+    reference = resolved(given, labels) if given else labels[0]
+    as_written = [each.label for each in contenders if f"optimizer={given}" in each.words]
+    if reference not in labels and len(as_written) != 1:
+        raise ConfigError(f"reference={given}: is not tuned here; choose from {listed(labels)}")
+    return reference if reference in labels else as_written[0]
+
+
 def _reference_first(contenders: Sequence[Contender], settings: Settings) -> list[Contender]:
     """Return the contenders in the order in which they serve as the reference; raises ConfigError."""
-    labels = [contender.label for contender in contenders]
-    reference = resolve("optimizer", settings.reference, labels) if settings.reference else labels[0]
-    if reference not in labels:
-        raise ConfigError(f"reference={settings.reference}: is not tuned here; choose from {listed(labels)}")
+    reference = reference_of(contenders, settings)
     return sorted(contenders, key=lambda contender: contender.label != reference)
 
 

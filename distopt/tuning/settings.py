@@ -29,7 +29,7 @@ class Settings(NamedTuple):
 
     trials: int = 30  # of every contender, the first one with the defaults
     seeds: int = 2  # of every trial
-    final_seeds: int = 5  # other ones, with which the chosen settings are reported
+    final_seeds: int = 6  # other ones, which report the chosen settings; the fewest that give a median an interval
     metric: str | None = None  # null: the primary one of the task
     target: float | str | None = None  # to reach: a value, or a share of the reference's best, such as 95%
     within: float | str | None = None  # seconds that count; `reference`: as many as its runs take at its best setting

@@ -1,10 +1,12 @@
 """The result of one search, as plain values that pass between processes and into files."""
 
 from collections.abc import Iterable, Mapping
+from pathlib import PurePath
 from typing import Any, NamedTuple
 
 from distopt.tuning.goal import Goal, Score
 
+SEARCHES = 1_000_000  # offset of the seeds of each repetition
 Words = tuple[str, ...]  # a setting, as overrides
 
 
@@ -48,6 +50,12 @@ class Tuned(NamedTuple):
         """The same without the folders of its runs."""
         trials = tuple(trial._replace(scores=_bare(trial.scores)) for trial in self.trials)
         return self._replace(trials=trials, default=_bare(self.default), final=_bare(self.final))
+
+    @property
+    def stored(self) -> "Tuned":
+        """The same with only the names of the folders of its final runs, so that it can be moved with them."""
+        final = tuple(each._replace(folder=each.folder and PurePath(each.folder).name) for each in self.final)
+        return self.portable._replace(final=final)
 
     @classmethod
     def from_json(cls, stored: list[Any]) -> "Tuned":

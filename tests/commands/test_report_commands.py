@@ -160,7 +160,8 @@ def test_plot_writes_into_the_folder_and_into_each_run(tmp_path, capsys):
         folders.write(tmp_path / name, settings=folders.config(name))
     assert call(plot, tmp_path) == 0
     printed = capsys.readouterr().out.splitlines()
-    assert str(tmp_path / "plots" / "convergence_time.svg") in printed
+    assert printed[0].endswith(f" figures in {tmp_path / 'plots'}")
+    assert printed[2:] == [f"open first: {tmp_path / 'plots' / 'convergence_time.png'}"]
     assert (tmp_path / "agn" / "plots" / "loss_accuracy.png").is_file()
     assert (tmp_path / "plots" / "temporal_efficiency.png").is_file()
 

@@ -21,7 +21,7 @@ def test_one_search_has_no_interval():
     assert np.isnan([interval.low, interval.high, p_value]).all()
 
 
-def test_a_tier_ends_before_the_first_that_is_significantly_worse():
+def test_a_tier_ends_before_the_first_that_is_a_tenth_slower():
     rng = np.random.default_rng(0)
     means = {"slow": 3.0, "best": 0.0, "close": 0.01, "slow too": 3.01, "last": 6.0}
     found = tiers(

@@ -129,7 +129,7 @@ def test_what_did_not_work_is_told(results, found):
 
 def test_a_workload_that_nobody_solved_has_no_winner():
     found = judge([result("a", WAN, {"agn": (INF,) * 2, "adag": (INF,) * 2})])
-    assert found.verdicts == {"wan": "no winner: no optimizer has a result"}
+    assert found.verdicts == {"wan": "no winner: no optimizer reaches the target in every search"}
     assert winners(found)["first"].tolist() == ["nobody"]
 
 
@@ -172,7 +172,7 @@ def test_a_missed_search_counts_as_slower_than_a_late_one():
     times = {"agn": (10, 10, INF), "adag": (10, 10, 80), "easgd": (10, INF, INF)}
     rows = judge([result("a", WAN, times)]).workloads
     assert rows["optimizer"].tolist() == ["adag", "agn", "easgd"]
-    assert rows["time_to_target_s"].tolist() == pytest.approx([20, (100 * 2 * TIME.horizon) ** (1 / 3), INF])
+    assert rows["time_to_target_s"].tolist() == pytest.approx([20, (100 * TIME.horizon) ** (1 / 3), INF])
 
 
 def test_workloads_linked_by_transfer_count_once_per_repetition():

@@ -57,7 +57,8 @@ def test_findings(found, goal, kinds):
     ("kind", "about", "slower", "wins"),
     [
         ("edge", "a", 2, True),  # it could only be better
-        ("repeats", "a", 2, False),
+        ("repeats", "a", 2, True),
+        ("repeats", "b", 2, False),
         ("edge", "b", 2, False),
         ("edge", "b", 5, True),
         ("failed", "b", INF, False),

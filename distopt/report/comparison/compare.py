@@ -2,7 +2,6 @@
 
 from collections.abc import Sequence
 from dataclasses import replace
-from pathlib import Path
 from typing import Any, NamedTuple
 
 import numpy as np
@@ -17,10 +16,18 @@ from distopt.report.comparison.grid import cells, profiles, sensitivity
 from distopt.report.comparison.grouping import Configuration, Group, group
 from distopt.report.comparison.rows import SUMMED, Measured, against, measure, row, seed_means
 from distopt.report.comparison.samples import LeftOut
-from distopt.runs.results import Run, load_all
+from distopt.report.comparison.sources import Source, Sources, gather
+from distopt.report.comparison.tuned import tuned_groups, tuned_rows
+from distopt.runs.results import Run
 from distopt.settings import TEXT, number, one_of, or_null, problem
 
 INTERVALS = ("te_target", "te_area", "difference", "se_target")
+OWN = (
+    *("group", "configuration", "seeds", "runs", "status", "metric", "better", "final", "final_low", "final_high"),
+    *("final_std", "best", "best_low", "best_high", "target", "time_to_target_s", "time_to_target_s_low"),
+    *("time_to_target_s_high", "success_rate", "updates_to_target", "implicit_momentum", "implicit_momentum_low"),
+    *("implicit_momentum_high", "reference"),
+)
 PAIRED = (*(f"{name}{end}" for name in INTERVALS for end in ("", "_low", "_high")), "p_value")
 
 
@@ -32,11 +39,22 @@ class Comparison(NamedTuple):
     chosen: list[tuple[Metric, str]]
 
     @property
-    def parts(self) -> list[tuple[Group, pd.DataFrame]]:
-        """Each group with its rows, in the order of its configurations."""
-        ends = np.cumsum([len(each.configurations) for each in self.groups])
+    def tables(self) -> list[tuple[Group, pd.DataFrame]]:
+        """Each group with all its rows; a tuning also has rows for contenders without a final run."""
+        ends = np.cumsum([len(each.labels) for each in self.groups])
         starts = [0, *ends[:-1]]
         return [(g, self.rows.iloc[i:j]) for g, i, j in zip(self.groups, starts, ends, strict=True)]
+
+    @property
+    def parts(self) -> list[tuple[Group, pd.DataFrame]]:
+        """Each group with the rows of its configurations, in their order."""
+        return [(each, rows[rows["runs"] > 0]) for each, rows in self.tables]
+
+    @property
+    def main(self) -> int:
+        """The position of the group to look at first: a tuning before other runs, and then the largest."""
+        sizes = [(bool(each.tuning), len(each.labels)) for each in self.groups]
+        return sizes.index(max(sizes))
 
     @property
     def profile(self) -> pd.DataFrame:
@@ -55,7 +73,7 @@ class Comparison(NamedTuple):
         NaN between groups, and where there is no 95 % confidence interval.
         """
         pairs = zip(self.groups, self.chosen, strict=True)
-        blocks = [efficiencies(each.configurations, *chosen) for each, chosen in pairs]
+        blocks = [efficiencies(each.configurations, *chosen) for each, chosen in pairs if each.configurations]
         labels = [f"{c.label} ({g.name})" if g.name else c.label for g in self.groups for c in g.configurations]
         values = np.full((3, len(labels), len(labels)), np.nan)
         start = 0
@@ -68,12 +86,13 @@ class Comparison(NamedTuple):
 
 
 def compare(
-    runs: Sequence[Run | str | Path],
+    runs: Sequence[Source],
     *,
     reference: str | None = None,
     target: float | None = None,
     metric: str | None = None,
     split: str | None = None,
+    trials: bool = False,
 ) -> pd.DataFrame:
     """Compare runs, or the runs at and below folders: one row per configuration, seeds taken together.
 
@@ -91,30 +110,30 @@ def compare(
     numbers in `summary.json`. `NAME_low` and `NAME_high` are the ends of the 95 % confidence interval of column NAME,
     from order statistics for medians and by Student otherwise; NaN where not available, see `metrics.statistics`.
 
+    A tuning is a group of its own, with a row per optimizer and workload. Its metric, target and times are those of
+    `distopt tune`, whose columns `slowdown`, `tier`, `special_case` and `NAME_bound` are added.
+
     Args:
-        runs: loaded runs, or folders.
+        runs: loaded runs, results of tunings, or folders.
         reference: a run's folder or its name, a configuration's label, or an optimizer, whose configuration on the same
             workload is taken; by default each group's first optimizer with a finished run (see `reference.bases`).
         target: the value to reach; by default the best that every finished run of the group reached.
         metric: one of the runs' metrics, groups without it are left out; by default the primary one of each group, such
             as accuracy.
-        split: `validation` or `train`; by default validation where it exists.
+        split: `validation` or `train`; by default validation where it exists. `test` is another name for it.
+        trials: show all runs of a tuning as ordinary runs.
 
     Raises:
         ResultsError: a folder cannot be read, there is no run, the reference fits no configuration or several, or an
             argument is not one of those above.
     """
     _check(reference, target, metric, split)
-    folders = [run for run in runs if not isinstance(run, Run)]
-    loaded, problems = load_all(folders)
-    if problems:
-        raise ResultsError("\n".join(problems))
-    every = [run for run in runs if isinstance(run, Run)] + loaded
-    return compare_runs(every, reference=reference, target=target, metric=metric, split=split).rows
+    found = gather(runs, trials=trials).whole()
+    return compare_runs(found, reference=reference, target=target, metric=metric, split=split).rows
 
 
 def compare_runs(
-    runs: Sequence[Run],
+    runs: Sequence[Run] | Sources,
     *,
     reference: str | None = None,
     target: float | None = None,
@@ -123,22 +142,32 @@ def compare_runs(
 ) -> Comparison:
     """Compare runs as `compare` does, and keep the groups."""
     _check(reference, target, metric, split)
-    if not runs:
+    found = runs if isinstance(runs, Sources) else Sources(runs)
+    split = stored_split(split)
+    if found.empty:
         raise ResultsError("no run to compare; give the folder of a run, or one with runs below it")
-    groups = _measured(group(runs), metric)
+    groups = _measured([*group(found.runs), *tuned_groups(found, target, metric, split)], metric)
     reference = references.resolved(groups, reference)
-    chosen = [choose(each.runs, metric, split) for each in groups]
+    chosen = [
+        (each.tuning.goal.metric, each.tuning.goal.split) if each.tuning else choose(each.runs, metric, split)
+        for each in groups
+    ]
     rows = [_rows(each, reference, target, *pair) for each, pair in zip(groups, chosen, strict=True)]
     return Comparison(pd.concat(rows, ignore_index=True), groups, chosen)
 
 
 def _check(*given: Any) -> None:
     """Raise ResultsError if reference, target, metric or split is of a wrong kind."""
-    split = or_null(one_of(*convergence.SPLITS))
+    split = or_null(one_of(*convergence.SPLITS, "test"))
     rules = {"reference": or_null(TEXT), "target": or_null(number()), "metric": or_null(TEXT), "split": split}
     for (key, rule), value in zip(rules.items(), given, strict=True):
         if words := problem(key, value.item() if isinstance(value, np.generic) else value, rule):
             raise ResultsError(words)
+
+
+def stored_split(split: str | None) -> str | None:
+    """Return the split under which runs store the evaluations that a user asks for."""
+    return "validation" if split == "test" else split
 
 
 def choose(runs: Sequence[Run], metric: str | None, split: str | None) -> tuple[Metric, str]:
@@ -155,13 +184,17 @@ def _measured(groups: list[Group], metric: str | None) -> list[Group]:
     """Return the groups that have the metric; the first one tells which runs are left out. Raises if none has it."""
     if metric is None:
         return groups
-    known = [dict.fromkeys(one.name for run in each.runs for one in run.metrics) for each in groups]
+    known = [dict.fromkeys(one.name for one in _metrics(each)) for each in groups]
     kept = [each for each, names in zip(groups, known, strict=True) if metric in names]
     if not kept:
         names = listed(dict.fromkeys(name for names in known for name in names))
         raise ResultsError(f"metric={metric}: these runs have no such metric; choose from {names}")
     others = [run for each, names in zip(groups, known, strict=True) if metric not in names for run in each.runs]
     return [replace(kept[0], unmeasured=tuple(LeftOut(run, f"without {metric}") for run in others)), *kept[1:]]
+
+
+def _metrics(group: Group) -> list[Metric]:
+    return [*(one for run in group.runs for one in run.metrics), *([group.tuning.goal.metric] if group.tuning else [])]
 
 
 def efficiencies(configurations: Sequence[Configuration], metric: Metric, split: str) -> npt.NDArray[np.float64]:
@@ -189,14 +222,16 @@ def default_target(measured: Sequence[Measured]) -> float:
 
 def _rows(group: Group, reference: str | None, target: float | None, metric: Metric, split: str) -> pd.DataFrame:
     measured = [measure(configuration, metric, split) for configuration in group.configurations]
+    target = group.tuning.goal.target if group.tuning else target
     goal = default_target(measured) if target is None else target
     found, by_label = [], {one.configuration.label: one for one in measured}
     for one, base in zip(measured, references.bases(group, reference), strict=True):
         mine: dict[str, Any] = {"group": group.name, **row(one, goal)}
         mine |= against(one, by_label[base.label], goal) if base else {"reference": None}
         found.append(mine | _summed(one.configuration))
-    kept = [*dict.fromkeys([*found[0], *PAIRED])]
-    return pd.DataFrame(found).reindex(columns=[*(c for c in kept if c not in SUMMED), *SUMMED])
+    kept = [name for name in dict.fromkeys([*OWN, *(found[0] if found else ()), *PAIRED]) if name not in SUMMED]
+    frame = pd.DataFrame(tuned_rows(group, found) if group.tuning else found)
+    return frame.reindex(columns=[*dict.fromkeys([*kept, *SUMMED, *frame])])
 
 
 def _summed(configuration: Configuration) -> dict[str, float]:

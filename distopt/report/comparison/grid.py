@@ -78,6 +78,11 @@ def cells(parts: Sequence[Part]) -> dict[Key, dict[str, list[float]]]:
     """Return for each workload the median times to target of each optimizer's configurations."""
     found: dict[Key, dict[str, list[float]]] = {}
     for group, rows in parts:
+        if group.tuning and group.tuning.goal.target is not None:
+            for name, record in group.tuning.workloads.items():
+                times = zip(record.table["optimizer"], record.table["time_to_target_s"], strict=True)
+                found[((group.name, name),)] = {label: [time_s] for label, time_s in times}
+            continue
         keys = workloads(group.configurations)
         for configuration, key, time_s in zip(group.configurations, keys, rows["time_to_target_s"], strict=True):
             found.setdefault(key, {}).setdefault(configuration.optimizer, []).append(float(time_s))

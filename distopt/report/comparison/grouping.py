@@ -11,6 +11,9 @@ from distopt.report.comparison.samples import LeftOut, count
 from distopt.runs.results import Run
 from distopt.schema import Affects, affects
 from distopt.schema.run import DISTILLATION
+from distopt.tuning.names import short_names
+from distopt.tuning.record import Record
+from distopt.tuning.result import TuningResult
 
 #: how a file is parsed; runs that got equally many samples, classes and features from it have read it alike
 PARSING = tuple(f"dataset.{key}" for key in ("encoding", "skip_rows", "header", "sep", "clean", "dtype"))
@@ -28,11 +31,13 @@ class Configuration:
     label: str
     runs: tuple[Run, ...]  # those that count, see `samples`
     left_out: tuple[LeftOut, ...] = ()  # folders of the same settings and seeds that do not
+    name: str = ""  # of the optimizer, for readers
+    record: Record | None = None  # the tuning of which these are final runs; each search has its own hyperparameters
 
     @property
     def optimizer(self) -> str:
         """The optimizer's name."""
-        return self.runs[0].optimizer
+        return self.name or self.runs[0].optimizer
 
     @property
     def seeds(self) -> tuple[int, ...]:
@@ -61,11 +66,22 @@ class Group:
     names: Mapping[str, str]  # of the settings in which configurations differ, as their labels have them
     setting: Mapping[str, str] = field(default_factory=dict)
     unmeasured: tuple[LeftOut, ...] = ()  # runs of other groups, which lack the metric
+    tuning: TuningResult | None = None  # of which these are the final runs
 
     @property
     def runs(self) -> list[Run]:
         """All runs of the group."""
         return [run for configuration in self.configurations for run in configuration.runs]
+
+    @property
+    def optimizers(self) -> list[str]:
+        """The names of its optimizers, with those of a tuning that have no final runs."""
+        return self.tuning.optimizers if self.tuning else [*dict.fromkeys(c.optimizer for c in self.configurations)]
+
+    @property
+    def labels(self) -> list[str]:
+        """The labels of its rows, likewise."""
+        return self.tuning.labels if self.tuning else [c.label for c in self.configurations]
 
     @property
     def left_out(self) -> list[LeftOut]:
@@ -140,6 +156,11 @@ def group(runs: Sequence[Run]) -> list[Group]:
     ]
 
 
+def split_name(runs: Sequence[Run], split: str) -> str:
+    """Return a split as readers know it: runs store the test half of the held-out samples as `validation` too."""
+    return "test" if split == "validation" and {run.config.get("held_out") for run in runs} == {"test"} else split
+
+
 def caption(runs: Sequence[Run]) -> str:
     """Return the common settings of runs in one line: data, model, workers, window, batch size, clock and its law."""
     every = [settings(run) for run in runs]
@@ -180,14 +201,15 @@ def _configurations(members: Sequence[Settled]) -> tuple[tuple[Configuration, ..
     counted = [(dict(every), *each) for every, runs in repeated.items() for each in _by_code(runs)]
     apart = differing([every | code for every, code, *_ in counted])
     names = shortened(key for setting in apart for key in setting)
-    found = []
+    optimizers = [*dict.fromkeys(run.optimizer for _, run in members)]
+    found, short = [], dict(zip(optimizers, short_names(optimizers), strict=True))
     for (every, _, runs, left_out), setting in zip(counted, apart, strict=True):
         setting.pop("optimizer.name", None)
         if setting.get("topology.name") == "none":  # all that an optimizer with a server can have
             del setting["topology.name"]
-        label = " ".join([runs[0].optimizer, words(setting, names)]).strip()
+        label = " ".join([short[runs[0].optimizer], words(setting, names)]).strip()
         order = (label.split(" ", 1)[0], [(key, *_natural(value)) for key, value in sorted((every | setting).items())])
-        found.append((order, Configuration(label, runs, left_out)))
+        found.append((order, Configuration(label, runs, left_out, short[runs[0].optimizer])))
     return tuple(configuration for _, configuration in sorted(found, key=lambda pair: pair[0])), names
 
 
@@ -253,4 +275,4 @@ def _whole(value: Any) -> Any:
     """Return a float that is a whole number as an integer, also in lists: `1` and `1.0` are one setting."""
     if isinstance(value, list):
         return [_whole(item) for item in value]
-    return int(value) if isinstance(value, float) and value.is_integer() else value
+    return int(value) if isinstance(value, float) and value.is_integer() and abs(value) < 1e16 else value

@@ -3,10 +3,10 @@
 from collections.abc import Sequence
 from pathlib import Path
 
-from distopt.choices import resolve
 from distopt.errors import ResultsError, listed
 from distopt.report.comparison.grid import workload
 from distopt.report.comparison.grouping import Configuration, Group, settings
+from distopt.tuning import names
 
 Key = tuple[tuple[str, str], ...]
 #: what need not be equal, the first that finds a reference counts
@@ -24,6 +24,10 @@ def bases(group: Group, reference: str | None) -> list[Configuration | None]:
         ResultsError: the given optimizer has several configurations on one workload.
     """
     configurations = group.configurations
+    if group.tuning:  # on each workload the named contender, or its best
+        named = next((c for c in configurations if reference and _means(reference, c)), None)
+        same = [c for c in configurations if reference in (None, c.optimizer)]
+        return [named or next((base for base in same if base.record is c.record), None) for c in configurations]
     if reference is None:
         same = [c for c in configurations if c.finished]
         same = [c for c in same if c.optimizer == same[0].optimizer]
@@ -47,9 +51,11 @@ def resolved(groups: Sequence[Group], reference: str | None) -> str | None:
     every = [c for group in groups for c in group.configurations]
     if reference is None or any(_means(reference, c) for c in every):
         return reference
-    optimizers = {c.optimizer for c in every}
-    if (optimizer := resolve("optimizer", reference, optimizers)) in optimizers:
+    optimizers = {name for group in groups for name in group.optimizers}
+    if (optimizer := names.resolved(reference, optimizers)) in optimizers:
         return optimizer
+    if alias := next((c.optimizer for c in every if c.runs[0].optimizer == reference), None):
+        return alias
     labels = listed(dict.fromkeys(repr(c.label) for c in every))
     raise ResultsError(f"reference={reference}: no such run or configuration; there are {labels}")
 

@@ -13,7 +13,7 @@ from distopt.metrics import convergence, efficiency, statistics
 from distopt.metrics.convergence import Curve
 from distopt.metrics.statistics import Interval
 from distopt.records import WIDE, Metric
-from distopt.report.comparison.grouping import Configuration
+from distopt.report.comparison.grouping import Configuration, split_name
 from distopt.report.comparison.momentum import measured as measured_momentum
 
 SUMMED = (
@@ -71,7 +71,13 @@ class Measured(NamedTuple):
     def _costs(self, target: float, curves: Sequence[Curve]) -> list[float]:
         if np.isnan(target):
             return [float("nan")] * len(curves)
-        return [convergence.to_target(curve, target, self.metric.better) for curve in curves]
+        if (record := self.configuration.record) is None or record.goal.target is None:
+            return [convergence.to_target(curve, target, self.metric.better) for curve in curves]
+        times = [record.goal.score(run).value for run in self.configuration.runs]
+        return [
+            float(np.interp(time_s, timed.x, curve.x)) if np.isfinite(time_s) else time_s
+            for time_s, timed, curve in zip(times, self.curves, curves, strict=True)
+        ]
 
 
 def seed_means(seeds: Sequence[int], values: Mapping[int, float]) -> dict[int, float]:
@@ -103,7 +109,7 @@ def row(measured: Measured, target: float) -> dict[str, Any]:
         "seeds": len(configuration.seeds),
         "runs": len(configuration.runs),
         "status": configuration.status,
-        "metric": f"{measured.split} {measured.metric.name}",
+        "metric": f"{split_name(configuration.runs, measured.split)} {measured.metric.name}",
         "better": measured.metric.better,
         **statistics.mean_interval(finals).columns("final"),
         "final_std": finals.std(ddof=1) if finals.size > 1 and np.isfinite(finals).all() else np.nan,

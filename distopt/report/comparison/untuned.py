@@ -12,9 +12,9 @@ from distopt.settings import flat
 
 def untuned(group: Group) -> str | None:
     """Return a warning if optimizers are compared and some ran with nothing but their defaults; else None."""
-    names = dict.fromkeys(each.optimizer for each in group.configurations)
+    names = dict.fromkeys(run.optimizer for run in group.runs)
     plain = [name for name in names if all(_has_defaults(run) for run in group.runs if run.optimizer == name)]
-    if len(names) < 2 or not plain:
+    if group.tuning or len(names) < 2 or not plain:
         return None
     return f"untuned defaults ({listed(plain, 5)}): the order may change with tuning; see `distopt tune`"
 

@@ -15,7 +15,10 @@ from distopt.report.figures.style import COLUMN, PAGE
 from distopt.terminal import printable
 
 DARKEST = 8  # slowdown with the darkest colour
-LEGEND = "bold: first tier · λ: median tuned window · *: audit finding\n†: missed searches count as twice the budget"
+LEGEND = (
+    "bold: within 10 % of the best · >: a search missed the target\n"
+    "λ: median tuned window · †: a search chose a special case · *: audit finding"
+)
 
 
 def map_figure(rows: pd.DataFrame) -> Figure | None:
@@ -51,12 +54,13 @@ def _heading(row: Mapping[Any, Any]) -> str:
 
 def _write(axes: Axes, x: int, y: int, row: Mapping[Any, Any]) -> None:
     """Write a cell's slowdown, and beside it the window."""
-    words = f"{row['slowdown']:.1f}{'†' * (row['reached_share'] < 1)}" if row["reached_share"] else "missed"
+    words = f"{'> ' * (row['reached_share'] < 1)}{row['slowdown']:.1f}" if np.isfinite(row["slowdown"]) else "missed"
+    words += "†" * bool(row["special_case"])
     color = "white" if row["slowdown"] > DARKEST / 2 else "black"
-    weight = "bold" if row["tier"] == 1 and row["searches"] > 1 else "normal"  # one search separates no tiers
+    weight = "bold" if row["tier"] == 1 else "normal"
     axes.text(x - 0.42, y, words + "*" * bool(row["findings"]), va="center", color=color, weight=weight)
     if np.isfinite(row["window"]):
-        axes.text(x + 0.42, y, f"λ {row['window']:.0f}", ha="right", va="center", color=color, fontsize=6)
+        axes.text(x + 0.42, y, f"λ {row['window']:.0f}", ha="right", va="center", color=color, fontsize=7)
 
 
 def _name_families(axes: Axes, families: Sequence[str]) -> None:

@@ -11,7 +11,7 @@ from matplotlib.ticker import EngFormatter, MaxNLocator
 from distopt.metrics import convergence
 from distopt.metrics.convergence import Axis, Curve
 from distopt.records import CLIENT_MEAN, WORST_TENTH, Metric
-from distopt.report.comparison.grouping import Configuration
+from distopt.report.comparison.grouping import Configuration, split_name
 from distopt.report.figures.literal import Figure
 from distopt.report.figures.options import current
 from distopt.report.figures.style import (
@@ -54,22 +54,28 @@ def convergence_figure(
     width, legend = PAGE if len(shown) > 1 else COLUMN, _legend(configurations, splits)
     height = 2.3 + 0.4 * current().caption + legend_height([str(entry.get_label()) for entry in legend], wide(width))
     figure, panels = row_of(len(shown), width, height)
+    record, notes = configurations[0].record, []
+    if record and (absent := [name for name in record.contenders if all(name != c.name for c in configurations)]):
+        notes.append(f"without a final run: {', '.join(absent)}")
     for axes, metric in zip(panels, shown, strict=True):
         for configuration, shade, mark in appearance(configurations):
             for split, line in zip(splits, LINES, strict=False):
                 look = {"color": shade, "linestyle": line, "marker": mark if line == "-" else ""}
                 _draw(axes, configuration, metric.name, split, x, look)
-        name = f"{current().split} {metric.name}" if current().split in splits else metric.name
+        name = f"{split_name(runs, splits[0])} {metric.name}" if current().split in splits else metric.name
         name = f"1 − {name}" if _as_error(metric.name) else name
         axes.set(xlabel=x_label(x, runs), ylabel=f"{name} ({metric.unit})" if metric.unit else name)
         _limits(axes, runs, metric, splits, x)
+        if record and record.goal.metric.name == metric.name and (target := record.goal.target) is not None:
+            axes.axhline(1 - target if _as_error(metric.name) else target, color="0.3", linestyle=":", linewidth=0.8)
+            notes.append(f"dotted: target {target:.4g}")
     if ylim := current().ylim:
         if ylim[0] <= 0:
             panels[0].set_yscale("linear")
         panels[0].set_ylim(*ylim)
     add_legend(figure, legend)
     repeated = any(len(configuration.finished) > 1 for configuration in configurations)
-    add_caption(figure, configurations, "shade: range over seeds" if repeated else "")
+    add_caption(figure, configurations, " · ".join(["shade: range over seeds"] * repeated + notes))
     return figure
 
 
@@ -149,7 +155,8 @@ def _legend(configurations: Sequence[Configuration], splits: Sequence[str]) -> l
         for configuration, shade, mark in appearance(configurations)
     ]
     styles = zip(splits, LINES, strict=False) if len(splits) > 1 else []
-    keys = [Line2D([], [], color="0.3", linestyle=line, label=split) for split, line in styles]
+    runs = [run for configuration in configurations for run in configuration.runs]
+    keys = [Line2D([], [], color="0.3", linestyle=line, label=split_name(runs, split)) for split, line in styles]
     ends = sorted({run.status for c in configurations for run in c.runs if not run.finished})
     keys += [Line2D([], [], color="0.3", marker="X", linestyle="", label=", ".join(ends))] if ends else []
     return entries + keys

@@ -129,7 +129,7 @@ def times_figure(found: Profiles, names: Sequence[str]) -> Figure | None:
     figure = Figure(figsize=(max(COLUMN, side), 1.1 + 0.155 * len(labels)), layout="constrained")
     axes = figure.subplots()
     limits = 0.0, float(np.log2(SLOWEST))
-    image = _draw(axes, np.log2(ratios), names, labels, lambda value: _short(2**value), limits, "YlGnBu_r", 100)
+    image = _draw(axes, np.log2(ratios), names, labels, lambda value: _short(2**value), limits, "YlOrRd", 100)
     axes.xaxis.tick_top()
     axes.set_xticklabels(names, rotation=40, ha="left", rotation_mode="anchor")
     _bar(figure, image, [axes], lambda value: f"{2**value:.2g}")

@@ -2,6 +2,7 @@
 
 from contextlib import suppress
 from functools import cache
+from io import BytesIO
 
 import matplotlib.figure
 from matplotlib.backend_bases import RendererBase
@@ -26,6 +27,11 @@ class Figure(matplotlib.figure.Figure):
             if others := [family for letter in text if not letter.isascii() and (family := _fallback(letter))]:
                 each.set_fontfamily([*dict.fromkeys([*each.get_fontfamily(), *others])])
         super().draw(renderer)
+
+    def _repr_png_(self) -> bytes:
+        """Return the picture that a notebook shows, also if pyplot was never imported."""
+        self.savefig(picture := BytesIO(), format="png", dpi=130)
+        return picture.getvalue()
 
 
 @cache

@@ -1,21 +1,25 @@
 """Figures over runs, written as PNG, SVG or PDF."""
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import replace
 from functools import partial
+from itertools import islice
 from pathlib import Path
+from typing import Any
 
 import matplotlib
-import pandas as pd
 from matplotlib.figure import Figure
 
-from distopt.errors import ResultsError
+from distopt.errors import ResultsError, listed
 from distopt.metrics.convergence import Axis
 from distopt.metrics.edges import edges
 from distopt.records import ACCURACY, LOSS, Metric
-from distopt.report.comparison.compare import compare_runs, efficiencies
+from distopt.report.comparison.compare import Comparison, compare_runs, efficiencies
 from distopt.report.comparison.grid import cells, leading, profiles
-from distopt.report.comparison.grouping import Configuration, Group, group
+from distopt.report.comparison.grouping import Configuration, Group, group, split_name
 from distopt.report.comparison.samples import told
+from distopt.report.comparison.sources import Source, Sources, gather
+from distopt.report.figures.arguments import checked
 from distopt.report.figures.attackers import attackers_figure
 from distopt.report.figures.bandwidth import bandwidth_figure
 from distopt.report.figures.clients import clients_figure
@@ -28,7 +32,7 @@ from distopt.report.figures.heatmap import difference_figure, efficiency_figure,
 from distopt.report.figures.histograms import staleness_figure
 from distopt.report.figures.links import links_figure
 from distopt.report.figures.momenta import momentum_figure
-from distopt.report.figures.options import current
+from distopt.report.figures.options import current, using
 from distopt.report.figures.paths import drawable, paths_figure
 from distopt.report.figures.profile import profile_figure, sensitivity_figure
 from distopt.report.figures.rates import rates_figure
@@ -36,10 +40,21 @@ from distopt.report.figures.scaling import scaling_figure
 from distopt.report.figures.style import STYLE
 from distopt.report.figures.timeline import timeline_figure
 from distopt.report.figures.traffic import traffic_figure
+from distopt.report.figures.tuned import named, tuned_figures
 from distopt.runs.results import Run
 
 UNDATED = {".svg": {"Date": None}, ".pdf": {"CreationDate": None}}
 MANY = 12  # configurations that one figure can show
+OVER_SETTINGS = {
+    "grid": grid_figure,
+    "grid_difference": difference_figure,
+    "scaling": scaling_figure,
+    "bandwidth": bandwidth_figure,
+    "attackers": attackers_figure,
+    "momentum": momentum_figure,
+    "sensitivity": sensitivity_figure,
+}
+Drawings = dict[str, Callable[[], Figure | None]]  # by name; None: the runs do not allow the figure
 
 
 def plot_run(run: Run, folder: str | Path, x: Axis = "time", written: Sequence[Path] = ()) -> list[Path]:
@@ -54,7 +69,7 @@ def plot_run(run: Run, folder: str | Path, x: Axis = "time", written: Sequence[P
     drawn = {path.resolve().with_suffix("") for path in written}
     primary = run.metrics[0]
     curves = f"loss_{(ACCURACY if primary == LOSS else primary).name}"
-    figures: dict[str, Callable[[], Figure | None]] = {
+    figures: Drawings = {
         curves: partial(convergence_figure, [one], x),
         "staleness": partial(staleness_figure, [one]),
         "links": partial(links_figure, [one]),
@@ -101,61 +116,133 @@ def plot_runs(
     more than a dozen configurations, figures with a line or panel per configuration show only the leading one of each
     optimizer.
     """
+    found = compared(runs, x, metrics, reference, target)
+    return write(drawings(found, x, metrics, say), Path(folder))
+
+
+def figures(
+    sources: Sequence[Source],
+    *,
+    names: str | Sequence[str] | None = None,
+    x: Axis = "time",
+    metric: str | Sequence[str] | None = None,
+    reference: str | None = None,
+    target: float | None = None,
+    trials: bool = False,
+    **layout: Any,
+) -> dict[str, Figure]:
+    """Return the figures that `distopt plot` writes, by name; the one to look at first comes first.
+
+    Args:
+        sources: runs, results of tunings, or folders.
+        names: draw only these, such as `scaling`.
+        x: the axis of the convergence figures.
+        metric: draw only this one, or these.
+        reference: as for `compare`.
+        target: as for `compare`.
+        trials: as for `compare`.
+        layout: `split`, `width`, `caption`, `labels`, `log_error` and `ylim`, like the flags of the command.
+
+    Raises:
+        ResultsError: a folder cannot be read, or an argument does not suit the runs.
+    """
+    metrics, wanted = ([each] if isinstance(each, str) else each for each in (metric, names))
+    found = compared(gather(sources, trials=trials).whole(), x, metrics, reference, target, layout.get("split"))
+    with using(checked(found.groups, metrics, **layout)), matplotlib.rc_context(STYLE):
+        every = drawings(found, x, metrics)
+        drawn = {name: figure for name in wanted or every if name in every and (figure := every[name]())}
+        if absent := [name for name in wanted or () if name not in drawn]:
+            there = listed(name for name, draw in every.items() if draw())
+            raise ResultsError(f"names={absent[0]}: these runs have no such figure; there are {there}")
+        for figure in drawn.values():
+            figure.draw_without_rendering()  # ticks take their style when they are first drawn
+    return drawn
+
+
+def compared(
+    runs: Sequence[Run] | Sources,
+    x: Axis,
+    metrics: Sequence[str] | None,
+    reference: str | None,
+    target: float | None,
+    split: str | None = None,
+) -> Comparison:
+    """Return the comparison that figures show; raises ResultsError if the runs lack a metric or the axis."""
+    every = runs.every if isinstance(runs, Sources) else runs
     for name in metrics or ():
-        if not any(name == each.name for run in runs for each in run.metrics):
+        if every and not any(name == each.name for run in every for each in run.metrics):
             raise ResultsError(f"metric={name}: no run has such a metric; see `metrics` in run.json")
-    if x == "epochs" and not any(run.info.get("train_samples") for run in runs):
+    if x == "epochs" and not any(run.info.get("train_samples") for run in every):
         raise ResultsError("x=epochs: no run has data to pass over; take x=samples")
     metric = metrics[0] if metrics else None
-    found = compare_runs(runs, reference=reference, target=target, metric=metric, split=current().split)
-    written = []
-    with matplotlib.rc_context(STYLE):
-        for i, ((each, rows), chosen) in enumerate(zip(found.parts, found.chosen, strict=True), start=1):
-            if missing := told(each.left_out):
-                say(missing)
+    return compare_runs(runs, reference=reference, target=target, metric=metric, split=split or current().split)
+
+
+def drawings(
+    found: Comparison, x: Axis, metrics: Sequence[str] | None, say: Callable[[str], object] = lambda words: None
+) -> Drawings:
+    """Return what draws each figure of `plot_runs`, by name; those of the main group come first."""
+    every: Drawings = {}
+    parts = found.parts
+    for i in dict.fromkeys([found.main, *range(len(parts))]):
+        (each, rows), suffix = parts[i], f"_{i + 1}" if parts[1:] else ""
+        if missing := told(each.left_out):
+            say(missing)
+        if each.tuning:
+            own = _of_tuning(each, found.chosen[i], x, metrics)
+        else:
             shown = leading(each, rows) if len(each.configurations) > MANY else each.configurations
             if len(shown) < len(each.configurations):
                 few = f"figures with a line or panel per configuration show {len(shown)} of {len(each.configurations)}"
                 say(f"{few}: each optimizer's first at the target")
-            suffix = f"_{i}" if len(found.groups) > 1 else ""
-            for name, figure in _figures(each, rows, chosen, shown, x, metrics):
-                if figure:
-                    written += save(figure, Path(folder), name + suffix)
-        every = [configuration for each in found.groups for configuration in each.configurations]
-        if figure := profile_figure(profiles(cells(found.parts)), every):
-            written += save(figure, Path(folder), "profile")
-    return written
+            own = _of_runs(shown, found.chosen[i], x, metrics) | {
+                name: partial(draw, each, rows) for name, draw in OVER_SETTINGS.items()
+            }
+        every |= {name + suffix: draw for name, draw in own.items()}
+    plain = [] if any(each.tuning for each in found.groups) else [c for g in found.groups for c in g.configurations]
+    return every | {"profile": lambda: profile_figure(profiles(cells(parts)), plain)}
 
 
-def _figures(
-    each: Group,
-    rows: pd.DataFrame,
-    chosen: tuple[Metric, str],
-    shown: Sequence[Configuration],
-    x: Axis,
-    metrics: Sequence[str] | None,
-) -> Iterator[tuple[str, Figure | None]]:
-    yield f"convergence_{x}", convergence_figure(shown, x, metrics)
-    yield "staleness", staleness_figure(shown)
-    yield "distance", distance_figure(shown)
-    yield "consensus", consensus_figure(shown, x)
-    yield "clients", clients_figure(shown, x)
-    yield "links", links_figure(shown)
-    yield "exchanges", exchanges_figure(shown)
-    yield "factors", factors_figure(shown)
-    yield "rates", rates_figure(shown)
-    yield "timeline", timeline_figure(shown)
+def _of_tuning(group: Group, chosen: tuple[Metric, str], x: Axis, metrics: Sequence[str] | None) -> Drawings:
+    """Return the figures of a tuning's table, the convergence on each workload, and all others for the last one."""
+    assert group.tuning
+    found: Drawings = {**tuned_figures(group.tuning)}
+    others: Drawings = {}
+    for name, record in group.tuning.workloads.items():
+        if shown := [replace(c, label=c.name) for c in group.configurations if c.record is record]:
+            others = {named(figure, name): draw for figure, draw in _of_runs(shown, chosen, x, metrics).items()}
+            found |= islice(others.items(), 1)
+    return found | others
+
+
+def _of_runs(
+    shown: Sequence[Configuration], chosen: tuple[Metric, str], x: Axis, metrics: Sequence[str] | None
+) -> Drawings:
+    """Return the figures with a line or panel per configuration, the convergence first."""
+    found: Drawings = {
+        f"convergence_{x}": partial(convergence_figure, shown, x, metrics),
+        "staleness": partial(staleness_figure, shown),
+        "distance": partial(distance_figure, shown),
+        "consensus": partial(consensus_figure, shown, x),
+        "clients": partial(clients_figure, shown, x),
+        "links": partial(links_figure, shown),
+        "exchanges": partial(exchanges_figure, shown),
+        "factors": partial(factors_figure, shown),
+        "rates": partial(rates_figure, shown),
+        "timeline": partial(timeline_figure, shown),
+    }
     if drawn := [c for c in shown if drawable(c.runs[0])]:
-        yield "paths", paths_figure(drawn)
+        found["paths"] = partial(paths_figure, drawn)
     if len(shown) > 1:
-        yield "temporal_efficiency", efficiency_figure(shown, efficiencies(shown, *chosen)[0], rows["metric"].iloc[0])
-    yield "grid", grid_figure(each, rows)
-    yield "grid_difference", difference_figure(each, rows)
-    yield "scaling", scaling_figure(each, rows)
-    yield "bandwidth", bandwidth_figure(each, rows)
-    yield "attackers", attackers_figure(each, rows)
-    yield "momentum", momentum_figure(each, rows)
-    yield "sensitivity", sensitivity_figure(each, rows)
+        measure = f"{split_name(shown[0].runs, chosen[1])} {chosen[0].name}"
+        found["temporal_efficiency"] = lambda: efficiency_figure(shown, efficiencies(shown, *chosen)[0], measure)
+    return found
+
+
+def write(every: Mapping[str, Callable[[], Figure | None]], folder: Path) -> list[Path]:
+    """Draw figures one by one into a folder, and return the files."""
+    with matplotlib.rc_context(STYLE):
+        return [path for name, draw in every.items() if (figure := draw()) for path in save(figure, folder, name)]
 
 
 def save(figure: Figure, folder: Path, name: str) -> list[Path]:

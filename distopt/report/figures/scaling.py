@@ -41,7 +41,7 @@ def scaling_figure(group: Group, rows: pd.DataFrame) -> Figure | None:
     left.set(ylabel="time to target (s)", title=f"target: {target}")
     right.set(ylabel=f"speed-up over {counts[0]:g} workers")
     for axes in (left, right):
-        _workers(axes, counts)
+        worker_axis(axes, counts)
     right.yaxis.set_major_formatter(FuncFormatter(lambda value, _: f"{value:g}"))
     add_legend(figure, [entry for axes in (left, right) for entry in axes.get_legend_handles_labels()[0]])
     add_caption(
@@ -65,7 +65,7 @@ def _speedup(curve: pd.DataFrame, least: float) -> "pd.Series[float]":
     return first["workers"] / least * first["time"] / curve["time"]
 
 
-def _workers(axes: Axes, counts: list[float]) -> None:
+def worker_axis(axes: Axes, counts: list[float]) -> None:
     """Set a logarithmic axis with ticks at the numbers of workers, as far as their labels do not touch."""
     axes.set_xscale("log", base=2)
     apart = [counts[0], *(b for a, b in pairwise(counts) if b / a >= (counts[-1] / counts[0]) ** 0.06)]

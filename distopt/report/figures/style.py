@@ -2,6 +2,7 @@
 
 from collections.abc import Iterable, Sequence
 from contextlib import AbstractContextManager
+from functools import cache
 from textwrap import fill
 from typing import Any
 from zlib import crc32
@@ -19,6 +20,7 @@ from distopt.report.figures.literal import Figure
 from distopt.report.figures.options import current
 from distopt.report.labels import relabel
 from distopt.terminal import printable
+from distopt.tuning.names import resolved, short_name
 
 Color = tuple[float, float, float]
 
@@ -108,7 +110,8 @@ _FIXED = {
     "fedyogi": ("#BB2266", "X"),
     "fedadagrad": ("#557700", ">"),
 }
-_COLORS = ("#332288", "#44AA99", "#AA4499", "#117733", "#CC6677", "#88CCEE", "#DDCC77")
+# For a user's own optimizers: none is the colour of a usual baseline, such as adag or diloco.
+_COLORS = ("#332288", "#44AA99", "#663300", "#117733", "#CC3311", "#66CCEE", "#CCBB44")
 _MARKERS = ("o", "s", "^", "D", "v", "P", "X", "<", ">", "p")
 
 
@@ -122,12 +125,19 @@ def css(shade: Color) -> str:
     return to_hex(shade)
 
 
+@cache
+def _known(optimizer: str) -> str:
+    """Return the one name of an optimizer that has aliases."""
+    return resolved(optimizer, _FIXED) if short_name(optimizer) == optimizer else optimizer
+
+
 def color(optimizer: str, variant: int = 0, variants: int = 1) -> Color:
     """Return the colour of an optimizer as red, green and blue in [0, 1].
 
     Other names get a colour by a hash of the name, so that it does not depend on what else is drawn. Several settings
     of one optimizer (`variant` of `variants`) keep the hue and get lighter.
     """
+    optimizer = _known(optimizer)
     name = _FIXED[optimizer][0] if optimizer in _FIXED else _COLORS[crc32(optimizer.encode()) % len(_COLORS)]
     white = 0.6 * variant / max(1, variants - 1)
     red, green, blue = (value + (1 - value) * white for value in to_rgb(name))
@@ -136,6 +146,7 @@ def color(optimizer: str, variant: int = 0, variants: int = 1) -> Color:
 
 def marker(optimizer: str, variant: int = 0) -> str:
     """Return the marker of an optimizer; its variants have different markers."""
+    optimizer = _known(optimizer)
     first = _FIXED[optimizer][1] if optimizer in _FIXED else _MARKERS[crc32(optimizer.encode()) // 8 % len(_MARKERS)]
     order = [first] + [other for other in _MARKERS if other != first]
     return order[variant % len(order)]

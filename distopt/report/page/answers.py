@@ -15,9 +15,11 @@ from distopt.report.comparison.untuned import untuned
 from distopt.report.page.race import Heat, first_by_workers, heats
 from distopt.report.table import text, with_interval
 from distopt.runs.results import Run
-from distopt.tuning import notes
+from distopt.tuning.recovered import stored_audit
 
 SHOWN = 8  # lines of evidence
+FIRST, MARGIN = "Which optimizer reaches the target first?", "By how much, and is it significant?"
+FAILED, TUNED = "What failed?", "Were the optimizers tuned well?"
 ALONE = "Undetermined: no two optimizers ran on the same setting."
 
 
@@ -36,25 +38,19 @@ def answers(group: Group, rows: Sequence[Mapping[str, Any]], metric: Metric, spl
     best = f"Which ends with the {'lowest' if metric.better == 'lower' else 'highest'} {metric.name}?"
     last = "Which is the most accurate in the end?" if metric == ACCURACY else best
     target = float(rows[0]["target"])
-    first, evidence = _first(found, f"{split} {metric.name}", target)
-    audits = notes.read(run.folder for run in group.runs)
-    if len(found[0].entrants if found else ()) > 1 and any(each.winner is None for each in audits):
+    first, evidence = _first(found, rows[0]["metric"], target)
+    won, findings = stored_audit(group.runs) or (True, [])  # of final runs that were taken out of an older tuning
+    if found[0].contested and not won:
         first, evidence = "Undetermined: the tuning's audit names no winner.", [f"Leading: {first}", *evidence]
+    warning = "the audit has findings" if findings else untuned(group)
     return [
-        Answer("Which optimizer reaches the target first?", first, evidence),
-        Answer("By how much, and is it significant?", *_margin(found, metric, split)),
+        Answer(FIRST, first, evidence),
+        Answer(MARGIN, *_margin(found, metric, split)),
         Answer("Does it hold at other worker counts?", *_workers(found)),
         Answer(last, *_final(group, rows, metric, split)),
-        Answer("What failed?", *failures(group.runs)),
-        *_doubts(group, audits),
+        Answer(FAILED, *failures(group.runs)),
+        *([Answer(TUNED, f"{warning[:1].upper()}{warning[1:]}.", findings)] if warning else []),
     ]
-
-
-def _doubts(group: Group, audits: Sequence[notes.Note]) -> list[Answer]:
-    """Return the audits of the tunings behind a group, or that it was not tuned."""
-    told = [(each.verdict, [*each.findings]) for each in audits] or [(untuned(group) or "", [])]
-    question = "Were the optimizers tuned well?"
-    return [Answer(question, f"{words[:1].upper()}{words[1:]}.", lines) for words, lines in told if words]
 
 
 def _first(found: Sequence[Heat], metric: str, target: float) -> tuple[str, list[str]]:
@@ -93,6 +89,7 @@ def _margin(found: Sequence[Heat], metric: Metric, split: str) -> tuple[str, lis
     ratios = [margin["te_target"] for margin in margins]
     span = dict.fromkeys("∞" if np.isinf(ratio) else f"{ratio:.3g}" for ratio in (min(ratios), max(ratios)))
     sentence = f"The first is {' to '.join(span)} times as fast as the next"
+    sentence = "The first two are equally fast" if {*ratios} == {1} else sentence
     sure = sum(margin["te_target_low"] > 1 for margin in margins)
     pairs = max(margin["seeds"] for margin in margins)
     if pairs < 2:
@@ -146,7 +143,7 @@ def _final(group: Group, rows: Sequence[Mapping[str, Any]], metric: Metric, spli
         if np.isfinite(apart["difference"]) and np.isfinite(apart["difference_low"]):
             p_value = text("p_value", apart["p_value"])
             lines.append(f"difference, paired by seed: {with_interval('difference', apart)}, p-value {p_value}")
-    return f"{best.label} ends at a {split} {metric.name} of {text('final', row['final'])}.", lines
+    return f"{best.label} ends at a {row['metric']} of {text('final', row['final'])}.", lines
 
 
 def _rivals(one: Configuration, other: Configuration) -> bool:

@@ -34,6 +34,7 @@ _CONFIGURATIONS = (
     Column("final", "final", "value at the end, mean over seeds"),
     Column("best", "best", "best value, mean over seeds"),
     Column("time_to_target_s", "time to target (s)", "median over seeds; a run that never gets there is infinite"),
+    Column("slowdown", "slowdown", "time to target over that of the best optimizer on the same workload"),
     Column("success_rate", "reached", "share of the runs that reach the target"),
     Column("refused_share", "refused", "commits that were refused for their content, over all commits"),
     Column("reference", "reference", "what efficiencies and difference are relative to", words=True),
@@ -61,7 +62,7 @@ _CONFIGURATIONS = (
     Column("wide_down", "between regions, down", "bytes that regional servers receive"),
 )
 MAIN = (
-    *("seeds", "status", "final", "time_to_target_s", "success_rate"),
+    *("seeds", "status", "final", "time_to_target_s", "slowdown", "success_rate"),
     *("reference", "te_target", "te_area", "difference", "p_value"),
 )
 CONFIGURATIONS = tuple(column._replace(extra=column.key not in MAIN) for column in _CONFIGURATIONS)

@@ -10,7 +10,7 @@ import pandas as pd
 from distopt.metrics.convergence import AXES, SPLITS
 from distopt.records import Metric
 from distopt.report.comparison.compare import Comparison
-from distopt.report.comparison.grouping import Configuration, Group, caption, differing, with_names
+from distopt.report.comparison.grouping import Configuration, Group, caption, differing, split_name, with_names
 from distopt.report.comparison.samples import told
 from distopt.report.figures.curves import x_label
 from distopt.report.figures.style import appearance, css
@@ -18,11 +18,13 @@ from distopt.report.page import columns
 from distopt.report.page.answers import answers
 from distopt.report.page.details import details, files
 from distopt.report.page.series import Curves
+from distopt.report.page.tuned import pictures, tuned_answers
 from distopt.report.table import plain, text
 from distopt.report.table import told as with_infinite
 from distopt.runs.results import Run
 
 NAMED = 6  # optimizers that fit into a heading
+INTERVALS = "± and [ ]: 95 % confidence intervals over seeds, – where the seeds give none (a median needs six)"
 MEASURES = ("time_to_target_s", "final", "te_target")  # drawn over a setting, with their intervals
 
 
@@ -34,16 +36,17 @@ def content(found: Comparison, problems: Sequence[str], folder: Path) -> dict[st
     runs = [run for group in found.groups for run in group.runs]
     curves = Curves(found.groups)
     common, own = details(runs)
-    groups = [_group(*part, chosen, curves) for part, chosen in zip(found.parts, found.chosen, strict=True)]
+    groups = [_group(*part, chosen, curves) for part, chosen in zip(found.tables, found.chosen, strict=True)]
     data = {
         "groups": [group.pop("data") for group in groups],
+        "main": found.main,
         "arrays": curves.arrays,
         "common": common,
         "runs": [each | files(run, folder) for each, run in zip(own, runs, strict=True)],
     }
     return {
-        "title": _title([run.optimizer for run in runs]),
-        "facts": _facts(runs, sum(len(group.configurations) for group in found.groups)),
+        "title": _title([name for group in found.groups for name in group.optimizers]),
+        "facts": _facts(runs, sum(len(group.labels) for group in found.groups)),
         "groups": groups,
         "problems": list(problems),
         "common": common,
@@ -71,17 +74,19 @@ def _group(group: Group, rows: pd.DataFrame, chosen: tuple[Metric, str], curves:
     table = [{str(key): value for key, value in row.items()} for row in rows.to_dict("records")]
     own = [_run_row(run, metric, split) for run in group.runs]
     shown, shown_runs = columns.filled(columns.CONFIGURATIONS, table), columns.filled(columns.RUNS, own)
-    names = [
-        {"label": c.label, "optimizer": c.optimizer, "color": css(color)}
-        for c, color, _ in appearance(group.configurations)
-    ]
-    order = [i for i, configuration in enumerate(group.configurations) for _ in configuration.runs]
+    tuning, listed = group.tuning, _listed(group)
+    shades = [shade for _, shade, _ in appearance(listed)]
+    names = [{"label": c.label, "optimizer": c.optimizer, "color": css(s)} for c, s in zip(listed, shades, strict=True)]
+    order = [i for i, configuration in enumerate(listed) for _ in configuration.runs]
+    about = [tuning.caption, *tuning.legend] if tuning else [caption(group.runs), told(group.left_out), INTERVALS]
+    splits = [split_name(group.runs, each) for each in SPLITS]
     return {
         "name": group.name,
-        "caption": " · ".join(filter(None, [caption(group.runs), told(group.left_out)])),
-        "metric": f"{split} {metric.name}",
+        "caption": " · ".join(filter(None, about)),
+        "metric": table[0]["metric"],
+        "pictures": pictures(tuning) if tuning else [],
         "target": text("target", table[0]["target"]) if np.isfinite(table[0]["target"]) else "",
-        "answers": answers(group, table, metric, split),
+        "answers": tuned_answers(tuning, group.runs) if tuning else answers(group, table, metric, split),
         "columns": shown,
         "configurations": [name | {"cells": columns.cells(shown, row)} for name, row in zip(names, table, strict=True)],
         "run_columns": shown_runs,
@@ -89,18 +94,29 @@ def _group(group: Group, rows: pd.DataFrame, chosen: tuple[Metric, str], curves:
             {"configuration": i, "cells": columns.cells(shown_runs, row)} for i, row in zip(order, own, strict=True)
         ],
         "data": {
-            "metric": f"{split} {metric.name}",
-            "lower": [f"{s} {m.name}" for s in SPLITS for m in _metrics(group.runs) if m.better == "lower"],
-            "vanishing": [f"{s} {m.name}" for s in SPLITS for m in _metrics(group.runs) if m.vanishes],
+            "metric": table[0]["metric"],
+            "lower": [f"{s} {m.name}" for s in splits for m in _metrics(group.runs) if m.better == "lower"],
+            "vanishing": [f"{s} {m.name}" for s in splits for m in _metrics(group.runs) if m.vanishes],
             "target": plain(table[0]["target"]),
             "axes": {axis: x_label(axis, group.runs) for axis in AXES},
             "facets": facets(group),
             "configurations": [
                 name | _drawn(configuration, row, curves)
-                for name, configuration, row in zip(names, group.configurations, table, strict=True)
+                for name, configuration, row in zip(names, listed, table, strict=True)
             ],
         },
     }
+
+
+def _listed(group: Group) -> Sequence[Configuration]:
+    """Return a configuration for each row; that of a contender without final runs is empty."""
+    if not group.tuning:
+        return group.configurations
+    there, rows = (
+        {c.label: c for c in group.configurations},
+        zip(group.labels, group.tuning.table["optimizer"], strict=True),
+    )
+    return [there.get(label) or Configuration(label, (), name=name) for label, name in rows]
 
 
 def _drawn(configuration: Configuration, row: Mapping[str, Any], curves: Curves) -> dict[str, Any]:
@@ -113,6 +129,8 @@ def _drawn(configuration: Configuration, row: Mapping[str, Any], curves: Curves)
     numbers = {
         name: [plain(row[name]), *(with_infinite(row[f"{name}_{end}"]) for end in ("low", "high"))] for name in MEASURES
     }
+    if np.isfinite(row.get("time_to_target_s_bound", np.nan)):
+        numbers["time_to_target_s"] = [None] * 3
     return {"curves": curves.over_axes(configuration.finished), "broken": broken, "numbers": numbers}
 
 
@@ -122,6 +140,9 @@ def facets(group: Group) -> dict[str, list[str | None]]:
     None where a setting does not apply, such as that of another optimizer. Of settings that always change together only
     the first is returned. The optimizer's name is left out.
     """
+    if group.tuning:
+        table = group.tuning.table
+        return {key: [*map(str, table[key])] for key in ("workers", "cluster") if table[key].nunique() > 1}
     apart = differing(with_names([configuration.runs[0] for configuration in group.configurations]))
     found: dict[tuple[int, ...], tuple[str, list[str | None]]] = {}
     for key in dict.fromkeys(key for each in apart for key in each if key != "optimizer.name"):

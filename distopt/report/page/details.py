@@ -45,7 +45,11 @@ def files(run: Run, folder: Path) -> dict[str, Any]:
 
 
 def _shared(every: Sequence[Values]) -> Values:
-    return {key: value for key, value in every[0].items() if all(other.get(key) == value for other in every)}
+    return {
+        key: value
+        for key, value in (every[0] if every else {}).items()
+        if all(other.get(key) == value for other in every)
+    }
 
 
 def _texts(mapping: Mapping[str, Any]) -> Values:

@@ -151,7 +151,6 @@ find("#axes").append(...Object.keys(data.groups[0].axes).map((value, i) => {
   return make("label", { className: "segment" }, input, make("span", {}, value));
 }));
 listen();
-const sizes = data.groups.map(({ configurations }) => configurations.length);
-openGroup(sizes.indexOf(Math.max(...sizes))).then(() => requestAnimationFrame(() => {
+openGroup(data.main).then(() => requestAnimationFrame(() => {
   document.documentElement.dataset.drawn = performance.now().toFixed(0); // milliseconds since the page was opened
 }));

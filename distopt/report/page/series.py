@@ -7,7 +7,7 @@ import numpy.typing as npt
 
 from distopt.metrics import convergence
 from distopt.metrics.convergence import Array, Axis
-from distopt.report.comparison.grouping import Group
+from distopt.report.comparison.grouping import Group, split_name
 from distopt.report.figures.curves import run_curve
 from distopt.runs.results import Run
 
@@ -39,7 +39,7 @@ class Curves:
                     axis: self._band(runs, metric, split, axis) for axis in convergence.AXES
                 }
                 if kept := {axis: band for axis, band in bands.items() if band}:
-                    found[f"{split} {metric}"] = kept
+                    found[f"{split_name(runs, split)} {metric}"] = kept
         return found
 
     def _band(self, runs: Sequence[Run], metric: str, split: str, axis: Axis) -> dict[str, int]:

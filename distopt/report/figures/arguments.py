@@ -1,0 +1,53 @@
+"""The user's options for figures, from the command line or from Python, checked against the runs."""
+
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
+
+from distopt.errors import ResultsError
+from distopt.report.comparison.compare import stored_split
+from distopt.report.comparison.grouping import Group
+from distopt.report.figures.curves import is_score
+from distopt.report.figures.options import Options
+from distopt.report.figures.style import COLUMN, PAGE
+from distopt.report.labels import own_labels
+
+INCHES = (2.5, 20)  # the range of widths
+
+
+def inches(width: str | float) -> float:
+    """Return a width in inches; raises ResultsError."""
+    with suppress(ValueError):
+        found = {"column": COLUMN, "page": PAGE}.get(str(width)) or float(str(width).removesuffix("in"))
+        if INCHES[0] <= found <= INCHES[1]:
+            return found
+    raise ResultsError(f"width={width} must be column, page, or inches from {INCHES[0]} to {INCHES[1]}")
+
+
+def checked(
+    groups: Sequence[Group],
+    metrics: Sequence[str] | None,
+    *,
+    split: str | None = None,
+    width: str | float | None = None,
+    caption: bool = True,
+    labels: Mapping[str, str] | None = None,
+    log_error: bool = False,
+    ylim: Sequence[float] | None = None,
+) -> Options:
+    """Return the options of the figures; raise ResultsError if they do not suit the runs."""
+    runs = [run for group in groups for run in group.runs]
+    if ylim and ylim[0] >= ylim[1]:
+        raise ResultsError(f"--ylim {ylim[0]:g} {ylim[1]:g}: LOW must be below HIGH")
+    if split and runs and not any((run.columns["split"] == stored_split(split)).any() for run in runs):
+        raise ResultsError(f"--split {split}: no run was evaluated on it; leave it out")
+    metrics = metrics or [metric.name for run in runs for metric in run.metrics]
+    if log_error and metrics and not any(map(is_score, metrics)):
+        raise ResultsError(f"--log-error: {metrics[0]} is not a score up to 1, such as accuracy; use --ylim instead")
+    return Options(
+        width=None if width is None else inches(width),
+        caption=caption,
+        labels=own_labels([*(labels or {}).items()], groups),
+        split=stored_split(split),
+        error=log_error,
+        ylim=ylim,
+    )

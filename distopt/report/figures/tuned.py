@@ -1,0 +1,166 @@
+"""The figures of a tuning's table: its result against the number of workers, or optimizer by optimizer."""
+
+import re
+from collections.abc import Callable
+from dataclasses import replace
+from functools import partial
+
+import numpy as np
+import pandas as pd
+from matplotlib.axes import Axes
+from matplotlib.lines import Line2D
+from matplotlib.ticker import FuncFormatter, NullFormatter
+from matplotlib.transforms import ScaledTranslation, Transform
+
+from distopt.report.figures.literal import Figure
+from distopt.report.figures.scaling import worker_axis
+from distopt.report.figures.style import (
+    COLUMN,
+    PAGE,
+    add_caption,
+    add_legend,
+    color,
+    fit_values,
+    legend_height,
+    log_values,
+    marker,
+    row_of,
+    wide,
+    wrap,
+)
+from distopt.report.table import ENDS, with_interval
+from distopt.tuning.outcome import TIME
+from distopt.tuning.result import TuningResult
+
+DODGE = 0.045  # inches between the lines of optimizers, so that equal ones stay visible
+ARROW = {"arrowstyle": "<-", "linewidth": 0.8, "shrinkA": 0, "shrinkB": 0}
+
+
+def tuned_figures(tuning: TuningResult) -> dict[str, Callable[[], Figure]]:
+    """Return what draws each figure, by name: `scaling` for a cluster with several worker counts, and `tuning`."""
+    some = scalings(tuning)
+    found = {named("scaling", each.records[0].cluster if some[1:] else ""): partial(scaling_of, each) for each in some}
+    return {**found, "tuning": partial(ranking_of, tuning)}
+
+
+def named(figure: str, workload: str) -> str:
+    """Return the name of a figure's file for one of several workloads."""
+    return "_".join([figure, *(re.sub(r"\W+", "-", word) for word in workload.split())])
+
+
+def scalings(tuning: TuningResult) -> list[TuningResult]:
+    """Return the part of a tuning on each cluster that has several worker counts."""
+    clusters = dict.fromkeys(each.cluster for each in tuning.records)
+    parts = [[each for each in tuning.records if each.cluster == name] for name in clusters]
+    return [replace(tuning, records=own) for own in parts if own[1:]]
+
+
+def scaling_of(tuning: TuningResult) -> Figure:
+    """Draw each optimizer's time to the target and its speed-up against workers; without a target, its final value.
+
+    The speed-up is over the optimizer's own time with the fewest workers, so there is none if it missed there.
+    """
+    rows, timed = _values(tuning), tuning.goal.target is not None
+    counts, width = sorted({*rows["workers"]}), PAGE if timed else COLUMN
+    figure, panels = row_of(1 + timed, width, 2.8 + legend_height(tuning.optimizers, wide(width)))
+    linear = _scale(panels[0], panels[1], rows, counts) if timed else []
+    entries, unscaled = [], []
+    for i, name in enumerate(tuning.optimizers):
+        own = rows[rows["optimizer"] == name].set_index("workers").reindex(counts)
+        apart = min(DODGE, 5 * DODGE / len(tuning.optimizers)) * (i - (len(tuning.optimizers) - 1) / 2)
+        shift = ScaledTranslation(apart, 0, figure.dpi_scale_trans)
+        entries.append(_line(panels[0], own["value"], name, shift))
+        _bars(panels[0], own, name, shift)
+        if timed:
+            speedup = own["value"].iloc[0] / own["value"]
+            _line(panels[1], speedup, name, shift)
+            unscaled += [name] * bool(speedup.isna().all())
+    if rows["missed"].any():
+        entries.append(Line2D([], [], color="0.3", marker="x", linestyle="", label="missed" if timed else "no result"))
+    if not timed:
+        fit_values(panels[0], rows["value"], rows[["low", "high"]], log_if_steep=tuning.goal.lower)
+    panels[0].set_ylabel(wrap(_axis(tuning), 38))
+    for axes in panels:
+        worker_axis(axes, counts)
+        axes.set_xlim(counts[0] / (room := (counts[-1] / counts[0]) ** 0.07), counts[-1] * room)
+    add_legend(figure, entries + linear)
+    _caption(figure, tuning, rows, *(f"{wrap(name)}: no speed-up, as its first point is missing" for name in unscaled))
+    return figure
+
+
+def _line(axes: Axes, values: "pd.Series[float]", name: str, shift: Transform) -> Line2D:
+    (line,) = axes.plot(values.index.to_numpy(), values.to_numpy(), color=color(name), marker=marker(name), label=name)
+    line.set_transform(axes.transData + shift)  # only now, so that the limits follow the values
+    return line
+
+
+def _bars(axes: Axes, own: pd.DataFrame, name: str, shift: Transform) -> None:
+    """Draw the intervals, and a cross for each miss: at its bound with an arrow, or at the top if it has none."""
+    shade, moved = color(name), axes.transData + shift
+    axes.vlines(own.index, own["low"], own["high"], color=shade, linewidth=0.8).set_transform(moved)
+    bounds, others = own["bound"].dropna(), own.index[own["missed"].eq(True) & own["bound"].isna()]
+    axes.plot(bounds.index, bounds, "x", color=shade, transform=moved, label=f"{name} (missed)")
+    axes.plot(others, [0.97] * len(others), "x", color=shade, transform=axes.get_xaxis_transform() + shift)
+    for workers, bound in zip(bounds.index, bounds, strict=True):
+        axes.annotate("", (workers, bound), (0, 15), moved, "offset points", ARROW | {"color": shade})
+
+
+def _scale(times: Axes, speedups: Axes, rows: pd.DataFrame, counts: list[int]) -> list[Line2D]:
+    """Set the vertical axes, and return the line of linear speed-up."""
+    shown = rows[["value", "bound"]].to_numpy()
+    if (shown := shown[shown > 0]).size:
+        times.set_ylim(shown.min() / 1.8, shown.max() * 1.8)
+        log_values(times)
+    linear = speedups.plot(counts, np.array(counts) / counts[0], ":", color="0.4", linewidth=0.9, label="linear")
+    speedups.set_yscale("log", base=2)
+    speedups.yaxis.set_major_formatter(FuncFormatter(lambda value, _: f"{value:g}"))
+    speedups.yaxis.set_minor_formatter(NullFormatter())
+    speedups.set_ylabel(f"speed-up over {counts[0]} worker{'s' * (counts[0] > 1)}")
+    return linear
+
+
+def ranking_of(tuning: TuningResult) -> Figure:
+    """Draw every row of the table with its interval, and its number beside it."""
+    rows, labels = _values(tuning), [*map(wrap, tuning.labels)]
+    width = min(PAGE, COLUMN + 0.06 * max(map(len, labels)))
+    figure, (axes,) = row_of(1, width, 1.0 + 0.2 * len(rows) * max(label.count("\n") + 1 for label in labels))
+    for i, row in enumerate(rows.to_dict("records")):
+        name, shade = row["optimizer"], color(row["optimizer"])
+        axes.hlines(i, row["low"], row["high"], color=shade, linewidth=1)
+        value, mark = (row["bound"], "x") if row["missed"] else (row["value"], marker(name))
+        axes.plot([value], [i], marker=mark, color=shade, label=name)
+        if np.isfinite(row["bound"]):
+            axes.annotate("", (value, i), (15, 0), "data", "offset points", ARROW | {"color": shade})
+        axes.text(1.02, i, row["text"], va="center", fontsize=7, transform=axes.get_yaxis_transform())
+    for end in np.cumsum([len(each.contenders) for each in tuning.records])[:-1]:
+        axes.axhline(end - 0.5, color="0.7", linewidth=0.5)
+    if tuning.goal.target is not None and (longest := rows[["value", "bound"]].max().max()) > 0:
+        axes.set_xlim(0, 1.12 * np.fmin(np.fmax(rows["high"].max(), longest), 2 * longest))
+    axes.set_yticks(range(len(rows)), labels)
+    axes.set(ylim=(len(rows) - 0.5, -0.5), xlabel=_axis(tuning))
+    axes.grid(False, axis="y")
+    _caption(figure, tuning, rows)
+    return figure
+
+
+def _values(tuning: TuningResult) -> pd.DataFrame:
+    """Return the table's result as `value`, `low`, `high` and `text`; a row that has `missed` has at most a `bound`."""
+    table, name = tuning.table, "final" if tuning.goal.target is None else TIME
+    rows = table.reindex(columns=[name + end for end in ("", *ENDS)]).set_axis(
+        ["value", "low", "high", "bound"], axis=1
+    )
+    missed = ~np.isfinite(rows["value"]) | rows["bound"].notna()
+    texts = [with_interval(name, row) for row in table.to_dict("records")]
+    rows = rows.assign(value=rows["value"].mask(missed), missed=missed, text=texts)
+    beyond = 100 * rows[["value", "bound"]].max().max()  # an open interval leaves the axes
+    return rows.assign(high=rows["high"].replace(np.inf, beyond)).join(table[["optimizer", "workers"]])
+
+
+def _axis(tuning: TuningResult) -> str:
+    goal = tuning.goal
+    return goal.reported if goal.target is None else f"time to {goal.measure} {goal.target:.4g} (s)"
+
+
+def _caption(figure: Figure, tuning: TuningResult, rows: pd.DataFrame, *notes: str) -> None:
+    bounds = ["×: missed the target, so its time exceeds this"] * bool(rows["bound"].notna().any())
+    add_caption(figure, [], " · ".join([tuning.caption, f"bars: 95 % intervals over {tuning.units}", *bounds, *notes]))

@@ -1,0 +1,26 @@
+"""The files with which a tuning ends: its table, the figures of that table, and its report."""
+
+from pathlib import Path
+
+from distopt.files.atomic import write_atomically
+from distopt.report import page
+from distopt.report.comparison.compare import compare_runs
+from distopt.report.comparison.sources import gather
+from distopt.report.figures import plots
+from distopt.report.figures.tuned import tuned_figures
+from distopt.report.table import render
+from distopt.tuning.result import TuningResult
+
+
+def summary_files(tuning: TuningResult) -> dict[str, Path]:
+    """Return where the table, the main figure and the report are."""
+    figure = tuning.folder / "plots" / f"{next(iter(tuned_figures(tuning)))}.png"
+    return {"table": tuning.folder / "table.csv", "figure": figure, "report": tuning.folder / "report.html"}
+
+
+def write_summary(tuning: TuningResult) -> None:
+    """Write them; raises OSError or ResultsError."""
+    files, found = summary_files(tuning), gather([tuning], read=lambda run: run.sent)
+    write_atomically(files["table"], render(tuning.table, "csv").encode())
+    plots.write(tuned_figures(tuning), files["figure"].parent)
+    page.write(compare_runs(found), found.problems, files["report"])

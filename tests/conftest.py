@@ -17,12 +17,13 @@ from xdist.scheduler import LoadGroupScheduling
 from scripts.tools.processes import ACCESS, JOINED, Cluster
 from tests.launchers.ray import threads
 
-# Many tests compile the same small programs, some in processes of their own: keep them until `make clean`.
+# Many tests compile the same small programs, some in processes of their own: all checkouts share them.
+CACHES = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache")
 SHARED = "DISTOPT_TESTS"
 FIRST = "PYTEST_XDIST_WORKER" not in os.environ  # of several processes that run tests, the one that starts the others
 if FIRST:
     os.environ[SHARED] = tempfile.mkdtemp(prefix="distopt-tests-")
-    os.environ["JAX_COMPILATION_CACHE_DIR"] = str(Path(__file__).parents[1] / "build" / "test-programs")
+    os.environ["JAX_COMPILATION_CACHE_DIR"] = str(CACHES / "distopt-tests")
     os.environ["XDG_STATE_HOME"] = str(Path(os.environ[SHARED]) / "state")
 os.environ["JAX_PERSISTENT_CACHE_MIN_COMPILE_TIME_SECS"] = "0"
 os.environ["JAX_PERSISTENT_CACHE_MIN_ENTRY_SIZE_BYTES"] = "-1"

@@ -2,6 +2,7 @@
 
 import json
 import shutil
+from functools import cache
 from pathlib import Path
 from pkgutil import resolve_name
 
@@ -22,6 +23,7 @@ RELEASES = Path(__file__).with_name("releases")
 FIRST, SECOND = "7886642", "95efe95"
 #: old parameters of functions that `distopt.compat` translates; test_spellings.py calls them
 RENAMED = {"metric": "better", "commits": "sent"}
+keys_of = cache(snapshot.keys)  # the releases have most choices in common
 
 
 @pytest.fixture(params=sorted(folder.name for folder in RELEASES.iterdir()))
@@ -60,9 +62,10 @@ def test_every_command_takes_its_flags(stored):
 
 
 @pytest.mark.thorough
+@pytest.mark.xdist_group("choices")
 def test_every_choice_has_its_keys(stored):
     for choice, before in api(stored, "keys").items():
-        assert set(before) <= set(snapshot.keys(choice)), choice
+        assert set(before) <= set(keys_of(choice)), choice
 
 
 @pytest.mark.parametrize("name", snapshot.RUNS)

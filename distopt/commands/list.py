@@ -19,6 +19,10 @@ KINDS = {
     "clusters": "cluster",
     "experiments": "experiment",
 }
+BESIDES = {
+    "optimizers": "your own function, as optimizer=./mine.py:NAME",
+    "local": "your own function, as local=./mine.py:NAME; or any other name of optax, such as adadelta or lamb",
+}
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
@@ -45,6 +49,8 @@ def main(args: argparse.Namespace) -> int:
         for name, words in entries.items():
             others = ", ".join(aliases(KINDS[kind]).get(name, ()))
             say(f"  {name:<{width}}  {words}" + f" [also: {others}]" * bool(others))
+        if kind in BESIDES:
+            say(f"  {'FILE.py':<{width}}  {BESIDES[kind]}")
     return 0
 
 

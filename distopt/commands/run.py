@@ -1,7 +1,6 @@
 """`distopt run`: one run, or with `-m` one run per combination, configured by Hydra overrides."""
 
 import argparse
-import re
 import shlex
 import sys
 from collections.abc import Sequence
@@ -110,14 +109,14 @@ def _run_several(
     from distopt.config.combinations import labels
     from distopt.report import ends
     from distopt.runner.display import Terminal
-    from distopt.runner.sweep import FEW, Sweep
+    from distopt.runner.sweep import FEW, Sweep, kind_of
 
-    hints: dict[str, list[str]] = {}  # by their first words without numbers
+    hints: dict[str, list[str]] = {}
 
     def show(end: "End", run: "Run | None") -> None:
         process.mute_unread_output()
         for hint in _hints(run) if run else ():
-            hints.setdefault(re.sub(r"\S*\d\S*", "", hint.partition(":")[0]), []).append(f"{end.label}: {hint}")
+            hints.setdefault(kind_of(hint), []).append(f"{end.label}: {hint}")
         if run and len(runs) <= FEW:
             _draw(run)
         if end.folder and not sys.stdout.isatty():  # for scripts, which may start on a run before the table is there
@@ -137,14 +136,13 @@ def _run_several(
 
 
 def _hints(run: "Run") -> list[str]:
-    """Return what the summary of a single run would warn of."""
+    """Return what the summary of a single run would point out, beside its warnings."""
     from distopt.report.order import round_robin
-    from distopt.runs.unconverged import ended_early
 
     if not run.summary["commits"]:
         return []
     lost = "workers were lost; see events.parquet in its folder" if (run.events["kind"] == "lost").any() else None
-    return [*filter(None, (ended_early(run), round_robin(run), lost))]
+    return [*filter(None, (round_robin(run), lost))]
 
 
 def _show(run: "Run") -> None:

@@ -68,7 +68,9 @@ def located(name: str) -> str:
 def _only_factory(group: str, path: str) -> str:
     """Return the function of a file that builds an optimizer; of several, the one with the file's name."""
     module = plugins.module_of(Path(os.path.abspath(os.path.expanduser(path))), f"{group}={path}")
-    public = {name: each for name, each in vars(module).items() if not name.startswith("_")}
+    public = {
+        name: each for name, each in vars(module).items() if not name.startswith(("_", "test_")) and name != "main"
+    }
     own = {
         name: each for name, each in public.items() if inspect.isfunction(each) and each.__module__ == module.__name__
     }
@@ -82,8 +84,9 @@ def _only_factory(group: str, path: str) -> str:
     if Path(path).stem in own and group_of(own[Path(path).stem]) in (group, None):
         return Path(path).stem
     callers = [name for name, each in own.items() if not group_of(each) and {*names} & {*each.__code__.co_names}]
-    if len(names := [*dict.fromkeys(names + [name for name in callers if name != "main"])]) != 1:
-        raise ConfigError(f"{group}={path}: it defines {listed(names) or 'no function'}; write {group}={path}:NAME")
+    if len(names := [*dict.fromkeys(names + callers)]) != 1:
+        way = f"write {group}={path}:NAME" if names else "see docs/extending.md for an example"
+        raise ConfigError(f"{group}={path}: it defines {listed(names) or 'no function'}; {way}")
     return names[0]
 
 

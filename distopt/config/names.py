@@ -91,7 +91,8 @@ def _no_choice(key: str, name: str, offered: Mapping[str, Sequence[str]]) -> str
         meant = [f"local={name}"]
     if group in (*code_choices.MARKS, "model") and os.path.isfile(f"{name}.py"):
         meant = [f"{group}={name}.py"]
-    return unknown(f"{key}={name}", name, names, hint_at=meant[0] if len(meant) == 1 else suggest(group, name, names))
+    told = unknown(f"{key}={name}", name, names, hint_at=meant[0] if len(meant) == 1 else suggest(group, name, names))
+    return told + f"; or your own, as {group}=./FILE.py:NAME" * (group in code_choices.MARKS)
 
 
 def keys(config: DictConfig) -> list[str]:

@@ -122,6 +122,6 @@ def _text(key: str, value: Any, objects: dict[str, Any]) -> str:
     if isinstance(value, Mapping):
         return "{" + ",".join(f"{name}:{_text(key, _native(each), objects)}" for name, each in value.items()) + "}"
     if key not in CODE and not plugins.KEYS.fullmatch(key.lstrip("+")):
-        raise ConfigError(f"{key}: cannot be a {type(value).__name__}; give numbers, texts, lists and mappings")
+        raise ConfigError(f"{key}: cannot take an object of type {type(value).__name__}; give a plain value")
     objects[name := plugins.name_of(value, objects)] = value
     return name

@@ -25,7 +25,10 @@ DECLARATIONS = ("local", "min_rounds", "includes")  # under `tune`, beside the s
 
 def settings(group: str, name: str) -> dict[str, Any]:
     """Return the content of the file of `optimizer` or `local` for a name; raises ConfigError."""
-    return _optimizer(name) if group == "optimizer" else _inner(name)
+    try:
+        return _optimizer(name) if group == "optimizer" else _inner(name)
+    except ValueError as error:  # of what has no signature
+        raise ConfigError(f"{group}={name}: {error}; name a function that is written in Python") from None
 
 
 def _optimizer(name: str) -> dict[str, Any]:
@@ -41,6 +44,8 @@ def _optimizer(name: str) -> dict[str, Any]:
 def _inner(name: str) -> dict[str, Any]:
     make = others.maker(name)
     assert make is not None, "the name is that of a choice"
+    if str(getattr(make, "__module__", "")).startswith("torch."):
+        raise ConfigError(f"local={name}: steps are computed in JAX; give the method's name in optax, as local=adamw")
     own, spaces = _defaults(make, *others.MASKS), {}
     if rate := others.parameter(make, others.RATES):
         value = own.pop(rate, None)

@@ -69,7 +69,9 @@ def build(settings: Mapping[str, Any], local: optax.GradientTransformation, work
         inspect.signature(make).bind(**arguments)
         optimizer = make(**arguments)
     except (TypeError, ValueError) as error:
-        raise ConfigError(f"{named}: {error}{plugins.line_of(error)}") from None
+        strange = ":" in settings["name"] and str(error).startswith("got an unexpected keyword")
+        way = f"; optimizer={settings['name']} chooses it with only its own settings" * strange
+        raise ConfigError(f"{named}: {error}{plugins.line_of(error)}{way}") from None
     except Exception as error:  # factories of other packages may raise anything
         raise ConfigError(f"{named}: {type(error).__name__}: {error}{plugins.line_of(error)}") from error
     if not isinstance(optimizer, DistributedOptimizer):

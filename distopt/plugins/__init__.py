@@ -33,6 +33,7 @@ __all__ = [
     "find",
     "frozen",
     "held",
+    "line_at",
     "line_of",
     "module_of",
     "name_of",
@@ -146,12 +147,14 @@ def line_of(cause: BaseException | Callable[..., Any]) -> str:
         places += [(cause.filename, cause.lineno)] if isinstance(cause, SyntaxError) and cause.filename else []
     elif code := getattr(cause, "__code__", None):
         places = [(code.co_filename, code.co_firstlineno)]
-    for file, line in reversed(places):
-        if "ipykernel_" in file or file.startswith("<ipython"):
-            return f" (line {line} of its cell)"
-        if not (file.startswith("<") or bundle.installed(Path(file))):
-            return f" (line {line} of {Path(file).name})"
-    return ""
+    return next(filter(None, (line_at(file, line) for file, line in reversed(places))), "")
+
+
+def line_at(file: str, line: int | None) -> str:
+    """Return the same for a line of a file, if that is the user's."""
+    if "ipykernel_" in file or file.startswith("<ipython"):
+        return f" (line {line} of its cell)"
+    return "" if file.startswith("<") or bundle.installed(Path(file)) else f" (line {line} of {Path(file).name})"
 
 
 def _bundle(name: str, given: str) -> bundle.Bundle | None:
@@ -169,6 +172,7 @@ def _loaded(load: Callable[[Any], Any], copy: bundle.Bundle | None, given: str) 
     except (Exception, SystemExit) as error:  # code of others may fail in any way
         way = "put it into a file, and name that" if load is pickled.loaded else "fix it"
         way = "install what it imports" if isinstance(error, ImportError) else way
+        way = "save it as UTF-8" if "null bytes" in str(error) else way
         way += ", with `pip install '.[torch]'` in distopt's folder" * (getattr(error, "name", None) == "torch")
         way += ', and keep scripts under `if __name__ == "__main__":`' * isinstance(error, SystemExit)
         why = f"{type(error).__name__}: {error.msg if isinstance(error, SyntaxError) else reason(error)}"

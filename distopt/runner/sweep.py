@@ -1,5 +1,6 @@
 """Many runs: finished ones are not repeated, seeds are trained together, and one that fails does not end the rest."""
 
+import re
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import nullcontext
@@ -244,15 +245,23 @@ class Sweep:
         ]
 
     def _tell(self, end: End, run: "Run | None" = None) -> End:
-        for warning in run.info["warnings"] if run else ():  # other processes print none
-            if warning not in self._said:
-                self._said.add(warning)
-                self._say(f"warning: {warning}", "yellow")
+        if run and not self._console.quiet:
+            self._warn(end.label, run)
         if end.status not in FINISHED and not end.before:
             self._say(f"{end.status}: {end.label}: {end.reason}", "red")
         if self._ended:
             self._ended(end, run)
         return end
+
+    def _warn(self, label: str, run: "Run") -> None:
+        """Print the new warnings of a run: those about its result, and all of a run in another process."""
+        from distopt.runs.unconverged import ended_early  # imports pandas
+
+        early = ended_early(run) if run.finished else None  # has other numbers in every run
+        for warning in run.info["warnings"]:
+            if (key := kind_of(warning) if warning == early else warning) not in self._said:
+                self._said.add(key)
+                self._say(f"warning: {f'{label}, and perhaps others: ' * (warning == early)}{warning}", "yellow")
 
     @property
     def _redraws(self) -> bool:
@@ -267,6 +276,11 @@ class Sweep:
 
     def _say(self, words: str, style: str | None = None) -> None:
         self._console.print(words, style=style, markup=False, soft_wrap=True, highlight=False)
+
+
+def kind_of(warning: str) -> str:
+    """Return what warnings have in common that differ only in numbers and remedy."""
+    return re.sub(r"\S*\d\S*", "", warning.partition(": ")[0])
 
 
 def _plan(runs: int, workloads: Sequence[str], history: History, at_once: int) -> str:

@@ -123,6 +123,8 @@ def check(factory: Callable[..., DistributedOptimizer], **settings: Any) -> None
     """
     window = settings.get("window", WINDOW)
     settings = {key: value for key, value in settings.items() if key not in LAUNCHER_SETTINGS}
+    if "window" in inspect.signature(factory).parameters:
+        settings["window"] = window
     optimizer = _build(factory, settings)
     check_rules(optimizer)
     for problem in (QUADRATIC, LOGISTIC):

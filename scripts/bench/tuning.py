@@ -8,6 +8,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from distopt.runs.results import load_all
+from scripts.bench.own_optimizer import own_optimizer
 from scripts.bench.tools import Line, in_turns, run
 
 WORDS = ["experiment=study/words", "workers=8", "epochs=null"]
@@ -15,7 +16,7 @@ TUNE = [*WORDS, "cluster=ethernet_10g", "stop.seconds=5", "metric=suboptimality"
 
 
 def tuning(data: Path) -> Iterator[Line]:
-    """Measure a tuning of one cell of the study, and runs of 2,000 steps per worker."""
+    """Measure a tuning of one cell of the study, runs of 2,000 steps per worker, and a user's optimizer."""
     output = tempfile.mkdtemp(dir=data.parent)
     before = resource.getrusage(resource.RUSAGE_CHILDREN)
     command = [sys.executable, "-m", "distopt", "tune", *TUNE, "optimizer=downpour,diloco", f"output={output}"]
@@ -35,3 +36,4 @@ def tuning(data: Path) -> Iterator[Line]:
 
     ratio, detail = in_turns(lambda: seconds("downpour", 1), lambda: seconds("averaging", 15), 1, "s")
     yield Line("sim: time of window 1 over window 15, words", ratio, "ratio", "<= 3", detail)
+    yield from own_optimizer(data)

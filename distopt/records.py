@@ -52,9 +52,9 @@ class Event(NamedTuple):
         return self._asdict()
 
 
-Kind = Literal["classes", "numbers", "tokens", "labels", "ratings", "ranking", "quadratics"]
+Kind = Literal["classes", "numbers", "tokens", "labels", "ratings", "ranking", "quadratics", "arrays"]
 """What is to be predicted: a class, a number, the next token of a text, labels that hold or not, a user's rating, the
-items of a user; of quadratics nothing, the samples are functions to minimize."""
+items of a user; of quadratics nothing, the samples are functions to minimize; of arrays, what the user's loss says."""
 ANALYTIC = ("beale", "booth", "rosenbrock", "quadratic")
 """The packaged analytic functions: the only models that readers of a run build, so that a folder imports nothing."""
 BYTES = 256

@@ -1,16 +1,19 @@
 """Make a task from an Equinox module; needs the package `equinox`."""
 
 from collections.abc import Callable, Mapping
+from functools import partial
 from typing import Any
 
 import equinox as eqx
 import jax
 import jax.numpy as jnp
 
-from distopt.adapters import Each, accepted, averages, make_task
+from distopt.adapters import Each, accepted, averages, flags, keys, make_task
+from distopt.adapters.losses import Loss
 from distopt.records import Kind, Metric
 from distopt.rules import Params
 from distopt.tasks import Key, ModelState, Task
+from distopt.tasks.own_loss import fixed_key
 from distopt.trees import name_of
 
 AXIS = "batch"
@@ -21,7 +24,7 @@ def equinox_task(
     shape: tuple[int, ...],
     kind: Kind = "classes",
     *,
-    loss: Each | None = None,
+    loss: Each | Loss | None = None,
     metrics: Mapping[Metric, Each] | None = None,
 ) -> Task:
     """Make a task from a function that builds an Equinox module, which is called with one example.
@@ -44,15 +47,20 @@ def equinox_task(
     norms = [node for node in jax.tree.leaves(model, is_leaf=_is_norm) if _is_norm(node)]
     running = {index.marker for norm in norms for index in (norm.ema_state_index, norm.batch_state_index) if index}
     counting = [norm for norm in norms if norm.batch_counter]
+    if markers and isinstance(loss, Loss):
+        raise ValueError("a loss of model and batch cannot pass on an eqx.nn.State; use `equinox_task(loss=...)`")
 
     def init(key: jax.Array) -> tuple[Params, ModelState]:
         model, state = build(key)
         return _named(eqx.filter(model, eqx.is_inexact_array)), _kept(state)
 
-    def run(params: Params, state: ModelState, x: jax.Array, key: Key, mode: Callable[[Any], Any]) -> tuple[Any, Any]:
+    def run(params: Params, state: ModelState, x: Any, key: Key, mode: Callable[[Any], Any]) -> tuple[Any, Any]:
         """Call the module, in a mode, with every example of a batch."""
         model = mode(eqx.combine(jax.tree.unflatten(structure, [params[name] for name in names]), fixed))
-        keys = None if key is None else jax.random.split(key, len(jax.tree.leaves(x)[0]))
+        if isinstance(loss, Loss):
+            offered = flags(key is not None) | keys(fixed_key(x) if key is None else key)
+            return loss(model, x, jnp, partial(_over_samples, model, len(x[0])), **offered), state
+        each = None if key is None else jax.random.split(key, len(jax.tree.leaves(x)[0]))
 
         def one(x: jax.Array, state: Any, key: Key) -> tuple[Any, Any]:
             given = accepted(model, state=state, key=key)
@@ -60,7 +68,7 @@ def equinox_task(
 
         values = eqx.nn.State.tree_unflatten(markers, [state[marker] for marker in markers])
         over = jax.vmap(one, in_axes=(0, None, 0), out_axes=(0, None), axis_name=AXIS)
-        outputs, after = over(x, values, keys)
+        outputs, after = over(x, values, each)
         return outputs, _kept(after)
 
     def call(params: Params, state: ModelState, x: jax.Array, key: Key) -> tuple[Any, ModelState]:
@@ -81,6 +89,14 @@ def equinox_task(
         return state | averages(after, {marker: state[marker] for marker in running})
 
     return make_task(init, call, shape, kind, loss, metrics, statistics if running else None)
+
+
+def _over_samples(model: Any, size: int, /, *fields: Any, **named: Any) -> Any:
+    """Call a module with each sample of a batch; of the single numbers that it returns, return the means."""
+    modes = {name: named.pop(name) for name in flags(True).keys() & named.keys()}
+    named = {name: jax.random.split(it, size) if name in keys(it) else it for name, it in named.items()}
+    found = jax.vmap(partial(model, **modes), axis_name=AXIS)(*fields, **named)
+    return jax.tree.map(lambda leaf: leaf.mean() if leaf.ndim == 1 else leaf, found)
 
 
 def _named(tree: Any) -> dict[str, jax.Array]:

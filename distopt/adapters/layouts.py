@@ -96,11 +96,15 @@ def chosen(
     raise ValueError("; ".join(f"given {name}: {problem}" for problem, name in [*problems.items()][:SHOWN]))
 
 
+class UnsuitedError(ValueError):
+    """A module does not map samples to one output per class."""
+
+
 def unsuited(shape: tuple[int, ...], classes: int, kind: str, tried: Exception) -> ValueError:
     """Return the error for a module that takes no layout."""
     remedy = "set the sizes of its first and last layer, as with model.NAME=VALUE"
     remedy += ", or dataset.kind=labels for a single output" * (kind == "classes" and classes == 2)
     remedy = "check its vocabulary and dataset.context" if kind == "tokens" else remedy
-    return ValueError(
+    return UnsuitedError(
         f"it does not map samples to {classes} outputs each (x holds samples of {shape}; {tried}); {remedy}"
     )

@@ -7,10 +7,12 @@ import flax.linen as nn
 import jax
 import jax.numpy as jnp
 
-from distopt.adapters import Each, accepted, averages, flags, make_task
+from distopt.adapters import Each, accepted, averages, flags, keys, make_task
+from distopt.adapters.losses import Loss
 from distopt.records import Kind, Metric
 from distopt.rules import Params
 from distopt.tasks import Key, ModelState, Task
+from distopt.tasks.own_loss import fixed_key
 
 Mode = bool | Literal["statistics"]
 """How a module is called: evaluation, training, or normalizing as in training without dropout."""
@@ -22,8 +24,9 @@ def linen_task(
     shape: tuple[int, ...],
     kind: Kind = "classes",
     *,
-    loss: Each | None = None,
+    loss: Each | Loss | None = None,
     metrics: Mapping[Metric, Each] | None = None,
+    dtype: str = "float32",
 ) -> Task:
     """Make a task from a linen module, which is called as `module(x)` or `module(x, train=...)`.
 
@@ -38,13 +41,18 @@ def linen_task(
         kind: of the data; `distopt.adapters.make_task` says what the outputs are.
         loss: minimized instead of the kind's.
         metrics: measured beside `loss`.
+        dtype: of the examples, unless they are tokens.
     """
+    own = loss if isinstance(loss, Loss) else None
 
     def mode(train: Mode) -> dict[str, Any]:
+        if own:
+            return {"method": lambda bound, x: own(bound, x, jnp, **flags(train), **keys(bound.make_rng()))}
         return accepted(type(module).__call__, **flags(train))
 
     def init(key: jax.Array) -> tuple[Params, ModelState]:
-        example = jnp.zeros((1, *shape), jnp.int32 if kind == "tokens" else jnp.float32)
+        example: Any = jnp.zeros((1, *shape), jnp.int32 if kind == "tokens" else dtype)
+        example = tuple(map(jnp.asarray, own.example.batch)) if own else example
         variables = dict(module.init(key, example, **mode(False)))
         params = variables.pop("params")
         leaves = jax.tree.leaves_with_path(variables.get(STATISTICS))
@@ -52,9 +60,11 @@ def linen_task(
             raise ValueError("SpectralNorm has no running averages; give it n_steps=20 and collection_name='spectral'")
         return params, variables
 
-    def call(params: Params, state: ModelState, x: jax.Array, key: Key) -> tuple[Any, ModelState]:
+    def call(params: Params, state: ModelState, x: Any, key: Key) -> tuple[Any, ModelState]:
         variables, train = {"params": params, **state}, key is not None
         rngs = {"dropout": key} if train else None
+        if own:  # a stream without a key of its own derives from `params`
+            rngs = {"params": fixed_key(x) if key is None else key}
         if train and state:
             return module.apply(variables, x, **mode(True), rngs=rngs, mutable=list(state))
         return module.apply(variables, x, **mode(train), rngs=rngs), state
@@ -65,7 +75,7 @@ def linen_task(
 
         def after(start: Any) -> Any:
             variables = {"params": params, **state, STATISTICS: start}
-            rngs = {"dropout": jax.random.key(0)}  # for modules that drop in this mode all the same
+            rngs = {"params" if own else "dropout": jax.random.key(0)}  # for modules that drop in this mode too
             called = module.apply(variables, x, **mode("statistics"), rngs=rngs, mutable=[STATISTICS])
             return called[1][STATISTICS]
 

@@ -8,10 +8,12 @@ import jax
 import jax.numpy as jnp
 from flax import nnx
 
-from distopt.adapters import Each, averages, flags, make_task
+from distopt.adapters import Each, averages, flags, keys, make_task
+from distopt.adapters.losses import Loss
 from distopt.records import Kind, Metric
 from distopt.rules import Params
 from distopt.tasks import Key, ModelState, Task
+from distopt.tasks.own_loss import fixed_key
 from distopt.trees import is_key
 
 
@@ -20,7 +22,7 @@ def nnx_task(
     shape: tuple[int, ...],
     kind: Kind = "classes",
     *,
-    loss: Each | None = None,
+    loss: Each | Loss | None = None,
     metrics: Mapping[Metric, Each] | None = None,
 ) -> Task:
     """Make a task from a function that builds an nnx module, which is called as `module(x)`.
@@ -50,16 +52,17 @@ def nnx_task(
     def init(key: jax.Array) -> tuple[Params, ModelState]:
         return _values(make(nnx.Rngs(key)))
 
-    def call(params: Params, state: ModelState, x: jax.Array, key: Key) -> tuple[Any, ModelState]:
-        module = build(params, state, key)
+    def call(params: Params, state: ModelState, x: Any, key: Key) -> tuple[Any, ModelState]:
+        drawing = fixed_key(x) if key is None and isinstance(loss, Loss) else key
+        module = build(params, state, drawing)
         module.eval() if key is None else module.train()
-        return _called(module, x, key, train=key is not None), _values(module)[1]
+        return _called(module, x, drawing, loss, train=key is not None), _values(module)[1]
 
     def statistics(params: Params, state: ModelState, x: jax.Array) -> ModelState:
         def after(start: Any) -> Any:
             module = build(params, state | {"averages": start}, None)
             module.set_attributes(deterministic=True, use_running_average=False, raise_if_not_found=False)
-            _called(module, x, None, train=True)
+            _called(module, x, None, loss, train=True)
             return _values(module)[1]["averages"]
 
         return state | {"averages": averages(after, state["averages"])}
@@ -68,9 +71,11 @@ def nnx_task(
     return make_task(init, call, shape, kind, loss, metrics, statistics if averaged else None)
 
 
-def _called(module: nnx.Module, x: jax.Array, key: Key, *, train: bool) -> Any:
+def _called(module: nnx.Module, x: Any, key: Key, loss: Any, *, train: bool) -> Any:
     """Call a module with its mode if it asks for it, and with random streams if it cannot do without."""
     offered = flags(train) | {"rngs": nnx.Rngs(jax.random.key(0) if key is None else key)}
+    if isinstance(loss, Loss):
+        return loss(module, x, jnp, **offered, **keys(offered["rngs"]()))
     parameters = inspect.signature(module).parameters.values()
     needed = [each.name for each in parameters if each.name != "rngs" or each.default is each.empty]
     return module(x, **{name: offered[name] for name in needed if name in offered})

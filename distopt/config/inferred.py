@@ -1,10 +1,13 @@
-"""`dataset.file=` without `dataset=`: the file's content chooses the reader, and the model if the default cannot do."""
+"""Readers that need no name: `dataset=./task.py:data` names code, and the content of `dataset.file=` tells its own."""
 
+import re
 from collections.abc import Sequence
 
 from distopt.choices import packaged
 from distopt.config.composition import base
 from distopt.config.grammar import parse
+from distopt.config.quoting import quoted
+from distopt.errors import ConfigError
 
 
 def with_reader(overrides: Sequence[str], folder: str | None = None, name: str = "config") -> list[str]:
@@ -13,6 +16,7 @@ def with_reader(overrides: Sequence[str], folder: str | None = None, name: str =
     Raises:
         ConfigError: the file cannot be read.
     """
+    overrides = _with_code(overrides)
     given = {word.partition("=")[0].lstrip("+"): word for word in overrides}
     if "dataset.file" not in given or given.keys() & {"dataset", "resume"}:
         return [*overrides]
@@ -29,3 +33,24 @@ def with_reader(overrides: Sequence[str], folder: str | None = None, name: str =
     model = "gpt" if "dataset.text" in given else model
     unchosen = model and name == "config" and not given.keys() & {"model", "experiment"}
     return [f"dataset={reader}", *[f"model={model}"] * bool(unchosen), *overrides]
+
+
+def _with_code(overrides: Sequence[str]) -> list[str]:
+    """Return overrides in which `dataset=FILE.py:NAME` is spelled out; `dataset.NAME=` sets an argument of it."""
+    chosen = [word for word in overrides if word.startswith("dataset=")]
+    if not chosen or not (":" in chosen[-1] or ".py" in chosen[-1]) or "${" in chosen[-1]:
+        return [*overrides]
+    (override,) = parse(chosen[-1:])
+    values = override.sweep_iterator() if override.is_sweep_override() else [override.value()]
+    names = [str(getattr(value, "text", value)) for value in values]
+    if odd := [name for name in names if not name.rpartition(":")[0]]:
+        way = f"write dataset={odd[0]}:NAME" if odd[0].endswith(".py") else "sweep it in a command of its own"
+        raise ConfigError(f"{chosen[-1]}: {odd[0]} names no function that returns a data set; {way}")
+
+    def spelled(word: str) -> str:
+        match = re.fullmatch(r"\+*dataset\.((\w+).*)", word, re.DOTALL)
+        return f"+dataset.arguments.{match[1]}" if match and match[2] not in packaged("dataset/object") else word
+
+    rest = [spelled(word) for word in overrides if word not in chosen]
+    kind = [] if any(word.startswith("dataset.kind=") for word in rest) else ["dataset.kind=auto"]
+    return ["dataset=object", f"dataset.factory={','.join(map(quoted, names))}", *kind, *rest]

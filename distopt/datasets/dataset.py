@@ -7,6 +7,7 @@ import numpy as np
 
 from distopt.datasets.encoding import Encoding
 from distopt.datasets.mapped import select
+from distopt.fields import DENSE, EXAMPLES, Example, Structure, of_batch
 from distopt.records import Kind
 
 Samples = tuple[Any, ...]
@@ -26,6 +27,7 @@ class Dataset(NamedTuple):
     - `ratings`: `(user, item, rating)`, int32 and float32 of shape (N,), where `shape` is (users, items).
     - `ranking`: `(user, items, seen)`, a user per sample, int32 of shape (N,), with items to rank high and items to
       leave out, int32 of shape (N, K) and (N, S), padded with the number of items. K and S differ between the parts.
+    - `arrays`: an array for each field of `structure`, of at most 32 bits, where `shape` is that of the first.
     """
 
     name: str
@@ -44,6 +46,9 @@ class Dataset(NamedTuple):
     validation_keys: np.ndarray | None = None  # `keys` of the held-out samples, where dataset.key or users give them
     detected: Mapping[str, Any] = {}  # by the setting that names a file, how it was found to be written
     key_names: np.ndarray | None = None  # by key, what a user's own file calls it
+    structure: Structure | None = None  # of the samples of a user's data set
+    on_demand: bool = False  # whether samples are decoded or computed whenever they are read
+    augmented: bool = False  # whether training samples are random, see `distopt.datasets.mapped.DRAW`
 
     def encoded(self, **parts: Any) -> "Dataset":
         """Return the data set with more parts of its encoding."""
@@ -58,6 +63,22 @@ class Dataset(NamedTuple):
     def sparse(self) -> bool:
         """Whether features are pairs (index, value)."""
         return isinstance(self.train[0], tuple)
+
+    def example(self) -> Example | None:
+        """Return some training samples for a user's model; None if they are no dense arrays.
+
+        The extreme values of integer fields are among them: PyTorch refuses an index out of range, JAX does not.
+        """
+        if self.sparse or self.kind not in DENSE:
+            return None
+        structure = self.structure or Structure.usual(self.shape, self.classes, self.kind)
+        pairs = zip(self.train, structure.fields, strict=False) if self.structure else ()
+        integers = [array for array, it in pairs if isinstance(array, np.ndarray) and array.size and "int" in it.dtype]
+        extremes = [int(find(array)) // array[0].size for find in (np.argmax, np.argmin) for array in integers]
+        others = np.random.default_rng(0).choice(self.size, min(self.size, EXAMPLES), replace=False).tolist()
+        rows = np.resize([*dict.fromkeys(extremes + others)], EXAMPLES)
+        batch = of_batch([leaf[rows] for leaf in self.train], self.kind)
+        return Example.of(structure, batch[: len(structure.fields)])
 
 
 def leaves(samples: Samples) -> list[Any]:

@@ -33,6 +33,8 @@ class Encoding(NamedTuple):
     decimal: np.ndarray | None = None
     whitening_epsilon: np.ndarray | None = None
     indices: np.ndarray | None = None  # of sparse features: the first index in the file, and their number
+    chat_template: np.ndarray | None = None  # of instruction records; empty if they were concatenated without one
+    fields: np.ndarray | None = None  # of a user's samples: their `distopt.fields.Structure`, as JSON
 
     @property
     def arrays(self) -> dict[str, np.ndarray]:

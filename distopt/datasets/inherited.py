@@ -55,7 +55,7 @@ def matched(data: Dataset, source: Source) -> Dataset:
         data = _by_position(data, source, "users")
     if its.arrays and (mine.whitening is None) != (its.whitening is None):
         data = _warned(data, f"{source.setting}: only one of the two runs whitens its data; make dataset.whiten equal")
-    if mine.arrays.keys() & its.arrays.keys() - {"brightest"} and not differences(mine, its):
+    if mine.arrays.keys() & its.arrays.keys() - {"brightest", "fields"} and not differences(mine, its):
         data = data._replace(told=(*data.told, f"{source.setting}: its preprocessing is applied to these data"))
     return data
 

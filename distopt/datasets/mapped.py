@@ -6,15 +6,27 @@ Between processes they travel as the name of their file.
 
 import os
 from collections.abc import Iterator, Sequence
+from contextvars import ContextVar
 from functools import cached_property
 from pathlib import Path
-from typing import Any, Protocol
+from typing import Any, NamedTuple, Protocol
 
 import numpy as np
 
 from distopt.errors import DataError
 
 STEP = 1 << 24  # bytes that are looked at together
+
+
+class Draw(NamedTuple):
+    """For whom rows of shape (steps, batch size) are read; an augmented array takes its random numbers from this."""
+
+    seed: int
+    worker: int
+    step: int  # of the first batch
+
+
+DRAW: ContextVar[Draw | None] = ContextVar("draw", default=None)  # None outside training
 
 
 class Rowed(Protocol):

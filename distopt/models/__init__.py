@@ -16,6 +16,7 @@ from distopt import compat, plugins
 from distopt.adapters import layouts
 from distopt.compat.models import as_task
 from distopt.errors import ConfigError, listed
+from distopt.fields import Example
 from distopt.files.untrusted import reason
 from distopt.models import foreign, hf, outputs
 from distopt.models.adapter import DEFAULT, Adapter
@@ -31,6 +32,7 @@ WORDS: dict[Kind, str] = {
     "ratings": "ratings of items by users",
     "ranking": "items of users to rank",
     "quadratics": "quadratic functions",
+    "arrays": "arrays for a loss of your own",
 }
 EXAMPLES: dict[Kind, str] = {
     "classes": "dataset=digits",
@@ -66,6 +68,7 @@ def build(
     kind: Kind = "classes",
     sparse: bool = False,
     adapter: Adapter = DEFAULT,
+    example: Example | None = None,
 ) -> Task:
     """Build the model that the configuration group `model` describes.
 
@@ -76,6 +79,7 @@ def build(
         kind: of the data.
         sparse: features are pairs (index, value), which models take whose factories have a parameter of this name.
         adapter: how the model gets its samples, and what it returns.
+        example: some samples, which a user's module needs for a loss of its own, or to get integers.
 
     Raises:
         ConfigError: unknown name, settings that are unknown to the model or refused, or a data set that does not fit
@@ -92,7 +96,7 @@ def build(
         raise ConfigError(f"model={name} needs data: choose a dataset other than none")
     else:
         made = (
-            _trained(make, settings, shape, classes, kind, sparse, adapter)
+            _trained(make, settings, foreign.Use(shape, classes, kind, adapter, example, _loss(settings)), sparse)
             if make
             else hf.converted(settings, shape, classes, kind)
         )
@@ -115,17 +119,31 @@ def of_converted(converted: Converted, settings: Mapping[str, Any], adapter: Ada
     return _completed(task, settings, tuple(told["shape"]), told["classes"], converted.kind, False, adapter)
 
 
-def _trained(
-    make: Any,
-    settings: Mapping[str, Any],
-    shape: tuple[int, ...],
-    classes: int,
-    kind: Kind,
-    sparse: bool,
-    adapter: Adapter,
-) -> Any:
+def _loss(settings: Mapping[str, Any]) -> Any:
+    """Return the function that `model.loss` names, if it names one."""
+    if not _names_loss(settings):
+        return None
+    found = plugins.find("models", settings["loss"], "model.loss")
+    if inspect.isclass(found) or not callable(found) or len(inspect.signature(found).parameters) < 2:
+        raise ConfigError(
+            f"model.loss={settings['loss']}: must be a function `loss(model, batch)` that returns a scalar"
+        )
+    return found
+
+
+def _names_loss(settings: Mapping[str, Any]) -> bool:
+    """Return whether `model.loss` names code; any other value is an argument of the constructor."""
+    return isinstance(settings.get("loss"), str) and ":" in settings["loss"]
+
+
+def _trained(make: Any, settings: Mapping[str, Any], use: foreign.Use, sparse: bool) -> Any:
     """Return what the factory of a trainable model makes for some data."""
-    name = settings["name"]
+    name, (shape, classes, kind, adapter, *_) = settings["name"], use
+    if kind == "arrays" and name in TRAINABLE:
+        raise ConfigError(
+            f"model={name}: the samples are not pairs of an array and a class index; name a model with its own loss, "
+            "as model=./task.py:Net, or say what they are with dataset.kind=classes, numbers or tokens"
+        )
     if kind not in TRAINABLE.get(name, (kind,)):
         fitting = listed(other for other, takes in TRAINABLE.items() if kind in takes)
         taken = " or ".join(f"{WORDS[each]} ({EXAMPLES[each]})" for each in TRAINABLE[name])
@@ -135,14 +153,14 @@ def _trained(
         asked = {key: value for key, value in (("kind", kind), ("sparse", sparse)) if _takes(make, key)}
         return {"shape": shape, "classes": classes, **asked}
 
-    make = make if foreign.is_factory(make, _own(settings) | given(make)) else _of_module(make, adapter)
+    make = make if foreign.is_factory(make, _own(settings) | given(make)) else _of_module(make, use)
     if sparse and not _takes(make, "sparse"):
         fitting = listed(
             other for other, takes in TRAINABLE.items() if kind in takes and _takes(_trainable(other), "sparse")
         )
         raise ConfigError(f"model={name} takes no sparse features; the data set has them, for model={fitting}")
     if name not in CONVOLUTIONAL or len(shape) != 3:
-        return _made(make, settings, given(make), kind, adapter)
+        return _made(make, settings, given(make), use)
     if layouts.channel_axis(shape, adapter.channels) == 0:
         return foreign.with_layout(
             _made(make, settings, given(make) | {"shape": (*shape[1:], shape[0])}), layouts.TO_LAST
@@ -151,21 +169,20 @@ def _trained(
 
 
 def _own(settings: Mapping[str, Any]) -> dict[str, Any]:
-    return {key: value for key, value in settings.items() if key not in OTHERS_READ}
+    others = OTHERS_READ | ({"loss"} if _names_loss(settings) and is_foreign(settings["name"]) else set())
+    return {key: value for key, value in settings.items() if key not in others}
 
 
-def _made(
-    make: Any, settings: Mapping[str, Any], given: Mapping[str, Any], kind: Kind = "classes", adapter: Adapter = DEFAULT
-) -> Any:
+def _made(make: Any, settings: Mapping[str, Any], given: Mapping[str, Any], use: foreign.Use | None = None) -> Any:
     """Call a factory with the settings and what is given of the data; a module that it returns is adapted."""
     name = settings["name"]
     arguments = _own(settings) | dict(given)
     try:
         inspect.signature(make).bind(**arguments)
         made = make(**arguments)
-        if given and (which := foreign.framework(type(made))):
+        if use and (which := foreign.framework(type(made))):
             again = (lambda: make(**arguments)) if which == "torch" else made  # whose weights are drawn as it is made
-            made = foreign.task_of(again, {}, given["shape"], given["classes"], kind, adapter)
+            made = foreign.task_of(again, {}, use)
         return made if isinstance(made, Converted) else as_task(made)
     except (TypeError, ValueError) as error:
         raise ConfigError(f"model={name}: {error}") from None
@@ -188,6 +205,9 @@ def _completed(
     if not isinstance(task, Task):
         told = "make one with `distopt.adapters.linen.linen_task`, or see `docs/extending.md` for other frameworks"
         raise ConfigError(f"model={settings['name']}: the factory returns {type(task)}, no Task; {told}")
+    if _names_loss(settings) and task.reduction is None:
+        told = "needs a Flax, Equinox or PyTorch module on dense samples, and no task"
+        raise ConfigError(f"model.loss={settings['loss']}: {told}; leave it out")
     if shape and is_foreign(settings["name"]):
         task = outputs.as_logits(task, adapter.outputs, shape, kind, sparse)
     if task.measure is labels.measure and classes:
@@ -199,15 +219,15 @@ def _completed(
     return task
 
 
-def _of_module(make: Any, adapter: Adapter) -> Callable[..., Any]:
+def _of_module(make: Any, use: foreign.Use) -> Callable[..., Any]:
     """Return a factory of a module, its class, or a function with other arguments than those of a factory."""
-    return lambda *, shape, classes, kind, **settings: foreign.task_of(make, settings, shape, classes, kind, adapter)
+    return lambda *, shape, classes, kind, **settings: foreign.task_of(make, settings, use)
 
 
 def _mixed(task: Task, settings: Mapping[str, Any], kind: Kind) -> Task:
     """Return a task that computes in bfloat16; raises ConfigError if rounding would spoil what it is for."""
     why = None
-    if task.minimum is not None or kind not in precision.KINDS:
+    if task.minimum is not None or not (kind in precision.KINDS or task.reduction):
         why = f"{WORDS[kind] if task.minimum is None else 'analytic functions'} need more than 8 significant bits"
     elif task.optimum is not None:
         why = "model.optimum=true measures how far away the optimum is, which rounding moves"

@@ -1,40 +1,33 @@
 """Tasks of a user's Flax, Equinox or PyTorch class, or of a function that returns such a module.
 
-Arguments with customary names get the data's sizes, and samples get the first layout that the module can take.
+It trains with the user's loss, or returns one output per class for samples in the first layout that it can take.
 """
 
 import inspect
 import math
 import re
 import sys
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterator, Mapping
 from functools import partial
-from typing import Any
+from typing import Any, NamedTuple
 
 import jax
 import jax.numpy as jnp
 
-from distopt.adapters import layouts
-from distopt.errors import listed
+from distopt.adapters import binding, flags, layouts
+from distopt.adapters.losses import Loss, training_step
+from distopt.fields import Example
+from distopt.models import arguments
 from distopt.models.adapter import Adapter
+from distopt.models.arguments import RANDOM, takes_all
 from distopt.records import Kind
 from distopt.tasks import Batch, Task
 from distopt.tasks.converted import Converted
 
-OUTPUTS = (
-    *("classes", "num_classes", "n_classes", "num_labels", "outputs", "num_outputs", "n_outputs", "out_features"),
-    *("out_dim", "output_dim", "out_size", "output_size", "dout", "d_out"),
-)
-VOCABULARY = ("vocab_size", "vocabulary")
-INPUTS = (
-    *("inputs", "num_inputs", "n_inputs", "in_features", "n_features", "in_dim", "input_dim", "in_size"),
-    *("input_size", "din", "d_in"),
-)
-CONTEXT = ("context", "context_length", "block_size", "seq_len", "max_len", "max_seq_len")
-RANDOM = ("key", "rngs")
 FRAMEWORKS = {"flax.linen.module": "linen", "flax.nnx.module": "nnx", "torch.nn.modules.module": "torch"}
 PROBED = 3  # samples of the batch that a layout is traced with
 LIGHTNING = ("training_step", "configure_optimizers")  # methods that a module may expect to be called
+SUPPLIED = (*flags(True), *RANDOM, "rng", "state")  # arguments of a JAX module that are no fields
 
 
 def framework(kind: type) -> str | None:
@@ -44,7 +37,7 @@ def framework(kind: type) -> str | None:
     return next(filter(None, found), None)
 
 
-def is_factory(make: Any, arguments: Mapping[str, Any]) -> bool:
+def is_factory(make: Any, given: Mapping[str, Any]) -> bool:
     """Return whether something is called as packaged factories are, with `shape` and `classes` among these arguments.
 
     Of a function with `**kwargs` only a call tells: it may read them, or pass them on to a module that takes neither.
@@ -54,26 +47,40 @@ def is_factory(make: Any, arguments: Mapping[str, Any]) -> bool:
     names = inspect.signature(make).parameters
     if any(name in names and names[name].default is names[name].empty for name in RANDOM):
         return False
-    if (named := {"shape", "classes"} <= names.keys()) or not _takes_all(names):
+    if (named := {"shape", "classes"} <= names.keys()) or not takes_all(make):
         return named
     try:
-        make(**arguments)
+        make(**given)
     except Exception as error:  # any other is reported when the factory is called
         return not (isinstance(error, TypeError) or re.search("'(shape|classes)'", str(error)))
     return True
 
 
-def _takes_all(parameters: Mapping[str, inspect.Parameter]) -> bool:
-    return any(each.kind is each.VAR_KEYWORD for each in parameters.values())
+class Use(NamedTuple):
+    """What a module is built for."""
+
+    shape: tuple[int, ...]
+    classes: int
+    kind: Kind
+    adapter: Adapter
+    example: Example | None = None
+    loss: Callable[..., Any] | None = None  # that `model.loss` names
 
 
-def task_of(
-    make: Any, settings: Mapping[str, Any], shape: tuple[int, ...], classes: int, kind: Kind, adapter: Adapter
-) -> Any:
+class _Way(NamedTuple):
+    """One way to train a module."""
+
+    replaced: Collection[str]  # arguments that get the data's sizes although they have a default
+    loss: Loss | None = None  # None: it returns one output per class, and the kind of the data chooses the loss
+    dtype: str = "float32"  # of the samples, without a loss
+    more: Mapping[str, Any] = {}  # settings
+
+
+def task_of(make: Any, settings: Mapping[str, Any], use: Use) -> Any:
     """Return the task of a module, its class or a function; of PyTorch's the conversion; else what is returned.
 
     Raises:
-        ValueError: settings that it lacks or does not take, or no layout gives outputs of the right shape.
+        ValueError: settings that it lacks or does not take, or it returns neither a loss nor one output per class.
     """
     if not (inspect.isclass(make) or inspect.isroutine(make)) and framework(type(make)):
         if framework(type(make)) == "torch":
@@ -84,97 +91,124 @@ def task_of(
         raise ValueError(
             f"it is {type(make).__name__}; name a Flax, Equinox or PyTorch class, or a function that makes one"
         )
-    build, inferred = _builder(make, settings, _offered(shape, classes, kind, adapter))
-    made = [make] if inspect.isclass(make) else []
-    if not made:
-        results: list[Any] = []
-        jax.eval_shape(lambda: results.append(build(None)))
-        made = [type(results[0])]
-    if (which := framework(made[0])) is None:
-        return build(None)
+    sizes, made = arguments.offered(*use[:4]), make
+    if not inspect.isclass(make):
+        build, results = arguments.builder(make, settings, sizes, () if use.loss else sizes)[0], list[Any]()
+        jax.eval_shape(lambda: results.append(type(build(None))))
+        (made,) = results
+    if framework(made) is None:
+        return arguments.builder(make, settings, sizes, sizes)[0](None)
+    if framework(made) == "torch":
+        print(f"converting {made.__name__} with torch.export", file=sys.stderr, flush=True)
+    passes_on = not inspect.isclass(make) and takes_all(make) and "num_classes" not in settings
+    problems = []
+    for way in _ways(made, sizes, use, passes_on):
+        build, inferred = arguments.builder(make, {**settings, **way.more}, sizes, way.replaced)
+        inferred = ", ".join(filter(None, [inferred, *(f"{key}={value}" for key, value in way.more.items())]))
+        try:
+            found = _trained(made, build, use, way)
+        except (ValueError, TypeError) as error:
+            problems.append(f"{error}{f' (it was built with {inferred})' * bool(inferred)}")
+            suits = bool(way.loss.names) if way.loss else not (way.more or isinstance(error, layouts.UnsuitedError))
+            if suits and not (way.loss and way.loss.function is training_step):
+                raise ValueError(problems[-1]) from None
+        else:
+            return found.noting(arguments=inferred) if inferred else found
+    raise ValueError(problems[0] + _other_remedies(problems[0], use))
+
+
+def _ways(made: type, sizes: Mapping[str, Any], use: Use, passes_on: bool) -> list[_Way]:
+    """Return the ways to train the modules of a class, in the order in which they are tried.
+
+    On a user's own samples the author's defaults, types and loss come first. Other data were not made for the module.
+    """
+    if (example := use.example) is None:
+        return [_Way(sizes)]
+    structure, x = example.structure, example.batch[0]
+    function = use.loss or (training_step if hasattr(made, "training_step") else None)
+    replaced = (*arguments.VOCABULARY, *arguments.CONTEXT, "num_labels")
+    own = _Way(replaced, Loss(function, example, use.classes, use.adapter.channels))
+    if use.loss or use.kind == "arrays":
+        return [own]
+    whole = use.kind != "tokens" and (x.dtype.kind != "f" or not (x % 1).any())
+    dtypes = ["float32", *["int64" if x.dtype.kind == "f" else x.dtype.name] * whole]
+    dtypes = [*dict.fromkeys([x.dtype.name, "float32"])] if structure.unchanged else dtypes
+    tried = (
+        [_Way(())] * structure.unchanged + [_Way(sizes)] + [_Way(sizes, more={"num_classes": use.classes})] * passes_on
+    )
+    plain = [way._replace(dtype=dtype) for way in tried for dtype in dtypes]
     try:
-        found: Task | Converted = (
-            _converted(made[0], build, shape, classes, kind, adapter.channels)
-            if which == "torch"
-            else _laid_out(lambda own: _adapted(which, build, own, kind), shape, classes, kind, adapter.channels)
+        labelled = binding.bound(made, structure, SUPPLIED).passes(structure.fields[1].path[0])
+    except LookupError:
+        labelled = True  # that way tells which field it lacks
+    needs = sum(it.default is it.empty and it.name in binding.ARGUMENTS for it in binding.parameters(made)[1:])
+    return [own, *plain] if needs or (structure.unchanged and (function or labelled)) else [*plain, own]
+
+
+def _other_remedies(problem: str, use: Use) -> str:
+    if use.example is None or use.loss:
+        return ""
+    _, *others = use.example.structure.fields
+    if use.kind == "arrays":
+        return ". For regression without a loss of your own set dataset.kind=numbers" * (
+            [(each.dtype, math.prod(each.shape)) for each in others] == [("float32", 1)]
         )
-    except ValueError as error:
-        raise ValueError(f"{error}{f' (it was built with {inferred})' * bool(inferred)}") from None
-    return found.noting(arguments=inferred) if inferred else found
+    wider = "set dataset.classes if it has more outputs than the labels use, or " * use.example.structure.unchanged
+    return "" if binding.FUNCTION in problem else f". Otherwise {wider}{binding.FUNCTION}"
 
 
-def _converted(
-    made: type, build: Callable[[Any], Any], shape: tuple[int, ...], classes: int, kind: Kind, channels: str | None
-) -> Converted:
-    from distopt.adapters.pytorch import convert
+def _trained(made: type, build: Callable[[Any], Any], use: Use, way: _Way) -> Task | Converted:
+    """Return the task or conversion of a module in one way; raises ValueError."""
+    (shape, classes, kind, adapter, example, _), which = use, str(framework(made))
+    notes = {} if way.dtype == "float32" else {"dtype": way.dtype}
+    if which != "torch":
+        dtype = jax.dtypes.canonicalize_dtype(way.dtype).name
+        adapt = partial(_adapted, which, build, kind=kind, loss=way.loss, dtype=dtype)
+        return (
+            adapt(shape)
+            if way.loss
+            else _laid_out(adapt, shape, classes, kind, adapter.channels, dtype).noting(**notes)
+        )
+    from distopt.adapters.pytorch import convert, with_loss
 
-    print(f"converting {made.__name__} with torch.export", file=sys.stderr, flush=True)
-    converted = convert(lambda: build(None), shape, classes, kind, channels=channels, strict=False)
-    if unused := [name for name in LIGHTNING if hasattr(made, name)]:
+    if way.loss:
+        found, instead = with_loss(lambda: build(None), shape, classes, kind, way.loss), "local chooses the optimizer"
+    else:
+        integers = example.batch[0].astype(way.dtype) if example and notes else None
+        found = convert(
+            lambda: build(None), shape, classes, kind, channels=adapter.channels, strict=False, integers=integers
+        )
         instead = "only forward is called, dataset.kind chooses the loss, and local the optimizer"
-        return converted.noting(f"{made.__name__}: the run ignores its {' and '.join(unused)}; {instead}")
-    return converted
+    unused = [name for name in LIGHTNING[bool(way.loss) :] if hasattr(made, name)]
+    warning = f"{made.__name__}: the run ignores its {' and '.join(unused)}; {instead}"
+    return found.noting(*[warning] * bool(unused), **notes)
 
 
-def _offered(shape: tuple[int, ...], classes: int, kind: Kind, adapter: Adapter) -> dict[str, Any]:
-    """Return what the data say, by the names of the arguments that may ask for it."""
-    sizes = dict.fromkeys(CONTEXT, shape[0]) if kind == "tokens" else dict.fromkeys(INPUTS, math.prod(shape))
-    sizes["in_channels"] = layouts.channel_count(shape, adapter.channels)
-    outputs = OUTPUTS + VOCABULARY * (kind == "tokens" or adapter.classes_as_vocabulary)
-    return sizes | dict.fromkeys(outputs, classes) | {"shape": shape, "input_shape": shape, "kind": kind}
-
-
-def _builder(make: Any, settings: Mapping[str, Any], offered: Mapping[str, Any]) -> tuple[Callable[[Any], Any], str]:
-    """Return a function that calls `make` given a key, an nnx `Rngs` or None, and in words what the data set of it."""
-    parameters = inspect.signature(partial(make.__init__, None) if inspect.isclass(make) else make).parameters
-    named = {
-        name: each for name, each in parameters.items() if each.kind not in (each.VAR_KEYWORD, each.VAR_POSITIONAL)
-    }
-    own = [name for name in named if name not in ("parent", "name", *RANDOM)]
-    if strange := [f"model.{key}" for key in settings if key not in own and not _takes_all(parameters)]:
-        raise ValueError(f"it takes no {listed(strange)}; its arguments are {listed(own) or 'none'}")
-    given = {name: offered[name] for name in own if name in offered and name not in settings}
-    inferred = ", ".join(_replacing(named[name], value) for name, value in given.items())
-    given |= {key: tuple(value) if isinstance(value, list) else value for key, value in settings.items()}
-    if missing := [name for name in own if name not in given and named[name].default is named[name].empty]:
-        raise ValueError(f"it needs {listed(missing)}; add {' '.join(f'model.{name}=VALUE' for name in missing)}")
-
-    def build(random: Any) -> Any:
-        if not named.keys() & RANDOM:  # making a key would start JAX's backends
-            return make(**given)
-        from flax import nnx
-
-        random = jax.random.key(0) if random is None else random
-        rngs = random if isinstance(random, nnx.Rngs) else nnx.Rngs(random)
-        streams = {"rngs": lambda: rngs, "key": lambda: rngs() if random is rngs else random}
-        return make(**given, **{name: streams[name]() for name in RANDOM if name in named})
-
-    return build, inferred
-
-
-def _replacing(parameter: inspect.Parameter, value: Any) -> str:
-    same = parameter.default is parameter.empty or repr(parameter.default) == repr(value)
-    return f"{parameter.name}={value!r}" + f" instead of {parameter.default!r}" * (not same)
-
-
-def _adapted(which: str, build: Callable[[Any], Any], shape: tuple[int, ...], kind: Kind) -> Task:
+def _adapted(
+    which: str, build: Callable[[Any], Any], shape: tuple[int, ...], kind: Kind, loss: Loss | None, dtype: str
+) -> Task:
     if which == "linen":
         from distopt.adapters.linen import linen_task
 
-        return linen_task(build(None), shape, kind)
+        return linen_task(build(None), shape, kind, loss=loss, dtype=dtype)
     if which == "nnx":
         from flax import nnx
 
         from distopt.adapters.nnx import nnx_task
 
-        return nnx_task(lambda rngs: nnx.clone(build(rngs)), shape, kind)
+        return nnx_task(lambda rngs: nnx.clone(build(rngs)), shape, kind, loss=loss)
     from distopt.adapters.equinox import equinox_task
 
-    return equinox_task(build, shape, kind)
+    return equinox_task(build, shape, kind, loss=loss)
 
 
 def _laid_out(
-    adapt: Callable[[tuple[int, ...]], Task], shape: tuple[int, ...], classes: int, kind: Kind, channels: str | None
+    adapt: Callable[[tuple[int, ...]], Task],
+    shape: tuple[int, ...],
+    classes: int,
+    kind: Kind,
+    channels: str | None,
+    dtype: str,
 ) -> Task:
     """Return the task that gives samples the first layout with which the module has one output per class."""
     if kind == "tokens":
@@ -182,7 +216,7 @@ def _laid_out(
     x = jax.ShapeDtypeStruct((PROBED, *shape), jnp.float32)
 
     def attempt(layout: str) -> tuple[Task, int | None]:
-        task = with_layout(adapt(jax.eval_shape(lambda x: layouts.LAYOUTS[layout](x, jnp), x).shape[1:]), layout)
+        task = with_layout(adapt(jax.eval_shape(lambda x: layouts.LAYOUTS[layout](x, jnp), x).shape[1:]), layout, dtype)
         return task, _check(task, x, classes)
 
     try:
@@ -192,13 +226,14 @@ def _laid_out(
     return task.noting(*warnings)
 
 
-def with_layout(task: Task, layout: str) -> Task:
-    """Return a task whose model gets its samples in one of `layouts.LAYOUTS`."""
-    task = task.noting(input=layout)
+def with_layout(task: Task, layout: str, dtype: str = "float32") -> Task:
+    """Return a task whose model gets its samples in one of `layouts.LAYOUTS`, and perhaps as integers."""
+    floats = dtype == "float32"
+    task = task.noting(input=layout)._replace(rounded=task.rounded if floats else ())
     forward, refresh = task.forward, task.refresh
 
     def laid(batch: Batch) -> Batch:
-        return layouts.LAYOUTS[layout](batch[0], jnp), *batch[1:]
+        return layouts.LAYOUTS[layout](batch[0] if floats else batch[0].astype(dtype), jnp), *batch[1:]
 
     def rows(params: Any, state: Any, batch: Batch, key: Any) -> tuple[Any, Any]:
         outputs, state = forward(params, state, laid(batch), key)

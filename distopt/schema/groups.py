@@ -98,7 +98,11 @@ SETTINGS = {
     "dataset.whiten": Setting(PROBLEM, by_choice=each(IMAGES)),
     "dataset.validation_fraction": Setting(PROBLEM, by_choice={"digits": 0.2}),
     "dataset.kind": Setting(PROBLEM, by_choice=each((*TABLES, "npz"), "classes")),
-    "dataset.key": Setting(PROBLEM, by_choice=each((*TABLES, "npz")), text=Text.NAME),
+    "dataset.key": Setting(PROBLEM, by_choice=each((*TABLES, "npz", "object")), text=Text.NAME),
+    "dataset.classes": Setting(PROBLEM, absent=None, by_choice={"object": None}),
+    "dataset.augmentation": Setting(
+        TRAINING, absent="fresh", by_choice={}, corrected=(lambda it: it.get("dataset.name") == "object", "frozen")
+    ),
     "dataset.context": Setting(PROBLEM, by_choice=each(TABLES, 64)),
     "dataset.text": Setting(PROBLEM, by_choice=each(TABLES), text=Text.NAME),
     "dataset.encoding": Setting(PROBLEM, by_choice={**each(DELIMITED, "utf-8"), "text": "raw"}, text=Text.NAME),

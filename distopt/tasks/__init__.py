@@ -34,6 +34,13 @@ def _shapes(init: Callable[[jax.Array], tuple[Params, ModelState]]) -> tuple[Par
     return jax.eval_shape(lambda: init(jax.random.key(0)))
 
 
+class Reduction(NamedTuple):
+    """How a loss that the user's code computes is made of the items of a batch, such as samples or tokens."""
+
+    summed: bool  # workers minimize its sum, and not its mean
+    separable: bool  # the losses of the parts of a batch give that of the whole, unlike a contrastive one
+
+
 class Task(NamedTuple):
     """A function to minimize, and how its results are measured; all parts are pure functions.
 
@@ -61,6 +68,8 @@ class Task(NamedTuple):
       the coordinates `{"x": array of shape (d,)}` of a point, and runs record the paths of center and workers.
     - `converted` is the PyTorch module that the task runs, with its initial and frozen weights.
     - `notes` are what was inferred about a user's model, as pairs of a topic and words; `warnings` what is doubtful.
+    - `reduction` is set if the model computes its own loss, see `distopt.tasks.own_loss`; its outputs predict nothing.
+    - `rounded` are the parts of a batch that mixed precision rounds.
     """
 
     init: Callable[[jax.Array], tuple[Params, ModelState]]
@@ -81,6 +90,8 @@ class Task(NamedTuple):
     converted: Converted | None = None
     notes: tuple[tuple[str, str], ...] = ()
     warnings: tuple[str, ...] = ()
+    reduction: Reduction | None = None
+    rounded: tuple[int, ...] = (0,)
 
     def noting(self, *warnings: str, **notes: str) -> "Task":
         """Return the task with more warnings and notes."""
@@ -126,8 +137,12 @@ class Task(NamedTuple):
         outputs, state = self.forward(params, state, batch, key)
         sums = self.measure(outputs, batch)
         total, weight = sums[self.objective]
-        value = total / weight
+        value = total / self.divisor(weight)
         return value if self.penalty is None else value + self.penalty(params), (state, sums)
+
+    def divisor(self, weight: Any) -> Any:
+        """Return what the objective is divided by: its weight, unless the user's loss is a sum or has no items."""
+        return weight if self.reduction is None else jnp.where(self.reduction.summed | (weight == 0), 1.0, weight)
 
     def measured(self, sums: Mapping[str, tuple[Any, Any]], xp: Any) -> dict[str, Any]:
         """Return the metrics made of sums, by name."""

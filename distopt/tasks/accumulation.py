@@ -16,8 +16,19 @@ def value_and_grad(task: Task, micro: int | None) -> Callable[[Params, ModelStat
     Sums and weights are added before they are divided, so micro-batches with unequal weights count as in one batch.
     The model state passes through them in order.
     """
+
+    def counted(gradient: Params, sums: Sums) -> Params:
+        """Return zeros for a batch without labels, of which a user's mean is 0 / 0."""
+        if task.reduction is None:
+            return gradient
+        return jax.tree.map(lambda leaf: jnp.where(sums[task.objective][1] == 0, 0, leaf), gradient)
+
+    def at_once(params: Params, state: ModelState, batch: Batch, key: jax.Array) -> Any:
+        (value, (state, sums)), gradient = jax.value_and_grad(task.loss, has_aux=True)(params, state, batch, key)
+        return (value, (state, sums)), counted(gradient, sums)
+
     if micro is None:
-        return jax.value_and_grad(task.loss, has_aux=True)
+        return at_once
 
     def total(params: Params, state: ModelState, batch: Batch, key: jax.Array) -> tuple[jax.Array, Any]:
         outputs, state = task.forward(params, state, batch, key)
@@ -27,14 +38,14 @@ def value_and_grad(task: Task, micro: int | None) -> Callable[[Params, ModelStat
     def accumulated(params: Params, state: ModelState, batch: Batch, key: jax.Array) -> Any:
         def add(before: tuple[Params, Sums, ModelState], part: tuple[Batch, jax.Array]) -> tuple[Any, None]:
             gradient, (state, sums) = jax.grad(total, has_aux=True)(params, before[2], *part)
-            return (*jax.tree.map(jnp.add, before[:2], (gradient, sums)), state), None
+            return (*jax.tree.map(jnp.add, before[:2], (counted(gradient, sums), sums)), state), None
 
         parts = jax.tree.map(lambda array: array.reshape(len(array) // micro, micro, *array.shape[1:]), batch)
         keys = jax.random.split(key, len(jax.tree.leaves(parts)[0]))
         empty = jax.tree.map(jnp.zeros_like, params), task.no_sums(), state
         (gradient, sums, state), _ = jax.lax.scan(add, empty, (parts, keys))
         value, weight = sums[task.objective]
-        mean = jax.tree.map(lambda leaf: leaf / weight, (value, gradient))
+        mean = jax.tree.map(lambda leaf: leaf / task.divisor(weight), (value, gradient))
         if task.penalty:
             mean = jax.tree.map(jnp.add, mean, jax.value_and_grad(task.penalty)(params))
         return (mean[0], (state, sums)), mean[1]

@@ -29,6 +29,8 @@ class Converted:
             `fresh`: arrays that a pretrained model lacks, such as a new head; they start at random.
             `largest`: numbers of the largest activation of one sample.
             `shape`, `classes`, `kind`: of the data.
+            `dtype`: in which the module gets its samples, if that is not theirs.
+            `structure`, `terms`: of the batch and of the outputs, if it computes its own loss.
             `differences`: from eager PyTorch, as the check found them. `single`: a warning for batches of one sample.
             `notes`, `warnings`: those of its task, if it has any.
         frozen: frozen parameters, other buffers and constants.

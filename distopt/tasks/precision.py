@@ -23,23 +23,23 @@ def mixed(task: Task) -> Task:
     """Return a task whose model computes in bfloat16; what it shows of itself is still computed in float32.
 
     Args:
-        task: with inputs as the first part of a batch.
+        task: whose `rounded` says which parts of a batch are inputs.
     """
 
     def forward(params: Params, state: ModelState, batch: Batch, key: Key) -> tuple[Outputs, ModelState]:
-        outputs, after = task.forward(_rounded(params), state, _entering(batch), key)
+        outputs, after = task.forward(_rounded(params), state, _entering(task, batch), key)
         return _as(jnp.float32, outputs), _like(state, after)
 
     def refresh(params: Params, state: ModelState, batch: Batch) -> ModelState:
         assert task.refresh is not None
-        return _like(state, task.refresh(_rounded(params), state, _entering(batch)))
+        return _like(state, task.refresh(_rounded(params), state, _entering(task, batch)))
 
     return task._replace(forward=forward, refresh=refresh if task.refresh else None)
 
 
-def _entering(batch: Batch) -> Batch:
+def _entering(task: Task, batch: Batch) -> Batch:
     """Return a batch with rounded inputs; what is to be predicted stays as it is."""
-    return (_rounded(batch[0]), *batch[1:])
+    return tuple(_rounded(part) if i in task.rounded else part for i, part in enumerate(batch))
 
 
 def _rounded(tree: Any) -> Any:

@@ -5,7 +5,7 @@ from typing import Any
 
 import jax.numpy as jnp
 
-from distopt import datasets, optimizers, plugins
+from distopt import datasets, optimizers
 from distopt.datasets import Dataset
 from distopt.datasets.blank import blank
 from distopt.errors import ConfigError
@@ -16,7 +16,7 @@ from distopt.tasks import Task
 from distopt.tasks.converted import Converted
 from distopt.tasks.distillation import distilled
 from distopt.tasks.smoothing import smoothed
-from distopt.training.checks.compatibility import require_compatible, require_replies
+from distopt.training.checks.compatibility import require_compatible, require_outputs, require_replies
 from distopt.training.evaluation import evaluation_budget
 from distopt.training.pipeline import statistics
 from distopt.training.pipeline.factories import once
@@ -53,7 +53,10 @@ def build(
     if problems:
         raise ConfigError(problems)
     config, data = by_key(config, data)
-    model = _attempt(problems, origin.task_of, config, _sizes(data), converted)
+    model = _attempt(problems, origin.task_of, config, origin.sizes_of(config, data, converted), converted)
+    if model and model.reduction:
+        require_outputs(config)
+        model = model if model.reduction.separable else model._replace(at_once=config["batch_size"])
     if model and data and data.sparse:  # one long sample widens all
         model = model._replace(at_once=max(1, min(model.at_once, SPARSE // data.train[0][0].shape[1])))
     if model and config["teacher"] is not None:
@@ -102,16 +105,12 @@ def outline(config: Mapping[str, Any], samples: int | None = None, parameters: i
 
 def model_of(config: Mapping[str, Any], data: Dataset | None = None) -> Task:
     """Return the model of a configuration, without the weights of `init_from`; raises ConfigError."""
-    return origin.task_of({**config, "init_from": None}, _sizes(data or _shaped(config)))
+    return origin.task_of({**config, "init_from": None}, origin.sizes_of(config, data or _shaped(config)))
 
 
 def _shaped(config: Mapping[str, Any]) -> Dataset | None:
     """Return the data, or zeros of their shapes where the name of a data set tells these."""
     return blank(config["dataset"]) or datasets.load(config["dataset"], tokenizer(config))
-
-
-def _sizes(data: Dataset | None) -> tuple[Any, ...]:
-    return (data.shape, data.classes, data.kind, data.sparse) if data else (None, None)
 
 
 def _draft(
@@ -126,8 +125,7 @@ def _draft(
     window, steps, cohorts, shares = rounds.plan(config, [len(shard) for shard in divided[0]], divided[1], workers)
     sizes = workers, window, config["batch_size"], config["seed"], divided[0]
     budget, peering = whole_portions(steps, optimizer, window), peered(config, optimizer, workers)
-    sources = plugins.bundle_of(config["model"]["name"])
-    draft = Experiment(config, data, model, tx, optimizer, *sizes, budget, peering=peering, sources=sources)
+    draft = Experiment(config, data, model, tx, optimizer, *sizes, budget, peering=peering)
     return draft._replace(cohorts=cohorts, shares=shares)
 
 

@@ -7,7 +7,6 @@ import numpy as np
 import pytest
 
 from distopt import datasets
-from distopt.datasets import objects
 from distopt.errors import ConfigError, DataError
 from tests.datasets.test_own import load
 
@@ -75,7 +74,7 @@ def test_many_are_asked_for_at_once(kept: list[Any]) -> None:
 
     kept += zip(X, CLASSES, strict=True)
     made(arguments={"kind": "Many"})
-    assert somebodys_data.Many.asked == -(-3000 // objects.TOGETHER) + 1, "some are read twice"
+    assert somebodys_data.Many.asked < 100, "but for a few that are probed for augmentation"
 
 
 def test_numbers_and_words_to_predict(kept: list[Any]) -> None:
@@ -126,15 +125,15 @@ SAMPLE = (np.zeros(3), 1)
 @pytest.mark.parametrize(
     ("samples", "settings", "told"),
     [
-        ([SAMPLE, SAMPLE, (np.zeros(4), 1)], {}, r"x of sample 2 has the shape \(4,\), that of sample 0 \(3,\)"),
-        ([SAMPLE, np.zeros(3)], {}, r"sample 1 is float64 of shape \(3,\); return \(x, y\), or a mapping with x and y"),
-        ([SAMPLE, (1, 2, 3)], {}, r"sample 1 is a tuple of 3; return"),
-        ([SAMPLE, {"x": 1}], {}, r"sample 1 is a dict; return"),
-        ([SAMPLE, None], {}, r"sample 1 is a NoneType; return"),
+        ([SAMPLE, SAMPLE, (np.zeros(4), 1)], {}, r"x of sample 2 has the shape \(4,\), and the first training"),
+        ([SAMPLE, np.zeros(3)], {}, r"sample 1 is float64 of shape \(3,\), and lacks x"),
+        ([SAMPLE, SAMPLE[:1]], {}, r"sample 1 is a tuple of 1, and lacks y"),
+        ([SAMPLE, {"x": 1}], {}, r"sample 1 is a mapping of x, and lacks x"),
+        ([SAMPLE, None], {}, r"sample 1 is a NoneType, and lacks x"),
         ([SAMPLE, ("owl", 1)], {}, r"x of sample 1 is a str; return numbers$"),
         ([SAMPLE, ([[1], [1, 2]], 1)], {}, r"x of sample 1 is no array \(ValueError: setting an array element"),
         ([SAMPLE, (np.zeros(3), [1, 2])], {}, r"y of sample 1 is int64 of shape \(2,\); return one class or number"),
-        ([SAMPLE, (np.zeros(3), "owl")], {}, r"y of sample 1 is 'owl', that of sample 0 1; text or not"),
+        ([SAMPLE, (np.zeros(3), "owl")], {}, r"y of sample 1 is 'owl', unlike the first; return text for all"),
         ([SAMPLE, (np.zeros(3), None)], {}, r"y of sample 1 is a NoneType; return numbers or text"),
         ([SAMPLE, (np.full(3, np.nan), 1)], {}, r"x: a value is missing or not finite in 1 samples, first in sample 1"),
         ([SAMPLE, SAMPLE], {}, "all labels are 1; at least two classes are needed"),
@@ -147,16 +146,20 @@ SAMPLE = (np.zeros(3), 1)
         (
             [SAMPLE],
             {"arguments": {"kind": "Few"}},
-            r"samples 0 to 0 cannot be read \(asked for 1, __getitems__ returned",
+            r"asked for 1 samples, __getitems__ returned",
         ),
         ([SAMPLE], {"arguments": {"no": 1}}, r"cannot be made \(TypeError: rows\(\) got an unexpected keyword"),
         ([SAMPLE], {"factory": "somebodys_data:broken"}, r"broken: cannot be made \(OSError: no such\)$"),
         ([SAMPLE], {"factory": "somebodys_data:endless"}, r"endless: has no length \(TypeError: object of type 'int'"),
-        ([SAMPLE], {"factory": "somebodys_data:kept"}, r"cannot be made \(TypeError: 'list' object is not callable"),
+        (
+            [SAMPLE],
+            {"factory": "somebodys_data:kept", "arguments": {"n": 1}},
+            r"cannot be made \(TypeError: 'list' object is not callable",
+        ),
         ([SAMPLE], {"factory": "somebody"}, "dataset.factory=somebody: no such factory; name it as module:factory"),
         ([SAMPLE], {"factory": None}, "dataset.factory=null must be module:factory, or the name of an entry point"),
         ([SAMPLE], {"arguments": [1]}, r"dataset.arguments=\[1\] must be settings by name"),
-        ([SAMPLE], {"kind": "pictures"}, "dataset.kind=pictures must be one of classes, numbers, tokens"),
+        ([SAMPLE], {"kind": "pictures"}, "dataset.kind=pictures must be one of auto, arrays, classes, numbers, tokens"),
     ],
 )
 def test_what_does_not_stack_is_named(kept: list[Any], samples: list[Any], settings: Any, told: str) -> None:
@@ -170,15 +173,3 @@ def test_factories_that_are_not_there() -> None:
     for name in ("nobodys_data:rows", "json:rows"):
         with pytest.raises(ConfigError, match=rf"dataset.factory={name}: .*; install its package or put its folder on"):
             made(factory=name)
-
-
-def test_random_augmentation_is_told_to_be_frozen(kept: list[Any]) -> None:
-    class Flipped:
-        def __array__(self, dtype: Any = None, copy: Any = None) -> np.ndarray:
-            return X[0, :, :: rng.choice([1, -1])]
-
-    rng = np.random.default_rng(0)
-    kept += zip(X[:99], CLASSES, strict=False)
-    assert not made().warnings
-    kept[:] = [(Flipped(), y) for _, y in kept]
-    assert "augmentation is frozen" in made().warnings[0]

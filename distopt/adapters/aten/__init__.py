@@ -1,6 +1,6 @@
 """Runs a graph of PyTorch's core ATen operators in JAX; nothing here imports torch.
 
-A graph is plain JSON. `inputs` maps placeholders to the names of arrays, and `x` is that of the batch. Each of `nodes`
+A graph is plain JSON. `inputs` maps placeholders to the names of arrays, and `x` lists those of the batch. A node
 is `[name, operator, arguments, keywords]`, where `{"node": NAME}` stands for an earlier result. `output` is the
 module's, and `mutations` gives the new value of each buffer that it changes. Integers and floats have 32 bits.
 """
@@ -32,11 +32,12 @@ def run(
     Args:
         graph: what to run.
         arrays: parameters, buffers and constants by name.
-        x: the batch.
+        x: the batch, an array or a tuple of its fields.
         key: of random operators; None: each gives its expected value, so that dropout does nothing.
         fresh: running statistics become those of this batch.
     """
-    values = {place: arrays[name] for place, name in graph["inputs"].items()} | {graph["x"]: x}
+    values = {place: arrays[name] for place, name in graph["inputs"].items()}
+    values |= zip(graph["x"], x if isinstance(x, tuple) else (x,), strict=True)
 
     def value(given: Any) -> Any:
         if isinstance(given, dict):
@@ -58,6 +59,11 @@ def running_statistics(graph: Graph) -> list[str]:
     """Return the buffers that batch normalization updates."""
     read = [each["node"] for _, operator, given, _ in graph["nodes"] if operator == BATCH_NORM for each in given[3:5]]
     return [name for place, name in graph["inputs"].items() if place in read and name in graph["mutations"]]
+
+
+def draws(graph: Graph) -> bool:
+    """Return whether a graph has random operators."""
+    return any(_is_random(operator) for _, operator, *_ in graph["nodes"])
 
 
 def unsupported(graph: Graph) -> Iterator[str]:

@@ -16,7 +16,7 @@ from distopt.tasks.converted import Arrays
 class Point(NamedTuple):
     """Where a module is evaluated. Gradients are those of the outputs' product with a fixed random direction."""
 
-    x: np.ndarray
+    x: Any  # an array, or a tuple of the fields of a batch
     params: Arrays  # that replace the module's own
     scale: float = 1.0  # of the direction
 

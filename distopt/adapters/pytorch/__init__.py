@@ -1,14 +1,19 @@
 """Converts a PyTorch module with `torch.export`, and checks the result against PyTorch; needs the extra `torch`."""
 
+import json
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
+from dataclasses import replace
+from functools import partial
 from typing import Any
 
+import jax
 import numpy as np
 import torch
 
-from distopt.adapters import aten
-from distopt.adapters.pytorch import check, export
+from distopt.adapters import aten, reductions
+from distopt.adapters.losses import Loss
+from distopt.adapters.pytorch import check, eager, export
 from distopt.adapters.pytorch.modules import Call, Wrapped, example, held, laid_out, to_numpy
 from distopt.errors import listed
 from distopt.records import Kind
@@ -27,6 +32,7 @@ def convert(
     progress: Callable[[str], None] = lambda words: None,
     channels: str | None = "auto",
     strict: bool = True,
+    integers: np.ndarray | None = None,
 ) -> Converted:
     """Return the conversion of what `make` returns; a run's seed is PyTorch's when its initial weights are made.
 
@@ -43,32 +49,69 @@ def convert(
         progress: is told each step.
         strict: refuse a module that fails the check; otherwise the description lists its `differences`.
         channels: the setting `adapter.channels`.
+        integers: some samples, if the module gets them in their type and not as floats.
 
     Raises:
         ValueError: with the cause and remedy, if it does not suit the data, cannot be converted, or fails the check.
     """
     x = example(shape, 1 if kind == "tokens" else CHECKED, classes if kind == "tokens" else tokens)
+    x = x if integers is None else torch.tensor(integers[:CHECKED])
     with _seeded(0):
         wrapped, layout, warnings = laid_out(make, x, classes, kind, call, channels)
+    told = {"shape": [*shape], "classes": classes, "kind": kind}
+    told |= {} if integers is None else {"dtype": integers.dtype.name}
+    converted = _converted(make, wrapped, x, told, progress)
+    if strict and (differences := converted.description["differences"]):
+        raise ValueError(differences[0])
+    return converted if call else converted.noting(*warnings, input=layout)
+
+
+def with_loss(make: Callable[[], Any], shape: tuple[int, ...], classes: int, kind: Kind, loss: Loss) -> Converted:
+    """Return the conversion of a module together with the user's loss; see `convert`."""
+    given = loss.example
+    x = tuple(map(torch.tensor, given.batch))
+
+    def attempt() -> tuple[Wrapped, float]:
+        with _seeded(0):
+            wrapped = Wrapped(make(), partial(loss, xp=torch), loss.function).materialized(x)
+            with torch.no_grad():
+                return wrapped, float(wrapped.eval()(tuple(map(torch.clone, x)))[0])
+
+    wrapped, value = loss.fitted(attempt, pytorch=True)
+    if given.content and not np.isfinite(value):
+        raise ValueError(f"its loss is {value} on {len(x[0])} training samples; check their labels, and its weights")
+    converted = _converted(make, wrapped, x, {"shape": [*shape], "classes": classes, "kind": kind}, lambda words: None)
+    told = converted.description
+    terms = reductions.terms(
+        partial(eager.outputs, wrapped, training=False), given, loss.names, aten.draws(told["eval"])
+    )
+    warnings, notes = reductions.described(terms, given.structure)
+    converted = replace(converted, description={**told, "structure": json.dumps(given.structure), "terms": terms})
+    return converted.noting(*sorted(loss.warnings), *warnings, **loss.notes, **notes)
+
+
+def _converted(
+    make: Callable[[], Any], wrapped: Wrapped, x: Any, told: dict[str, Any], progress: Callable[[str], None]
+) -> Converted:
+    """Export and check a module that takes the batch `x`; `told` begins its description."""
     weights = {name: to_numpy(tensor) for name, tensor in held(wrapped.module).items()}
     modes = ("eval", "train")
     checked = check.Check(wrapped, x)
     if not (trained := checked.trained):
         raise ValueError("no parameter gets a gradient; unfreeze some")
     progress("exporting its graphs")
-    exported = {mode: export.exported(wrapped, torch.cat([x, x])[:2], training=mode == "train") for mode in modes}
+    two = jax.tree.map(lambda each: torch.cat([each, each])[:2], x)
+    exported = {mode: export.exported(wrapped, two, training=mode == "train") for mode in modes}
     graphs = {mode: each.graph for mode, each in exported.items()}
     if lacking := [*dict.fromkeys(name for graph in graphs.values() for name in aten.unsupported(graph))]:
         raise ValueError(f"its ATen operator {listed(lacking)} is not supported; replace the layer that uses it")
     arrays = weights | exported["eval"].constants | exported["train"].constants
     progress("checking them against PyTorch")
     findings = checked.findings(exported, arrays)
-    if strict and findings["differences"]:
-        raise ValueError(findings["differences"][0])
     state = [*graphs["train"]["mutations"]]
     frozen = {name: array for name, array in arrays.items() if name not in (*trained, *state)}
     description = graphs | findings | _described(wrapped, weights, trained, state)
-    description |= {"largest": exported["eval"].largest, "shape": [*shape], "classes": classes, "kind": kind}
+    description |= {"largest": exported["eval"].largest, **told}
     called, first = wrapped.call, {name: weights[name] for name in (*trained, *state)}
 
     def initial(seed: int) -> Arrays:
@@ -78,8 +121,7 @@ def convert(
             tensors = held(Wrapped(make(), called).materialized(x).module)
         return {name: to_numpy(tensors[name]) for name in first}
 
-    converted = Converted(description, frozen, initial)
-    return converted if call else converted.noting(*warnings, input=layout)
+    return Converted(description, frozen, initial)
 
 
 def _described(wrapped: Wrapped, weights: Arrays, trained: list[str], state: list[str]) -> dict[str, Any]:

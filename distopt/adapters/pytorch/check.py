@@ -6,10 +6,11 @@ On both sides random operators give their expected values, so the training mode 
 import math
 from collections.abc import Iterator, Mapping
 from itertools import chain, islice
+from operator import itemgetter
 from typing import Any
 
+import jax
 import numpy as np
-import torch
 
 from distopt.adapters.aten.evaluation import Point, Program, Result
 from distopt.adapters.pytorch import eager, side_effects
@@ -41,14 +42,14 @@ class Check:
         trained: the parameters that get a gradient.
     """
 
-    def __init__(self, wrapped: Wrapped, x: torch.Tensor) -> None:
-        self._wrapped, self._x = wrapped, x.numpy().copy()
+    def __init__(self, wrapped: Wrapped, x: Any) -> None:
+        self._wrapped, self._x = wrapped, jax.tree.map(lambda each: each.numpy().copy(), x)
         params = dict(wrapped.module.named_parameters())
         before = {name: side_effects.checksum(each) for name, each in params.items()}
         self._shapes = {}
         for mode in ("eval", "train"):
             found = eager.reference(wrapped, Point(self._x, {}), training=mode == "train").result
-            if not np.isfinite(found.outputs).all():
+            if not (isinstance(x, tuple) or np.isfinite(found.outputs).all()):  # a loss is checked with its noise
                 raise ValueError(f"its outputs in {mode} mode are not finite; check its initial weights")
             self._shapes[mode] = found.outputs.shape
         self.trained = [*found.gradients]
@@ -85,15 +86,17 @@ def _opened(params: Arrays) -> Arrays:
     return {name: np.asarray(a + noise[name], a.dtype) for name, a in gates.items()}
 
 
-def _single(wrapped: Wrapped, x: np.ndarray) -> str | None:
+def _single(wrapped: Wrapped, x: Any) -> str | None:
     """Return a warning if training treats a batch of one sample specially; an export assumes at least two."""
-    if len(x) == 1:  # the graphs were checked at this size
+    if len(jax.tree.leaves(x)[0]) == 1:  # the graphs were checked at this size
         return None
     try:
-        one, two = (eager.outputs(wrapped, x[[0] * size], training=True)[:1] for size in (1, 2))
+        batches = [jax.tree.map(itemgetter([0] * size), x) for size in (1, 2)]
+        one, two = (eager.outputs(wrapped, batch, training=True)[:1] for batch in batches)
     except ValueError as error:
         return f"with a batch of one sample in PyTorch, {error}; use larger batches"
-    if one.shape == two.shape and _distance(one, two) <= TOLERANCE * _norm(two):
+    factors = (1, 2) if isinstance(x, tuple) else (1,)  # a loss may be a sum
+    if any(_distance(factor * one, two) <= TOLERANCE * _norm(two) for factor in factors):
         return None
     return "it treats a batch of one sample specially, which a conversion may not follow; use larger batches"
 
@@ -104,10 +107,12 @@ class _Comparison:
     def __init__(self, wrapped: Wrapped, program: Program, params: Arrays, mode: str) -> None:
         self._wrapped, self._program, self._params, self._mode = wrapped, program, params, mode
 
-    def differences(self, x: np.ndarray) -> Iterator[str]:
+    def differences(self, x: Any) -> Iterator[str]:
         """Yield what differs at the initial weights, with gates opened, and with a sample of zeros."""
         points = Point(x, {}), Point(x, _opened(self._params), 1024.0)  # large gradients show their clipping
-        zeros = [Point(np.concatenate([np.zeros_like(x[:1]), x[1:]]), {})] if x.dtype.kind == "f" else []
+        (first, *others), structure = jax.tree.flatten(x)
+        blank = jax.tree.unflatten(structure, [np.concatenate([np.zeros_like(first[:1]), first[1:]]), *others])
+        zeros = [Point(blank, {})] if first.dtype.kind == "f" else []
         results = self._program.at(*points, *zeros)
         for point in points:
             yield from self._beyond_rounding(point, *self._apart(point, next(results)))
@@ -119,7 +124,7 @@ class _Comparison:
         try:
             expected, custom = eager.reference(self._wrapped, point, training=self._mode == "train")
         except ValueError:
-            if point.x[0].any() and not point.params:  # a module may reject only zeros and changed parameters
+            if jax.tree.leaves(point.x)[0][0].any() and not point.params:  # else it may reject the point
                 raise
             return {}, {}, 0
         buffers = {name: self._program.arrays.get(name, each) for name, each in expected.buffers.items()}
@@ -187,7 +192,7 @@ class _Comparison:
             return np.asarray(a * rng.normal(1, JITTER, a.shape), a.dtype) if a.dtype.kind == "f" else a
 
         small = {name: moved(a) for name, a in {**self._params, **point.params}.items() if a.size <= JITTERED}
-        return Point(moved(point.x), {**point.params, **small}, point.scale * rng.normal(1, JITTER))
+        return Point(jax.tree.map(moved, point.x), {**point.params, **small}, point.scale * rng.normal(1, JITTER))
 
 
 def _tensors(result: Result) -> Tensors:

@@ -4,6 +4,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Any, NamedTuple
 
+import jax
 import numpy as np
 import torch
 from torch.utils._python_dispatch import TorchDispatchMode
@@ -39,7 +40,7 @@ class _Expected(TorchDispatchMode):
         return found.fill_(CONSTANT[name]) if name in CONSTANT else found
 
 
-def outputs(wrapped: Wrapped, x: np.ndarray, *, training: bool) -> np.ndarray:
+def outputs(wrapped: Wrapped, x: Any, *, training: bool) -> np.ndarray:
     """Run the forward pass alone; raises ValueError if it fails."""
     with _running(wrapped, {}, training), torch.no_grad():
         return to_numpy(_forward(wrapped, x))
@@ -68,8 +69,8 @@ def _has_custom(last: Any) -> bool:
     return any(isinstance(node, torch.autograd.function.BackwardCFunction) for node in seen)
 
 
-def _forward(wrapped: Wrapped, x: np.ndarray) -> Any:
-    batch = torch.tensor(x)  # a copy, which the module may change in place
+def _forward(wrapped: Wrapped, x: Any) -> Any:
+    batch = jax.tree.map(torch.tensor, x)  # a copy, which the module may change in place
     with _Expected():
         return wrapped(batch)
 

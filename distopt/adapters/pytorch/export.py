@@ -1,5 +1,6 @@
 """From a module to the graph of one mode, as `distopt.adapters.aten` runs it."""
 
+import inspect
 import logging
 import math
 import warnings
@@ -8,6 +9,7 @@ from contextlib import contextmanager, redirect_stderr
 from io import StringIO
 from typing import Any, NamedTuple
 
+import jax
 import numpy as np
 import torch
 from torch.export.graph_signature import InputKind, OutputKind
@@ -44,9 +46,9 @@ class Exported(NamedTuple):
     invalid_size: int | None  # a batch size at which the module takes another path than the graph
 
 
-def exported(wrapped: Wrapped, x: torch.Tensor, *, training: bool) -> Exported:
+def exported(wrapped: Wrapped, x: Any, *, training: bool) -> Exported:
     """Return the graph for batches of any size; `x` has two samples. Raises ValueError with cause and remedy."""
-    program = _program(wrapped.train(training), x.clone())
+    program = _program(wrapped.train(training), jax.tree.map(torch.clone, x))
     signature, mode = program.graph_signature, "train" if training else "eval"
     own = {id(tensor): name for name, tensor in held(wrapped.module).items()}
     tensors = [*wrapped.named_parameters(remove_duplicate=False), *wrapped.named_buffers(remove_duplicate=False)]
@@ -63,18 +65,20 @@ def exported(wrapped: Wrapped, x: torch.Tensor, *, training: bool) -> Exported:
             if spec.target not in names:
                 constants[name] = to_numpy(program.constants[spec.target])
     calls = [node for node in nodes if node.op == "call_function"]
-    graph = {"inputs": inputs, "x": signature.user_inputs[0], "output": output, "mutations": mutations}
+    graph = {"inputs": inputs, "x": [*signature.user_inputs], "output": output, "mutations": mutations}
     graph["nodes"] = [*map(_node, calls)]
     return Exported(graph, constants, max([1, *map(_per_sample, calls)]), _invalid_size(program))
 
 
-def _program(wrapped: Wrapped, x: torch.Tensor) -> Any:
+def _program(wrapped: Wrapped, x: Any) -> Any:
     table = torch.export.default_decompositions()
     for operator in [each for each in table if each.name().removeprefix("aten::").partition(".")[0] in WHOLE]:
         del table[operator]
 
     def decomposed() -> Any:
-        program = torch.export.export(wrapped, (x,), dynamic_shapes=[{0: torch.export.Dim.DYNAMIC}])
+        sizes = jax.tree.map(lambda _: {0: torch.export.Dim.DYNAMIC}, x)
+        with _symbolic_len(wrapped):
+            program = torch.export.export(wrapped, (x,), dynamic_shapes=[sizes])
         return program.run_decompositions(table.copy())
 
     try:
@@ -98,13 +102,30 @@ def _program(wrapped: Wrapped, x: torch.Tensor) -> Any:
 
 def _invalid_size(program: Any) -> int | None:
     """Return a batch size that violates a guard, which is a condition on sizes that the export has assumed."""
-    (batch,) = [node for node in program.graph.nodes if node.name == program.graph_signature.user_inputs[0]]
-    size = batch.meta["val"].shape[0].node
-    guards = {guard.expr for guard in size.shape_env.guards if guard.expr.free_symbols == {size.expr}}
+    given = program.graph_signature.user_inputs
+    size, *others = [node.meta["val"].shape[0].node for node in program.graph.nodes if node.name in given]
+    equal = {each._expr: size.expr for each in (size, *others)}  # all fields have one batch size
+    assumed = [guard.expr.xreplace(equal) for guard in size.shape_env.guards]
+    guards = {guard for guard in assumed if guard.free_symbols == {size.expr}}
     numbers = {abs(int(atom)) for guard in guards for atom in guard.atoms() if atom.is_Integer}
     tried = {*range(130), *(2**n for n in range(16)), *numbers, *(n + 1 for n in numbers)}
     sizes = sorted(n for n in tried if 2 < n <= LARGEST_BATCH)
     return next((n for n in sizes if not all(guard.subs(size.expr, n) for guard in guards)), None)
+
+
+@contextmanager
+def _symbolic_len(wrapped: Wrapped) -> Iterator[None]:
+    """Let `len(x)` be `x.shape[0]` in the user's code; Python's own returns an int, which fixes the batch size."""
+    functions = [*(type(layer).forward for layer in wrapped.module.modules()), *wrapped.beside]
+    found = [getattr(inspect.unwrap(function), "__globals__", {}) for function in functions]
+    spaces = [it for it in found if "len" not in it and not it.get("__name__", "").startswith("torch.")]
+    for space in spaces:
+        space["len"] = lambda it: it.shape[0] if isinstance(it, torch.Tensor) else len(it)
+    try:
+        yield
+    finally:
+        for space in spaces:
+            space.pop("len", None)
 
 
 @contextmanager

@@ -5,6 +5,7 @@ from contextlib import ExitStack, contextmanager
 from functools import partial
 from typing import Any
 
+import jax
 import numpy as np
 import torch
 
@@ -12,19 +13,20 @@ from distopt.adapters import layouts
 from distopt.records import PADDING, Kind
 from distopt.tasks.converted import aligned
 
-Call = Callable[[Any, torch.Tensor], Any]
-"""Calls a module with a batch."""
+Call = Callable[[Any, Any], Any]
+"""Calls a module with a batch: a tensor, or a tuple of its fields."""
 NARROW = {torch.int64: torch.int32, **dict.fromkeys((torch.float64, torch.float16, torch.bfloat16), torch.float32)}
 
 
 class Wrapped(torch.nn.Module):
     """A module that is called in a certain way and returns one tensor: its logits, or its first output."""
 
-    def __init__(self, module: Any, call: Call) -> None:
+    def __init__(self, module: Any, call: Call, *beside: Any) -> None:
+        """`beside` are functions of the user that `call` runs."""
         super().__init__()
-        self.module, self.call = module.float().cpu(), call
+        self.module, self.call, self.beside = module.float().cpu(), call, beside
 
-    def forward(self, x: torch.Tensor) -> torch.Tensor:
+    def forward(self, x: Any) -> torch.Tensor:
         """Return the outputs; a single number per sample is a row."""
         found = self.call(self.module, x)
         if isinstance(found, Mapping):
@@ -32,11 +34,11 @@ class Wrapped(torch.nn.Module):
         outputs: torch.Tensor = found[0] if isinstance(found, tuple | list) else found
         return outputs[:, None] if outputs.ndim == 1 else outputs
 
-    def materialized(self, x: torch.Tensor) -> "Wrapped":
+    def materialized(self, x: Any) -> "Wrapped":
         """Return itself once lazy layers have their parameters."""
         if any(map(torch.nn.parameter.is_lazy, held(self.module).values())):
             with torch.no_grad():
-                self.eval()(x)
+                self.eval()(jax.tree.map(torch.clone, x))
         return self
 
 
@@ -54,7 +56,7 @@ def laid_out(
             unused.append(make())
         wrapped = Wrapped(unused.pop(), call or partial(_in_layout, layout, channels is not None))
         with torch.no_grad(), _convolved(wrapped) as seen:
-            found = tuple(wrapped.materialized(x.clone()).eval()(x.clone()).shape)
+            found = tuple(wrapped.materialized(x).eval()(x.clone()).shape)
         if found != wanted:
             raise ValueError(f"outputs {found} instead of {wanted}")
         return wrapped, next(iter(seen), None)

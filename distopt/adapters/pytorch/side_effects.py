@@ -36,23 +36,23 @@ class _WriteOnly:
     __bool__ = __eq__ = _read
 
 
-def found(wrapped: Wrapped, x: np.ndarray, *, training: bool) -> Iterator[str]:
+def found(wrapped: Wrapped, x: Any, *, training: bool) -> Iterator[str]:
     """Yield each side effect with its remedy, of a module that has already run in this mode.
 
     Two calls with the same batch must leave the same state, whatever came between them. So caches and stored
     activations do not count.
     """
 
-    def call(batch: np.ndarray = x) -> bool:
+    def call(batch: Any = x) -> bool:
         """Return whether a call draws from the global generators."""
         before = _global_generators()
         eager.outputs(wrapped, batch, training=training)
         return before != _global_generators()
 
     draws = [call()]
-    places = _places(wrapped.module)
+    places = _places(wrapped.module, *wrapped.beside)
     before = _states(places)
-    draws += call(np.flip(x).copy() if x.dtype.kind == "f" else x // 2), call()
+    draws += call(_another(x)), call()
     changed = {name: places[name] for name, state in _states(places).items() if state != before[name]}
     generators = [key for space, key in changed.values() if isinstance(space.get(key), GENERATORS)]
     if all(draws) or generators:  # a single draw may be another thread's
@@ -67,6 +67,13 @@ def found(wrapped: Wrapped, x: np.ndarray, *, training: bool) -> Iterator[str]:
         )
 
 
+def _another(x: Any) -> Any:
+    """Return a different batch that is as valid."""
+    if isinstance(x, tuple):
+        return tuple(np.concatenate([each[1:], each[-1:]]) for each in x)
+    return x // 2 if x.dtype.kind in "iu" else np.flip(x).copy()
+
+
 def checksum(tensor: torch.Tensor) -> int:
     """Return a hash of a tensor's values."""
     return 0 if tensor.is_meta else zlib.crc32(to_numpy(tensor.to_dense()).tobytes())
@@ -76,14 +83,14 @@ def _global_generators() -> bytes:
     return pickle.dumps((random.getstate(), np.random.get_state()))  # noqa: NPY002
 
 
-def _places(module: Any) -> Places:
-    """Return the attributes of all layers, and the global variables that their methods name."""
+def _places(module: Any, *functions: Any) -> Places:
+    """Return the attributes of all layers, and the global variables that their methods and some functions name."""
     places: Places = {}
     for path, layer in module.named_modules(prefix="self"):
         places |= {f"{path}.{key}": (vars(layer), key) for key in vars(layer) if key not in INTERNAL}
     classes = dict.fromkeys(base for layer in module.modules() for base in type(layer).__mro__)
     own = [each for each in classes if not each.__module__.startswith(LIBRARIES)]
-    for method in (value for each in own for value in vars(each).values() if inspect.isfunction(value)):
+    for method in filter(inspect.isfunction, [*(value for each in own for value in vars(each).values()), *functions]):
         space = method.__globals__
         places |= {key: (space, key) for key in method.__code__.co_names if key in space}
     return places

@@ -34,6 +34,13 @@ def require_compatible(draft: Experiment, *, model: bool = True) -> None:
     _check_ends(draft)
 
 
+def require_outputs(config: Mapping[str, Any]) -> None:
+    """Raise ConfigError for settings that need a model's logits, where the user's code computes the loss."""
+    told = "changes distopt's own loss, and this model brings another; leave it out, and add it to that loss"
+    if problems := [f"{key}={config[key]}: {told}" for key in ("teacher", "label_smoothing") if config[key]]:
+        raise ConfigError(problems)
+
+
 def require_replies(whole: Experiment) -> None:
     """Raise ConfigError if the pipeline's replies do not suit a schedule at the server, or skipped commits."""
     config = whole.config

@@ -1,5 +1,6 @@
 """What a run says about a user's model: what was inferred, and what a few evaluations on real samples show."""
 
+import inspect
 from collections.abc import Callable, Mapping
 from functools import lru_cache
 from pathlib import Path
@@ -9,7 +10,7 @@ import jax
 import numpy as np
 
 from distopt import models, plugins
-from distopt.adapters import cpu, layouts
+from distopt.adapters import HASTY, cpu, layouts
 from distopt.files import memory
 from distopt.files.untrusted import BROKEN, reason
 from distopt.models.adapter import DEFAULT, Adapter
@@ -23,7 +24,6 @@ from distopt.trees import tree_bytes
 SAMPLES = 3  # of a batch: one with a neighbour on each side
 TOLERANCE = 1e-4  # of the largest output; a smaller change may be rounding
 COPIES = 3  # of the parameters, for which a probe needs memory
-HASTY = {"xla_backend_optimization_level": 0}  # compiles ten times as fast, for a program that runs once
 MIXES = (
     "in evaluation mode its output for a sample depends on the other samples of the batch; check the axis of each "
     "softmax and normalization, and batch_first=True of recurrent and attention layers"
@@ -45,7 +45,7 @@ def told(experiment: Experiment) -> list[str]:
 def warnings(experiment: Experiment) -> list[str]:
     """Return what is doubtful about the way the model is used."""
     found = [f"{_named(experiment)}: {each}" for each in _probed(experiment)]
-    return [*experiment.model.warnings, *_idle(experiment), *_inherited(experiment), *found]
+    return [*experiment.model.warnings, *_idle(experiment), *_inherited(experiment), *_unused(experiment), *found]
 
 
 def _named(experiment: Experiment) -> str:
@@ -63,9 +63,27 @@ def _idle(experiment: Experiment) -> list[str]:
         "classes_as_vocabulary": given.classes_as_vocabulary and not own,
         "bos": not given.bos and name != "hf",
         "id2label": not given.id2label and name != "hf",
+        "chat_template": given.chat_template is False and (data is None or data.encoding.chat_template is None),
     }
     words = f"has no effect on {_named(experiment)} with these data; leave it out"
     return [f"adapter.{key}={str(getattr(given, key)).lower()}: {words}" for key in idle if idle[key]]
+
+
+def _unused(experiment: Experiment) -> list[str]:
+    """Return a warning for a loss beside the model that nothing names, and for each limit on augmentation."""
+    config, data, found = experiment.config, experiment.dataset, []
+    if (file := plugins.file_of(config["model"]["name"])) and not experiment.model.reduction:
+        for name, it in vars(plugins.module_of(file[0], _named(experiment))).items():
+            if "loss" in name and inspect.isfunction(it) and [*inspect.signature(it).parameters][1:2] == ["batch"]:
+                found.append(f"{_named(experiment)}: its file's {name} is not used; add model.loss={file[0]}:{name}")
+    if data and data.augmented:
+        limits = {
+            f"optimizer={config['optimizer']['name']}: trains on one draw of the augmentation": experiment.portions,
+            f"teacher={config['teacher']}: sees one draw of the augmentation, and not the student's": data.teacher,
+            "dataset.resident=true: has no effect on fresh draws": config["dataset"].get("resident") is True,
+        }
+        found += [f"{words}; dataset.augmentation=frozen fixes one for all" for words, holds in limits.items() if holds]
+    return found
 
 
 def _inherited(experiment: Experiment) -> list[str]:
@@ -87,13 +105,13 @@ def _inherited(experiment: Experiment) -> list[str]:
 
 def _probed(experiment: Experiment) -> list[str]:
     config, data, model = experiment.config, experiment.dataset, experiment.model
-    if data is None or "loss" not in dict(model.notes):
+    if data is None or model.reduction or "loss" not in dict(model.notes):
         return []
     if COPIES * tree_bytes(model.initial[0]) > memory.free():
         return ["is too large to check here whether its outputs depend on other samples or later tokens"]
     rows = np.random.default_rng(0).choice(data.size, (2, SAMPLES), replace=data.size < 2 * SAMPLES)
     batches = [jax.tree.map(lambda leaf, some=some: leaf[some], data.train[:2]) for some in rows]
-    given = config, (data.shape, data.classes, data.kind, data.sparse), model.converted, experiment.weights, *batches
+    given = config, origin.sizes_of(config, data, model.converted), model.converted, experiment.weights, *batches
     try:
         return cpu.on_cpu(findings, *given) if config["launcher"]["name"] == "ray" else findings(*given)
     except Exception as error:  # code of others may fail in any way
@@ -112,13 +130,13 @@ def findings(
 
     Args:
         config: of the run.
-        sizes: of the data, as `models.build` takes them.
+        sizes: of the data, from `origin.sizes_of`.
         converted: the model, if it is PyTorch's.
         start: the weights that the run starts from.
         batch: of `SAMPLES` samples.
         other: as many different ones.
     """
-    task, (_, classes, kind, _) = origin.task_of(config, sizes, converted), sizes
+    task, (_, classes, kind, *_) = origin.task_of(config, sizes, converted), sizes
     evaluate, found = _evaluator(task, start), []
     outputs = evaluate(batch)
 

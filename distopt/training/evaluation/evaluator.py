@@ -14,6 +14,7 @@ from distopt.rules import Evaluated, Params
 from distopt.tasks import ModelState, Sums, Task
 from distopt.training.evaluation.optimum import Known
 from distopt.training.evaluation.replicas import Replicas, consensus_distance, mean_replica
+from distopt.training.evaluation.spool import Spool
 from distopt.training.pipeline import statistics
 from distopt.training.plan import per_client
 from distopt.training.plan.experiment import RESIDENT, Experiment, Goal
@@ -78,9 +79,9 @@ class Evaluator:
                 program = shared(experiment, "sums of clients", lambda: task.jit(per_client.add_up), on=task)
                 owners = {"train": train, "validation": validation}
                 self._clients = per_client.PerClient(task, program, experiment.clients, owners)
-            self._splits = {"train": _chunks(chosen, task, experiment.resident or tree_bytes(chosen) <= RESIDENT)}
+            self._splits = {"train": _chunks(chosen, experiment, experiment.resident or tree_bytes(chosen) <= RESIDENT)}
             if length(held_out):
-                self._splits["validation"] = _chunks(held_out, task, experiment.resident)
+                self._splits["validation"] = _chunks(held_out, experiment, experiment.resident)
             self._batches = jax.device_put(statistics.batches(data, experiment.batch_size)) if refreshes else ()
         self._gossip = bool(experiment.optimizer.peers)
         each = self._gossip and experiment.config["evaluate"]["replicas"]
@@ -202,8 +203,11 @@ def _subset(samples: Batch, size: int) -> Batch:
     return chosen
 
 
-def _chunks(samples: Batch, task: Task, resident: bool) -> Iterable[Batch]:
+def _chunks(samples: Batch, experiment: Experiment, resident: bool) -> Iterable[Batch]:
     """Return samples in the portions that are evaluated together: on the device, or read at each evaluation."""
+    task = experiment.model
+    if experiment.dataset and experiment.dataset.on_demand:
+        return Spool(samples, task.at_once, experiment.batch_size)
     return jax.device_put([*Chunks(whole(samples), task.at_once)]) if resident else Chunks(samples, task.at_once)
 
 

@@ -12,7 +12,6 @@ from distopt import modes
 from distopt.datasets import Dataset
 from distopt.datasets.dataset import leaves
 from distopt.datasets.encoding import Encoding
-from distopt.files.bundle import Bundle
 from distopt.peering import Peering
 from distopt.records import Checkpoint, Metric
 from distopt.rules import DistributedOptimizer
@@ -67,7 +66,6 @@ class Experiment(NamedTuple):
     peering: Peering | None = None  # how workers exchange with neighbours; None: they exchange with a server
     built: tuple[Any, ...] = ()  # local method, rules and schedule as they follow from the configuration
     weights: Mapping[str, np.ndarray] | None = None  # that `init_from` names, or that a converted model starts from
-    sources: Bundle | None = None  # of a model that is named by its file
     evaluations: Evaluations | None = None  # as `evaluate.share` bounds them; None: all that is asked for
     cohorts: Cohorts | None = None  # the client of each worker in each round, with sampling or local epochs
     shares: np.ndarray | None = None  # pₖ of each client, where they are sampled or weighted
@@ -185,9 +183,12 @@ class Experiment(NamedTuple):
         if self.dataset is None or self.portions:
             return True
         wanted, data = self.config["dataset"].get("resident", "auto"), leaves(self.dataset.train)
+        if self.dataset.augmented:
+            return False
         if wanted != "auto":
             return bool(wanted)
-        return all(isinstance(leaf, np.ndarray) for leaf in data) or sum(leaf.nbytes for leaf in data) <= RESIDENT
+        small = not self.dataset.on_demand and sum(leaf.nbytes for leaf in data) <= RESIDENT
+        return small or all(isinstance(leaf, np.ndarray) for leaf in data)
 
     @property
     def portions(self) -> int | None:

@@ -9,6 +9,8 @@ from typing import Any
 import numpy as np
 
 from distopt import models
+from distopt.datasets import Dataset
+from distopt.fields import DENSE, Example, Structure
 from distopt.files import digest
 from distopt.files.untrusted import BROKEN, read_mapping
 from distopt.models.adapter import Adapter
@@ -22,12 +24,20 @@ from distopt.training.plan.weights import Weights
 FROZEN = "model.frozen"  # the key of their hash among the `contents` of `run.json`
 
 
+def sizes_of(config: Mapping[str, Any], data: Dataset | None, converted: Converted | None = None) -> tuple[Any, ...]:
+    """Return what `task_of` needs to know of some data."""
+    if data is None:
+        return None, None
+    builds = converted is None and models.is_foreign(config["model"]["name"])
+    return data.shape, data.classes, data.kind, data.sparse, data.example() if builds else None
+
+
 def task_of(config: Mapping[str, Any], sizes: tuple[Any, ...], converted: Converted | None = None) -> Task:
     """Return the model of a configuration; `init_from` may replace its frozen weights.
 
     Args:
         config: with `model`, `dataset`, `adapter` and `init_from`.
-        sizes: of the data, as `models.build` takes them.
+        sizes: of the data, from `sizes_of`. Without the data, the example is left out or is a `Structure`.
         converted: the model as another process has converted it.
 
     Raises:
@@ -35,7 +45,7 @@ def task_of(config: Mapping[str, Any], sizes: tuple[Any, ...], converted: Conver
     """
     adapter = Adapter.of(config)
     if converted is None:
-        given = (*sizes, adapter) if sizes[0] else sizes
+        given = (*sizes[:4], adapter, _example(config, *sizes)) if sizes[0] else sizes[:4]
         task: Task = once(models.build, config["model"], *given)
         if not (task.converted and task.converted.frozen and (source := config.get("init_from"))):
             return task
@@ -43,6 +53,15 @@ def task_of(config: Mapping[str, Any], sizes: tuple[Any, ...], converted: Conver
             converted = _refrozen(task.converted, file := weights.file_of(source), digest.of_file(file))
     found: Task = once(models.of_converted, converted, config["model"], adapter)
     return found
+
+
+def _example(
+    config: Mapping[str, Any], shape: Any, classes: int, kind: str, sparse: bool, given: Any = None
+) -> Example | None:
+    """Return the example among some sizes, or make one up; None where the model needs none."""
+    if sparse or kind not in DENSE or not models.is_foreign(config["model"]["name"]):
+        return None
+    return given if isinstance(given, Example) else Example.of(given or Structure.usual(shape, classes, kind))
 
 
 def initial(config: Mapping[str, Any], task: Task) -> Weights | None:

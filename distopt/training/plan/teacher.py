@@ -189,9 +189,14 @@ def _words(kind: Kind, shape: tuple[int, ...], classes: int) -> str:
 
 def _task(teacher: Teacher, data: Dataset) -> Task:
     try:
-        return origin.task_of(teacher.config, (data.shape, data.classes, data.kind, data.sparse), teacher.converted)
+        task = origin.task_of(
+            teacher.config, origin.sizes_of(teacher.config, data, teacher.converted), teacher.converted
+        )
     except ConfigError as error:
         raise ConfigError(f"teacher={teacher.folder}: its model cannot be built ({error})") from None
+    if task.reduction:
+        raise ConfigError(f"teacher={teacher.folder}: its model returns a loss and no predictions; give another run")
+    return task
 
 
 def _statistics(teacher: Teacher, task: Task, data: Dataset) -> list[str]:

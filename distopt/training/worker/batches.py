@@ -8,10 +8,11 @@ import jax
 import jax.numpy as jnp
 import numpy as np
 
+from distopt.datasets.mapped import Draw
 from distopt.datasets.sampler import RoundSampler, Sampler
 from distopt.rules import Client
 from distopt.training.plan.experiment import Experiment
-from distopt.training.worker.gathering import Gatherer
+from distopt.training.worker.gathering import Gatherer, drawn
 
 
 class Batches(NamedTuple):
@@ -41,7 +42,11 @@ class Itinerary:
         self._cohorts, shard = experiment.cohorts, experiment.shards[worker]
         self._sampler = Sampler(shard, batch, experiment.seed, worker) if data and not self._cohorts else None
         self._rounds = RoundSampler(batch, experiment.seed) if data and self._cohorts else None
-        self._gatherer = Gatherer(data.train, experiment.window * batch) if data and not experiment.resident else None
+        streamed = data if data and not experiment.resident else None
+        self._on_demand = streamed.train if streamed and streamed.on_demand else None
+        self._gatherer = (
+            Gatherer(streamed.train, experiment.window * batch) if streamed and not self._on_demand else None
+        )
 
     @property
     def remaining(self) -> int:
@@ -69,6 +74,8 @@ class Itinerary:
             indices, samples = self._gatherer.take((first, steps), lambda: self._indices(first, steps, number))
         else:
             indices = self._indices(first, steps, number)
+        if self._on_demand:
+            samples = drawn(self._on_demand, indices, steps, Draw(self._experiment.seed, self.worker, first))
         self.step += steps
         self._windows += 1
         self.last = steps

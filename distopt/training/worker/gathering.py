@@ -9,6 +9,7 @@ import jax
 import numpy as np
 
 from distopt.datasets.dataset import Samples, leaves
+from distopt.datasets.mapped import DRAW, Draw
 
 AHEAD = 64 << 20  # bytes gathered before they are asked for, at most, by all workers of a process together
 _THREAD = ThreadPoolExecutor(1, thread_name_prefix="gather")
@@ -54,6 +55,23 @@ class Gatherer:
         """Give back what was reserved."""
         if self._foreseen is not None:
             _release(self._bytes)
+
+
+def drawn(samples: Samples, rows: np.ndarray, steps: int, draw: Draw) -> Samples:
+    """Return the samples of a window that are made on demand, with zeros beyond its steps.
+
+    They are not made ahead: a user's data set may draw from global generators, which another thread would disturb.
+    """
+
+    def read(leaf: Any) -> np.ndarray:
+        found: np.ndarray = leaf[rows[:steps]]
+        return found if steps == len(rows) else np.pad(found, [(0, len(rows) - steps), *[(0, 0)] * (found.ndim - 1)])
+
+    token = DRAW.set(draw)
+    try:
+        return tuple(map(read, samples))
+    finally:
+        DRAW.reset(token)
 
 
 def _reserve(size: int) -> bool:

@@ -1,0 +1,174 @@
+"""The arguments of a user's constructor: settings, sizes of the data by customary names, and configuration objects."""
+
+import copy
+import dataclasses
+import inspect
+import math
+from collections.abc import Callable, Collection, Mapping
+from functools import partial
+from typing import Any, get_args
+
+import jax
+
+from distopt.adapters import layouts
+from distopt.errors import listed
+from distopt.models.adapter import Adapter
+from distopt.records import Kind
+
+CLASSES = ("classes", "num_classes", "n_classes", "num_labels")
+OUTPUTS = (
+    *(*CLASSES, "outputs", "num_outputs", "n_outputs", "out_features"),
+    *("out_dim", "output_dim", "out_size", "output_size", "dout", "d_out"),
+)
+VOCABULARY = ("vocab_size", "vocabulary")
+INPUTS = (
+    *("inputs", "num_inputs", "n_inputs", "in_features", "n_features", "in_dim", "input_dim", "in_size"),
+    *("input_size", "din", "d_in"),
+)
+CONTEXT = ("context", "context_length", "block_size", "seq_len", "max_len", "max_seq_len")
+RANDOM = ("key", "rngs")
+CONFIGURATIONS = ("config", "cfg", "conf", "args", "params", "hparams", "opt")  # names of an argument with settings
+Parameters = Mapping[str, inspect.Parameter]
+
+
+class Namespace(dict[str, Any]):
+    """Settings that can be read as items or as attributes, for a configuration without a class."""
+
+    def __getattr__(self, name: str) -> Any:
+        if name not in self:
+            raise AttributeError(f"its configuration has no {name}; add it, as with model.{name}=VALUE")
+        return self[name]
+
+
+def offered(shape: tuple[int, ...], classes: int, kind: Kind, adapter: Adapter) -> dict[str, Any]:
+    """Return what the data say, by the names of the arguments that may ask for it."""
+    if kind == "arrays":
+        return dict.fromkeys(CLASSES * (classes > 1), classes)
+    sizes = dict.fromkeys(CONTEXT, shape[0]) if kind == "tokens" else dict.fromkeys(INPUTS, math.prod(shape))
+    sizes["in_channels"] = layouts.channel_count(shape, adapter.channels)
+    outputs = OUTPUTS + VOCABULARY * (kind == "tokens" or adapter.classes_as_vocabulary)
+    return sizes | dict.fromkeys(outputs, classes) | {"shape": shape, "input_shape": shape, "kind": kind}
+
+
+def takes_all(make: Any) -> bool:
+    """Return whether a class or function has `**kwargs`."""
+    return any(each.kind is each.VAR_KEYWORD for each in _parameters(make).values())
+
+
+def _parameters(make: Any) -> Parameters:
+    return inspect.signature(partial(make.__init__, None) if inspect.isclass(make) else make).parameters
+
+
+def _named(parameters: Parameters) -> Parameters:
+    return {name: it for name, it in parameters.items() if it.kind not in (it.VAR_KEYWORD, it.VAR_POSITIONAL)}
+
+
+def builder(
+    make: Any, settings: Mapping[str, Any], sizes: Mapping[str, Any], replaced: Collection[str]
+) -> tuple[Callable[[Any], Any], str]:
+    """Return a function that calls `make` given a key, an nnx `Rngs` or None, and in words what the data set of it.
+
+    Args:
+        make: a class or a function.
+        settings: the user's. Those that it does not take go to its configuration object, if it has one.
+        sizes: for arguments without a setting.
+        replaced: the names of `sizes` that also replace a default.
+
+    Raises:
+        ValueError: settings that it lacks or does not take.
+    """
+    named, settings, inferred = _named(_parameters(make)), dict(settings), []
+    own = {name: each for name, each in named.items() if name not in ("parent", "name", *RANDOM)}
+    for name, parameter in own.items():
+        kind, values = _configuration_class(make, parameter), settings.get(name, {})
+        required = parameter.default is parameter.empty
+        if isinstance(values, Mapping) and (kind or name in CONFIGURATIONS):
+            keeps = takes_all(make) and (name in settings or not required)
+            values = {**values, **{key: settings.pop(key) for key in [*settings] if key not in own and not keeps}}
+            if values or (kind and required):
+                settings[name], words = _configuration(kind, name, parameter.default, values, sizes, replaced)
+                inferred += words
+    given, words = _arguments(own, settings, sizes, replaced, "", others=takes_all(make))
+
+    def build(random: Any) -> Any:
+        fresh = copy.deepcopy(given)  # a constructor may change its configuration
+        if not named.keys() & RANDOM:  # making a key would start JAX's backends
+            return make(**fresh)
+        from flax import nnx
+
+        random = jax.random.key(0) if random is None else random
+        rngs = random if isinstance(random, nnx.Rngs) else nnx.Rngs(random)
+        streams = {"rngs": lambda: rngs, "key": lambda: rngs() if random is rngs else random}
+        return make(**fresh, **{name: streams[name]() for name in RANDOM if name in named})
+
+    return build, ", ".join(words + inferred)
+
+
+def _arguments(
+    own: Parameters,
+    settings: Mapping[str, Any],
+    sizes: Mapping[str, Any],
+    replaced: Collection[str],
+    prefix: str,
+    *,
+    others: bool = False,
+) -> tuple[dict[str, Any], list[str]]:
+    """Return the arguments for some parameters, and in words those from the data; `others`: it takes any name."""
+    if strange := [f"model.{prefix}{key}" for key in settings if key not in own and not others]:
+        raise ValueError(f"it takes no {listed(strange)}; its arguments are {listed(own) or 'none'}")
+    required = [name for name, each in own.items() if each.default is each.empty]
+    given = {name: sizes[name] for name in own if name in sizes.keys() - settings and name in (*replaced, *required)}
+    inferred = [prefix + _replacing(own[name], value) for name, value in given.items()]
+    given |= {key: tuple(value) if isinstance(value, list) else value for key, value in settings.items()}
+    if missing := [prefix + name for name in required if name not in given]:
+        raise ValueError(f"it needs {listed(missing)}; add {' '.join(f'model.{name}=VALUE' for name in missing)}")
+    return given, inferred
+
+
+def _replacing(parameter: inspect.Parameter, value: Any) -> str:
+    same = parameter.default is parameter.empty or repr(parameter.default) == repr(value)
+    return f"{parameter.name}={value!r}" + f" instead of {parameter.default!r}" * (not same)
+
+
+def _configuration_class(make: Any, parameter: inspect.Parameter) -> type | None:
+    """Return the class of an argument's configuration: by annotation, by default, or by name, as GPTConfig for GPT."""
+    space = getattr(inspect.unwrap(make.__init__ if inspect.isclass(make) else make), "__globals__", {})
+    hint = parameter.annotation
+    hint = space.get(hint.partition("|")[0].strip(), hint) if isinstance(hint, str) else hint
+    found = [hint, *get_args(hint), type(parameter.default)]
+    if parameter.name in CONFIGURATIONS:
+        found.insert(0, getattr(make, "config_class", None))
+    if parameter.name in CONFIGURATIONS and hint is parameter.empty:
+        beside = [it for it in space.values() if _is_configuration(it) and it.__module__ == space.get("__name__")]
+        found += [space.get(f"{getattr(make, '__name__', '')}Config"), *beside * (len(beside) == 1)]
+    return next(filter(_is_configuration, found), None)
+
+
+def _is_configuration(kind: Any) -> bool:
+    if not inspect.isclass(kind) or issubclass(kind, Mapping) or any(it.__name__ == "Module" for it in kind.__mro__):
+        return False
+    return dataclasses.is_dataclass(kind) or hasattr(kind, "_fields") or kind.__name__.endswith(("Config", "Args"))
+
+
+def _configuration(
+    kind: Any, name: str, default: Any, values: Mapping[str, Any], sizes: Mapping[str, Any], replaced: Collection[str]
+) -> tuple[Any, list[str]]:
+    """Return a configuration object, and in words what the data set of it."""
+    if kind is None:
+        return Namespace(values), []
+    signature = inspect.signature(kind).parameters
+    own, open_ended = dict(_named(signature)), len(_named(signature)) < len(signature)
+    taken = {*own}
+    if (open_ended or not own) and all(each.default is not each.empty for each in own.values()):
+        plain = kind()  # whose attributes are its settings; transformers hides some behind an underscore
+        known = [key for key in (*values, *CLASSES, *VOCABULARY) if hasattr(plain, key) or hasattr(plain, f"_{key}")]
+        keyword = partial(inspect.Parameter, kind=inspect.Parameter.KEYWORD_ONLY)
+        own = {key: keyword(key, default=getattr(plain, key, None)) for key in known} | own
+    start = {key: getattr(default, key) for key in own if isinstance(default, kind) and hasattr(default, key)}
+    own |= {key: own[key].replace(default=value) for key, value in start.items()}
+    given, words = _arguments(own, values, sizes, replaced, f"{name}.")
+    given = start | given
+    made = kind(**{key: value for key, value in given.items() if open_ended or key in taken})
+    for key in () if open_ended else given.keys() - taken:
+        setattr(made, key, given[key])
+    return made, words

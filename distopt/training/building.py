@@ -16,6 +16,7 @@ from distopt.tasks import Task
 from distopt.tasks.converted import Converted
 from distopt.tasks.distillation import distilled
 from distopt.tasks.smoothing import smoothed
+from distopt.training.checks import contract
 from distopt.training.checks.compatibility import require_compatible, require_outputs, require_replies
 from distopt.training.evaluation import evaluation_budget
 from distopt.training.pipeline import statistics
@@ -63,8 +64,9 @@ def build(
         data = _attempt(problems, teacher.bring, data, config["teacher"], config["dataset"], config["trust_code"])
         model = once(distilled, config["distillation"], model, data.kind) if data else None
     draft = _draft(config, data, model, problems)
-    require_compatible(draft)
-    whole = _complete(draft._replace(weights=weights or origin.initial(config, model)))
+    with contract.explained(draft):
+        require_compatible(draft)
+        whole = _complete(draft._replace(weights=weights or origin.initial(config, model)))
     return whole._replace(evaluations=evaluation_budget.bounded(whole))
 
 
@@ -99,8 +101,9 @@ def outline(config: Mapping[str, Any], samples: int | None = None, parameters: i
     draft = _draft(config, data, model, [], samples)
     if draft.budget.min() >= UNLIMITED and config["stop"]["updates"] is None and config["stop"]["seconds"] is None:
         raise ConfigError("nothing ends this run in a prediction: set epochs, steps, stop.updates or stop.seconds")
-    require_compatible(draft, model=parameters is None)
-    return _complete(draft)._replace(batch_size=draft.batch_size if data or samples else 0)
+    with contract.explained(draft):
+        require_compatible(draft, model=parameters is None)
+        return _complete(draft)._replace(batch_size=draft.batch_size if data or samples else 0)
 
 
 def model_of(config: Mapping[str, Any], data: Dataset | None = None) -> Task:

@@ -1,6 +1,6 @@
 """The checks of a built experiment that hold on every machine; `run`, `tune`, `predict` and `advise` share them."""
 
-from distopt.training.checks import properties, shape_check
+from distopt.training.checks import contract, properties, shape_check
 from distopt.training.plan.experiment import Experiment
 
 
@@ -10,6 +10,7 @@ def require_runnable(experiment: Experiment) -> None:
     Workers build the experiment again, but need not repeat these. Launchers check the resources of their machine.
     """
     shape_check.check(experiment)
+    contract.check(experiment)
     properties.require_aggregation(experiment)
     if experiment.config["launcher"]["name"] == "ray":  # a simulation keeps the center whole in every mode
         properties.require_mode(experiment)

@@ -1,4 +1,4 @@
-"""Checks before training, by tracing alone: rules and models of other packages keep to shapes and dtypes."""
+"""Checks before training, by tracing alone: models of other packages keep to shapes and dtypes."""
 
 from typing import Any
 
@@ -9,28 +9,19 @@ from distopt import models
 from distopt.errors import ConfigError
 from distopt.files.untrusted import reason
 from distopt.models.outputs import LOSSES
-from distopt.optimizers import factory
-from distopt.records import RECORDED
 from distopt.rules import Params
 from distopt.tasks import ModelState, Outputs, Sums
-from distopt.training.pipeline.trial import Exchange, exchange
 from distopt.training.plan.experiment import Experiment
 from distopt.training.plan.teacher import batch_shapes
 from distopt.trees import name_of
 
 
 def check(experiment: Experiment) -> None:
-    """Trace one step and one exchange, unless model and optimizer are packaged: those are known to conform.
+    """Trace one step, unless the model is packaged and so known to conform.
 
     Raises:
-        ConfigError: a rule changes the shape or dtype of the center, the parameters or a state, a model that of its
-            state, its outputs do not fit the data, or something cannot be traced.
+        ConfigError: it changes the shape or dtype of its state, its outputs do not fit the data, or tracing fails.
     """
-    _model(experiment)
-    _rules(experiment)
-
-
-def _model(experiment: Experiment) -> None:
     name, task, data = experiment.config["model"]["name"], experiment.model, experiment.dataset
     if data is None or name in models.TRAINABLE:
         return
@@ -61,29 +52,6 @@ def _model(experiment: Experiment) -> None:
 
 def _told(outputs: Outputs) -> str:
     return str(outputs.shape) if hasattr(outputs, "shape") else str(jax.tree.structure(outputs))
-
-
-def _rules(experiment: Experiment) -> None:
-    name = experiment.config["optimizer"]["name"]
-    if factory(name).__module__.startswith("distopt."):
-        return
-
-    def trial() -> Exchange:
-        params, _ = experiment.model.init(jax.random.key(0))
-        return exchange(experiment.optimizer, params, experiment.workers)
-
-    try:
-        traced = jax.eval_shape(trial)
-    except ConfigError:
-        raise
-    except Exception as error:  # rules from other packages may raise anything
-        told = f"its rules cannot be traced ({reason(error)}); `distopt.testing.check` shows where"
-        raise ConfigError(f"optimizer={name}: {told}") from error
-    for what, kept in traced.before.items():
-        if problem := difference(kept, traced.after[what]):
-            raise ConfigError(f"optimizer={name}: its rules change {what}: {problem}")
-    if taken := RECORDED.intersection(traced.metrics):
-        raise ConfigError(f"optimizer={name}: its rules measure {min(taken)}, which all commits have; rename it")
 
 
 def difference(expected: Any, found: Any) -> str | None:

@@ -1,5 +1,5 @@
 # @package _global_
-# a pretrained Hugging Face model with its tokenizer: a causal language model or a text classifier
+# a pretrained Hugging Face model with its preprocessing: a causal language model, or a classifier of texts or images
 model:
   name: hf
   id: null  # its name on the hub, such as distilbert/distilgpt2, or its folder; required

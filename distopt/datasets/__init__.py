@@ -10,21 +10,22 @@ from typing import Any
 from distopt.datasets.dataset import Dataset
 from distopt.datasets.held_out import divided
 from distopt.datasets.inherited import SOURCE, Source, matched
+from distopt.datasets.pretrained import Preprocessor, reading_with
 from distopt.datasets.settings import LOADERS, check_settings
-from distopt.datasets.tokenizer import KEY, Tokenizer
 from distopt.errors import DataError
+from distopt.files.image_folders import is_image_folder
 
 __all__ = ["Dataset", "check_settings", "divided", "found", "load"]
 
 
 def load(
-    settings: Mapping[str, Any], tokenizer: Tokenizer | None = None, source: Source | None = None
+    settings: Mapping[str, Any], tokenizer: Preprocessor | None = None, source: Source | None = None
 ) -> Dataset | None:
     """Return the data set of the configuration group `dataset`; None for `none`.
 
     Args:
         settings: of the group.
-        tokenizer: of a pretrained model; text becomes its tokens instead of bytes.
+        tokenizer: of a pretrained model, or its image processor; text becomes its tokens instead of bytes.
         source: the preprocessing of a trained model, which is applied instead of one fitted to these data.
 
     Raises:
@@ -34,8 +35,7 @@ def load(
         raise DataError(problems)
     module = LOADERS[settings["name"]]
     if tokenizer:
-        tokenizer.check(settings["context"])
-        settings, module = {**settings, KEY: tokenizer}, "texts" if module == "tables" else module
+        settings, module = reading_with(settings, tokenizer), "texts" if module == "tables" else module
     settings = {**settings, SOURCE: source} if source else settings
     data: Dataset | None = import_module(f"distopt.datasets.{module}").load(settings) if module else None
     other = settings.get("validation_file")
@@ -56,7 +56,8 @@ def load(
 def _files(name: str) -> set[tuple[int, int]]:
     from distopt.datasets.formats import sources
 
-    return {(state.st_dev, state.st_ino) for state in map(os.stat, sources(name))}
+    paths = [path] if is_image_folder(path := Path(name).expanduser()) else sources(name)
+    return {(state.st_dev, state.st_ino) for state in map(os.stat, paths)}
 
 
 def found() -> dict[str, str | None]:

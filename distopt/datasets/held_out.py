@@ -10,8 +10,9 @@ from distopt.schema.run import HELD_OUT
 def divided(data: Dataset, part: str | None) -> Dataset:
     """Return the data set with one part of its held-out samples; with all of them if `part` is None.
 
-    Each part has about half of every class; of a text one has the first half, the other one the second; of other data
-    both have samples from everywhere. The division depends on the data alone. Data that hold nothing out stay whole.
+    Each part has about half of every class, or of every user's text; of one long text one has the first half, the other
+    one the second; of other data both have samples from everywhere.
+    The division depends on the data alone. Data that hold nothing out stay whole.
 
     Raises:
         DataError: one sample cannot be divided.
@@ -21,7 +22,9 @@ def divided(data: Dataset, part: str | None) -> Dataset:
         return data
     if data.kind == "classes":
         first, second = stratified(data.validation[1][:], 0.5)
-    elif data.kind == "tokens":
+    elif data.kind == "tokens" and data.validation_keys is not None and len({*data.validation_keys}) <= size / 2:
+        first, second = stratified(data.validation_keys + 1, 0.5)
+    elif data.kind == "tokens" and data.encoding.chat_template is None:
         first, second = np.split(np.arange(size), [size - size // 2])
     else:
         first, second = scattered(np.arange(size), 0.5)

@@ -68,11 +68,17 @@ def assemble(
         found, kept = _labels(settings, parts, shape, names)
     else:
         found, kept = _classified(settings, parts, shape)
-    if keys is None:
+    if key is None:
         return found
+    return keyed(found, settings, key, kept, np.delete(key, kept) if validation is None else validation_key)
+
+
+def keyed(
+    found: Dataset, settings: Mapping[str, Any], key: np.ndarray, kept: Any, held_out: np.ndarray | None
+) -> Dataset:
+    """Return a data set with the keys of the rows `kept` for training, and with those of its held-out samples."""
+    keys = _codes(settings, key, len(key))
     told = f"dataset.key={settings['key']}: {keys.max() + 1} different values, by which shards may differ"
-    assert key is not None
-    held_out = np.delete(key, kept) if validation is None else validation_key
     known = dict(zip(key[kept].tolist(), keys[kept].tolist(), strict=True))
     codes = None if held_out is None else np.array([known.get(each, -1) for each in held_out.tolist()], np.int32)
     return found._replace(keys=keys[kept], key_names=np.unique(key), validation_keys=codes, told=(*found.told, told))
@@ -82,7 +88,7 @@ def _classified(settings: Mapping[str, Any], parts: Sequence[Part], shape: tuple
     """Make a data set with a class per sample, and say which rows of the first part it trains on."""
     names, labels = _classes(settings, [y for _, y in parts])
     coded = [(x, y) for (x, _), y in zip(parts, labels, strict=True)]
-    train, validation, kept, told = _divided(settings, coded, stratified)
+    train, validation, kept, told = divided(settings, coded, stratified)
     counts = [np.bincount(y, minlength=len(names)) for _, y in (train, validation)]
     told = f"{_label(settings)}: {len(names)} classes: {_counted(names, counts[0] + counts[1])}; {told}"
     warnings = tuple(_warnings(settings, names, *counts))
@@ -118,7 +124,7 @@ def _labels(
         raise DataError(f"{where}: {' and '.join(map(str, sorted(columns)))} labels per sample")
     (count,) = columns
     named = np.array(names if len(names) else range(count), object)
-    train, validation, kept, told = _divided(settings, coded, lambda y, fraction: stratified(_together(y), fraction))
+    train, validation, kept, told = divided(settings, coded, lambda y, fraction: stratified(_together(y), fraction))
     positives = [y.sum(axis=0, dtype=int) for _, y in (train, validation)]
     told = f"{where}: {count} label{'s' * (count > 1)}: {_counted(named, positives[0] + positives[1])}; {told}"
     if not set(positives[0]) - {0, len(train[1])}:
@@ -139,7 +145,7 @@ def _together(y: np.ndarray) -> np.ndarray:
     return np.where(counts[codes] > 1, codes, len(counts))
 
 
-def _divided(
+def divided(
     settings: Mapping[str, Any],
     parts: Sequence[Part],
     split: Callable[[np.ndarray, float], tuple[np.ndarray, np.ndarray]],
@@ -180,7 +186,7 @@ def _numbers(settings: Mapping[str, Any], parts: Sequence[Part], shape: tuple[in
         if not np.isfinite(y.astype(np.float64)).all():
             raise DataError(f"{_label(settings)}: is missing or infinite in some samples; remove or fill them")
     double = [(x, y.astype(np.float64)) for x, y in parts]
-    (train_x, train_y), (validation_x, validation_y), kept, told = _divided(settings, double, scattered)
+    (train_x, train_y), (validation_x, validation_y), kept, told = divided(settings, double, scattered)
     mean, spread = train_y.mean(), train_y.std()
     if train_y.min() == train_y.max():
         raise DataError(f"{_label(settings)}: all values are {mean:g}; there is nothing to predict")
@@ -206,7 +212,7 @@ def _codes(settings: Mapping[str, Any], key: np.ndarray, samples: int) -> np.nda
 
 def _label(settings: Mapping[str, Any]) -> str:
     """Return the setting that names the labels, with its value."""
-    if settings["name"] == "svmlight":
+    if settings["name"] in ("svmlight", "images"):
         return f"labels of {settings['file']}"
     if settings["name"] == "object":
         return f"dataset.factory={settings['factory']}"

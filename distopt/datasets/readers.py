@@ -1,14 +1,16 @@
 """The reader, and the model, that suit a file which is given without `dataset=`."""
 
 import re
+from pathlib import Path
 
-from distopt.datasets import formats, ratings
+from distopt.datasets import documents, formats, instructions, ratings
 from distopt.datasets.cells import number
 from distopt.datasets.dialect import detect
 from distopt.datasets.frames import SAMPLED, head
 from distopt.datasets.roles import documents_in, has_classes, is_labelled
 from distopt.errors import DataError
 from distopt.files import text
+from distopt.files.image_folders import is_image_folder
 from distopt.files.untrusted import BROKEN, reason
 
 TABULAR = (".csv", ".tsv", ".data", ".tab", ".arff")
@@ -28,6 +30,8 @@ def suiting(file: str, labelled: bool = False, tabular: bool = False) -> tuple[s
         DataError: the file cannot be read, or has a format without a reader.
     """
     try:
+        if is_image_folder(Path(file).expanduser()):
+            return "images", None
         path = formats.sources(file)[0]
         form = formats.require(path, *formats.TABLES, "npz", "svmlight", "npy", "binary", "text")
     except BROKEN as error:
@@ -49,7 +53,23 @@ def suiting(file: str, labelled: bool = False, tabular: bool = False) -> tuple[s
         return settings["name"], None
     if ratings.recognized(frame):
         return "ratings", "factorisation"
-    return settings["name"], "gpt" if documents_in(frame, settings) else None
+    if documents_in(frame, settings):
+        return settings["name"], "gpt"
+    fields = instructions.fields_of(frame, settings, ambiguous=False)
+    classified = fields and (answer := frame.find(fields[-1])) in frame.table and has_classes(frame.table[answer])
+    return settings["name"], "hf" if fields and not classified else None
+
+
+def holds_instructions(file: str, reader: str) -> bool:
+    """Return whether `model=hf` reads a table as instruction records, unless settings say otherwise."""
+    if reader not in ("csv", *formats.TABLES):
+        return False
+    settings = {"name": reader, "file": file}
+    try:
+        frame = documents.outline(settings, "file")
+    except DataError:  # its reader tells why
+        return False
+    return not is_labelled(frame, settings) and bool(instructions.fields_of(frame, settings))
 
 
 def no_prose(file: str) -> list[str]:

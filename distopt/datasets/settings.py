@@ -13,6 +13,7 @@ LOADERS = {  # the module of each data set
     "fashion_mnist": "idx",
     "cifar10": "cifar10",
     "npz": "npz",
+    "images": "images",
     "csv": "tables",
     "parquet": "tables",
     "svmlight": "svmlight",
@@ -48,11 +49,24 @@ def check_settings(settings: Mapping[str, Any], *, tokenized: bool = False) -> l
         if key in settings or key in ("file", "factory"):
             rule = _OF.get((name, key), _RULES[key])
             problems += filter(None, [problem(f"dataset.{key}", settings.get(key), rule)])
-    if tokenized and "context" not in keys:
-        problems.append(f"dataset={name}: model=hf reads text; set dataset=text or dataset=csv, with dataset.file")
-    if not tokenized and settings.get("text") is not None:
+    if not tokenized and settings.get("context") == "auto":
+        problems.append("dataset.context=auto: only model=hf has a context of its own; set a number of tokens")
+    if tokenized:
+        problems += _for_pretrained(settings, keys)
+    elif settings.get("text") is not None:
         problems += _of_documents(settings)
     return problems + _contradictions(settings)
+
+
+def _for_pretrained(settings: Mapping[str, Any], keys: list[str]) -> list[str]:
+    if settings.get("size") is not None:
+        return [f"dataset.size={settings['size']}: the image processor of model=hf chooses the size; leave it out"]
+    if "context" in keys or "size" in keys:
+        return []
+    return [
+        f"dataset={settings['name']}: model=hf reads texts, tables and folders of images; name one with dataset.file, "
+        "or load the model in a function of your own, with model=./task.py:NAME"
+    ]
 
 
 def _contradictions(settings: Mapping[str, Any]) -> list[str]:
@@ -89,15 +103,14 @@ def rating_columns(settings: Mapping[str, Any]) -> tuple[str, ...]:
 def _of_documents(settings: Mapping[str, Any]) -> list[str]:
     """Return what contradicts a column of documents."""
     told = f"dataset.text={settings['text']}"
-    problems = [
-        f"{told}: documents have no {words}; leave out dataset.{key}"
-        for key, words in (("features", "features"), ("key", "key"))
-        if settings.get(key) is not None
-    ]
+    problems = []
+    if settings.get("features") is not None:
+        problems.append(f"{told}: documents have no features; leave out dataset.features")
     if settings.get("kind", "classes") != "classes":
         problems.append(f"{told}: the next byte is predicted; leave out dataset.kind")
-    if settings.get("partition") in BY_LABEL:
-        problems.append(f"dataset.partition={settings['partition']}: documents have no labels; {_CHOOSE}")
+    if settings.get("partition") in BY_LABEL and settings.get("key") is None:
+        remedy = f"{_CHOOSE}, or set dataset.key to the column of the users"
+        problems.append(f"dataset.partition={settings['partition']}: documents have no labels; {remedy}")
     if settings.get("context") == 1:
         problems.append(f"dataset.context=1: must be at least 2 with {told}")
     return problems
@@ -125,6 +138,7 @@ _COLUMN = Check("the name of a column", lambda v: TEXT.accepts(v) or whole().acc
 _FILE = TEXT._replace(words="the path of a file")
 _PLACE = _COLUMN._replace(words="the name or position of a column")
 _COLUMNS = list_of(_COLUMN, "a list of different column names", different=True, least=1)
+_SIDE = whole(1, 4096)
 _AUTO_FLAG = Check("auto, true or false", lambda v: isinstance(v, bool) or v == "auto")
 _FACTORY = TEXT._replace(words="module:factory, or the name of an entry point")
 _RULES: dict[str, Check] = {
@@ -132,7 +146,11 @@ _RULES: dict[str, Check] = {
     "alpha": number(0, above=True)._replace(words="a number above 0"),
     "whiten": or_null(number(0, above=True)),
     "resident": one_of("auto", True, False)._replace(words="auto, true or false"),
-    "context": whole(1),
+    "context": Check(whole(1).words, lambda v: v == "auto" or whole(1).accepts(v)),
+    "size": Check(
+        "a number of pixels from 1 to 4096, [height, width], or null",
+        lambda v: v is None or _SIDE.accepts(v) or (list_of(_SIDE, "").accepts(v) and len(v) == 2),
+    ),
     "dtype": one_of("auto", "uint8", "uint16", "uint32", "uint64"),
     "vocabulary": or_null(whole(2)),
     "kind": one_of("classes", "numbers", "labels"),

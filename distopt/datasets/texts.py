@@ -1,9 +1,9 @@
-"""A table's column of texts for a pretrained model: to classify each, or as documents of a language model."""
+"""A table's texts for a pretrained model: to classify each, as documents, or as instruction records."""
 
 from collections.abc import Mapping
 from typing import Any
 
-from distopt.datasets import documents, doubts, heads, table_labels
+from distopt.datasets import documents, doubts, heads, instructions, table_labels
 from distopt.datasets.dataset import Dataset
 from distopt.datasets.frames import head, read
 from distopt.datasets.inherited import source_in
@@ -21,7 +21,9 @@ def load(settings: Mapping[str, Any]) -> Dataset:
     """
     tokenizer: Tokenizer = settings[KEY]
     if tokenizer.task == "causal_lm" or not (tokenizer.task or is_labelled(head(settings, "file"), settings)):
-        return documents.load(settings)
+        plain = tokenizer.template is None or settings.get("text") is not None
+        fields = None if plain else instructions.fields_of(documents.outline(settings, "file"), settings)
+        return instructions.load(settings, fields) if fields else documents.load(settings)
     keys = [key for key in ("file", "validation_file") if settings.get(key)]
     frames = read(settings, keys)
     labels, by = labels_in(frames[0], settings), key_in(frames[0], settings)

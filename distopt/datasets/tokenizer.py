@@ -14,6 +14,7 @@ from distopt.records import PADDING
 
 KEY = "tokenizer"  # under which loaders find it in their settings
 PIECE, AT_ONCE = 1 << 16, 64  # bytes of a long text that are encoded as one, and pieces in one call
+LONGEST = 1024  # tokens of dataset.context=auto
 
 
 class Tokenizer(NamedTuple):
@@ -27,17 +28,35 @@ class Tokenizer(NamedTuple):
     end: int  # the token between two documents
     start: tuple[int, ...] = ()  # what the tokenizer puts before a text: usually BOS, or nothing
     labels: tuple[str, ...] = ()  # of the outputs of a pretrained classifier
+    template: str | None = ""  # its chat template, if it has one; None: instruction records are not recognized
+    special: tuple[tuple[str, str], ...] = ()  # the text of each special token by its name, such as eos_token
 
-    def check(self, context: int) -> None:
-        """Raise DataError if samples would be longer than the model can read."""
+    def length(self, given: int | str) -> int:
+        """Return the tokens that `dataset.context` stands for; raises DataError if the model cannot read them."""
+        context = min(self.context, LONGEST) if isinstance(given, str) else given
         if context > self.context:
             raise DataError(f"dataset.context={context}: {self.model} reads at most {self.context} tokens; set that")
         if context < len(self.start):
             raise DataError(f"dataset.context={context}: {self.model} begins with {len(self.start)} tokens; set more")
+        return context
 
     def encode(self, texts: Sequence[str]) -> list[list[int]]:
         """Return the tokens of texts, without special ones."""
         return [each.ids for each in _backend(self.tokenizer, None).encode_batch_fast(texts, add_special_tokens=False)]
+
+    def located(self, text: str) -> tuple[list[int], np.ndarray]:
+        """Return the tokens of a text, and the characters at which they start and end, shape (2, tokens)."""
+        found = _backend(self.tokenizer, None).encode(text, add_special_tokens=False)
+        return found.ids, np.array(found.offsets, int).reshape(-1, 2).T
+
+    def decode(self, tokens: np.ndarray) -> str:
+        """Return the text of tokens, with special ones."""
+        return str(_backend(self.tokenizer, None).decode(tokens.tolist(), skip_special_tokens=False))
+
+    def has_special(self, text: str) -> bool:
+        """Return whether a text spells out a special token."""
+        added = _backend(self.tokenizer, None).get_added_tokens_decoder().values()
+        return any(each.special and each.content in text for each in added)
 
     def prompt(self, text: str, context: int) -> list[int]:
         """Return `start` and the last tokens of a text, at most `context` in all."""

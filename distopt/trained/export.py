@@ -19,9 +19,11 @@ from distopt.trees import named
 FILE = "model.safetensors"
 
 
-def export(saved: Saved, path: str | Path | None, *, average: bool, member: int | None) -> Path:
+def export(saved: Saved, path: str | Path | None, *, average: bool, member: int | None, adapter: bool = False) -> Path:
     """See `TrainedRun.export`."""
     run = saved.run
+    if adapter and not (run.config["model"]["name"] == "hf" and run.config["model"]["lora"]["rank"]):
+        raise ResultsError(f"{run.folder}: has no adapter; leave out --adapter, or train model=hf with model.lora.rank")
     if average and not saved.average:
         raise ResultsError(f"{run.folder}: has no average of the center; train with evaluate.average=ema")
     params = saved.average if average else saved.params
@@ -34,7 +36,7 @@ def export(saved: Saved, path: str | Path | None, *, average: bool, member: int 
             raise ResultsError(f"{run.folder}: is an ensemble, and PyTorch loads one model; choose it with --member")
         arrays = _state_dict(saved, arrays)
     if run.config["model"]["name"] == "hf":
-        return pretrained.export(saved, arrays, path)
+        return pretrained.export(saved, arrays, path, adapter=adapter)
     return _written(saved, arrays, path)
 
 

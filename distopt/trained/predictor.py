@@ -8,11 +8,14 @@ import jax.numpy as jnp
 import numpy as np
 from scipy import special
 
+from distopt.datasets.chat import Chat
+from distopt.datasets.pictures import Processor, Resizer
+from distopt.datasets.tokenizer import Tokenizer
 from distopt.errors import DataError, ResultsError
 from distopt.models import WORDS
 from distopt.rules import Params
 from distopt.tasks import Batch, ModelState, Task
-from distopt.trained import inputs, text_inputs
+from distopt.trained import image_inputs, inputs, text_inputs
 from distopt.trained.saved import Saved
 from distopt.training.plan.loading import tokenizer
 from distopt.trees import Chunks
@@ -34,7 +37,9 @@ class Predictor:
         if saved.members and not self._task.combine:
             raise ResultsError(f"{saved.run.folder}: its task does not combine an ensemble's outputs; read `params`")
         self._program = self._task.jit(self._forward)
-        self._tokenizer = tokenizer(saved.run.config)
+        own = tokenizer(saved.run.config)
+        self._tokenizer = own if isinstance(own, Tokenizer) else None
+        self._images = own if isinstance(own, Processor) else Resizer(saved.shape)
 
     def predict(self, samples: Any) -> np.ndarray:
         """See `TrainedRun.predict`."""
@@ -66,10 +71,12 @@ class Predictor:
         """Return a batch with placeholders for what is predicted, and of tokens the positions that predict."""
         saved, encoding = self._saved, self._saved.encoding
         if saved.kind == "tokens":
+            if self._tokenizer and saved.chat_template is not None:
+                samples = text_inputs.prompts(samples, Chat(self._tokenizer, saved.chat_template), self._shape[0])
             blocks, last = text_inputs.tokens(samples, self._shape[0], saved.run.info["classes"], self._tokenizer)
             return (blocks,), last
         if self._tokenizer:
-            lengths = self._shape[0], saved.run.config["dataset"]["context"]
+            lengths = self._shape[0], self._tokenizer.length(saved.run.config["dataset"]["context"])
             return (text_inputs.padded(inputs.texts(samples, encoding), self._tokenizer, *lengths), None), None
         if saved.kind == "ratings":
             user, item = inputs.rated(samples, encoding, saved.run.config["dataset"])
@@ -77,6 +84,8 @@ class Predictor:
         if saved.kind == "ranking":
             user = inputs.users(samples, encoding, saved.run.config["dataset"])
             return (user, np.zeros((len(user), 1), np.int32), np.zeros((len(user), 0), np.int32)), None
+        if saved.run.config["dataset"]["name"] == "images":
+            samples = image_inputs.pixels(samples, self._images)
         x = inputs.pairs(samples, self._shape) if saved.sparse else inputs.dense(samples, encoding, self._shape)
         return (x, None), None
 

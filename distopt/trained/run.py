@@ -14,7 +14,7 @@ if TYPE_CHECKING:
     from distopt.trained.saved import Saved
 
 
-@dataclass(frozen=True, eq=False)
+@dataclass(frozen=True, eq=False, repr=False)
 class TrainedRun(Run):
     """A `Run` whose final model can be read, applied and exported.
 
@@ -56,17 +56,20 @@ class TrainedRun(Run):
         """Return the probability of each class, label or next token, shape (samples, classes)."""
         return self._predictor.probabilities(samples)
 
-    def export(self, path: str | Path | None = None, *, average: bool = False, member: int | None = None) -> Path:
+    def export(
+        self, path: str | Path | None = None, *, average: bool = False, member: int | None = None, adapter: bool = False
+    ) -> Path:
         """Write parameters and state as safetensors, and return the file; of a Hugging Face model, a folder.
 
         Args:
             path: the file, or a folder for `model.safetensors`; None: in the run's folder.
             average: export the average of the center that `evaluate.average` kept.
             member: export this member of an ensemble alone.
+            adapter: export the LoRA adapter of a Hugging Face model alone, in peft's format.
         """
         from distopt.trained.export import export
 
-        return export(self._saved, path, average=average, member=member)
+        return export(self._saved, path, average=average, member=member, adapter=adapter)
 
     @cached_property
     def _saved(self) -> "Saved":

@@ -11,12 +11,12 @@ from distopt import plugins
 from distopt.datasets import Dataset, encoding
 from distopt.datasets.encoding import Encoding
 from distopt.errors import ConfigError, DataError, ResultsError
-from distopt.files import bundle, digest
+from distopt.files import digest
 from distopt.files.npz import read_arrays
 from distopt.files.untrusted import BROKEN, reason
 from distopt.records import Kind
 from distopt.rules import Params
-from distopt.runs import trust
+from distopt.runs import code, trust
 from distopt.runs.results import Run
 from distopt.tasks import ModelState, Task
 from distopt.training.pipeline import statistics
@@ -79,6 +79,11 @@ class Saved:
         return np.arange(self._sizes[1]) if self.encoding.classes is None else self.encoding.classes
 
     @property
+    def chat_template(self) -> str | None:
+        """The template of instruction records; None for other data."""
+        return None if self.encoding.chat_template is None else str(self.encoding.chat_template)
+
+    @property
     def shape(self) -> tuple[int, ...] | None:
         """The shape of a sample; None without data."""
         return self._sizes[0]
@@ -114,10 +119,8 @@ class Saved:
     def built(self, **changed: Any) -> Task:
         """Return the model with some other settings."""
         settings = {**self._allowed("model"), **changed}
-        if file := plugins.file_of(settings["name"]):
-            copy = bundle.stored(self.run.folder, file[0])
-            settings = {**settings, "name": f"{copy or file[0]}:{file[1]}"}
-        return origin.task_of({**self.run.config, "model": settings}, self._sizes)
+        with plugins.frozen(code.copies(self.run.folder, {"model": settings})):
+            return origin.task_of({**self.run.config, "model": settings}, self._sizes)
 
     @cached_property
     def values(self) -> tuple[Params, ModelState]:
@@ -143,7 +146,8 @@ class Saved:
         """The run's data, if its files are unchanged."""
         settings, needs = self._allowed("dataset"), f"{self.run.folder}: its model needs the run's data"
         try:
-            data = loaded(self.run.config)
+            with plugins.frozen(code.copies(self.run.folder, {"dataset": settings})):
+                data = loaded(self.run.config)
         except (ConfigError, DataError) as error:
             raise ResultsError(f"{needs}: {error}") from None
         for key in ("file", "validation_file"):

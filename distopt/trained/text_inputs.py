@@ -1,10 +1,15 @@
 """Prompts for a language model and texts for a classifier, as tokens like those of training. All raise DataError."""
 
+import json
 import warnings
+from collections.abc import Mapping
 from typing import Any
 
 import numpy as np
+import pandas as pd
 
+from distopt.datasets import conversations
+from distopt.datasets.chat import Chat
 from distopt.datasets.tokenizer import Tokenizer
 from distopt.errors import DataError
 from distopt.records import BYTES, PADDING
@@ -21,6 +26,29 @@ def tokens(
     for block, row in zip(blocks, rows, strict=True):
         block[: len(row)] = row
     return blocks, np.array([len(row) - 1 for row in rows], np.int64)
+
+
+def prompts(samples: Any, chat: Chat, context: int) -> Any:
+    """Return records and lists of messages as the tokens before their last answer; other samples as they are."""
+
+    def is_record(given: Any) -> bool:
+        first = given[0] if isinstance(given, list) and given else None
+        return isinstance(given, Mapping) or (isinstance(first, Mapping) and bool(first.keys() & {"role", "from"}))
+
+    if isinstance(
+        samples, pd.DataFrame | pd.Series
+    ):  # a table or its column, in which lists may be arrays and gaps are NaN
+        samples = json.loads(samples.to_json(orient="records"))
+    samples = [samples] if is_record(samples) else samples
+    if not isinstance(samples, list | tuple):
+        return samples
+    found = []
+    for number, each in enumerate(samples, 1):
+        try:
+            found.append(chat.prompt(conversations.asked(each), context) if is_record(each) else each)
+        except ValueError as error:
+            raise DataError(f"{WHAT}: record {number:,} {error}") from None
+    return found
 
 
 def padded(texts: list[str], tokenizer: Tokenizer, length: int, context: int) -> np.ndarray:

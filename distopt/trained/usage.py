@@ -47,8 +47,10 @@ def _usage(saved: Saved, parts: Mapping[str, np.ndarray]) -> list[str]:
     notes = dict(saved.task.notes) if info.get("converted") else info.get("adapter") or {}
     source = f"the JSON in {PREPROCESSING}" if saved.encoding.storable else "too large to export; use the run's predict"
     if saved.run.config["model"]["name"] == "hf":
-        lines = [f"# x: a list of texts; p: {source}"]
-        lines += [f'x = tokenizer(x, padding=True, truncation=True, max_length={saved.shape[0]}, return_tensors="pt")']
+        given, call = "texts", f"tokenizer(x, padding=True, truncation=True, max_length={saved.shape[0]}"
+        if len(saved.shape) > 1:
+            given, call = "PIL images", "image_processor(x"
+        lines = [f"# x: a list of {given}; p: {source}", f'x = {call}, return_tensors="pt")']
         lines += ["y = model(**x).logits.detach().numpy()"]
     else:
         cells = "".join(f", {name}={value!r}" for name, value in saved.encoding.cells.items())

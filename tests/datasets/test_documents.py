@@ -133,7 +133,7 @@ def test_documents_to_validate_on(tmp_path: Path) -> None:
         (["", None], {}, "has 0 bytes, too few for a block of 4 tokens to train on and one to validate on"),
         (TEXTS, {"context": 1}, r"dataset.context=1: must be at least 2 with dataset.text=text"),
         (TEXTS, {"features": ["a"]}, r"dataset.text=text: documents have no features; leave out dataset.features"),
-        (TEXTS, {"key": "a"}, r"dataset.text=text: documents have no key; leave out dataset.key"),
+        (TEXTS, {"key": "a", "partition": "key"}, r"dataset.key=a: no such column"),
         (TEXTS, {"kind": "numbers"}, r"dataset.text=text: the next byte is predicted; leave out dataset.kind"),
         (TEXTS, {"partition": "label"}, r"partition=label: documents have no labels; choose iid, contiguous or shared"),
     ],

@@ -49,11 +49,21 @@ def check_settings(settings: Mapping[str, Any]) -> list[str]:
 
 
 def described(settings: Mapping[str, Any], adapter: Adapter = DEFAULT) -> dict[str, Any]:
-    """Return a model's `tokenizer` as JSON, its `vocabulary`, `context`, `end`, `start`, `labels` and `parameters`."""
+    """Return a model's number of `parameters`, and the fields of its `Tokenizer` or image `Processor`."""
     pinned = hub.pinned(settings)
     source = {key: pinned[key] for key in hub.SOURCE}
-    found: dict[str, Any] = _result(jobs.cached("describe", source))
-    return found | {"start": (*found["start"],) * adapter.bos, "labels": (*found["labels"],) * adapter.id2label}
+    found = {key: _hashable(value) for key, value in _result(jobs.cached("describe", source)).items()}
+    found |= {"model": settings["id"], "task": settings["task"], "labels": found["labels"] * adapter.id2label}
+    if "tokenizer" in found:
+        template = None if adapter.chat_template is None else found["template"] * adapter.chat_template
+        return found | {"start": found["start"] * adapter.bos, "template": template}
+    if settings["task"] == "causal_lm":
+        raise ConfigError(f"model.task=causal_lm: {settings['id']} classifies images; leave it out")
+    return found | {"model": pinned["id"], "revision": pinned["revision"]}
+
+
+def _hashable(value: Any) -> Any:
+    return (*map(_hashable, value),) if isinstance(value, list) else value
 
 
 def converted(settings: Mapping[str, Any], shape: tuple[int, ...], classes: int, kind: Kind) -> Converted:

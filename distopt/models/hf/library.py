@@ -8,24 +8,20 @@ from pathlib import Path
 from typing import Any
 
 import numpy as np
-import torch
 import transformers
-from safetensors.numpy import load_file, save_file
+from safetensors.numpy import save_file
 
 from distopt.adapters.pytorch import convert as convert_module
 from distopt.errors import ConfigError
 from distopt.files import digest
 from distopt.files.untrusted import reason
 from distopt.models.hf import loading
+from distopt.models.hf.describing import describe
+from distopt.models.hf.exporting import export
 from distopt.models.hf.layout import OWN, PROBLEM, RESULT, WEIGHTS
 from distopt.records import Kind
 
 Settings = Mapping[str, Any]
-PROBLEM_TYPES = {
-    "classes": "single_label_classification",
-    "labels": "multi_label_classification",
-    "numbers": "regression",
-}
 
 
 def main(given: str) -> None:
@@ -44,37 +40,6 @@ def main(given: str) -> None:
         transformers.logging.set_verbosity(verbosity)
 
 
-def describe(settings: Settings, folder: Path) -> None:
-    """Write the tokenizer and the sizes of a model; its weights are not downloaded."""
-    config, tokenizer = loading.config(settings), loading.tokenizer(settings)
-    text, backend = config.get_text_config(), tokenizer.backend_tokenizer
-    backend.no_truncation()
-    backend.no_padding()
-    with torch.device("meta"):
-        parameters = transformers.AutoModel.from_config(config, trust_remote_code=False).num_parameters()
-    if len(tokenizer) > text.vocab_size:
-        raise ValueError(f"its tokenizer has {len(tokenizer):,} tokens, and the model only {text.vocab_size:,}")
-    limits = getattr(text, "max_position_embeddings", None), tokenizer.model_max_length
-    found = {"tokenizer": backend.to_str(), "vocabulary": text.vocab_size, "context": min(filter(None, limits))}
-    ends = tokenizer.eos_token_id, tokenizer.sep_token_id, tokenizer.pad_token_id, 0
-    found |= {"end": next(each for each in ends if each is not None), "parameters": parameters}
-    found |= {"start": _start(tokenizer), "labels": _labels(config)}
-    (folder / RESULT).write_text(json.dumps(found), encoding="utf-8")
-
-
-def _start(tokenizer: Any) -> list[int]:
-    """Return the special tokens that a tokenizer puts before a text."""
-    found = tokenizer("a", return_special_tokens_mask=True)
-    return [*found.input_ids[: [*found.special_tokens_mask, 0].index(0)]]
-
-
-def _labels(config: Any) -> list[str]:
-    """Return the names of the outputs of a pretrained text classifier; none for another model."""
-    if not any(name.endswith("ForSequenceClassification") for name in config.architectures or ()):
-        return []
-    return [str(config.id2label.get(i, f"LABEL_{i}")) for i in range(max(config.id2label, default=-1) + 1)]
-
-
 def convert(settings: Settings, folder: Path, shape: list[int], classes: int, kind: Kind) -> None:
     """Write a model's graphs and arrays. The pretrained ones lie beside the folder, once for all conversions."""
 
@@ -83,7 +48,7 @@ def convert(settings: Settings, folder: Path, shape: list[int], classes: int, ki
 
     progress("loading and converting it, once for these settings")
     loaded = loading.model(settings, classes, kind)
-    tokens, call = loaded.module.config.get_text_config().vocab_size, loading.CALLS[kind == "tokens"]
+    tokens, call = loading.vocabulary(loaded.module.config), loading.call(loaded.module.config, kind)
     found = convert_module(lambda: loaded.module, tuple(shape), classes, kind, tokens, call, progress, strict=False)
     assert found.initial is not None
     arrays = {loading.plain(name): array for name, array in {**found.frozen, **found.initial(0)}.items()}
@@ -96,23 +61,6 @@ def convert(settings: Settings, folder: Path, shape: list[int], classes: int, ki
     _save({name: array for name, array in arrays.items() if name not in saved}, folder / OWN)
     told["files"] = dict.fromkeys(arrays, OWN) | dict.fromkeys(saved, f"../{shared}")
     (folder / RESULT).write_text(json.dumps(told), encoding="utf-8")
-
-
-def export(settings: Settings, folder: Path, classes: int, kind: Kind, labels: list[str] | None) -> None:
-    """Replace the weights in a folder by the whole model, adapters merged, with its configuration and tokenizer."""
-    loaded, arrays = loading.model(settings, classes, kind), load_file(folder / WEIGHTS)
-    (folder / WEIGHTS).unlink()
-    for name, tensor in loaded.module.state_dict().items():
-        if (array := arrays.get(loading.plain(name))) is not None:
-            tensor.copy_(torch.from_numpy(array))
-    module, tokenizer = loaded.merged(), loading.tokenizer(settings)
-    if kind != "tokens":
-        module.config.problem_type = PROBLEM_TYPES[kind]
-        tokenizer.pad_token_id = module.config.pad_token_id
-    if labels:
-        module.config.id2label, module.config.label2id = dict(enumerate(labels)), {a: i for i, a in enumerate(labels)}
-    module.save_pretrained(folder)
-    tokenizer.save_pretrained(folder)
 
 
 def _save(arrays: dict[str, np.ndarray], file: Path) -> Path:

@@ -1,5 +1,6 @@
 """Loads a pinned Hugging Face model without remote code or pickles. All functions raise ValueError or ConfigError."""
 
+import re
 from collections.abc import Callable, Mapping
 from contextlib import suppress
 from fnmatch import fnmatchcase
@@ -19,6 +20,9 @@ Settings = Mapping[str, Any]
 SINGLE, INDEX = "model.safetensors", "model.safetensors.index.json"
 GENERATION = "generation_config.json"  # stop tokens and sampling defaults, which an export keeps
 NAMED = 3  # arrays that a message names
+HEADS = re.compile(r"pooler|^timm_model\.(fc|head|classifier)\.")  # that lie within the base model
+BESIDE = "save it beside the model with `save_pretrained`"
+OWN = "load it in a function of your own, and give model=./task.py:NAME"
 
 
 class Loaded(NamedTuple):
@@ -26,7 +30,7 @@ class Loaded(NamedTuple):
 
     module: Any
     fresh: list[str]  # parameters that start at random, by their plain names
-    merged: Callable[[], Any]  # returns the module with its adapters merged into the weights
+    adapted: Any  # peft's model around the module; None without LoRA
 
 
 def plain(text: str) -> str:
@@ -46,21 +50,48 @@ def config(settings: Settings) -> Any:
         raise ValueError(f"its config.json cannot be used ({reason(error)})") from None
     if getattr(found, "quantization_config", None):
         raise ValueError("is quantized; choose its unquantized version")
-    if not hasattr(found.get_text_config(), "vocab_size"):
-        raise ValueError("is no model of text; build it in a file of your own, and give model=./model.py:NAME")
+    if not vocabulary(found) and type(found) not in auto(found, "classes")._model_mapping:
+        raise ValueError(f"is neither a model of text nor an image classifier; {OWN}")
     return found
+
+
+def vocabulary(config: Any) -> int:
+    """Return the number of different tokens; 0 for a model of images."""
+    return getattr(config.get_text_config(), "vocab_size", 0)
+
+
+def auto(config: Any, kind: Kind) -> Any:
+    """Return the class that loads a model with its head for some data."""
+    if not vocabulary(config):
+        return transformers.AutoModelForImageClassification
+    return transformers.AutoModelForCausalLM if kind == "tokens" else transformers.AutoModelForSequenceClassification
+
+
+def revision(settings: Settings) -> dict[str, Any]:
+    """Return the argument of `from_pretrained` that pins a model of the hub."""
+    return {} if hub.is_folder(settings) else {"revision": settings["revision"]}
+
+
+def processor(settings: Settings) -> Any:
+    """Return the image processor; Pillow's, so that pixels do not depend on whether torchvision is installed."""
+    at = {"trust_remote_code": False, "backend": "pil", **revision(settings)}
+    try:
+        return transformers.AutoImageProcessor.from_pretrained(settings["id"], **at)
+    except ImportError as error:
+        raise ValueError(f"its image processor needs another package ({reason(error)}); install it") from None
+    except Exception as error:  # as in `config`
+        raise ValueError(f"its image processor cannot be loaded ({reason(error)}); {BESIDE}") from None
 
 
 def tokenizer(settings: Settings) -> Any:
     """Return the tokenizer."""
-    at = {"trust_remote_code": False} | ({} if hub.is_folder(settings) else {"revision": settings["revision"]})
-    remedy = "save it beside the model with `save_pretrained`"
+    at = {"trust_remote_code": False, **revision(settings)}
     try:
         found = transformers.AutoTokenizer.from_pretrained(settings["id"], **at)
     except Exception as error:  # as in `config`
-        raise ValueError(f"its tokenizer cannot be loaded ({reason(error)}); {remedy}") from None
+        raise ValueError(f"its tokenizer cannot be loaded ({reason(error)}); {BESIDE}") from None
     if not hasattr(found, "backend_tokenizer") or len(found) <= len(found.all_special_ids):
-        raise ValueError(f"has no tokenizer of the tokenizers library; {remedy}")
+        raise ValueError(f"has no tokenizer of the tokenizers library; {BESIDE}")
     return found
 
 
@@ -80,30 +111,32 @@ def model(settings: Settings, classes: int, kind: Kind) -> Loaded:
             raise ConfigError(f"model.freeze: no parameter is called {pattern}; there are {listed(parameters, 8)}")
         for each in matching:
             each.requires_grad_(False)
-    return Loaded(module, fresh, adapted.merge_and_unload if adapted else lambda: module)
+    return Loaded(module, fresh, adapted)
 
 
 def _pretrained(settings: Settings, classes: int, kind: Kind) -> tuple[Any, set[str]]:
     """Return the model, and the parameters for which it has no weights."""
-    own, auto = config(settings), transformers.AutoModelForCausalLM
+    own = config(settings)
+    loader = auto(own, kind)
     if kind != "tokens":
-        own.num_labels, auto = classes, transformers.AutoModelForSequenceClassification
-        if getattr(own, "pad_token_id", None) is None:
+        own.num_labels = classes
+        if vocabulary(own) and getattr(own, "pad_token_id", None) is None:
             own.pad_token_id = tokenizer(settings).eos_token_id
-    if type(own) not in auto._model_mapping:
+    if type(own) not in loader._model_mapping:
         what = "causal language model; give a table with a label column" if kind == "tokens" else "text classifier"
-        raise ValueError(f"{own.model_type} is no {what}, or choose another model")
+        raise ValueError(f"{own.model_type} is no {what}, or {OWN}")
     options = {"dtype": torch.float32, "attn_implementation": "eager", "ignore_mismatched_sizes": True}
     safe, folder = {"use_safetensors": True, "trust_remote_code": False}, _weights(settings)
     try:
-        module, report = auto.from_pretrained(folder, config=own, output_loading_info=True, **options, **safe)
+        module, report = loader.from_pretrained(folder, config=own, output_loading_info=True, **options, **safe)
     except Exception as error:  # as in `config`
         raise ValueError(f"its weights cannot be loaded ({reason(error)}); download or save them again") from None
     if kind == "tokens":
         _require_causal(module)
     new = {*report["missing_keys"], *(name for name, *_ in report["mismatched_keys"])}
     body = f"{module.base_model_prefix}."
-    if wrong := sorted(name for name in new if kind == "tokens" or (name.startswith(body) and "pooler" not in name)):
+    headed = [name for name in new if not name.startswith(body) or HEADS.search(name)] * (kind != "tokens")
+    if wrong := sorted(new - {*headed}):
         raise ValueError(f"its weights lack {listed(wrong, NAMED)} in the shapes of its config.json; save it again")
     return module, new
 
@@ -155,4 +188,10 @@ def _classify(module: Any, tokens: torch.Tensor) -> Any:
     return module(input_ids=filled, attention_mask=there.long(), **cache).logits
 
 
-CALLS = {True: _predict, False: _classify}  # by whether it is a language model
+def _see(module: Any, images: torch.Tensor) -> Any:
+    return module(pixel_values=images.movedim(-1, 1).contiguous()).logits
+
+
+def call(config: Any, kind: Kind) -> Callable[[Any, torch.Tensor], Any]:
+    """Return the function from a model and a batch to its logits."""
+    return _predict if kind == "tokens" else _classify if vocabulary(config) else _see

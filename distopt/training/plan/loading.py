@@ -11,7 +11,7 @@ from distopt import datasets
 from distopt.datasets import Dataset
 from distopt.datasets.encoding import Encoding
 from distopt.datasets.inherited import Source, differences
-from distopt.datasets.tokenizer import Tokenizer
+from distopt.datasets.pretrained import Preprocessor, preprocessor
 from distopt.errors import ConfigError
 from distopt.files import digest
 from distopt.files.untrusted import BROKEN, reason
@@ -54,12 +54,11 @@ def loaded(config: Mapping[str, Any]) -> Dataset | None:
     return last[key]
 
 
-def tokenizer(config: Mapping[str, Any]) -> Tokenizer | None:
-    """Return the tokenizer of a configuration's model, if it has one; raises ConfigError."""
+def tokenizer(config: Mapping[str, Any]) -> Preprocessor | None:
+    """Return the tokenizer or image processor of a configuration's model, if it has one; raises ConfigError."""
     if (settings := config["model"])["name"] != "hf":
         return None
-    told = hf.described(settings, Adapter.of(config))
-    return Tokenizer(settings["id"], settings["task"], *(told[key] for key in Tokenizer._fields[2:]))
+    return preprocessor(hf.described(settings, Adapter.of(config)))
 
 
 def require_preprocessing(data: Dataset, teacher: str) -> None:

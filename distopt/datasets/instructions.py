@@ -1,0 +1,147 @@
+"""Instruction tuning: each record of a table is one sample, of which only the answers count in the loss."""
+
+import io
+import json
+from collections.abc import Iterator, Mapping
+from contextlib import closing
+from importlib.metadata import version
+from typing import Any
+
+import numpy as np
+
+from distopt.datasets import conversations, rows
+from distopt.datasets.chat import JOINED, Chat
+from distopt.datasets.dataset import Dataset
+from distopt.datasets.frames import Frame
+from distopt.datasets.joined import joined
+from distopt.datasets.reading import reading
+from distopt.datasets.roles import documents_in
+from distopt.datasets.sequences import assemble
+from distopt.datasets.tokenizer import KEY, Tokenizer
+from distopt.errors import DataError
+from distopt.files import digest
+from distopt.files.untrusted import need
+
+Settings = Mapping[str, Any]
+Encoded = tuple[np.ndarray, np.ndarray]  # the tokens of a record, and whether each is learnt
+FORM = "1"  # of the cached tokens; another one makes them anew
+TOLERATED = 0.01  # share of the records that may be left out for lack of an answer
+SHOWN = 60  # characters of the first record's prompt, and of its answer
+
+
+def fields_of(frame: Frame, settings: Settings, *, ambiguous: bool = True) -> tuple[str, ...] | None:
+    """Return the fields by which a table's rows are instruction records; None if they are not."""
+    table = frame.table
+    lists = [*frame.unread, *(name for name in frame.texts if any(map(conversations.is_written, table[name].head())))]
+    names = [name for name in [*table, *frame.unread] if name in lists or not conversations.format_of([name])]
+    return conversations.format_of(names, ambiguous=ambiguous and not documents_in(frame, settings))
+
+
+def load(settings: Settings, fields: tuple[str, ...]) -> Dataset:
+    """Return records as blocks of tokens, padded at the end, with the weight 1 for each token of an answer.
+
+    Raises:
+        DataError: a file cannot be read, a record is malformed, or many have no answer within `dataset.context`.
+    """
+    tokenizer: Tokenizer = settings[KEY]
+    with closing(_each(settings, "file", fields, lambda found: found)) as parsed:
+        chat = Chat.suiting(tokenizer, next(parsed))
+    files, keys, warnings = [], [], []
+    for key in filter(settings.get, ("file", "validation_file")):
+        records = _encoded(settings, key, fields, chat)
+        kept, doubts = _answered(records, settings, key)
+        files.append([records[i] for i in kept])
+        keys.append(None if (users := rows.keys(settings, key)) is None else users[kept])
+        warnings += doubts
+    length = min(settings["context"], max(len(ids) for records in files for ids, _ in records) - 1)
+    with reading(settings):
+        need(10 * length * sum(map(len, files)), f"padding its records to {length:,} tokens")
+    parts = [_padded(records, length, tokenizer) for records in files]
+    data = assemble(settings, parts, keys, tokenizer.vocabulary)
+    told = (
+        f"{settings['file']}: {len(files[0]):,} records of {' and '.join(fields)}, {_how(chat)}; the loss counts the "
+        f"{parts[0][1].sum():,} tokens of their answers; samples are padded to {length:,} tokens"
+    )
+    lines = told, _example(files[0][0], tokenizer), *data.told
+    data = data._replace(told=lines, warnings=(*warnings, *data.warnings))
+    return data.encoded(chat_template=chat.template)
+
+
+def _each(settings: Settings, key: str, fields: tuple[str, ...], function: Any) -> Any:
+    """Yield a function's result for each conversation of a file; an error names the record."""
+    for number, record in enumerate(rows.records(settings, key, {*fields, *conversations.OPTIONAL}), 1):
+        try:
+            yield function(conversations.parsed(record, fields))
+        except ValueError as error:
+            raise DataError(f"dataset.{key}={settings[key]}: record {number:,} {error}") from None
+
+
+def _encoded(settings: Settings, key: str, fields: tuple[str, ...], chat: Chat) -> list[Encoded]:
+    """Return the records of a file, untruncated. They are cached, as templates are slow."""
+
+    def parts() -> Iterator[Any]:
+        if not (found := [*_each(settings, key, fields, chat.encoded)]):
+            raise DataError(f"dataset.{key}={settings[key]}: holds no samples")
+        ids, learnt = zip(*found, strict=True)
+        np.savez(file := io.BytesIO(), np.concatenate(ids), np.concatenate(learnt), np.cumsum([*map(len, ids)]))
+        yield file.getbuffer()
+
+    how = [settings.get(name) for name in ("encoding", "skip_rows", "header", "sep", "na_values", "clean")]
+    with reading(settings, key):
+        mark = json.dumps([FORM, version("transformers"), digest.of_file(settings[key]), fields, chat, how])
+    with np.load(joined(mark, parts, f"dataset.{key}").path) as arrays:
+        ids, learnt, ends = arrays.values()
+    return [*zip(np.split(ids, ends[:-1]), np.split(learnt, ends[:-1]), strict=True)]
+
+
+def _answered(records: list[Encoded], settings: Settings, key: str) -> tuple[np.ndarray, list[str]]:
+    """Return the records that have an answer within the context, and warnings; raises DataError if many have none."""
+    context, most, file = settings["context"], settings[KEY].context, settings[key]
+    places = (np.flatnonzero(learnt[1:]) + 1 for _, learnt in records)
+    first, last = np.array([each[[0, -1]] if len(each) else (0, 0) for each in places]).T
+    longer = f"set dataset.context={min(most, last.max())}"
+
+    def named(which: np.ndarray) -> str:
+        return f"record {which.argmax() + 1:,}" + f" and {which.sum() - 1:,} more" * bool(which.sum() > 1)
+
+    found, kept = [], (first > 0) & (first <= context)
+    if (empty := first == 0).any():
+        remedy = "give every record an answer of the assistant after its prompt"
+        found.append((f"dataset.{key}={file}: there is no answer in {named(empty)}", remedy))
+    if (late := first > context).any():
+        lost = f"truncation leaves no answer in {named(late)} of {file} (prompts of up to {first.max():,} tokens)"
+        shorter = f"{longer}, and " * (context < most) + f"shorten prompts beyond the model's {most:,} tokens"
+        found.append((f"dataset.context={context}: {lost}", longer if first.max() <= most else shorter))
+    if (~kept).mean() > TOLERATED * settings.get("clean", True):
+        raise DataError([f"{cause}; {remedy}" for cause, remedy in found])
+    warnings = [f"{cause}; such records are left out; to keep them, {remedy}" for cause, remedy in found]
+    if (cut := kept & (last > context)).any():
+        remedy = longer if context < most else "the model reads no more"
+        warnings.append(f"dataset.context={context}: truncates the answers in {named(cut)} of {file}; {remedy}")
+    return np.flatnonzero(kept), warnings
+
+
+def _padded(records: list[Encoded], length: int, tokenizer: Tokenizer) -> tuple[np.ndarray, np.ndarray]:
+    """Return blocks and weights. A causal model needs no attention mask for padding at the end."""
+    blocks = np.full((len(records), length + 1), tokenizer.end, np.int32)
+    weights = np.zeros((len(records), length), np.uint8)
+    for block, weight, (ids, learnt) in zip(blocks, weights, records, strict=True):
+        block[: len(ids)], weight[: len(ids) - 1] = ids[: length + 1], learnt[1 : length + 1]
+    return blocks, weights
+
+
+def _how(chat: Chat) -> str:
+    if chat.template == JOINED:
+        return "concatenated without a chat template"
+    if chat.template == chat.tokenizer.template:
+        return "in the model's chat template (adapter.chat_template=false for plain text)"
+    return "under the headings ### Instruction and ### Response, in place of a chat template"
+
+
+def _example(record: Encoded, tokenizer: Tokenizer) -> str:
+    """Return a line that shows where the loss begins."""
+    ids, learnt = record
+    start = int(learnt.argmax())
+    prompt, answer = tokenizer.decode(ids[:start]), tokenizer.decode(ids[start:][: [*learnt[start:], 0].index(0)])
+    prompt, answer = "…" * (len(prompt) > SHOWN) + prompt[-SHOWN:], answer[:SHOWN] + "…" * (len(answer) > SHOWN)
+    return f"first record: after {prompt!r} the model learns {answer!r}"

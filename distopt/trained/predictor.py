@@ -34,6 +34,9 @@ class Predictor:
         if saved.shape is None or saved.kind == "quadratics":
             raise ResultsError(f"{saved.run.folder}: minimized a function and predicts nothing; read `params`")
         self._saved, self._shape, self._task, self._values = saved, saved.shape, saved.task, saved.values
+        if self._task.reduction:
+            cause = "its model was trained with its own loss, which gives no predictions"
+            raise ResultsError(f"{saved.run.folder}: {cause}; load `export()` or `params` into your module")
         if saved.members and not self._task.combine:
             raise ResultsError(f"{saved.run.folder}: its task does not combine an ensemble's outputs; read `params`")
         self._program = self._task.jit(self._forward)

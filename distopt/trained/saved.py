@@ -11,6 +11,7 @@ from distopt import plugins
 from distopt.datasets import Dataset, encoding
 from distopt.datasets.encoding import Encoding
 from distopt.errors import ConfigError, DataError, ResultsError
+from distopt.fields import Structure
 from distopt.files import digest
 from distopt.files.npz import read_arrays
 from distopt.files.untrusted import BROKEN, reason
@@ -107,6 +108,17 @@ class Saved:
             return tuple(info["shape"]), info["classes"], info["kind"], name == "svmlight"
         return self._data.shape, self._data.classes, self._data.kind, self._data.sparse
 
+    @property
+    def _structure(self) -> Structure | None:
+        """The fields of the samples, if the data were the user's objects."""
+        stored = self.run.config["dataset"]["name"] == "object" and (self.run.folder / encoding.FILE).is_file()
+        if not stored or self.encoding.fields is None:
+            return None
+        try:
+            return Structure.from_json(str(self.encoding.fields))
+        except BROKEN as error:
+            raise self._unreadable(encoding.FILE, error) from None
+
     @cached_property
     def task(self) -> Task:
         """The model; of a file, as it was when the run began."""
@@ -120,7 +132,7 @@ class Saved:
         """Return the model with some other settings."""
         settings = {**self._allowed("model"), **changed}
         with plugins.frozen(code.copies(self.run.folder, {"model": settings})):
-            return origin.task_of({**self.run.config, "model": settings}, self._sizes)
+            return origin.task_of({**self.run.config, "model": settings}, (*self._sizes, self._structure))
 
     @cached_property
     def values(self) -> tuple[Params, ModelState]:

@@ -35,7 +35,8 @@ def metadata(saved: Saved) -> dict[str, str]:
     found = {"distopt.model": json.dumps(_without_folders(run.config["model"])), "distopt.run": run.folder.name}
     if saved.encoding.storable:
         found[PREPROCESSING] = json.dumps({name: _plain(array) for name, array in parts.items()})
-    if saved.shape and saved.kind in ("classes", "labels", "numbers") and not saved.sparse:
+    own_loss = "reduction" in (run.info.get("adapter") or {})
+    if saved.shape and saved.kind in ("classes", "labels", "numbers") and not (saved.sparse or own_loss):
         found[USAGE] = "\n".join(_usage(saved, parts))
     return found
 
@@ -63,7 +64,7 @@ def _usage(saved: Saved, parts: Mapping[str, np.ndarray]) -> list[str]:
         if "adapter" not in info and not notes and len(saved.shape) > 1:
             lines += ["# this run did not record whether x was also flattened, or its channel axis added or moved"]
         built = f", built with {notes['arguments']}" if "arguments" in notes else ""
-        lines += [f"y = model(x.astype(np.float32))  # in evaluation mode{built}"]
+        lines += [f"y = model(x.astype(np.{notes.get('dtype', 'float32')}))  # in evaluation mode{built}"]
     if "target" in parts:
         return [*lines, 'y = p["target"][0] + p["target"][1] * y.reshape(-1)']
     if saved.kind == "labels":

@@ -1,5 +1,6 @@
 """ATen's arithmetic, comparisons and reductions, and Python's arithmetic on sizes."""
 
+import math
 import operator
 from collections.abc import Callable
 from typing import Any
@@ -11,10 +12,16 @@ from distopt.adapters.aten import singular
 
 Function = Callable[..., Any]
 UNARY = "acos acosh asin asinh atan atanh ceil cos cosh exp2 floor isinf isnan log log10 log1p log2"
-UNARY += " reciprocal sign sin sinh tan tanh trunc logical_not bitwise_not"
+UNARY += " reciprocal sign sin sinh tan tanh trunc logical_not bitwise_not signbit"
 BINARY = "fmod remainder maximum minimum logical_and logical_or logical_xor bitwise_and bitwise_or bitwise_xor"
+BINARY += " copysign fmax fmin hypot"
 RENAMED = {"mul": "multiply", "eq": "equal", "ne": "not_equal", "lt": "less", "le": "less_equal", "gt": "greater"}
-RENAMED |= {"ge": "greater_equal", "floor_divide": "floor_divide"}
+RENAMED |= {
+    "ge": "greater_equal",
+    "floor_divide": "floor_divide",
+    "__lshift__": "left_shift",
+    "__rshift__": "right_shift",
+}
 OF_SIZES = "getitem add sub mul floordiv truediv mod neg pow eq ne lt le gt ge"
 
 
@@ -87,8 +94,12 @@ def _var_mean(x: Any, dim: Any = None, *, correction: float | None = None, keepd
     return _var(x, dim, correction=correction, keepdim=keepdim), jnp.mean(x, axes(dim), keepdims=keepdim)
 
 
-def _norm(x: Any, ord: float = 2, dim: Any = None, keepdim: bool = False) -> Any:
-    return singular.norm(x, ord, axes(dim), keepdim)
+def _norm(x: Any, ord: float = 2, dim: Any = None, keepdim: bool = False, *, dtype: Any = None) -> Any:
+    return singular.norm(x if dtype is None else x.astype(dtype), ord, axes(dim), keepdim)
+
+
+def _cdist(x: Any, y: Any, p: float, compute_mode: int | None) -> Any:
+    return singular.norm(x[..., :, None, :] - y[..., None, :, :], p, (-1,), keepdims=False)
 
 
 def _sort(x: Any, dim: int = -1, descending: bool = False, *, stable: bool | None = None) -> tuple[Any, Any]:
@@ -100,13 +111,29 @@ def _topk(x: Any, k: int, dim: int = -1, largest: bool = True, sorted: bool = Tr
     return tuple(jax.lax.slice_in_dim(each, 0, k, axis=dim % x.ndim) for each in _sort(x, dim, largest))
 
 
+def _kthvalue(x: Any, k: int, dim: int = -1, keepdim: bool = False) -> tuple[Any, ...]:
+    return tuple(jax.lax.index_in_dim(each, k - 1, dim % x.ndim, keepdim) for each in _sort(x, dim))
+
+
+def _running(extreme: Function) -> Function:
+    """Of equal values the last one counts."""
+
+    def both(x: Any, dim: int) -> tuple[Any, Any]:
+        axis, fixed = dim % x.ndim, jax.lax.stop_gradient(x)
+        places = jax.lax.cummax((fixed == extreme(fixed, axis)) * jnp.indices(x.shape, sparse=True)[axis], axis)
+        return jnp.take_along_axis(x, places, axis), places
+
+    return both
+
+
 OPERATORS: dict[str, Function] = {
     **{name: _unary(getattr(jnp, name)) for name in UNARY.split()},
     **{name: _binary(getattr(jnp, RENAMED.get(name, name))) for name in (*BINARY.split(), *RENAMED)},
     **{f"python.{name}": getattr(operator, name) for name in OF_SIZES.split()},
-    "python.sym_float": _unary(float),
-    "python.sym_max": _binary(max),
-    "python.sym_min": _binary(min),
+    "python.sym_float": lambda x: x * 1.0,
+    "python.sym_max": lambda x, y: jnp.maximum(x, y) if isinstance(x + y, jax.Array) else max(x, y),
+    "python.sym_min": lambda x, y: jnp.minimum(x, y) if isinstance(x + y, jax.Array) else min(x, y),
+    **{f"python.{name}": _unary(getattr(math, name)) for name in ("ceil", "floor", "trunc")},
     "add": lambda x, y, alpha=1: jnp.add(x, y if alpha == 1 else alpha * y),
     "sub": lambda x, y, alpha=1: jnp.subtract(x, y if alpha == 1 else alpha * y),
     "div": _div,
@@ -123,7 +150,8 @@ OPERATORS: dict[str, Function] = {
     "neg": _unary(jnp.negative),
     "round": lambda x, decimals=0: jnp.round(x, decimals),
     "rsqrt": lambda x: jax.lax.rsqrt(jnp.asarray(x, jnp.result_type(x, 1.0))),
-    "erf": _unary(jax.scipy.special.erf),
+    **{name: _unary(getattr(jax.scipy.special, name)) for name in ("erf", "erfc", "erfinv", "digamma")},
+    "lgamma": _unary(jax.scipy.special.gammaln),
     "clamp": _clamp,
     "where.self": lambda condition, x, y: jnp.where(condition, x, y),
     "relu": _unary(jax.nn.relu),
@@ -147,6 +175,13 @@ OPERATORS: dict[str, Function] = {
     "linalg_vector_norm": _norm,
     "cumsum": lambda x, dim, dtype=None: jnp.cumsum(x, dim, dtype),
     "cumprod": lambda x, dim, dtype=None: jnp.cumprod(x, dim, dtype),
+    "cummax": _running(jax.lax.cummax),
+    "cummin": _running(jax.lax.cummin),
+    "logcumsumexp": lambda x, dim: jax.lax.cumlogsumexp(x, dim % x.ndim),
+    "_cdist_forward": _cdist,
+    "kthvalue": _kthvalue,
+    "median": lambda x: _kthvalue(jnp.ravel(x), (x.size + 1) // 2)[0],
+    "median.dim": lambda x, dim, keepdim=False: _kthvalue(x, (x.shape[dim] + 1) // 2, dim, keepdim),
     "sort": _sort,
     "topk": _topk,
 }

@@ -5,7 +5,7 @@ With mixed precision a product takes the narrower type of its factors, and stati
 
 import math
 from collections.abc import Callable, Iterator, Sequence
-from functools import partial, reduce
+from functools import partial
 from itertools import product
 from typing import Any
 
@@ -32,6 +32,13 @@ def _matmul(x: Any, y: Any) -> Any:
 def _addmm(bias: Any, x: Any, y: Any, *, beta: float = 1, alpha: float = 1) -> Any:
     found = _matmul(x, y)
     return (found if alpha == 1 else alpha * found) + (bias if beta == 1 else beta * bias)
+
+
+def _trilinear(x: Any, y: Any, z: Any, of_x: Sizes, of_y: Sizes, of_z: Sizes, summed: Sizes, unroll: int = 1) -> Any:
+    """Return the product of three tensors, each with the axes that it lacks, as in a bilinear layer."""
+    own = [[i for i in range(x.ndim + len(of_x)) if i not in lacking] for lacking in (of_x, of_y, of_z, summed)]
+    x, y, z = _narrow(x, y, z)
+    return jnp.einsum(x, own[0], y, own[1], z, own[2], own[3])
 
 
 def _each(sizes: Sizes | int, count: int) -> list[int]:
@@ -94,13 +101,18 @@ def _overhang(sizes: Sizes, kernel: Sizes, stride: Sizes, padding: Sizes, dilati
 
 def _max_pool(
     n: int, x: Any, kernel: Sizes, stride: Sizes = (), padding: Any = 0, dilation: Any = 1, ceil_mode: bool = False
-) -> tuple[Any]:
-    """Return the values alone. Of equal ones the first gets the gradient."""
+) -> tuple[Any, Any]:
+    """Return the values and their places. Of equal ones the first gets the gradient."""
     sizes = kernel, _, padding, _ = [_each(each, n) for each in (kernel, stride or kernel, padding, dilation)]
     more = _overhang(x.shape[-n:], *sizes) if ceil_mode else [0] * n
     pads = [(0, 0)] * (x.ndim - n) + [(p, p + extra) for p, extra in zip(padding, more, strict=True)]
     shifts = _shifts(jnp.pad(x, pads, constant_values=-jnp.inf), x.ndim - n, kernel, sizes[1], sizes[3])
-    return (reduce(lambda best, other: jnp.where(other > best, other, best), shifts),)
+    numbered = np.arange(math.prod(x.shape[-n:]), dtype=np.int32).reshape(x.shape[-n:])
+    places = _shifts(np.pad(numbered, pads[-n:]), 0, kernel, sizes[1], sizes[3])
+    best, place = next(shifts), next(places)
+    for other, own in zip(shifts, places, strict=True):
+        best, place = jnp.where(larger := other > best, other, best), jnp.where(larger, own, place)
+    return best, jnp.broadcast_to(place, best.shape)
 
 
 def _avg_pool(
@@ -215,6 +227,7 @@ OPERATORS: dict[str, Callable[..., Any]] = {
     "mm": _matmul,
     "bmm": _matmul,
     "addmm": _addmm,
+    "_trilinear": _trilinear,
     "convolution": _convolution,
     **{f"max_pool{n}d_with_indices": partial(_max_pool, n) for n in (2, 3)},
     **{f"avg_pool{n}d": partial(_avg_pool, n) for n in (1, 2, 3)},

@@ -5,6 +5,7 @@ from typing import Any
 
 import jax
 import jax.numpy as jnp
+import numpy as np
 
 
 def _along(x: Any, dim: int, index: Any) -> tuple[Any, ...]:
@@ -56,21 +57,22 @@ def _index_put(x: Any, indices: Sequence[Any], values: Any, accumulate: bool = F
     return _set(x, _indices(indices), values, accumulate)
 
 
-def _grid(dim: int, index: Any) -> tuple[Any, ...]:
+def grid(dim: int, index: Any) -> tuple[Any, ...]:
     """Return the places that `gather` reads and `scatter` writes."""
-    grid = [*jnp.indices(index.shape, sparse=True)]
-    grid[dim] = index
-    return tuple(grid)
+    places = [*jnp.indices(index.shape, sparse=True)]
+    places[dim] = index
+    return tuple(places)
 
 
 def _scatter(x: Any, dim: int, index: Any, src: Any, *, accumulate: bool = False) -> Any:
     values = src[tuple(map(slice, index.shape))] if jnp.ndim(src) else src
-    return _set(x, _grid(dim, index), values, accumulate)
+    return _set(x, grid(dim, index), values, accumulate)
 
 
-def _embedding(
+def embedding(
     weight: Any, indices: Any, padding_idx: int = -1, by_frequency: bool = False, sparse: bool = False
 ) -> Any:
+    """Return rows of a table; that of `padding_idx` gets no gradient."""
     if by_frequency:
         raise ValueError("embeddings with scale_grad_by_freq are not supported")
     rows = jnp.take(weight, indices, axis=0)
@@ -99,11 +101,21 @@ def _as_strided(x: Any, size: Sequence[int], stride: Sequence[int], storage_offs
     return jnp.ravel(x)[places + (storage_offset or 0)]
 
 
+def _unfold(x: Any, dim: int, size: int, step: int) -> Any:
+    windows = jnp.arange(0, x.shape[dim] - size + 1, step)[:, None] + jnp.arange(size)
+    return jnp.moveaxis(jnp.take(x, windows, dim), dim % x.ndim + 1, -1)
+
+
+def _triangle(indices: Callable[..., Any]) -> Callable[..., Any]:
+    return lambda rows, columns, offset=0, dtype="int32": jnp.asarray(np.stack(indices(rows, offset, columns)), dtype)
+
+
 OPERATORS: dict[str, Callable[..., Any]] = {
     "sym_size": lambda x, dim: x.shape[dim],
     "sym_numel": lambda x: x.size,
     **dict.fromkeys(("alias", "clone", "lift_fresh_copy"), lambda x: x),
     "detach": lambda x: jax.lax.stop_gradient(x),
+    **dict.fromkeys(("item", "_local_scalar_dense"), lambda x: jax.lax.stop_gradient(jnp.reshape(x, ()))),
     "_to_copy": lambda x, dtype=None: jnp.asarray(x, dtype),
     "copy": lambda x, src, non_blocking=False: jnp.broadcast_to(jnp.asarray(src, x.dtype), x.shape),
     **dict.fromkeys(("view.default", "_unsafe_view"), lambda x, size: jnp.reshape(x, size)),
@@ -115,6 +127,9 @@ OPERATORS: dict[str, Callable[..., Any]] = {
     "flip": lambda x, dims: jnp.flip(x, dims),
     "diagonal": lambda x, offset=0, dim1=0, dim2=1: jnp.diagonal(x, offset, dim1, dim2),
     "as_strided": _as_strided,
+    "unfold": _unfold,
+    "tril_indices": _triangle(np.tril_indices),
+    "triu_indices": _triangle(np.triu_indices),
     "cat": _cat,
     "split_with_sizes": _split,
     "slice": _slice,
@@ -124,10 +139,10 @@ OPERATORS: dict[str, Callable[..., Any]] = {
     "index": lambda x, indices: jnp.asarray(x)[_indices(indices)],
     "index_put": _index_put,
     "index_select": lambda x, dim, index: jnp.take(x, jnp.atleast_1d(index), dim),
-    "gather": lambda x, dim, index, sparse_grad=False: jnp.asarray(x)[_grid(dim, index)],
+    "gather": lambda x, dim, index, sparse_grad=False: jnp.asarray(x)[grid(dim, index)],
     "scatter": _scatter,
     "scatter_add": lambda x, dim, index, src: _scatter(x, dim, index, src, accumulate=True),
-    "embedding": _embedding,
+    "embedding": embedding,
     "constant_pad_nd": _constant_pad,
     **{f"reflection_pad{n}d": _padded("reflect") for n in (1, 2, 3)},
     **{f"replication_pad{n}d": _padded("edge") for n in (1, 2, 3)},

@@ -23,7 +23,7 @@ COLUMNS = ("time_s", "staleness_mean")
 FINAL = re.compile(r"validation_(.+)_final")
 
 
-def summary(run: Run, *, figures: bool = True) -> str:
+def summary(run: Run) -> str:
     """Return how a run ended and its most important numbers, one per line; of one that never trained, only the end."""
     info, numbers = run.info, run.summary
     end = f"{run.status} ({info['reason']})" if info["reason"] else run.status
@@ -53,7 +53,7 @@ def summary(run: Run, *, figures: bool = True) -> str:
         words = _percent(share) if share and share >= 0.01 else "less than 1 %"
         rate = f", {words} of the device's rate in matrix products" if share else ""
         rows["local step"] = f"{_operations(flops)}{rate}"
-    rows["plots"] = str(run.folder / "plots") if figures else None
+    rows["plots"] = str(run.folder / "plots")
     lines = [f"  {name:<11} {words}" for name, words in rows.items() if words is not None]
     shown = run.folder / SHOWN
     sample = _printable(shown.read_bytes().decode(errors="replace")) if shown.is_file() else []

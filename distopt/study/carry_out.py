@@ -56,6 +56,7 @@ class Result(NamedTuple):
         workload, searches = self.workload, [each.stored for each in self.tuned]
         asked = f"{workload.settings.tuned_for()} {self.goal.reported_on}"
         notes = tuple(f"{name} cannot run on {workload.name}: {why}" for name, why in workload.unfit.items())
+        notes += tuple(filter(None, (each.guessed for each in workload.contenders)))
         return Record(workload.folder, workload.shared, self.goal, searches, self.findings, self.special, asked, notes)
 
 

@@ -42,7 +42,7 @@ def cluster_tiers(results: Sequence[Result]) -> tuple[pd.DataFrame, dict[str, st
 
     `slowdown` is the time to the target over that of the cluster's best optimizer, as the geometric mean over its
     workloads and searches, with a bootstrap interval over searches. `reached_share` is of those searches. An optimizer
-    that did not run on all of a cluster's workloads is left out there, and so is a workload that nobody solved.
+    that did not run on all of a cluster's workloads is left out there. One that nobody solved counts only for tiers.
     After a missed search the slowdown is only a lower bound, which `slowdown_bound` repeats.
     `window` is the median of those that the searches chose; `round_steps` is the time of a round of synchronous SGD.
     """
@@ -51,6 +51,11 @@ def cluster_tiers(results: Sequence[Result]) -> tuple[pd.DataFrame, dict[str, st
     for cluster, own in by_cluster(results).items():
         solved = [each for each in own if any(np.isfinite(each.goal.value(tuned.final)) for tuned in each.tuned)]
         found = _rows(solved)
+        if len(timed := [each for each in own if each.goal.target is not None]) > len(solved):
+            ratios = {row["optimizer"]: row for row in found}  # else missing a workload altogether could gain a tier
+            found = [
+                ratios[row["optimizer"]] | {"tier": row["tier"]} for row in _rows(timed) if row["optimizer"] in ratios
+            ]
         searches = min(each.workload.settings.searches for each in own)
         shared = {"cluster": cluster, "workloads": len(solved), "round_steps": _order(own)[1], "searches": searches}
         rows += [shared | row for row in found]

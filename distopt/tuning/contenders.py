@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, NamedTuple
 from omegaconf import DictConfig, OmegaConf
 
 from distopt.config import check_overrides, combine, validate
+from distopt.config.code_choices import guesses
 from distopt.config.inferred import with_reader
 from distopt.config.overrides import GROUPS, chooses, compose_unchecked, exists, parse
 from distopt.config.spaces import Choices, Inclusion, Space, declared, searched, space
@@ -80,6 +81,13 @@ class Contender(NamedTuple):
         """Return the space of a setting, which depends on its inner optimizer."""
         space = next((each.space for each in self.variants if {*each.inner} <= {*words}), self.space)
         return {key: dimension for key, dimension in space.items() if key in as_point(words)}
+
+    @property
+    def guessed(self) -> str | None:
+        """The search spaces that nobody declared, in words; None if there are none."""
+        return guesses(
+            self.words, self.folder, {key: each for key, each in self.space.items() if key not in self.given}
+        )
 
     @property
     def budgets(self) -> dict[str, float]:

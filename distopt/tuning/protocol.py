@@ -71,7 +71,8 @@ def goal_of(contenders: Sequence[Contender], settings: Settings) -> Goal:
     split = "validation" if built.dataset and length(built.dataset.validation) else "train"
     within = None if isinstance(settings.within, str) else settings.within
     goal = Goal(metric, split, target, within, reported_on="validation" if NO_TEST in contenders[0].words else "test")
-    return goal._replace(trivial=baseline(built.dataset, goal))
+    own_loss = built.model.reduction and metric.name != "accuracy"  # of which a trivial predictor says nothing
+    return goal._replace(trivial=None if own_loss else baseline(built.dataset, goal))
 
 
 def tune(contenders: Sequence[Contender], settings: Settings, goal: Goal, console: Console) -> Tuning:
@@ -82,6 +83,8 @@ def tune(contenders: Sequence[Contender], settings: Settings, goal: Goal, consol
         ResultsError: the journal is another file, or cannot be written.
     """
     contenders, settings = _resumed(contenders, settings, console)
+    for told in dict.fromkeys(filter(None, (each.guessed for each in contenders))):
+        console.print(told, style="yellow", markup=False, highlight=False)
     with reuse.across_runs(), _pool(contenders, settings, console) as pool:
         first = _reference_first(contenders, settings)
         if settings.derived:

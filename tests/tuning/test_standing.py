@@ -56,6 +56,12 @@ def test_nor_over_the_workloads_of_a_cluster(one, other, which, to):
     assert_no_better(judged(one), judged(worsened(one, which, to)), ["slowdown"])
 
 
+def test_missing_a_workload_like_all_others_gains_no_tier():
+    easy = result("x", WAN, {"a": (20, 20, 20), "b": (10, 10, 10)})
+    hard = [result("y", WAN, {"a": (INF,) * 3, "b": (time, INF, INF)}) for time in (50, INF)]
+    assert_no_better(*(cluster_tiers([easy, each])[0] for each in hard), [])
+
+
 def test_a_miss_is_a_bound_and_never_in_the_first_tier():
     found = [*searches("late", 95, 95, 95), *searches("never", INF, INF, INF), *searches("once", 10, 10, INF)]
     rows = table(found, TIME).to_dict("records")

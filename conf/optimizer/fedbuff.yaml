@@ -11,4 +11,5 @@ tune:
   local: sgd
   min_rounds: 20
   includes:
+    agn: optimizer.buffer=1 optimizer.exponent=0 optimizer.learning_rate=${inverse:optimizer.window}
     downpour: optimizer.buffer=1 optimizer.exponent=0 optimizer.learning_rate=1

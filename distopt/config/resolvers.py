@@ -1,11 +1,17 @@
 """Interpolations that the packaged configuration uses."""
 
-from omegaconf import OmegaConf
+from omegaconf import Container, OmegaConf
 
 
 def register() -> None:
     """Register the interpolations with OmegaConf."""
     OmegaConf.register_new_resolver("first_found", first_found, replace=True)
+    OmegaConf.register_new_resolver("inverse", inverse, replace=True)
+
+
+def inverse(key: str, *, _root_: Container) -> float:
+    """Return 1 over the value of a setting, with six digits: `${inverse:optimizer.window}`."""
+    return float(f"{1 / OmegaConf.select(_root_, key):.6g}")
 
 
 def first_found(*names: str) -> str:

@@ -14,7 +14,7 @@ QUARTERS = 4  # a factor of 2 is this fraction of a range that is not logarithmi
 
 
 def refine(
-    best: Callable[[], Point], space: Space, valid: Callable[[Point], bool], finest: float = LAST
+    best: Callable[[], Point], space: Space, valid: Callable[[Point], bool], finest: float = LAST, first: float = FIRST
 ) -> Iterator[Point]:
     """Yield points to try, until the step has become too small.
 
@@ -26,8 +26,9 @@ def refine(
         space: the settings to move. Lists of values are never left.
         valid: whether a run could have a point.
         finest: the smallest factor of a step.
+        first: the largest.
     """
-    factor = FIRST
+    factor = first
     while factor >= finest:
         before = best()
         for moves in _moves(space, factor, valid):

@@ -12,6 +12,7 @@ from distopt.config.spaces import Choices, Range
 from distopt.runner.sweep import FEW, NOT_STARTED, End, Sweep
 from distopt.runs import results
 from distopt.runs.results import Run
+from distopt.tuning import starts
 from distopt.tuning.contenders import Contender, as_point, as_words, last
 from distopt.tuning.goal import SPAN, Goal, Score
 from distopt.tuning.journal import journal, turn
@@ -20,7 +21,8 @@ from distopt.tuning.settings import COORDINATE, FINALISTS, KEPT, Settings
 from distopt.tuning.trials import AT_RANDOM, Trials
 from distopt.tuning.tuned import Trial, Tuned, Words, ranked
 
-SAMPLED, MORE_SAMPLED = 8, 4  # quasi-random trials before the refinement, and more for each other inner optimizer
+SAMPLED = 4  # quasi-random trials of each inner optimizer, between bracket and refinement
+INFINITE = 1e30
 SLACK = 1.25  # a trial is pruned at this multiple of the best one's time, so that runners-up are still measured
 SEARCHES, SELECTION = 1_000_000, 500_000  # offsets of the seeds of each repetition, and of those that select
 
@@ -41,9 +43,11 @@ class Task(NamedTuple):
 def explore(task: Task, console: Console) -> Tuned:
     """Make the sampled trials and refine the best; what is finished is found in the folder of the runs."""
     search = Search(task, console)
-    search.sample()
     if task.settings.sampler == COORDINATE:
+        search.begin()
         search.refine()
+    else:
+        search.sample(search.studies, task.settings.trials)
     return search.tuned._replace(chosen=search.choice(search.trials.values()))
 
 
@@ -75,6 +79,11 @@ def conclude(task: Task, found: Tuned, special: Mapping[str, Words], earlier: Tu
     return search.report(chosen, earlier.final if chosen == earlier.chosen else ())
 
 
+def _off(dimension: Range | Choices, value: str) -> bool:
+    """Return whether a number stands for infinity, as in a special case; moving it would change nothing."""
+    return isinstance(dimension, Range) and float(value) >= INFINITE
+
+
 class Search:
     """The trials of a task so far."""
 
@@ -90,12 +99,15 @@ class Search:
         self._sweep = Sweep(None, self._keep)
 
     @cached_property
-    def _studies(self) -> list[Trials]:
+    def studies(self) -> list[Trials]:
         """The Optuna study of each inner optimizer."""
-        settings, storage = self._settings, journal(self._folder)
-        given = storage, str(settings.sampler), settings.tuned_for(), settings.sampler_seed + self._task.search
+        return self._open((self._contender, *self._contender.variants), str(self._settings.sampler))
+
+    def _open(self, contenders: Iterable[Contender], sampler: str) -> list[Trials]:
+        settings = self._settings
+        given = journal(self._folder), sampler, settings.tuned_for(), settings.sampler_seed + self._task.search
         with turn(self._folder):
-            return [Trials(each, *given) for each in (self._contender, *self._contender.variants)]
+            return [Trials(each, *given) for each in contenders]
 
     @property
     def tuned(self) -> Tuned:
@@ -107,14 +119,36 @@ class Search:
         """Make one run with the contender's defaults."""
         return self._make([()], self._seeds(0, 1), self._goal, "validation")[0][0]
 
-    def sample(self) -> None:
-        """Make the trials that Optuna's sampler proposes; the inner optimizers take turns."""
-        settings, studies = self._settings, self._studies
-        count = settings.trials
-        if settings.sampler == COORDINATE:
-            count = min(count, SAMPLED + MORE_SAMPLED * (len(studies) - 1))
+    @property
+    def _spent(self) -> bool:
+        return len(self.trials) >= self._settings.trials
+
+    def begin(self) -> None:
+        """Try the defaults, bracket the learning rate of each inner optimizer, and sample around what that finds."""
+        most, studies = self._settings.trials, self.studies[: self._settings.trials]
+        if any(study.asked > 1 for study in studies):  # release 0.3 began this search, in the declared ranges
+            self.sample(studies, min(most, SAMPLED * (len(studies) + 1)))
+            return
+        self.sample(studies, len(studies))
+        begun = [starts.start(study.contender, study.words(0)) for study in studies]
+        if simpler := starts.simplified(self._contender, begun[0]):
+            self._bracket(simpler)
+        centered = [starts.around(study.contender, self._bracket(at)) for study, at in zip(studies, begun, strict=True)]
+        if count := min(most - len(self.trials), SAMPLED * len(studies)):  # beside each first trial, which is made
+            self.sample(self._open(centered, "bracketed"), len(studies) + count)
+
+    def _bracket(self, start: Words) -> Words:
+        """Return the best of a setting's learning rates, in long strides until a higher and a lower one are worse."""
+        if self._spent:
+            return start
+        self.attempt([start], "bracket")
+        return self._descend(start, starts.STRIDE, RATE, starts.STRIDE).words
+
+    def sample(self, studies: Sequence[Trials], count: int) -> None:
+        """Make so many trials that Optuna's sampler proposes; the studies take turns."""
+        settings = self._settings
         done = 0
-        while done < count:
+        while done < count and not self._spent:
             upto = {COORDINATE: done + 1, "tpe": min(count, max(AT_RANDOM, done + 1))}.get(str(settings.sampler), count)
             numbered = [(studies[i % len(studies)], i // len(studies)) for i in range(done, upto)]
             with turn(self._folder):
@@ -130,7 +164,7 @@ class Search:
                     if words in self.trials:
                         study.tell(number, self._noted(words))
             done = upto
-        self._default = self.trials.get(studies[0].words(0), Trial((), ())).scores
+        self._default = self.trials.get(self.studies[0].words(0), Trial((), ())).scores
 
     def _halve(self, asked: Sequence[Words], share: float) -> list[Words]:
         """Return the best third of some settings by their last value after a share of the budget."""
@@ -143,10 +177,11 @@ class Search:
     def refine(self) -> None:
         """Use the rest of the trials for coarse coordinate searches from several starts, and a fine one from the best.
 
-        Starts are the best sampled trials, first those of another inner optimizer. They are ordered after a line search
-        of the learning rate, since a sample's rank mostly shows how close its rate is to the optimum.
+        Starts are the best trials that differ in more than the learning rate, first those of another inner optimizer.
+        They are ordered after a line search of the rate, since a sample's rank mostly shows how good its rate is.
         """
         first, *others = (trial.words for trial in ranked(self.trials.values(), self._goal))
+        others = [words for words in others if as_point(words) | {RATE: ""} != as_point(first) | {RATE: ""}]
         others.sort(key=lambda words: as_point(words).get("local") == as_point(first).get("local"))
         if rivals := others[: self._settings.restarts]:
             leader, *rest = ranked([self._descend(words, FIRST, RATE) for words in (first, *rivals)], self._goal)
@@ -155,7 +190,7 @@ class Search:
                 self._descend(trial.words, FIRST)
         self._descend(ranked(self.trials.values(), self._goal)[0].words, LAST)
 
-    def _descend(self, start: Words, finest: float, only: str | None = None) -> Trial:
+    def _descend(self, start: Words, finest: float, only: str | None = None, first: float = FIRST) -> Trial:
         """Return the best trial of a coordinate search from a setting, along one key or all."""
         contender, own = self._contender, [self.trials[start]]
 
@@ -163,10 +198,12 @@ class Search:
             return as_point(ranked(own, self._goal)[0].words)
 
         space = {key: each for key, each in contender.space_of(start).items() if only in (None, key)}
-        for words in map(as_words, refine(best, space, lambda point: contender.accepts(as_words(point)), finest)):
-            if len(self.trials) >= self._settings.trials:
+        space = {key: each for key, each in space.items() if not _off(each, as_point(start)[key])}
+        points = refine(best, space, lambda point: contender.accepts(as_words(point)), finest, first)
+        for words in map(as_words, points):
+            if self._spent:
                 break
-            self.attempt([words], "refined")
+            self.attempt([words], "refined" if first == FIRST else "bracket")
             own.append(self.trials[words])
         return ranked(own, self._goal)[0]
 
@@ -178,7 +215,7 @@ class Search:
             self.trials[words] = Trial(words, scores)
             self._say(f"trial {len(self.trials)}, {origin}", words, scores)
             if origin != "sampled":
-                study = self._studies[0]
+                study = self.studies[0]
                 with turn(self._folder):
                     study.note(words, self._noted(words))
 

@@ -2,6 +2,8 @@
 
 from collections.abc import Iterator, Mapping, Sequence
 
+from omegaconf import OmegaConf
+
 from distopt.config.spaces import Inclusion
 from distopt.tuning.contenders import Contender, as_point, as_words
 from distopt.tuning.goal import Goal
@@ -33,9 +35,16 @@ def special_cases(
                 key: value for key, value in as_point(words).items() if key.startswith("local") or key in own
             }
             included[other.label] = words
-        if contender.accepts(words := as_words(point | as_point(relation.set))):
+        if contender.accepts(words := reduced(contender, as_words(point), relation)):
             tried[relation.other] = words
     return tried, included
+
+
+def reduced(contender: Contender, words: Words, relation: Inclusion) -> Words:
+    """Return a setting that is moved into a special case; values that depend on other settings become numbers."""
+    config, wanted = contender.config(*words, *relation.set), as_point(relation.set)
+    resolved = {key: f"{OmegaConf.select(config, key):g}" for key, value in wanted.items() if "${" in value}
+    return as_words(as_point(words) | wanted | resolved)
 
 
 def _lent(

@@ -53,6 +53,11 @@ class Trials:
         begun = [trial for trial in self._study.get_trials(deepcopy=False) if trial.state != TrialState.WAITING]
         return [trial for trial in begun if {*trial.params} == {*self._space}]
 
+    @property
+    def asked(self) -> int:
+        """The number of trials that the sampler has proposed so far."""
+        return len(self._there)
+
     def ask(self, number: int) -> None:
         """Add trials until there are so many. The first one has the defaults, as far as the space holds them."""
         if not self._study.get_trials(deepcopy=False):

@@ -1,4 +1,4 @@
-"""Restarts of the coordinate search, on times that a formula gives."""
+"""Starts and restarts of the coordinate search, on times that a formula gives."""
 
 from math import log2
 
@@ -47,3 +47,57 @@ def test_the_other_inner_optimizer_is_tuned_although_its_sample_ranks_last(tmp_p
     rates = ["local.learning_rate=0.001", "local.learning_rate=0.002", "local=sgd local.learning_rate=0.1"]
     found, _ = refined(tmp_path, seconds, [f"optimizer.window=4 {each}" for each in rates], restarts=restarts, trials=8)
     assert found == pytest.approx(least)
+
+
+def begun(tmp_path, seconds, *overrides, trials=30, before=0):
+    """Return the settings that a search tries before it refines; `before` were sampled as release 0.3 did."""
+
+    class Formula(Search):
+        def _race(self, asked, deadline):
+            return [(score(seconds(as_point(words))),) for words in asked]
+
+    (contender,) = contenders([*overrides, "launcher=sim", f"output={tmp_path}"])
+    task = Task(contender, Settings(sampler="coordinate", trials=trials), TIME)
+    if before:
+        earlier = Formula(task, Console(quiet=True))
+        earlier.sample(earlier.studies, before)
+    search = Formula(task, Console(quiet=True))
+    search.begin()
+    return [as_point(words) for words in search.trials]
+
+
+def rates(points):
+    return [float(point["local.learning_rate"]) for point in points]
+
+
+def far(point):
+    return 1 + distance(point, 64, 0.064)
+
+
+def test_the_rate_is_bracketed_at_a_window_that_follows_the_workers(tmp_path):
+    default, *points = found = begun(tmp_path, far, "optimizer=agn", "workers=64")
+    assert default == {"optimizer.window": "10", "local.learning_rate": "0.001"}
+    assert rates(points[:5]) == [0.001, 0.004, 0.016, 0.064, 0.256]
+    assert {point["optimizer.window"] for point in points[:5]} == {"64"}
+    assert len(points) == 9
+    assert all(0.016 <= rate <= 0.256 for rate in rates(points[5:]))
+    assert max(int(point["optimizer.window"]) for point in points[5:]) > 50
+    assert begun(tmp_path, far, "optimizer=agn", "workers=64") == found, "it does not resume as it began"
+
+
+def test_with_many_workers_fedbuff_also_starts_as_agn(tmp_path):
+    agn = {"optimizer.buffer": "1", "optimizer.exponent": "0", "optimizer.learning_rate": "0.015625"}
+    points = begun(tmp_path, far, "optimizer=fedbuff", "workers=64", trials=7)
+    assert rates(point for point in points if agn.items() <= point.items()) == [0.001, 0.004, 0.016, 0.064, 0.256]
+    assert len(points) == 7
+
+
+def test_the_users_windows_do_not_follow_the_workers(tmp_path):
+    points = begun(tmp_path, far, "optimizer=agn", "workers=64", "optimizer.window=tag(log,interval(2,12))")
+    assert all(2 <= int(point["optimizer.window"]) <= 12 for point in points)
+
+
+def test_a_search_that_began_in_the_declared_ranges_stays_in_them(tmp_path):
+    points = begun(tmp_path, far, "optimizer=agn", "workers=64", before=3)
+    assert len(points) == 8
+    assert max(rates(points)) <= 0.01

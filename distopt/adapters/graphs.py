@@ -43,6 +43,6 @@ def graph_task(converted: Converted) -> Task:
     else:
         task = make_task(init, call, tuple(told["shape"]), converted.kind, None, None, refresh)
         task = task._replace(rounded=()) if "dtype" in told else task
-    at_once = max(1, min(task.at_once, NUMBERS // told["largest"]))
+    at_once = max(1, min(task.at_once, NUMBERS // told["largest"], converted.limit - 1))
     show = task.show if told["classes"] == BYTES else None
     return task._replace(at_once=at_once, show=show, converted=converted).holding(converted.frozen)

@@ -6,6 +6,7 @@
 from collections.abc import Callable
 from typing import Any, TypeVar
 
+from distopt import plugins
 from distopt.files.untrusted import reason
 
 Fitted = TypeVar("Fitted")
@@ -85,7 +86,7 @@ def chosen(
         try:
             model, convolved = attempt(name)
         except Exception as error:  # code of others may fail in any way
-            problems.setdefault(reason(error), name)
+            problems.setdefault(reason(error) + plugins.line_of(error), name)
             continue
         warnings = doubts(shape, channels, convolved)
         if not warnings or channels is None or channel_axis(shape, channels) is None:

@@ -26,13 +26,17 @@ def with_reader(overrides: Sequence[str], folder: str | None = None, name: str =
         return [*overrides]
     if "file" in base([each.input_line or "" for each in experiments], folder, name)[1].get("dataset", {"file": None}):
         return [*overrides]
-    from distopt.datasets.readers import suiting
+    from distopt.datasets.readers import holds_instructions, suiting
 
     tabular = any(f"dataset.{key}" in given for key in packaged("dataset/csv").keys() - packaged("dataset/text").keys())
     reader, model = suiting(path, given.get("dataset.label", "=null").partition("=")[2] != "null", tabular)
     model = "gpt" if "dataset.text" in given else model
     unchosen = model and name == "config" and not given.keys() & {"model", "experiment"}
-    return [f"dataset={reader}", *[f"model={model}"] * bool(unchosen), *overrides]
+    chosen = [f"dataset={reader}", *[f"model={model}"] * bool(unchosen)]
+    unset = not given.keys() & {"dataset.context", "dataset.text", "dataset.label"}
+    if unset and "model=hf" in (*chosen, *overrides) and holds_instructions(path, reader):
+        chosen.append("dataset.context=auto")
+    return [*chosen, *overrides]
 
 
 def _with_code(overrides: Sequence[str]) -> list[str]:

@@ -52,7 +52,8 @@ def of_label(frame: Frame, label: str, settings: Mapping[str, Any]) -> list[str]
 def of_documents(frame: Frame, settings: Mapping[str, Any]) -> list[str]:
     """Warn if a table is taken for a corpus, though its texts seem to have classes."""
     text = documents_in(frame, settings)
-    others = [name for name in frame.table.columns if name != text and not METADATA.fullmatch(folded(name))]
+    used = text, settings.get("key") and frame.find(settings["key"])
+    others = [name for name in frame.table.columns if name not in used and not METADATA.fullmatch(folded(name))]
     if not (label := next((name for name in others if has_classes(frame.table[name])), None)):
         return []
     return [

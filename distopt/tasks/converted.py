@@ -1,5 +1,6 @@
 """A PyTorch module after its conversion: graphs and arrays, from which a process without torch builds the task."""
 
+import sys
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
 from functools import cached_property
@@ -32,6 +33,7 @@ class Converted:
             `dtype`: in which the module gets its samples, if that is not theirs.
             `structure`, `terms`: of the batch and of the outputs, if it computes its own loss.
             `differences`: from eager PyTorch, as the check found them. `single`: a warning for batches of one sample.
+            `limit`: None, or the batch size from which the graphs do not hold, and that difference in words.
             `notes`, `warnings`: those of its task, if it has any.
         frozen: frozen parameters, other buffers and constants.
         initial: from a seed to the initial parameters and state. It stays in the process that converted.
@@ -49,6 +51,16 @@ class Converted:
         """The kind of the data."""
         kind: Kind = self.description["kind"]
         return kind
+
+    @property
+    def limit(self) -> int:
+        """The smallest batch size for which the graphs do not hold."""
+        return int((self.description.get("limit") or [sys.maxsize])[0])
+
+    def differences(self, batch_size: int) -> list[str]:
+        """Return how the graphs differ from PyTorch with batches of a size."""
+        told = self.description
+        return [*(told.get("differences") or (told["limit"][1:] if batch_size >= self.limit else ()))]
 
     @cached_property
     def on_device(self) -> dict[str, jax.Array]:

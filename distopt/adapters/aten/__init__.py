@@ -2,7 +2,8 @@
 
 A graph is plain JSON. `inputs` maps placeholders to the names of arrays, and `x` lists those of the batch. A node
 is `[name, operator, arguments, keywords]`, where `{"node": NAME}` stands for an earlier result. `output` is the
-module's, and `mutations` gives the new value of each buffer that it changes. Integers and floats have 32 bits.
+module's, and `mutations` gives the new value of each buffer that it changes. The nodes in `detached` pass no
+gradient. Integers and floats have 32 bits.
 """
 
 import inspect
@@ -12,13 +13,15 @@ from typing import Any
 import jax
 import jax.numpy as jnp
 
-from distopt.adapters.aten import elementwise, layers, shapes, stochastic
+from distopt.adapters.aten import elementwise, layers, lookups, shapes, spectral, stochastic
 
 Graph = Mapping[str, Any]
 OPERATORS: dict[str, Callable[..., Any]] = {
     **elementwise.OPERATORS,
     **shapes.OPERATORS,
     **layers.OPERATORS,
+    **lookups.OPERATORS,
+    **spectral.OPERATORS,
     **stochastic.OPERATORS,
 }
 BATCH_NORM, MOMENTUM = "_native_batch_norm_legit_functional.default", 6  # the operator, and the place of that argument
@@ -41,9 +44,10 @@ def run(
 
     def value(given: Any) -> Any:
         if isinstance(given, dict):
-            return values[given["node"]]
+            return values[given["node"]] if "node" in given else complex(**given)
         return [*map(value, given)] if isinstance(given, list) else given
 
+    detached = {*graph.get("detached", ())}
     for number, (name, operator, arguments, keywords) in enumerate(graph["nodes"]):
         given = value(arguments)
         if fresh and operator == BATCH_NORM:
@@ -51,6 +55,8 @@ def run(
         if _is_random(operator):
             given.insert(0, None if key is None else jax.random.fold_in(key, number))
         values[name] = _implementation(operator)(*given, **{word: value(each) for word, each in keywords.items()})
+        if name in detached:
+            values[name] = jax.lax.stop_gradient(values[name])
     changed = {name: jnp.asarray(values[node], arrays[name].dtype) for name, node in graph["mutations"].items()}
     return values[graph["output"]], changed
 

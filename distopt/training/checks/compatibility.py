@@ -87,7 +87,7 @@ def _check_replies(experiment: Experiment) -> None:
 
 def _of_model(config: Mapping[str, Any], task: Task, optimizer: DistributedOptimizer) -> list[str]:
     problems = _odd_metrics(config, task) or _unknown_goals(config, task, optimizer)
-    differences = task.converted.description.get("differences") if task.converted else None
+    differences = task.converted and task.converted.differences(config["micro_batch_size"] or config["batch_size"])
     if differences and config["conversion_check"] == "error":
         name = config["model"]["name"]
         problems.append(f"model={name}: {differences[0]}, or accept the difference with conversion_check=warn")

@@ -107,6 +107,7 @@ def main(args: argparse.Namespace) -> int:
 
     if args.format in ("csv", "json") and (args.columns or args.label):
         raise ResultsError(f"--format {args.format}: always has all columns and names; omit --columns and --label")
+    args.trials |= args.table == "sensitivity"  # which needs several settings of each optimizer
     found = gathered(args)
     chosen = {"reference": args.reference, "target": args.target, "metric": args.metric, "split": args.split}
     if args.format == "json":

@@ -96,6 +96,8 @@ def carry_out(study: Study, console: Console, *, any_code: bool = False) -> Iter
     for i, name in enumerate(names, start=1):
         console.rule(f"{name}, workload {i} of {len(names)}", align="left", style="dim")
         workload = study.workload(name)
+        if not done:
+            tell_guesses(workload, console)
         if any_code and not any(word.startswith("final_seeds=") for word in names[name]):
             former = workload._replace(settings=workload.settings._replace(final_seeds=FORMER_FINAL_SEEDS))
             workload = former if _stored(_file(former), former, _marks(former), any_code=True) else workload
@@ -103,6 +105,12 @@ def carry_out(study: Study, console: Console, *, any_code: bool = False) -> Iter
         yield done[name]
         group = next((each for each in study.asked.transfer if name in each and {*each} <= {*done}), ())
         yield from transferred([done[member] for member in group], console, any_code=any_code)
+
+
+def tell_guesses(workload: Workload, console: Console) -> None:
+    """Print the search spaces that nobody declared."""
+    for told in dict.fromkeys(filter(None, (each.guessed for each in workload.contenders))):
+        console.print(told, style="yellow", markup=False, highlight=False)
 
 
 def searched(workload: Workload, console: Console, *, any_code: bool = False) -> Result:

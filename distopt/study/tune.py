@@ -13,7 +13,7 @@ from distopt.errors import ConfigError
 from distopt.files import formats
 from distopt.report.summary import write_summary
 from distopt.runner.run import is_virtual
-from distopt.study.carry_out import Result, recorded, searched, transferred
+from distopt.study.carry_out import Result, recorded, searched, tell_guesses, transferred
 from distopt.study.plan import Workload, shared_by
 from distopt.tuning import protocol, settings
 from distopt.tuning.contenders import contenders, last
@@ -38,6 +38,7 @@ def tune(words: Sequence[str], config_dir: str | None = None, console: Console |
     """
     console = console or Console(quiet=True)
     first, *others = planned = workloads(words, config_dir)
+    tell_guesses(first, console)
     if others:
         folder, results = first.folder.parent, _studied(planned, console)
     else:

@@ -83,8 +83,6 @@ def tune(contenders: Sequence[Contender], settings: Settings, goal: Goal, consol
         ResultsError: the journal is another file, or cannot be written.
     """
     contenders, settings = _resumed(contenders, settings, console)
-    for told in dict.fromkeys(filter(None, (each.guessed for each in contenders))):
-        console.print(told, style="yellow", markup=False, highlight=False)
     with reuse.across_runs(), _pool(contenders, settings, console) as pool:
         first = _reference_first(contenders, settings)
         if settings.derived:

@@ -73,6 +73,18 @@ class Net(nn.Module):
             self.gate.data.copy_(h.mean(0))
         return h - self.gate
 
+    def branching(self, h):
+        return h if h.sum() > 0 else -h
+
+    def selecting(self, h):
+        return h + h[h > 0].sum()
+
+    def looping(self, h):
+        return torch.stack([h[i] for i in range(h.shape[0])])
+
+    def chunking(self, h):
+        return self.norm(torch.cat([self.branch(part) for part in h.split(256)]))
+
     def deviation(self, h):
         return h * h.std(1, keepdim=True)
 
@@ -112,7 +124,7 @@ class Harmless(Net):
         ("quantized_weights", "gradients in train mode differ .* 100% for branch.weight"),
         ("quantized_activations", r"gradients in train mode differ .* 0\.\d+% for first.weight"),
         ("clipping", "gradients in train mode differ"),
-        ("assigned_buffer", "buffers .* for level; update buffers in place"),
+        ("assigned_buffer", "buffers .* for level .line.*; update buffers in place"),
         ("initialized_by_data", "changes the parameter gate"),
         ("python_drop", "random numbers"),
     ],
@@ -120,6 +132,17 @@ class Harmless(Net):
 def test_what_would_train_differently_is_refused(how, told):
     with pytest.raises(ValueError, match=told):
         convert(lambda: Net(how), (5,), 5, "classes")
+
+
+@pytest.mark.parametrize("how", ["branching", "selecting", "looping", "python_drop", "warm_up", "assigned_buffer"])
+def test_a_refusal_names_the_line(how):
+    line = getattr(Net, how).__code__.co_firstlineno + 1
+    with pytest.raises(ValueError, match=rf"\(line {line} of test_conversion_check.py\)"):
+        convert(lambda: Net(how), (5,), 5, "classes")
+
+
+def test_chunks_that_only_save_memory_hold_for_every_batch_size():
+    assert convert(lambda: Net("chunking"), (5,), 5, "classes").differences(1000) == []
 
 
 def test_an_operator_that_fails_only_at_zero_is_found(monkeypatch):
@@ -157,7 +180,8 @@ def test_state_outside_buffers_is_named(how, told):
 )
 def test_a_batch_size_that_takes_another_path_is_found(function, size):
     wrapped = Wrapped(nn.Identity(), lambda _, x: function(x))
-    assert export.exported(wrapped, torch.ones(2, 5), training=True).invalid_size == size
+    found = export.exported(wrapped, torch.ones(2, 5), training=True).branches
+    assert [each.size for each in found] == [size] * bool(size)
 
 
 GHOST = """
@@ -177,9 +201,10 @@ def test_a_run_refuses_a_difference_unless_it_is_accepted(tmp_path, monkeypatch)
     monkeypatch.chdir(tmp_path)
     monkeypatch.setattr(sys, "meta_path", [*sys.meta_path])
     words = ["model=ghost.py", "launcher=sim", "workers=1"]
-    with pytest.raises(ConfigError, match=r"a batch of 17 samples .* conversion_check=warn"):
+    with pytest.raises(ConfigError, match=r"a batch of 17 samples .*line 9 of ghost.py.* conversion_check=warn"):
         distopt.run(words)
-    for size in (1, 8):
+    assert build(validate(compose([*words, "micro_batch_size=16"]))).model.at_once == 16
+    for size in (1, 32):
         told = str(warnings_of(build(validate(compose([*words, "conversion_check=warn", f"batch_size={size}"])))))
-        assert "a batch of 17 samples" in told
+        assert ("a batch of 17 samples" in told) == (size == 32)
         assert ("a batch of one sample" in told) == (size == 1)

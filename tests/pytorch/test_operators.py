@@ -7,6 +7,7 @@ import numpy as np
 import pytest
 import torch
 from jax.flatten_util import ravel_pytree
+from scipy import stats
 from torch import nn
 from torch.nn import functional as f
 
@@ -57,7 +58,74 @@ class Sequences(nn.Module):
         return found[0] if isinstance(found, tuple) else found
 
 
+class Calling(nn.Module):
+    def __init__(self, layer, call):
+        super().__init__()
+        self.layer, self.call = layer, call
+
+    def forward(self, x):
+        return self.call(self.layer, x)
+
+
+def sampled(mode, padding, corners):
+    return lambda x: f.grid_sample(x, x[..., :2], mode, padding, corners)
+
+
+def scattered(how, own):
+    return lambda x: x.scatter_reduce(-1, places(x) // 2, x[..., 3:].sin(), how, include_self=own)
+
+
+def solved(x):
+    a = x.mT @ x + 5 * torch.eye(6)
+    lower = torch.linalg.solve_triangular(torch.linalg.cholesky(a), a, upper=False)
+    return a.inverse() + torch.linalg.solve(a, lower) + (a.slogdet()[1] + a.det().log())[..., None, None]
+
+
+def taught(x):
+    with torch.no_grad():
+        target = x.sin().max(1, keepdim=True)[0]
+    return x * target + x * x.data + x / x.max().item()
+
+
+def drawn(x):
+    normal, share = torch.distributions.Normal(x, x.sigmoid()), torch.distributions.Beta(2.0, 1.0).sample()
+    mixed = share * normal.rsample() + x[torch.randperm(len(x))] + normal.sample() + normal.log_prob(x / 2).tanh()
+    return mixed + torch.distributions.Categorical(logits=x).sample()[..., None] + torch.randint(2, 9, x.shape)
+
+
 KINDS = {
+    "lookups": lambda: [
+        *(sampled("bilinear", "zeros", False), sampled("nearest", "border", True)),
+        *(sampled("bicubic", "reflection", False), sampled("bilinear", "reflection", True)),
+        *(scattered("amax", False), scattered("mean", True), scattered("sum", False)),
+        *(
+            Calling(nn.EmbeddingBag(6, 2, mode=mode, padding_idx=1), lambda bag, x: bag(places(x)[:, 0, 0]))
+            for mode in ("sum", "mean", "max")
+        ),
+        lambda x: x.transpose(1, 2).unfold(1, 3, 2),
+        lambda x: f.max_unpool2d(*f.max_pool2d(x, 2, padding=1, return_indices=True), 2, padding=1, output_size=(7, 6)),
+        lambda x: x.masked_scatter(x > 0, x) + torch.bucketize(x, torch.arange(3.0)) + x.cummax(2)[0],
+        lambda x: x.median(1)[0] + x.median() + torch.std_mean(x, 1)[0] + x.logcumsumexp(1)[:, 2],
+        lambda x: x[:, :, *torch.triu_indices(4, 5, 1)],
+    ],
+    "algebra": lambda: [
+        Calling(nn.Bilinear(6, 3, 2), lambda layer, x: layer(x, x[..., :3])),
+        lambda x: torch.cdist(x, x, p=1) + torch.cdist(x, x),
+        lambda x: torch.cdist(x[:, 0, 0], x[:, 1, 0]).clone().fill_diagonal_(2.0),
+        lambda x: torch.view_as_real(
+            torch.view_as_complex(x.unflatten(-1, (3, 2))) * torch.polar(*x.abs().chunk(2, -1)).conj()
+        ),
+        lambda x: torch.fft.irfft2(torch.fft.rfft2(x, norm="ortho") * 1j) + torch.fft.ifft(torch.fft.fft2(x)).abs(),
+        lambda x: (x * x + 1).lgamma() + x.erfc() + f.gaussian_nll_loss(x, -x, x.exp(), full=True, eps=0.5),
+        solved,
+    ],
+    "habits": lambda: [
+        *(taught, drawn, lambda x: f.gumbel_softmax(x, hard=True)),
+        Calling(
+            nn.TransformerEncoder(nn.TransformerEncoderLayer(6, 2, 8, batch_first=True), 1),
+            lambda layer, x: layer(x[:, 0], mask=nn.Transformer.generate_square_subsequent_mask(7)),
+        ),
+    ],
     "activations": lambda: [
         *(nn.ReLU(), nn.ReLU6(), nn.LeakyReLU(0.2), nn.PReLU(4), nn.ELU(0.7), nn.SELU(), nn.CELU(2.0), nn.GELU()),
         *(nn.GELU("tanh"), nn.SiLU(), nn.Mish(), nn.Hardswish(), nn.Hardsigmoid(), nn.Softplus(), nn.Softsign()),
@@ -127,8 +195,7 @@ def results(module, x, mode="train"):
     wrapped = Wrapped(module, lambda module, x: module(x))
     found = export.exported(wrapped, x[:2], training=mode == "train")
     graph = json.loads(json.dumps(found.graph))
-    assert not [*aten.unsupported(graph)]
-    assert found.invalid_size is None
+    assert not found.branches
     arrays = {name: to_numpy(tensor) for name, tensor in held(module).items()} | found.constants
     point = Point(x.numpy(), {})
     expected = eager.reference(wrapped, point, training=mode == "train").result
@@ -156,6 +223,19 @@ def test_dropout_follows_its_key_and_keeps_the_mean():
     assert (one != other).any()
     assert float((one != 0).mean()) == pytest.approx(0.75**2, abs=0.02)  # the two layers draw apart
     assert float(one.mean()) == pytest.approx(1, abs=0.03)
+
+
+def test_draws_have_pytorchs_distributions():
+    def draws(_, x):
+        ones, chances = x[:, 0], x * torch.arange(1.0, 4)
+        found = torch.randint(2, 9, ones.shape), torch.normal(ones, 3 * ones), torch.randperm(x.shape[0]) < 500
+        found += chances.multinomial(2)[:, 1], chances.multinomial(2, True)[:, 1], f.gumbel_softmax(chances)[:, 0]
+        return torch.stack([each.float() for each in (*found, torch.distributions.Beta(ones, 3 * ones).sample())], 1)
+
+    graph = export.exported(Wrapped(nn.Identity(), draws), torch.ones(2, 3), training=True).graph
+    ours = jax.jit(lambda x: aten.run(graph, {}, x, jax.random.key(0))[0])(np.ones((4000, 3), np.float32))
+    torch.manual_seed(0)
+    assert stats.ks_2samp(np.asarray(ours[:2000]), draws(None, torch.ones(4000, 3)).numpy()).pvalue.min() > 0.001
 
 
 def test_an_unknown_argument_is_refused_by_name():

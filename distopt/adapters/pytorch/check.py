@@ -5,6 +5,7 @@ On both sides random operators give their expected values, so the training mode 
 
 import math
 from collections.abc import Iterator, Mapping
+from functools import partial
 from itertools import chain, islice
 from operator import itemgetter
 from typing import Any
@@ -13,7 +14,8 @@ import jax
 import numpy as np
 
 from distopt.adapters.aten.evaluation import Point, Program, Result
-from distopt.adapters.pytorch import eager, side_effects
+from distopt.adapters.pytorch import eager, lines, side_effects
+from distopt.adapters.pytorch.batch_sizes import Limit
 from distopt.adapters.pytorch.export import Exported
 from distopt.adapters.pytorch.modules import Wrapped
 from distopt.tasks.converted import Arrays
@@ -25,9 +27,10 @@ JITTER = 3e-6  # relative change of the inputs that changes little but the round
 TRIALS, NOISE = 4, 3.0  # jittered evaluations, and the multiple of their effect that counts as rounding noise
 JITTERED = 2**18  # entries up to which a parameter is jittered; copies of larger ones would only cost memory
 GATE = 0.1  # a constant parameter up to this size hides the layers before it
+CHUNKED = 2**26  # numbers of an activation up to which a batch of several chunks is compared
 REMEDIES = {
     "outputs": "make the forward pass a function of the batch, parameters and buffers alone",
-    "gradients": "a conversion cannot follow a custom autograd.Function, a backward hook or torch.no_grad(); "
+    "gradients": "a conversion cannot follow a custom autograd.Function or a backward hook; "
     "use `.detach()`, as in `x + (x.round() - x).detach()`",
     "buffers": "update buffers in place, as with `self.mean.copy_(new)`",
 }
@@ -45,6 +48,8 @@ class Check:
     def __init__(self, wrapped: Wrapped, x: Any) -> None:
         self._wrapped, self._x = wrapped, jax.tree.map(lambda each: each.numpy().copy(), x)
         params = dict(wrapped.module.named_parameters())
+        if name := next((name for name, each in params.items() if each.is_complex()), None):
+            raise ValueError(f"its parameter {name} is complex; store it as real pairs, and use torch.view_as_complex")
         before = {name: side_effects.checksum(each) for name, each in params.items()}
         self._shapes = {}
         for mode in ("eval", "train"):
@@ -56,19 +61,39 @@ class Check:
         self._written = [name for name, each in params.items() if side_effects.checksum(each) != before[name]]
 
     def findings(self, exported: Mapping[str, Exported], arrays: Arrays) -> dict[str, Any]:
-        """Return `differences`, only the first as others mostly follow from it, and `single` of a description."""
+        """Return `differences`, only the first as others mostly follow from it, `limit` and `single`."""
         found = chain(
             (f"its forward pass changes the parameter {name}; set it in the constructor" for name in self._written),
             *(self._differences(each, arrays, mode) for mode, each in exported.items()),
         )
-        return {"differences": [*islice(found, 1)], "single": _single(self._wrapped, self._x)}
+        told = {"differences": [*islice(found, 1)], "single": _single(self._wrapped, self._x)}
+        limit = min((it for mode, each in exported.items() for it in self._limits(each, arrays, mode)), default=None)
+        if limit and told["differences"] and limit.size <= len(jax.tree.leaves(self._x)[0]):  # which explains them
+            told["differences"] = [limit.cause]
+        return told | {"limit": limit and [limit.size, limit.told]}
+
+    def _limits(self, exported: Exported, arrays: Arrays, mode: str) -> list[Limit]:
+        """Return the batch sizes from which a graph is wrong. Chunks that only save memory change no result."""
+        return exported.branches + [it for it in exported.chunks if not self._agrees(exported, arrays, mode, it.size)]
+
+    def _agrees(self, exported: Exported, arrays: Arrays, mode: str, size: int) -> bool:
+        """Return whether outputs agree on two chunks of different samples and a rest, if splitting begins at a size."""
+        if 2 * size * exported.largest > CHUNKED:
+            return False
+
+        def repeated(*batches: np.ndarray) -> np.ndarray:
+            return np.concatenate(batches)[np.arange(2 * size) * len(batches[0]) // size]
+
+        x = jax.tree.map(repeated, self._x, side_effects.another(self._x))
+        point = Point(x, _opened({name: arrays[name] for name in self.trained}))
+        try:
+            expected = eager.outputs(self._wrapped, x, point.params, training=mode == "train")
+            (found,) = Program(exported.graph, arrays, [], expected.shape).at(point)
+        except ValueError:
+            return False
+        return _distance(found.outputs, expected) <= CUSTOM * _norm(expected)
 
     def _differences(self, exported: Exported, arrays: Arrays, mode: str) -> Iterator[str]:
-        if size := exported.invalid_size:
-            yield (
-                f"it treats a batch of {size} samples unlike one of 2, as with `x.split(8)` or `if x.shape[0] >= 8`, "
-                "and a conversion has one graph for all sizes; remove that dependence (micro_batch_size splits batches)"
-            )
         yield from side_effects.found(self._wrapped, self._x, training=mode == "train")
         program = Program(exported.graph, arrays, self.trained if mode == "train" else [], self._shapes[mode])
         params = {name: arrays[name] for name in self.trained}
@@ -106,6 +131,7 @@ class _Comparison:
 
     def __init__(self, wrapped: Wrapped, program: Program, params: Arrays, mode: str) -> None:
         self._wrapped, self._program, self._params, self._mode = wrapped, program, params, mode
+        self._custom: list[str] = []
 
     def differences(self, x: Any) -> Iterator[str]:
         """Yield what differs at the initial weights, with gates opened, and with a sample of zeros."""
@@ -122,7 +148,7 @@ class _Comparison:
     def _both(self, point: Point, converted: Result) -> tuple[Tensors, Tensors, float]:
         """Return the graph's tensors, PyTorch's, and the tolerance of gradients."""
         try:
-            expected, custom = eager.reference(self._wrapped, point, training=self._mode == "train")
+            expected, self._custom = eager.reference(self._wrapped, point, training=self._mode == "train")
         except ValueError:
             if jax.tree.leaves(point.x)[0][0].any() and not point.params:  # else it may reject the point
                 raise
@@ -130,7 +156,7 @@ class _Comparison:
         buffers = {name: self._program.arrays.get(name, each) for name, each in expected.buffers.items()}
         gradients = {name: converted.gradients.get(name, np.empty(0)) for name in expected.gradients}
         found = Result(converted.outputs, gradients, {**buffers, **converted.buffers})
-        return _tensors(found), _tensors(expected), CUSTOM if custom else TOLERANCE
+        return _tensors(found), _tensors(expected), CUSTOM if self._custom else TOLERANCE
 
     def _beyond_rounding(self, point: Point, found: Tensors, expected: Tensors) -> Iterator[str]:
         """Yield the largest of some differences that rounding does not explain.
@@ -155,7 +181,14 @@ class _Comparison:
         kind, name = key = max(errors, key=lambda key: (key[0] == "outputs", errors[key]))
         digits = 2 if errors[key] < TOLERANCE else 0
         size = f" by {errors[key]:.{digits}%}" if math.isfinite(errors[key]) else ""
-        yield f"{self._differ(kind)}{size}{name and f' for {name}'}; {REMEDIES[kind]}"
+        yield f"{self._differ(kind)}{size}{name and f' for {name}'}{self._line(kind, name, point)}; {REMEDIES[kind]}"
+
+    def _line(self, kind: str, name: str, point: Point) -> str:
+        """Return the user's lines that may cause a difference."""
+        if kind != "buffers":
+            return "".join(self._custom) * (kind == "gradients")
+        call = partial(eager.outputs, self._wrapped, point.x, training=self._mode == "train")
+        return lines.changing(lambda: side_effects.checksum(self._wrapped.module.get_buffer(name)), call)
 
     def _not_finite(self, point: Point, converted: Result) -> Iterator[str]:
         """Yield what is finite only in PyTorch at a sample of zeros, where ties leave the values themselves open."""
@@ -197,7 +230,11 @@ class _Comparison:
 
 def _tensors(result: Result) -> Tensors:
     kinds = {"outputs": {"": result.outputs}, "gradients": result.gradients, "buffers": result.buffers}
-    return {(kind, name): np.asarray(a, np.float32) for kind, arrays in kinds.items() for name, a in arrays.items()}
+    return {(kind, name): _real(a) for kind, arrays in kinds.items() for name, a in arrays.items()}
+
+
+def _real(array: np.ndarray) -> np.ndarray:
+    return np.asarray([array.real, array.imag] if np.iscomplexobj(array) else array, np.float32)
 
 
 def _distance(found: np.ndarray, expected: np.ndarray) -> float:

@@ -9,6 +9,7 @@ import numpy as np
 import torch
 from torch.utils._python_dispatch import TorchDispatchMode
 
+from distopt import plugins
 from distopt.adapters.aten.evaluation import Point, Result
 from distopt.adapters.pytorch.modules import Wrapped, to_numpy
 from distopt.files.untrusted import reason
@@ -20,15 +21,26 @@ EXPECTED: dict[str, Any] = {
     "bernoulli": lambda x, p=None: x.clone() if p is None else torch.full_like(x, p),
     "uniform_": lambda x, low=0.0, high=1.0: x.fill_((low + high) / 2),
     "normal_": lambda x, mean=0.0, std=1.0: x.fill_(mean),
+    "exponential_": lambda x, lambd=1.0: x.fill_(1 / lambd),
+    "_sample_dirichlet": lambda alpha: alpha / alpha.sum(-1, keepdim=True),
 }
-CONSTANT = {"rand": 0.5, "rand_like": 0.5, "randn": 0.0, "randn_like": 0.0}
+#: the same for operators whose result keeps its shape and type, and gets these values
+FILLED: dict[str, Any] = {
+    **dict.fromkeys(("rand", "rand_like"), lambda _: 0.5),
+    **dict.fromkeys(("randn", "randn_like"), lambda _: 0.0),
+    "randint": lambda *given: sum(given[:-1]) // 2,
+    "randint_like": lambda _, *bounds: sum(bounds) // 2,
+    "randperm": torch.arange,
+    "normal": lambda mean, *_: mean,
+    "multinomial": lambda p, n, replacement=False: (-p).argsort(stable=True)[..., : 1 if replacement else n],
+}
 
 
 class Reference(NamedTuple):
-    """What PyTorch computes, and whether its backward pass has a custom `autograd.Function`."""
+    """What PyTorch computes, and the line of each custom `autograd.Function` in its backward pass."""
 
     result: Result
-    custom: bool
+    custom: list[str]
 
 
 class _Expected(TorchDispatchMode):
@@ -37,12 +49,12 @@ class _Expected(TorchDispatchMode):
         if name in EXPECTED:
             return EXPECTED[name](*args)
         found = func(*args, **(kwargs or {}))
-        return found.fill_(CONSTANT[name]) if name in CONSTANT else found
+        return found.copy_(torch.as_tensor(FILLED[name](*args))) if name in FILLED else found
 
 
-def outputs(wrapped: Wrapped, x: Any, *, training: bool) -> np.ndarray:
+def outputs(wrapped: Wrapped, x: Any, params: Arrays | None = None, *, training: bool) -> np.ndarray:
     """Run the forward pass alone; raises ValueError if it fails."""
-    with _running(wrapped, {}, training), torch.no_grad():
+    with _running(wrapped, params or {}, training), torch.no_grad():
         return to_numpy(_forward(wrapped, x))
 
 
@@ -58,15 +70,16 @@ def reference(wrapped: Wrapped, point: Point, *, training: bool) -> Reference:
         named = zip(params, found, strict=False)
         gradients = {name: each.to_dense().numpy(force=True) for name, each in named if each is not None}
         buffers = {name: to_numpy(each) for name, each in wrapped.module.named_buffers()}
-        return Reference(Result(to_numpy(y), gradients, buffers), _has_custom(y.grad_fn))
+        return Reference(Result(to_numpy(y), gradients, buffers), _custom(y.grad_fn))
 
 
-def _has_custom(last: Any) -> bool:
+def _custom(last: Any) -> list[str]:
     seen, nodes = {None}, {last}
     while nodes := nodes - seen:
         seen |= nodes
         nodes = {earlier for node in nodes for earlier, _ in node.next_functions}
-    return any(isinstance(node, torch.autograd.function.BackwardCFunction) for node in seen)
+    functions = filter(None, (getattr(node, "_forward_cls", None) for node in seen))
+    return sorted({plugins.line_of(each.backward) for each in functions})
 
 
 def _forward(wrapped: Wrapped, x: Any) -> Any:
@@ -87,7 +100,8 @@ def _running(wrapped: Wrapped, params: Arrays, training: bool) -> Iterator[None]
         with torch.random.fork_rng(devices=[]):
             yield
     except Exception as error:  # code of others may fail in any way
-        raise ValueError(f"it fails in {'training' if training else 'evaluation'} mode ({reason(error)})") from None
+        mode = "training" if training else "evaluation"
+        raise ValueError(f"it fails in {mode} mode ({reason(error)}){plugins.line_of(error)}") from None
     finally:
         for name, data in own.items():
             module.get_parameter(name).data = data

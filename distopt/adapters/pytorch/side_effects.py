@@ -12,7 +12,7 @@ from typing import Any
 import numpy as np
 import torch
 
-from distopt.adapters.pytorch import eager
+from distopt.adapters.pytorch import eager, lines
 from distopt.adapters.pytorch.modules import Wrapped, to_numpy
 
 GENERATORS = random.Random, np.random.Generator, np.random.RandomState
@@ -52,22 +52,26 @@ def found(wrapped: Wrapped, x: Any, *, training: bool) -> Iterator[str]:
     draws = [call()]
     places = _places(wrapped.module, *wrapped.beside)
     before = _states(places)
-    draws += call(_another(x)), call()
+    draws += call(another(x)), call()
     changed = {name: places[name] for name, state in _states(places).items() if state != before[name]}
-    generators = [key for space, key in changed.values() if isinstance(space.get(key), GENERATORS)]
+    generators = {
+        name: (space, key) for name, (space, key) in changed.items() if isinstance(space.get(key), GENERATORS)
+    }
     if all(draws) or generators:  # a single draw may be another thread's
+        line = lines.changing(lambda: (_global_generators(), _states(generators)), call)
         yield (
-            "its forward pass draws Python's or NumPy's random numbers, which a conversion draws only once; "
+            f"its forward pass draws Python's or NumPy's random numbers{line}, which a conversion draws only once; "
             "use torch.rand and torch.where"
         )
     elif name := next((name for name, place in changed.items() if _is_read(*place, call)), None):
+        line = lines.changing(lambda: _states({name: places[name]}), call)
         yield (
-            f"its forward pass changes `{name}`, which a conversion fixes at one value; "
+            f"its forward pass changes `{name}`{line}, which a conversion fixes at one value; "
             "keep it in a tensor with `register_buffer`"
         )
 
 
-def _another(x: Any) -> Any:
+def another(x: Any) -> Any:
     """Return a different batch that is as valid."""
     if isinstance(x, tuple):
         return tuple(np.concatenate([each[1:], each[-1:]]) for each in x)

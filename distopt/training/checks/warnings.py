@@ -74,9 +74,11 @@ def _departed(experiment: Experiment) -> list[str]:
 
 def _converted(experiment: Experiment) -> list[str]:
     """Return a warning for each way in which a converted module differs from PyTorch in this run."""
-    told, config = experiment.model.converted.description if experiment.model.converted else {}, experiment.config
-    single = told.get("single") if (config["micro_batch_size"] or experiment.batch_size) == 1 else None
-    return [f"model={config['model']['name']}: {each}" for each in (*told.get("differences", ()), single) if each]
+    config, size = experiment.config, experiment.config["micro_batch_size"] or experiment.batch_size
+    if not (converted := experiment.model.converted):
+        return []
+    single = converted.description.get("single") if size == 1 else None
+    return [f"model={config['model']['name']}: {each}" for each in (*converted.differences(size), single) if each]
 
 
 def _weights(experiment: Experiment) -> list[str]:

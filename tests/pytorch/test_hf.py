@@ -54,7 +54,9 @@ def losses(run):
     return run.evals.query("split == 'validation'")["loss"].tolist()
 
 
-@pytest.mark.parametrize(("family", "more"), [("gpt2", [LORA]), slow("gpt_neox", []), slow("llama", [LORA])])
+@pytest.mark.parametrize(
+    ("family", "more"), [("gpt2", [LORA]), slow("gpt_neox", []), slow("llama", [LORA]), slow("mixtral", [])]
+)
 def test_a_language_model_starts_and_ends_with_the_loss_that_transformers_computes(folders, family, more):
     words = [*TEXT, f"model.id={folders[family]}", *more]
     run, held_out = distopt.run([*SMALL, *words]), built(*words).dataset.validation[0]

@@ -56,7 +56,8 @@ def test_images_get_the_models_preprocessing_and_both_exports_agree(family, more
         distopt.run(f"{SMALL} model.id=./tiny dataset=pydoc")
 
 
-@pytest.mark.parametrize(("family", "more"), [("bert", "model.lora.targets=[query,dense]"), slow("gpt2", "")])
+@pytest.mark.parametrize(("family", "more"), [("bert", "model.lora.targets=[query,dense]"), ("gpt2", "")])
+@pytest.mark.slow
 def test_an_adapter_holds_the_new_head_of_a_text_classifier(tmp_path, family, more):
     texts = ["the class", "a loop", "not an object"]
     pd.DataFrame({"text": texts * 10, "label": ["x", "y", "z"] * 10}).to_csv("mine.csv", index=False)

@@ -15,6 +15,7 @@ CONFIGS = {
     "gpt2": lambda: transformers.GPT2Config(**{key: value for key, value in WORDS.items() if "inter" not in key}),
     "gpt_neox": lambda: transformers.GPTNeoXConfig(**WORDS, rotary_pct=0.5, hidden_dropout=0.1),
     "llama": lambda: transformers.LlamaConfig(**WORDS, num_key_value_heads=1, tie_word_embeddings=True),
+    "mixtral": lambda: transformers.MixtralConfig(**WORDS, num_key_value_heads=1, num_local_experts=3),
     "bert": lambda: transformers.BertConfig(**WORDS, pad_token_id=0),
 }
 

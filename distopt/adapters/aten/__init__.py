@@ -1,9 +1,9 @@
 """Runs a graph of PyTorch's core ATen operators in JAX; nothing here imports torch.
 
 A graph is plain JSON. `inputs` maps placeholders to the names of arrays, and `x` lists those of the batch. A node
-is `[name, operator, arguments, keywords]`, where `{"node": NAME}` stands for an earlier result. `output` is the
-module's, and `mutations` gives the new value of each buffer that it changes. The nodes in `detached` pass no
-gradient. Integers and floats have 32 bits.
+is `[name, operator, arguments, keywords]`, where `{"node": NAME}` stands for an earlier result, and
+`{"real": 0, "imag": 1}` for a complex number. `output` is the module's, and `mutations` gives the new value of each
+buffer that it changes. The nodes in `detached` pass no gradient. Integers and floats have 32 bits.
 """
 
 import inspect

@@ -14,8 +14,8 @@ import torch
 from distopt.adapters import aten, reductions
 from distopt.adapters.losses import Loss
 from distopt.adapters.pytorch import check, eager, export
+from distopt.adapters.pytorch.batch_sizes import LARGEST
 from distopt.adapters.pytorch.modules import Call, Wrapped, example, held, laid_out, to_numpy
-from distopt.errors import listed
 from distopt.records import Kind
 from distopt.tasks.converted import Arrays, Converted
 
@@ -61,7 +61,7 @@ def convert(
     told = {"shape": [*shape], "classes": classes, "kind": kind}
     told |= {} if integers is None else {"dtype": integers.dtype.name}
     converted = _converted(make, wrapped, x, told, progress)
-    if strict and (differences := converted.description["differences"]):
+    if strict and (differences := converted.differences(LARGEST)):
         raise ValueError(differences[0])
     return converted if call else converted.noting(*warnings, input=layout)
 
@@ -103,8 +103,6 @@ def _converted(
     two = jax.tree.map(lambda each: torch.cat([each, each])[:2], x)
     exported = {mode: export.exported(wrapped, two, training=mode == "train") for mode in modes}
     graphs = {mode: each.graph for mode, each in exported.items()}
-    if lacking := [*dict.fromkeys(name for graph in graphs.values() for name in aten.unsupported(graph))]:
-        raise ValueError(f"its ATen operator {listed(lacking)} is not supported; replace the layer that uses it")
     arrays = weights | exported["eval"].constants | exported["train"].constants
     progress("checking them against PyTorch")
     findings = checked.findings(exported, arrays)

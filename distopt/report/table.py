@@ -18,6 +18,7 @@ from distopt.terminal import printable
 
 HUGE = 1e9  # from here on what is no count has an exponent, as in tables of runs that diverged
 COUNTS = ("updates", "commits", "samples", "seeds", "runs", "window")
+RATIOS = ("slowdown", "te_area")  # in which the reference has a 1 that needs no interval
 SYMMETRIC = ("final", "best", "difference")
 ENDS = ("_low", "_high", "_bound")  # of the names of columns that are shown with another one
 WIDTH = 120  # of what is written for a terminal of unknown width
@@ -80,7 +81,7 @@ def with_interval(column: str, row: Mapping[Any, Any]) -> str:
     value, bound = row[column], row.get(f"{column}_bound")
     if bound is not None and math.isfinite(bound):
         return f"> {_three(bound)}"
-    if column == "slowdown" and value == 1 and not row["slowdown_low"] < row["slowdown_high"]:
+    if column in RATIOS and value == 1 and not row.get(f"{column}_low", 1) < row.get(f"{column}_high", 1):
         return "1"
     low, high = (row.get(f"{column}{end}") for end in ("_low", "_high"))
     if low is None or high is None or text(column, value) == "–":
@@ -148,18 +149,20 @@ def _terminal(names: list[str], cells: list[list[str]], right: list[bool], width
     """Yield tables no wider than `width`: the first column and as many others as fit, the rest in further tables."""
     lengths = [max(map(cell_len, [*name.split("\n"), *(row[i] for row in cells)])) for i, name in enumerate(names)]
     rest = list(range(1, len(names)))
-    room = max(NARROWEST, width - lengths[0] - len(GAP)) if width else max(lengths)
+    spare = (width or WIDTH) - sum(lengths) - len(GAP) * len(rest)
+    gap = GAP[1:] if -len(rest) <= spare < 0 else GAP  # narrower, if the table then fits
+    room = max(NARROWEST, width - lengths[0] - len(gap)) if width else max(lengths)
     lengths[1:] = [min(length, room) for length in lengths[1:]]
     while True:
         taken, used = [0], lengths[0]
-        while rest and (width is None or len(taken) == 1 or used + len(GAP) + lengths[rest[0]] <= width):
-            used += len(GAP) + lengths[rest[0]]
+        while rest and (width is None or len(taken) == 1 or used + len(gap) + lengths[rest[0]] <= width):
+            used += len(gap) + lengths[rest[0]]
             taken.append(rest.pop(0))
         height = max(names[i].count("\n") for i in taken) + 1
         heads = [[""] * (height - 1 - names[i].count("\n")) + names[i].split("\n") for i in taken]
         lines = [*map(list, zip(*heads, strict=True)), *(line for row in cells for line in _lines(row, taken, room))]
         shown = [
-            GAP.join(_padded(cell, lengths[i], right[i]) for cell, i in zip(line, taken, strict=True)).rstrip()
+            gap.join(_padded(cell, lengths[i], right[i]) for cell, i in zip(line, taken, strict=True)).rstrip()
             for line in lines
         ]
         yield "\n".join([*shown[:height], "─" * used, *shown[height:]]) + "\n"

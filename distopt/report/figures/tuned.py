@@ -135,7 +135,7 @@ def ranking_of(tuning: TuningResult) -> Figure:
     for end in np.cumsum([len(each.contenders) for each in tuning.records])[:-1]:
         axes.axhline(end - 0.5, color="0.7", linewidth=0.5)
     if tuning.goal.target is not None and (longest := rows[["value", "bound"]].max().max()) > 0:
-        axes.set_xlim(0, 1.12 * np.fmin(np.fmax(rows["high"].max(), longest), 2 * longest))
+        axes.set_xlim(0, 1.2 * np.fmin(np.fmax(rows["high"].max(), longest), 2 * longest))
     axes.set_yticks(range(len(rows)), labels)
     axes.set(ylim=(len(rows) - 0.5, -0.5), xlabel=_axis(tuning))
     axes.grid(False, axis="y")
@@ -162,5 +162,6 @@ def _axis(tuning: TuningResult) -> str:
 
 
 def _caption(figure: Figure, tuning: TuningResult, rows: pd.DataFrame, *notes: str) -> None:
+    bars = "bars: 95 % intervals over " * bool(rows["low"].notna().any())
     bounds = ["×: missed the target, so its time exceeds this"] * bool(rows["bound"].notna().any())
-    add_caption(figure, [], " · ".join([tuning.caption, f"bars: 95 % intervals over {tuning.units}", *bounds, *notes]))
+    add_caption(figure, [], " · ".join([tuning.caption, bars + tuning.units, *bounds, *notes]))

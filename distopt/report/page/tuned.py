@@ -31,7 +31,13 @@ def _leading(tuning: TuningResult) -> str:
     where: dict[str, list[str]] = {}
     for name, record in tuning.workloads.items():
         first = leaders(record.table)
-        who = f"{listed(first)} are tied" if first[1:] else f"{first[0]} leads" if first else "none succeeds reliably"
+        who = (
+            f"{' and '.join(first)} are tied"
+            if first[1:]
+            else f"{first[0]} leads"
+            if first
+            else "none succeeds reliably"
+        )
         where.setdefault(who, []).append(name)
     told = "; ".join(f"{who} with {listed(names)}" if any(names) else who for who, names in where.items())
     return f"For the {tuning.goal.reported}, {told if tuning.optimizers[1:] else 'only one optimizer was tuned'}."

@@ -14,6 +14,7 @@ Span = tuple[int, int]  # of characters
 #: the template of a model that has none, with Alpaca's headings
 HEADINGS = (
     "{% for message in messages %}"
+    "{% if message.tool_calls %}{{ raise_exception('tool calls need a model with a chat template') }}{% endif %}"
     "{% if message.role == 'assistant' %}{{ '### Response:\\n' + message.content + eos_token }}"
     "{% elif message.role == 'system' %}{{ message.content + '\\n\\n' }}"
     "{% else %}{{ '### Instruction:\\n' + message.content + '\\n\\n' }}{% endif %}"
@@ -115,7 +116,7 @@ class Chat(NamedTuple):
             template = dated * ("strftime_now" in self.template) + self.template
             found: Any = render_jinja_template([messages], chat_template=template, **variables)
         except Exception as error:  # a template may fail in any way
-            remedy = "correct the record, or set adapter.chat_template=false"
+            remedy = "correct or remove it" + ", or set adapter.chat_template=false" * bool(self.tokenizer.template)
             raise ValueError(f"is refused by the chat template ({reason(error)}); {remedy}") from None
         return found[0][0], found[1][0] if found[1] else []
 

@@ -85,7 +85,7 @@ def _prompt(record: Mapping[str, Any], field: str) -> list[Message]:
         raise ValueError("has a history that is no list of pairs [prompt, answer]; correct or rename the field")
     earlier = [{"role": role, "content": pair[i]} for pair in pairs for i, role in enumerate(("user", ASSISTANT))]
     found = _messages(earlier, "history") + _turns(record, field, "user")
-    for more in (_text(record.get(name, ""), name) for name in INPUTS if name != field):
+    for more in (_text(record.get(name, ""), name) for name in INPUTS if field not in (name, "prompt")):
         if found and more.strip():
             found[-1]["content"] += f"\n\n{more}"
     return found

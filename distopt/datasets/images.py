@@ -59,8 +59,7 @@ def load(settings: Settings) -> Dataset:
     reader, how = (processor, "by the model's image processor") if processor else _resizer(splits[0], settings)
     mean, std = (np.array(each, np.float32) for each in ((processor.mean, processor.std) if processor else (0, 1)))
     parts = [(Scaled(_decoded(each, reader), BRIGHTEST * mean, BRIGHTEST * std), each.labels) for each in splits]
-    other = parts[1] if len(parts) > 1 else None
-    data = assemble({**settings, "validation_file": other and splits[1].folder}, parts[0], other)
+    data = assemble(settings, parts[0], parts[1] if len(parts) > 1 else None)
     if sum(x.nbytes for x, _ in parts) <= IN_MEMORY:
         data = data._replace(train=whole(data.train), validation=whole(data.validation))
     size = " × ".join(map(str, reader.shape))

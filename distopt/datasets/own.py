@@ -160,7 +160,7 @@ def divided(
         train, validation = parts
         kept: Any = slice(None)
         others = ("validation_file", "validation_factory", "validation_x")
-        how = f"of dataset.{next(key for key in others if settings.get(key))}"
+        how = next((f"of dataset.{key}" for key in others if settings.get(key)), "as the data are divided")
     else:
         y = parts[0][1]
         kept, held_out = stratified(settings[STRATA], fraction) if STRATA in settings else split(y, fraction)

@@ -121,7 +121,7 @@ def labels(runs: Sequence[Combination]) -> list[str]:
 
 def plugin_words(overrides: Sequence[str], folder: str | None = None, name: str = "config") -> tuple[str, ...] | None:
     """Return the overrides with which Hydra composes a launcher plugin; None if none is selected."""
-    parsed = parse(canonical(words(overrides), folder))
+    parsed = parse(with_reader(canonical(words(overrides), folder), folder, name))
     chosen = tuple(o.input_line for o in parsed if not o.is_sweep_override() and chooses(o))
     return None if _is_basic(base(chosen, folder, name)[0], "launcher") else chosen
 

@@ -109,7 +109,7 @@ def main() -> None:
         parser.error(f"{earlier} is missing; run without --transfer and --reference first")
     path = path.with_stem(f"{path.stem}-transfer") if args.transfer else path
     process.set_up()
-    workload, goal, searches, _ = study.result_of(args.workload, args.study, transfer=args.transfer, file=args.file)
+    workload, goal, searches, *_ = study.result_of(args.workload, args.study, transfer=args.transfer, file=args.file)
     alone, grouped = workload.settings._replace(processes=1, sampler=tuning.COORDINATE), by_label(searches)
     tuned = [each for each in workload.contenders if each.label in OPTIMIZERS]
     tasks = {each.label: Task(each, alone, goal, alone.searches) for each in tuned}  # with seeds that no search had

@@ -153,4 +153,8 @@ def test_a_run_alone_in_its_folder_has_each_figure_once(tmp_path: Path, capsys: 
     assert cli.main(["plot", str(tmp_path / "a")]) == 0
     printed = capsys.readouterr().out.splitlines()
     assert len(printed) == len(set(printed))
-    assert {Path(line).name for line in printed} >= {"staleness.png", "loss_accuracy.png", "convergence_time.png"}
+    assert {path.name for path in Path(printed[0].partition(" in ")[2]).iterdir()} >= {
+        "staleness.png",
+        "loss_accuracy.png",
+        "convergence_time.png",
+    }

@@ -17,7 +17,7 @@ from distopt.report.latex import tabular
 from distopt.terminal import printable
 
 HUGE = 1e9  # from here on what is no count has an exponent, as in tables of runs that diverged
-COUNTS = ("updates", "commits", "samples", "seeds", "runs", "window")
+COUNTS = ("updates", "commits", "samples", "seeds", "runs", "window", "tier")
 RATIOS = ("slowdown", "te_area")  # in which the reference has a 1 that needs no interval
 SYMMETRIC = ("final", "best", "difference")
 ENDS = ("_low", "_high", "_bound")  # of the names of columns that are shown with another one

@@ -3,6 +3,7 @@
 import json
 import shutil
 from collections.abc import Iterable, Mapping
+from contextlib import suppress
 from itertools import count
 from pathlib import Path
 from typing import Any
@@ -35,6 +36,9 @@ def store(bundles: Mapping[str, Bundle], folder: Path) -> None:
             files |= {place / file: source for file, source in each.files.items()}
             index[name] = each._asdict() | {"files": [*each.files], "folder": str(place)}
     files[Path(INDEX)] = json.dumps(index, indent=1).encode()
+    with suppress(*BROKEN):  # a resumed run may have the only copy, which no crash must find half written
+        if all(regular(folder / FOLDER / file).read_bytes() == source for file, source in files.items()):
+            return
     if (folder / FOLDER).is_symlink():  # in a foreign folder it could point to any of the user's files
         (folder / FOLDER).unlink()
     shutil.rmtree(folder / FOLDER, ignore_errors=True)

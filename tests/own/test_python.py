@@ -108,6 +108,8 @@ def test_a_function_that_cannot_be_pickled_runs_with_a_warning():
     lock = threading.Lock()
     (warning,) = distopt.run(BOOTH, SGD, optimizer=lambda: lock and scaled()).info["warnings"]
     assert "gets no copy of it (cannot pickle" in warning
+    with pytest.raises(ConfigError, match="cannot be sent to workers"):
+        distopt.run(BOOTH, optimizer=lambda: lock and scaled(), launcher="ray")
 
 
 def test_equal_cells_have_one_hash_in_every_process_and_what_they_read_counts():
@@ -181,7 +183,10 @@ def test_a_notebook_tunes_its_function_and_shows_table_and_figure(cell, capsys):
 
     assert main(["tune", *words.split(), "optimizer=mine.py,agn", "--format", "json", "output=file"]) == 0
     printed, rows = json.loads(capsys.readouterr().out)["rows"], json.loads(Path("rows.json").read_text())
+    assert any(row["success_rate"] for row in rows)
     assert [[*row] for row in rows] == [[*row] for row in printed]
-    assert [row["final"] for row in rows] == pytest.approx([row["final"] for row in printed], rel=1e-4)
+    assert [row["time_to_target_s"] for row in rows] == pytest.approx(
+        [row["time_to_target_s"] for row in printed], rel=1e-4
+    )
     Path("constants.py").unlink()
     assert main(["replay", str(next(Path("tuning").glob("*-scaled-*")))]) == 0

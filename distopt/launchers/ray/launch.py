@@ -12,8 +12,9 @@ from contextlib import contextmanager
 from functools import partial
 from typing import Any, NamedTuple
 
-from distopt import modes
+from distopt import modes, plugins
 from distopt.datasets.dataset import in_memory
+from distopt.errors import ConfigError
 from distopt.launchers import reuse
 from distopt.launchers.ray.control import local_state
 from distopt.launchers.ray.driver import Driver
@@ -57,6 +58,7 @@ class Cluster(NamedTuple):
 
 def check(experiment: Experiment) -> list[str]:
     """Return warnings about a run; raises ConfigError if the machine lacks what it needs, or nobody answers."""
+    _require_sendable(experiment)
     words = devices.warnings(experiment)
     if (name := experiment.config["cluster"]["name"]) != "homogeneous":
         words.append(f"cluster={name}: is for launcher=sim; real workers ignore it, so add launcher=sim")
@@ -79,6 +81,15 @@ def check(experiment: Experiment) -> list[str]:
         words = _crowded(experiment) + words
     require_scratch(experiment)
     return words
+
+
+def _require_sendable(experiment: Experiment) -> None:
+    """Raise ConfigError if actors need a notebook's function that cannot be pickled."""
+    groups = ("optimizer", "local") if experiment.model.converted else ("optimizer", "local", "model")
+    for name, each in plugins.bundles({group: experiment.config[group] for group in groups}).items():
+        if each.problem:
+            way = "move it into a file, or set launcher=sim"
+            raise ConfigError(f"launcher=ray: {plugins.short(name)} cannot be sent to workers ({each.problem}); {way}")
 
 
 def _crowded(experiment: Experiment) -> list[str]:

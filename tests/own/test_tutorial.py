@@ -1,0 +1,78 @@
+"""The tutorial on a new optimizer, at a small size: terminal, table, figure and report show the same numbers."""
+
+import html
+import re
+from pathlib import Path
+
+import numpy as np
+import pandas as pd
+import pytest
+
+import distopt
+from distopt.cli import main
+from distopt.report.table import with_interval
+from tests.own.sources import BOOTH, SGD, center, edit
+
+DOCS = Path(__file__).parents[2] / "docs"
+PAGE = DOCS / "tutorials" / "new-optimizer.md"
+SMALL = "model=logistic workers=2,4 target=0.7 within=1 trials=1 final_seeds=2 launcher.width=1 evaluate.points=10"
+SMALL += " optimizer.window=2 local.learning_rate=0.02"
+TIME = "time_to_target_s"
+
+
+def read(page):
+    return page.read_text(encoding="utf-8")
+
+
+def commands(page):
+    return [line.split()[1:] for line in read(page).splitlines() if line.startswith("distopt ")]
+
+
+def sources(page):
+    """Write the files that a page shows."""
+    found = re.findall(r"^```python\n(.*?)^```", read(page), re.MULTILINE | re.DOTALL)
+    for source in found:
+        if named := re.match(r"# (\w+\.py)\n", source):
+            Path(named[1]).write_text(source)
+
+
+@pytest.mark.thorough
+def test_it_ends_with_a_table_a_figure_and_a_report_that_agree(capsys):
+    sources(PAGE)
+    run, tune, plot, compare = commands(PAGE)
+    assert main(run) == 0
+    shown, printed = (
+        re.search(r"validation .* accuracy (\S+)", text)[1] for text in (read(PAGE), capsys.readouterr().out)
+    )
+    assert float(printed) == pytest.approx(float(shown), abs=0.03)
+
+    assert main([*tune, *SMALL.split()]) == 0
+    terminal, table = capsys.readouterr().out, pd.read_csv("tuning/table.csv")
+    assert sorted(table["optimizer"]) == sorted(["damped", "diloco", "adag"] * 2)
+    assert np.isfinite(table[TIME]).all()
+    assert main(compare) == 0
+    latex, report = capsys.readouterr().out, html.unescape(read(Path("tuning/report.html")))
+    times = [with_interval(TIME, row).split()[0] for row in table.to_dict("records")]
+    for text in (terminal, latex, report):
+        assert [time for time in times if time not in text] == []
+    lines = {line.get_label(): line for line in distopt.plot("tuning", names="scaling")["scaling"].axes[0].lines}
+    for name, rows in table.groupby("optimizer"):
+        np.testing.assert_allclose(lines[name].get_xydata(), rows[["workers", TIME]])
+    assert main(plot) == 0
+    assert Path("paper/scaling.pdf").read_bytes().startswith(b"%PDF")
+
+
+def test_its_special_case_and_its_error_are_as_it_says(capsys):
+    sources(PAGE)
+    special = distopt.run(BOOTH, SGD, "optimizer=./mine.py optimizer.damping=1 optimizer.momentum=0")
+    dynsgd = distopt.run(BOOTH, SGD, "optimizer=dynsgd optimizer.window=10")
+    np.testing.assert_allclose(center(special), center(dynsgd), rtol=1e-5)
+    edit("mine.py", "return Update(", "return (")
+    assert main(commands(PAGE)[0]) == 1
+    assert capsys.readouterr().err.splitlines()[-1] in read(PAGE)
+
+
+def test_the_files_of_the_reference_page_train():
+    sources(DOCS / "extending.md")
+    losses = distopt.run(BOOTH, "optimizer=./half.py optimizer.factor=0.25 local=./inner.py").evals["loss"]
+    assert losses.iloc[-1] < losses.iloc[0]

@@ -13,7 +13,7 @@ import pytest
 from distopt.choices import descriptions
 from distopt.cli import main
 from distopt.config import combine, validate
-from distopt.models.foreign import CONTEXT, INPUTS, OUTPUTS, RANDOM
+from distopt.models.arguments import CONTEXT, INPUTS, OUTPUTS, RANDOM
 from distopt.tuning import settings
 from distopt.tuning.contenders import contenders
 from scripts import references

@@ -10,6 +10,7 @@ from collections.abc import Callable, Iterable
 from datetime import date
 from pathlib import Path
 
+from scripts.bench.augmented import augmented
 from scripts.bench.clients import sampled_clients
 from scripts.bench.converted import converted
 from scripts.bench.exchange import exchange, throughput
@@ -58,6 +59,7 @@ BENCHMARKS: dict[str, Callable[[Path], Iterable[Line]]] = {
     "clients": sampled_clients,
     "models": model_speed,
     "converted": converted,
+    "augmented": augmented,
     "streaming": streaming,
     "readers": readers,
     "long": flat_memory,

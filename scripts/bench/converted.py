@@ -64,7 +64,8 @@ def _settings(name: str, data: Path) -> list[str]:
     return ["model=hf", f"model.id={name}", "dataset=csv", f"dataset.file={table}", "optimizer.window=2"]
 
 
-def _ours(experiment: Any) -> Callable[[], None]:
+def windows(experiment: Any) -> Callable[[], None]:
+    """Return a function that takes the next window of a worker."""
     import jax
 
     from distopt.training.worker.batches import Itinerary
@@ -114,7 +115,7 @@ def main(name: str, data: str) -> None:
 
     common = f"launcher=sim workers=1 optimizer=averaging local=sgd local.learning_rate={RATE} steps=1000".split()
     experiment = build(validate(compose([*_settings(name, Path(data)), *common, f"batch_size={MODELS[name]}"])))
-    sides, seconds = (_ours(experiment), _theirs(name, experiment)), np.zeros((TURNS, 2))
+    sides, seconds = (windows(experiment), _theirs(name, experiment)), np.zeros((TURNS, 2))
     for turn, side in np.ndindex(seconds.shape):
         began = time.process_time()
         sides[side]()

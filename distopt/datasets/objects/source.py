@@ -18,7 +18,7 @@ MAP_STYLE = "return a list, or a data set with __len__ and __getitem__"
 class Factory:
     """The function that a setting names; it is called once in a process, when its samples are first read.
 
-    If it is `seeded`, it finds the global generators in a fixed state, so that `random_split` is the same everywhere.
+    If it is `seeded`, it finds the global generators seeded with 0, so that `random_split` is the same everywhere.
     """
 
     def __init__(self, settings: Mapping[str, Any], key: str, seeded: bool) -> None:
@@ -44,8 +44,9 @@ class Factory:
         return _splits(made, self.where)
 
     def _call(self, make: Callable[..., Any]) -> Any:
-        with randomness.borrowed(randomness.generators(make) if self._seeded else []) as seed:
-            seed()
+        with randomness.borrowed(randomness.generators(make) if self._seeded else []):
+            for generator in randomness.generators() if self._seeded else ():
+                generator.seed(0)
             return asked(f"{self.where}: cannot be made", make, **self._arguments)
 
 

@@ -46,6 +46,12 @@ def require(experiment: Experiment, needed: int, steps: int = 1) -> None:
             f"{in_words(needed)} of memory, and {in_words(free)} are free; take fewer workers{lora}{simulated} or a "
             "smaller model"
         )
+    if needed + (samples := 2 * max(1, steps) * experiment.window_bytes) > free:  # on the host and on the device
+        raise ConfigError(
+            f"optimizer.window={experiment.window}: a worker reads the samples of a window at once, which needs "
+            f"{in_words(samples)} of memory, and {in_words(free - needed)} are left; take a shorter window or a "
+            "smaller batch_size"
+        )
     if steps and step_flops(experiment) >= COSTLY and needed + (activations := steps * step_bytes(experiment)) > free:
         key = "micro_batch_size" if config["micro_batch_size"] else "batch_size"
         raise ConfigError(

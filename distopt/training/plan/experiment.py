@@ -120,10 +120,17 @@ class Experiment(NamedTuple):
         It is one of a few sizes, so that runs with other windows share most programs. Where a window brings its
         samples, or is a portion of the data, it is λ.
         """
-        if self.portions or not self.resident:
-            return self.window
         longest = min(self.window, int(self.budget.max()))
+        if self.portions or not self.resident:
+            return longest if self.dataset and self.dataset.on_demand else self.window
         return max(ROWS, 4 ** (((longest - 1).bit_length() + 1) // 2))
+
+    @property
+    def window_bytes(self) -> int:
+        """Return the size of the samples that are made on demand for one window."""
+        if self.dataset is None or self.resident or not self.dataset.on_demand:
+            return 0
+        return self.rows * self.batch_size * sum(leaf.nbytes // len(leaf) for leaf in leaves(self.dataset.train))
 
     @property
     def source(self) -> Source | None:

@@ -62,7 +62,7 @@ def _candidates(example: Example) -> Iterator[Items]:
     """Yield what a mean may be over, the more usual first."""
     fields = [*enumerate(zip(example.structure.fields, example.batch, strict=True))]
     for i, (field, array) in fields:
-        if array.dtype.kind == "i" and (array == IGNORED).any():
+        if array.dtype.kind == "i" and ((array == IGNORED).any() or (field.name == "labels" and field.shape)):
             yield from (Items(i, IGNORED, first) for first in range(1 + bool(field.shape)))
     yield Items()
     for i, (field, array) in sorted(fields, key=lambda it: ("mask" not in it[1][0].name, not it[1][0].is_target)):

@@ -113,6 +113,7 @@ def task_of(make: Any, settings: Mapping[str, Any], use: Use) -> Any:
             if suits and not (way.loss and way.loss.function is training_step):
                 raise ValueError(problems[-1]) from None
         else:
+            found = found if way.loss else found.noting(*_unlabelled(made))
             return found.noting(arguments=inferred) if inferred else found
     raise ValueError(problems[0] + _other_remedies(problems[0], use))
 
@@ -143,6 +144,14 @@ def _ways(made: type, sizes: Mapping[str, Any], use: Use, passes_on: bool) -> li
         labelled = True  # that way tells which field it lacks
     needs = sum(it.default is it.empty and it.name in binding.ARGUMENTS for it in binding.parameters(made)[1:])
     return [own, *plain] if needs or (structure.unchanged and (function or labelled)) else [*plain, own]
+
+
+def _unlabelled(made: type) -> list[str]:
+    """Return a warning if a module that gets distopt's loss could take labels; those of transformers have the same."""
+    names = [each.name for each in binding.parameters(made)[1:] if each.name in binding.ARGUMENTS]
+    told = f"so the run minimizes distopt's loss; to use its own, {binding.FUNCTION}"
+    known = made.__module__.startswith("transformers.")
+    return [f"{made.__name__}: is called without its argument {name}, {told}" for name in names[:1] if not known]
 
 
 def _other_remedies(problem: str, use: Use) -> str:

@@ -70,12 +70,14 @@ def _idle(experiment: Experiment) -> list[str]:
 
 
 def _unused(experiment: Experiment) -> list[str]:
-    """Return a warning for a loss beside the model that nothing names, and for each limit on augmentation."""
+    """Return warnings of a loss, labels or augmentation that are not used as their author may expect."""
     config, data, found = experiment.config, experiment.dataset, []
     if (file := plugins.file_of(config["model"]["name"])) and not experiment.model.reduction:
         for name, it in vars(plugins.module_of(file[0], _named(experiment))).items():
             if "loss" in name and inspect.isfunction(it) and [*inspect.signature(it).parameters][1:2] == ["batch"]:
                 found.append(f"{_named(experiment)}: its file's {name} is not used; add model.loss={file[0]}:{name}")
+    if data and data.structure and data.relative and experiment.model.reduction:
+        found.append(f"dataset.kind={data.kind}: your loss gets renumbered or scaled labels; dataset.kind=auto keeps them")
     if data and data.augmented:
         limits = {
             f"optimizer={config['optimizer']['name']}: trains on one draw of the augmentation": experiment.portions,

@@ -24,6 +24,10 @@ Made = TypeVar("Made")
 RESERVED = (RECORDED | {*COLUMNS["evals"], "center_norm"}) - {LOSS.name}  # columns that a run records itself
 
 
+class UnbuiltError(ValueError):
+    """The user's constructor failed."""
+
+
 class NoLossError(ValueError):
     """The user's code ran, and what it returned is no loss."""
 
@@ -65,6 +69,10 @@ class Loss:
             self.notes["loss"] = str(way)
             if unused := [it.name for it in structure.fields if it.path and not way.passes(it.path[0])]:
                 self.notes["unused fields"] = listed(unused)
+            labelled = any(it.path and way.passes(it.path[0]) for it in structure.fields[1:])
+            if not labelled and isinstance(returned, tuple) and any(map(_is_scalar, returned)):
+                told = "gets no labels, and the scalar among its outputs is taken for the whole loss"
+                self.warnings.add(f"{way} {told}; if it is only one term, {binding.FUNCTION}")
             found = self._accuracy(returned, arrays, xp) | self._named(returned)
         order = sorted(found, key=lambda name: (name != LOSS.name, name == WEIGHT))
         self.names = self.names or {name: "int" in str(getattr(found[name], "dtype", "")) for name in order}
@@ -126,7 +134,7 @@ class Loss:
         for self.layout in dict.fromkeys(names):
             try:
                 made = attempt()
-            except NoLossError:
+            except (NoLossError, UnbuiltError):
                 raise
             except Exception as error:  # code of others may fail in any way
                 errors.append(error)

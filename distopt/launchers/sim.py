@@ -140,9 +140,9 @@ def paced(experiment: Experiment) -> Experiment:
 
 
 def replica_bytes(experiment: Experiment) -> int:
-    """Return the size of one replica's parameters and local state."""
+    """Return the size of one replica's parameters and local state, and of a window's samples if made on demand."""
     params = shapes(experiment).params
-    return tree_bytes((params, jax.eval_shape(experiment.local.init, params)))
+    return tree_bytes((params, jax.eval_shape(experiment.local.init, params))) + experiment.window_bytes
 
 
 def chained(experiment: Experiment) -> bool:

@@ -10,8 +10,11 @@ from typing import Any, get_args
 
 import jax
 
+from distopt import plugins
 from distopt.adapters import layouts
+from distopt.adapters.losses import UnbuiltError
 from distopt.errors import listed
+from distopt.files.untrusted import reason
 from distopt.models.adapter import Adapter
 from distopt.records import Kind
 
@@ -82,24 +85,31 @@ def builder(
     for name, parameter in own.items():
         kind, values = _configuration_class(make, parameter), settings.get(name, {})
         required = parameter.default is parameter.empty
-        if isinstance(values, Mapping) and (kind or name in CONFIGURATIONS):
+        if isinstance(values, Mapping) and (kind or (name in CONFIGURATIONS and (required or name in settings))):
             keeps = takes_all(make) and (name in settings or not required)
             values = {**values, **{key: settings.pop(key) for key in [*settings] if key not in own and not keeps}}
-            if values or (kind and required):
+            if values or required:
                 settings[name], words = _configuration(kind, name, parameter.default, values, sizes, replaced)
                 inferred += words
     given, words = _arguments(own, settings, sizes, replaced, "", others=takes_all(make))
 
+    def made(**streams: Any) -> Any:
+        try:
+            return make(**copy.deepcopy(given), **streams)  # a constructor may change its configuration
+        except Exception as error:  # code of others may fail in any way
+            raise UnbuiltError(
+                f"it fails with {type(error).__name__}: {reason(error)}{plugins.line_of(error)}"
+            ) from error
+
     def build(random: Any) -> Any:
-        fresh = copy.deepcopy(given)  # a constructor may change its configuration
         if not named.keys() & RANDOM:  # making a key would start JAX's backends
-            return make(**fresh)
+            return made()
         from flax import nnx
 
         random = jax.random.key(0) if random is None else random
         rngs = random if isinstance(random, nnx.Rngs) else nnx.Rngs(random)
         streams = {"rngs": lambda: rngs, "key": lambda: rngs() if random is rngs else random}
-        return make(**fresh, **{name: streams[name]() for name in RANDOM if name in named})
+        return made(**{name: streams[name]() for name in RANDOM if name in named})
 
     return build, ", ".join(words + inferred)
 

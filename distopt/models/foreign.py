@@ -15,7 +15,7 @@ import jax
 import jax.numpy as jnp
 
 from distopt.adapters import binding, flags, layouts
-from distopt.adapters.losses import Loss, training_step
+from distopt.adapters.losses import Loss, UnbuiltError, training_step
 from distopt.fields import Example
 from distopt.models import arguments
 from distopt.models.adapter import Adapter
@@ -110,7 +110,8 @@ def task_of(make: Any, settings: Mapping[str, Any], use: Use) -> Any:
         except (ValueError, TypeError) as error:
             problems.append(f"{error}{f' (it was built with {inferred})' * bool(inferred)}")
             suits = bool(way.loss.names) if way.loss else not (way.more or isinstance(error, layouts.UnsuitedError))
-            if suits and not (way.loss and way.loss.function is training_step):
+            unbuilt = isinstance(error, UnbuiltError) and not problems[1:]
+            if unbuilt or (suits and not (way.loss and way.loss.function is training_step)):
                 raise ValueError(problems[-1]) from None
         else:
             found = found if way.loss else found.noting(*_unlabelled(made))

@@ -77,7 +77,9 @@ def _unused(experiment: Experiment) -> list[str]:
             if "loss" in name and inspect.isfunction(it) and [*inspect.signature(it).parameters][1:2] == ["batch"]:
                 found.append(f"{_named(experiment)}: its file's {name} is not used; add model.loss={file[0]}:{name}")
     if data and data.structure and data.relative and experiment.model.reduction:
-        found.append(f"dataset.kind={data.kind}: your loss gets renumbered or scaled labels; dataset.kind=auto keeps them")
+        found.append(
+            f"dataset.kind={data.kind}: your loss gets renumbered or scaled labels; dataset.kind=auto keeps them"
+        )
     if data and data.augmented:
         limits = {
             f"optimizer={config['optimizer']['name']}: trains on one draw of the augmentation": experiment.portions,

@@ -14,8 +14,7 @@ from distopt.choices import descriptions
 from distopt.cli import main
 from distopt.config import combine, validate
 from distopt.models.arguments import CONTEXT, INPUTS, OUTPUTS, RANDOM
-from distopt.tuning import settings
-from distopt.tuning.contenders import contenders
+from distopt.study.tune import workloads
 from scripts import references
 from tests.marks import slow
 
@@ -93,7 +92,7 @@ def test_commands_parse_and_compose(page, own, tmp_path, monkeypatch):
         importlib.import_module(f"distopt.commands.{name}").add_arguments(parser)
         args = parser.parse_intermixed_args(words[: words.index(">")] if ">" in words else words)
         if name == "tune":
-            assert contenders(settings.read(args.overrides)[1])
+            assert workloads(args.overrides)
         elif name in ("run", "predict", "advise"):
             overrides = [word for word in args.overrides if not word.startswith("resume=")]
             several = name == "advise" or "-m" in words

@@ -15,6 +15,7 @@ from distopt.datasets.objects import scan
 from distopt.errors import ConfigError, DataError
 from distopt.training.building import build
 from distopt.training.worker.batches import Itinerary
+from tests.runner.test_resume import cut
 from tests.training.test_gathering import assert_equal
 
 HELD = []
@@ -190,6 +191,12 @@ def test_large_data_are_read_on_demand(monkeypatch):
         whole(pickle.loads(pickle.dumps(data)).train)
 
 
-def test_an_augmented_run_is_replayed_exactly(tmp_path):
-    run = distopt.run(config(f"output={tmp_path}", "launcher.width=1"))
-    assert_equal(distopt.run(config(f"output={tmp_path}", "launcher=replay", f"launcher.trace={run.folder}")), run)
+@pytest.mark.thorough
+def test_an_augmented_run_is_replayed_and_resumed_exactly(tmp_path):
+    words = f"output={tmp_path}", "steps=120"
+    run = distopt.run(config(*words, "launcher.width=1", "checkpoint.every=20"))
+    assert_equal(distopt.run(config(*words, "launcher=replay", f"launcher.trace={run.folder}")), run)
+    expected = run.params
+    resumed = distopt.run([f"resume={cut(run)}"])
+    assert resumed.info["resumed"][0]["update"] == 40
+    np.testing.assert_equal(resumed.params, expected)

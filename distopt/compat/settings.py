@@ -34,7 +34,8 @@ def completed(config: Mapping[str, Any]) -> dict[str, Any]:
 def uncorrected(stored: Mapping[str, Any]) -> dict[str, Any]:
     """Return the settings, by dotted key, that a repeated command needs to continue an older run as it began."""
     had = flat(stored)
-    return {key: _former(key, had) for key, each in SETTINGS.items() if each.corrected and key not in had}
+    former = {key: _former(key, had) for key, each in SETTINGS.items() if each.corrected and key not in had}
+    return {key: value for key, value in former.items() if value is not ...}
 
 
 def with_second_reader(config: Mapping[str, Any]) -> dict[str, Any]:

@@ -10,7 +10,7 @@ from __future__ import annotations
 import sys
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any, TypeAlias, TypeVar
 
 if TYPE_CHECKING:
     import pandas as pd
@@ -22,8 +22,8 @@ if TYPE_CHECKING:
     from distopt.trained.run import TrainedRun
     from distopt.tuning.result import TuningResult
 
-    Overrides = str | Sequence[str] | Mapping[str, Any] | Callable[..., Any]
-    Results = Run | TuningResult | str | Path
+    Overrides: TypeAlias = str | Sequence[str] | Mapping[str, Any] | Callable[..., Any]
+    Results: TypeAlias = Run | TuningResult | str | Path
 
 __all__ = ["compare", "load", "plot", "run", "sweep", "tunable", "tune"]
 

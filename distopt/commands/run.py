@@ -47,8 +47,8 @@ def main(arguments: list[str]) -> int:
         from distopt.config.quoting import in_grammar, single
 
         folder = parser.parse_known_args([each for each in arguments if each not in INFORMING])[0].config_dir
-        with stored(with_reader(single(canonical(arguments, folder)), folder), folder) as chosen:
-            return _inform(for_hydra(in_grammar(chosen)))
+        with stored(with_reader(single(canonical(arguments, folder)), folder), folder) as spelled:
+            return _inform(for_hydra(in_grammar(spelled)))
     given, unknown = parser.parse_known_intermixed_args(arguments)
     if unknown:
         return _inform(arguments)

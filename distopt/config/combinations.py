@@ -116,7 +116,8 @@ def _composed(every: Iterable[tuple[str, ...]], folder: str | None, name: str) -
 def labels(runs: Sequence[Combination]) -> list[str]:
     """Return for each run the overrides that not all runs share."""
     shared = set(runs[0].words).intersection(*(run.words for run in runs))
-    return [" ".join(word for word in run.words if word not in shared) or "the only run" for run in runs]
+    found = (" ".join(word for word in run.words if word not in shared) for run in runs)
+    return [each.replace("\\:", ":").replace("=__main__:", "=") or "the only run" for each in found]
 
 
 def plugin_words(overrides: Sequence[str], folder: str | None = None, name: str = "config") -> tuple[str, ...] | None:

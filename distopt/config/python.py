@@ -36,7 +36,9 @@ def is_whole(given: Any) -> bool:
     )
 
 
-def command(parts: Sequence[Any], folder: str | os.PathLike[str] | None = None, *, several: bool = False) -> Command:
+def command(
+    parts: Sequence[Any], config_dir: str | os.PathLike[str] | None = None, *, several: bool = False
+) -> Command:
     """Return the overrides in strings, lists of strings and mappings; a function alone is the optimizer.
 
     With `several`, a list in a mapping has several values of its setting, unless that takes a list.
@@ -47,7 +49,7 @@ def command(parts: Sequence[Any], folder: str | os.PathLike[str] | None = None, 
     parser = argparse.ArgumentParser(add_help=False, allow_abbrev=False, exit_on_error=False)
     parser.add_argument("-cd", "--config-dir")
     parser.add_argument("-m", "--multirun", action="store_true")
-    options, items, objects = argparse.Namespace(config_dir=folder), list[Any](), dict[str, Any]()
+    options, items, objects = argparse.Namespace(config_dir=config_dir), list[Any](), dict[str, Any]()
     for part in parts:
         if isinstance(part, Mapping) or callable(part):
             items += _items(part if isinstance(part, Mapping) else {"optimizer": part})

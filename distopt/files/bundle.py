@@ -69,7 +69,7 @@ def of_module(module: str) -> Bundle | None:
 
 def installed(path: Path) -> bool:
     """Return whether a file belongs to Python, to distopt or to an installed library."""
-    homes = sysconfig.get_path("stdlib"), Path(__file__).parents[1]
+    homes = Path(sysconfig.get_path("stdlib")), Path(__file__).parents[1]
     return bool({"site-packages", "dist-packages"} & {*path.parts}) or any(map(path.is_relative_to, homes))
 
 

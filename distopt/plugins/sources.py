@@ -31,16 +31,22 @@ def file_of(name: str) -> tuple[Path, str] | None:
 
 def copy_of(name: str) -> Bundle | None:
     """Return the copy that takes the place of what a name means in this process."""
-    return _copies.get(name)
+    return _copies.get(name) or _of_same_file(name, _copies)
+
+
+def _of_same_file(name: str, bundles: Mapping[str, Bundle | None]) -> Bundle | None:
+    """Return the bundle of another name in the same file, so that a file has one version."""
+    file = file_of(name)
+    return file and next((each for other, each in bundles.items() if (file_of(other) or ())[:1] == file[:1]), None)
 
 
 def bundle_of(name: str) -> Bundle | None:
     """Return the sources of what a name stands for; None if it is installed. Raises one of `untrusted.BROKEN`."""
-    if name in _copies or ":" not in name:
-        return _copies.get(name)
+    if (copy := copy_of(name)) or ":" not in name:
+        return copy
     known = {} if _read is None else _read
     if name not in known:
-        known[name] = _current(name)
+        known[name] = _of_same_file(name, known) or _current(name)
     return known[name]
 
 

@@ -8,6 +8,7 @@ import pytest
 from sklearn.datasets import load_digits
 
 import distopt
+from distopt.cli import main
 from distopt.config import combine, compose, validate
 from distopt.errors import ConfigError
 from distopt.files import bundle
@@ -121,6 +122,9 @@ def test_a_run_trains_and_predicts_with_the_code_that_it_had(project, tmp_path, 
     monkeypatch.chdir(tmp_path)
     shutil.rmtree(project)
     assert (distopt.load(run.folder).predict(load_digits().images[:50]) == expected).all()
+    assert main(["replay", str(run.folder)]) == 0
+    (run.folder / "code" / "index.json").unlink()  # as release 0.3 stored it
+    assert main(["replay", str(run.folder), "--trust-code"]) == 0
 
 
 def test_a_foreign_folder_runs_its_code_only_if_it_is_trusted(tmp_path):

@@ -19,12 +19,12 @@ from distopt.tuning.journal import journal, turn
 from distopt.tuning.refine import FIRST, LAST, RATE, Point, neighbour, refine
 from distopt.tuning.settings import COORDINATE, FINALISTS, KEPT, Settings
 from distopt.tuning.trials import AT_RANDOM, Trials
-from distopt.tuning.tuned import Trial, Tuned, Words, ranked
+from distopt.tuning.tuned import SEARCHES, Trial, Tuned, Words, ranked
 
 SAMPLED = 4  # quasi-random trials of each inner optimizer, between bracket and refinement
 INFINITE = 1e30
 SLACK = 1.25  # a trial is pruned at this multiple of the best one's time, so that runners-up are still measured
-SEARCHES, SELECTION = 1_000_000, 500_000  # offsets of the seeds of each repetition, and of those that select
+SELECTION = SEARCHES // 2  # offset of the seeds that select
 
 
 class Interrupted(Exception):

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from omegaconf import DictConfig, OmegaConf
 
-from distopt.config import check_overrides, combine, validate
+from distopt.config import check_overrides, combine, model_files, validate
 from distopt.config.code_choices import guesses
 from distopt.config.inferred import with_reader
 from distopt.config.overrides import GROUPS, chooses, compose_unchecked, exists, parse
@@ -123,13 +123,18 @@ def contenders(words: Sequence[str], folder: str | None = None) -> list[Contende
     Raises:
         ConfigError: unknown names, spaces with values that are not valid, or nobody has a setting.
     """
-    words = with_reader(last(words), folder)
+    words = with_reader(last(model_files.plain(words)), folder)
     parsed = parse(words)
     _check(parsed)
     files = [word for word, override in zip(words, parsed, strict=True) if chooses(override)]
     values = [word for word in words if word not in files]
     chosen = [each.words for each in combine([ONCE, *files], folder)]
-    had = [[word for word in values if exists(compose_unchecked(each, folder), _key(word))] for each in chosen]
+    # Only the constructor of a user's model knows its settings.
+    free = [word for word in values if word.startswith("model.") and model_files.asked(words)]
+    had = [
+        [word for word in values if word in free or exists(compose_unchecked(each, folder), _key(word))]
+        for each in chosen
+    ]
     if unknown := [word for word in values if not any(word in own for own in had)]:
         check_overrides([*chosen[0], *unknown], folder)
     labels = short_names([with_function(_label(each, chosen), each, folder) for each in chosen])

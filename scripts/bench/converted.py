@@ -90,7 +90,7 @@ def _theirs(name: str, experiment: Any) -> Callable[[], None]:
         module = loading.model(hub.pinned(experiment.config["model"]), data.classes, data.kind).module
         module.set_attn_implementation("sdpa")  # the default of transformers
         x, y = (x.long(), labels[0]) if labels else (x[:, :-1].long(), x[:, 1:])
-        forward = lambda: loading.CALLS[not labels](module, x)  # noqa: E731
+        forward = lambda: loading.call(module.config, data.kind)(module, x)  # noqa: E731
     else:
         module, y = torch_models.cnn(10) if name == "cnn" else torch_models.mlp(784, 10), labels[0]
         forward = lambda: module(x[:, None] if name == "cnn" else x.flatten(1))  # noqa: E731

@@ -17,6 +17,7 @@ from distopt.datasets.objects.collation import fields_of
 from distopt.errors import ConfigError
 from distopt.fields import Example, Structure
 from distopt.models import arguments
+from distopt.study.tune import workloads
 from distopt.tasks.accumulation import value_and_grad
 from distopt.training.building import build
 
@@ -125,6 +126,12 @@ def test_a_module_returns_its_loss(tmp_path, more):
     run = distopt.run(settings(*more, "steps=60", "local.learning_rate=0.05", f"output={tmp_path}"))
     assert run.evals["loss"].iloc[-1] < 0.6 * run.evals["loss"].iloc[0]
     assert (run.info["adapter"]["unused fields"], run.info["adapter"]["reduction"]) == ("mask", "mean over samples")
+
+
+def test_a_tuning_takes_the_loss_and_its_metric():
+    (workload,) = workloads(settings("Linen", "masked", "metric=mae", "target=0.5"))
+    assert (workload.goal.metric.name, workload.goal.target) == ("mae", 0.5)
+    assert workload.contenders[0].config().model.loss == f"{__name__}:masked"
 
 
 def test_integers_are_not_rounded_by_mixed_precision():

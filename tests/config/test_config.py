@@ -23,7 +23,7 @@ NEEDED = {
 NEEDED |= {"svmlight": ["dataset.file=x.svm"], "ratings": ["dataset.file=x.csv"]}
 NEEDED |= {"text": ["dataset.file=x.txt", "model=gpt"], "pydoc": ["model=gpt"], "gpt": ["dataset=pydoc"]}
 NEEDED |= {"tokens": ["dataset.file=x.bin", "model=gpt"], "austen": ["model=gpt"], "arrow": ["dataset.file=x"]}
-NEEDED |= {"object": ["dataset.factory=a:b"]}
+NEEDED |= {"object": ["dataset.factory=a:b"], "images": ["dataset.file=photos"]}
 NEEDED |= {"linear": ["dataset=csv", "dataset.file=x.csv", "dataset.kind=numbers"]}
 NEEDED |= {"replay": ["launcher.trace=x.csv"], "none": ["model=beale", "stop.updates=9"]}
 NEEDED |= {name: ["optimizer=averaging", "workers=5"] for name in choices("fold")}

@@ -236,7 +236,7 @@ def test_other_code_resumes_only_on_request_and_is_recorded(tmp_path, whole):
 def test_no_failure_leaves_a_lock(tmp_path, whole, monkeypatch, where):
     folder = cut(run(tmp_path))
     with monkeypatch.context() as patch:
-        patch.setattr(f"distopt.runner.run.{where}", lambda *_: 1 / 0)
+        patch.setattr(f"distopt.runner.run.{where}", lambda *_, **__: 1 / 0)
         with pytest.raises(ZeroDivisionError) as caught:  # holds the frames, as a notebook does
             distopt.run([f"resume={folder}"])
     assert not (folder / ".lock").exists()

@@ -122,7 +122,9 @@ def _separator(lines: Sequence[str]) -> str:
     scores = {sep: score(sep) for sep in SEPARATORS if any(sep in line for line in lines)}
     if (best := max(scores.values(), default=0)) < 0.4 and score(SPACE) > max(best, 0.7):
         return SPACE
-    return max(scores, key=scores.__getitem__) if best else ","
+    found = max(scores, key=scores.__getitem__) if best else ","
+    tabs = scores.get("\t") and _width([*_rows(lines, "\t").values()])[1] == 1
+    return "\t" if tabs and "\t" in lines[0] and found not in lines[0] else found  # which is then punctuation
 
 
 def _decimal(body: Sequence[Row], sep: str) -> str:

@@ -223,3 +223,9 @@ def test_a_model_predicts_from_the_tables_own_columns(tmp_path):
     assert run.info["detected"]["file"].items() >= {"sep": ";", "decimal": ","}.items()
     assert run.predict(table).tolist() == table["label"].tolist()
     assert run.predict([[0.1, None, "50%", " hull"]]).tolist() == ["north"]
+
+
+def test_a_comma_in_every_text_does_not_beat_tabs(tmp_path):
+    rows = [f"Dear owl, number {i}\t{i % 7}\t{'ab'[i % 2]}\n" for i in range(ROWS)]
+    (tmp_path / "t.csv").write_text("note\tsize\tlabel\n" + "".join(rows))
+    assert load("csv", file=str(tmp_path / "t.csv")).encoding.columns.tolist() == ["size"]

@@ -122,4 +122,3 @@ PATTERNS: Mapping[str, Callable[[int, int, Link], Cost]] = {
     "halving": halving,
     "tree": tree,
 }
-NAMES = ("server", *PATTERNS, "hierarchical")

@@ -7,7 +7,6 @@ import numpy as np
 from numpy.typing import NDArray
 
 #: laws a duration can follow; `trace` is for local steps alone and is not drawn
-LAWS = ("deterministic", "gamma", "exponential", "lognormal", "pareto", "trace")
 #: purposes of random numbers: a change to one purpose leaves the draws of the others unchanged
 STEP, STRAGGLER, SERVER, FAILURE, SPEED = range(5)
 
@@ -15,7 +14,7 @@ STEP, STRAGGLER, SERVER, FAILURE, SPEED = range(5)
 class Law(NamedTuple):
     """A positive random duration with a given mean and coefficient of variation.
 
-    seconds: mean. law: one of `LAWS`. cv: standard deviation over mean, read by gamma, lognormal and pareto;
+    seconds: mean. law: its name. cv: standard deviation over mean, read by gamma, lognormal and pareto;
     deterministic has 0 and exponential has 1 by definition (see `variation`).
     """
 

@@ -7,14 +7,16 @@ from typing import Any, NamedTuple
 import numpy as np
 from numpy.typing import NDArray
 
-from distopt.cluster.collectives import NAMES, Collective
-from distopt.cluster.laws import LAWS, Law
+from distopt.cluster.collectives import Collective
+from distopt.cluster.laws import Law
 from distopt.cluster.links import Link
 from distopt.errors import ConfigError
 from distopt.files import formats
 from distopt.files.untrusted import BROKEN, read_csv, reason
-from distopt.settings import FLAG, WORD, Check, flat, list_of, number, one_of, or_null, problem, whole
+from distopt.schema import checks
+from distopt.settings import flat, problem
 
+RULES = checks("cluster")
 Trace = dict[int, NDArray[np.float64]]
 
 
@@ -129,47 +131,6 @@ def slower(up: Link, down: Link) -> Link:
 
 def _or_inf(value: float | None) -> float:
     return float("inf") if value is None else value
-
-
-def _sane(check: Check) -> Check:
-    """Return a check that also rejects numbers whose squares or sums could overflow or vanish."""
-    return check._replace(accepts=lambda v: check.accepts(v) and (v == 0 or 1e-15 <= abs(v) <= 1e15))
-
-
-_POSITIVE = _sane(number(0, above=True)._replace(words="a positive number"))
-_NOT_NEGATIVE = _sane(number(0)._replace(words="a number of at least 0"))
-_AS_WIDE = " or null for that of the other links"
-_NO_LIMIT = or_null(_POSITIVE)._replace(words="a positive number, or null for no limit")
-
-#: every setting with what it must be
-RULES: dict[str, Check] = {
-    "name": WORD,
-    "start_s": _NOT_NEGATIVE,
-    "step.seconds": _POSITIVE,
-    "step.law": one_of(*LAWS),
-    "step.cv": _NOT_NEGATIVE,
-    "step.trace": or_null(WORD._replace(words="a path")),
-    "step.spread": _NOT_NEGATIVE,
-    "stragglers.chance": _sane(number(0, 1)._replace(words="a probability")),
-    "stragglers.factor": _sane(number(1)._replace(words="a number of at least 1")),
-    "stragglers.workers": list_of(whole(0), "a list of worker ids"),
-    "network.up.latency_s": _NOT_NEGATIVE,
-    "network.up.bytes_per_s": _NO_LIMIT,
-    "network.down.latency_s": _NOT_NEGATIVE,
-    "network.down.bytes_per_s": _NO_LIMIT,
-    "network.shared": FLAG,
-    "network.collective": one_of(*NAMES),
-    "network.group_size": or_null(whole(1)),
-    "network.local.latency_s": or_null(_NOT_NEGATIVE)._replace(words=_NOT_NEGATIVE.words + _AS_WIDE),
-    "network.local.bytes_per_s": or_null(_POSITIVE)._replace(words=_POSITIVE.words + _AS_WIDE),
-    "server.seconds": _NOT_NEGATIVE,
-    "server.law": one_of(*LAWS[:-1]),
-    "server.cv": _NOT_NEGATIVE,
-    "server.count": whole(1),
-    "server.pull": one_of("immediate", "queued"),
-    "failures.mean_time_s": _NO_LIMIT,
-    "failures.downtime_s": _NOT_NEGATIVE,
-}
 
 
 def check_settings(settings: Mapping[str, Any]) -> list[str]:

@@ -18,7 +18,8 @@ from distopt.settings import flat, problem, shown, without_tune
 #: of the groups in stored settings and labels, whatever order Hydra composes them in
 ORDER = {group: place for place, group in enumerate(dict.fromkeys(("topology", *GROUPS)))}
 MANY = 3  # missing parts that are named one by one
-CHECKS = {key: each.check for key, each in SETTINGS.items() if each.check}
+APART = ("dataset.", "cluster.")  # their `check_settings` apply the fields, also for callers with only that group
+CHECKS = {key: each.check for key, each in SETTINGS.items() if each.check and not key.startswith(APART)}
 
 
 def from_plain(plain: Any) -> DictConfig:

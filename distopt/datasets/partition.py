@@ -5,16 +5,8 @@ from typing import Literal
 import numpy as np
 
 from distopt.errors import DataError
+from distopt.schema.dataset import SCHEMES
 
-SCHEMES = {
-    "iid": "shuffled, then cut into equal parts",
-    "label": "sorted by label or key, then cut into equal parts: each worker sees few classes",
-    "dirichlet": "each class or key is dealt out in random proportions; the smaller alpha, the more uneven",
-    "pathological": "sorted by label or key, then cut into two parts for each worker, which are dealt out at random",
-    "key": "one worker for each key, such as a user",
-    "contiguous": "cut into equal parts as it is: each worker sees a stretch of the text or table",
-    "shared": "every worker draws from the whole set",
-}
 BY_LABEL = ("label", "dirichlet", "pathological", "key")
 # Separates these random numbers from all others of the same seed.
 STREAM = 1

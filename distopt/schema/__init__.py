@@ -2,17 +2,18 @@
 
 from functools import cache
 
-from distopt.schema import groups, run
+from distopt.schema import cluster, dataset, groups, run
 from distopt.schema.fields import TRAINING, Affects, Setting, Text
+from distopt.settings import Check
 
-__all__ = ["GROUPS", "SETTINGS", "Affects", "Text", "affects", "enclosing", "texts"]
+__all__ = ["GROUPS", "SETTINGS", "Affects", "Text", "affects", "checks", "enclosing", "texts"]
 
 #: the groups whose choices are files in `conf/`
 GROUPS = (
     *("optimizer", "compression", "fold", "attack", "local", "schedule", "topology"),
     *("model", "dataset", "launcher", "cluster", "experiment"),
 )
-SETTINGS = run.SETTINGS | groups.SETTINGS
+SETTINGS = run.SETTINGS | groups.SETTINGS | cluster.SETTINGS | dataset.SETTINGS
 
 
 @cache
@@ -26,6 +27,13 @@ def enclosing(key: str) -> tuple[Setting, ...]:
 def affects(key: str, what: Affects) -> bool:
     """Return whether a setting has an effect; an unknown one, as of a later release, is taken to affect training."""
     return what in next((each.affects for each in enclosing(key)), TRAINING)
+
+
+@cache
+def checks(group: str, choice: str = "") -> dict[str, Check]:
+    """Return the checks of a group's settings, by their keys within it."""
+    own = {key.removeprefix(f"{group}."): each for key, each in SETTINGS.items() if key.startswith(f"{group}.")}
+    return {key: each.check_by_choice.get(choice, each.check) for key, each in own.items() if each.check}
 
 
 @cache

@@ -44,7 +44,8 @@ class Setting(NamedTuple):
     """
 
     affects: Affects
-    check: Check | None = None  # None: the factory or reader that takes it checks it
+    check: Check | None = None  # None: the factory that takes it checks it
+    check_by_choice: Mapping[str, Check] = {}  # where a choice of its group means another thing by the key
     absent: Any = ...  # the value that fingerprints leave out, and by default that of stored runs without the key
     formerly: Any = ...  # the value of those runs, if fingerprints have it
     by_choice: Mapping[str, Any] | None = None  # the same, by the name of its group's choice; others lack the key

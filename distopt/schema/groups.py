@@ -1,15 +1,13 @@
 """The settings of the groups whose choices are files; a factory's argument is listed if it differs from its group."""
 
 from distopt.schema import chaos
-from distopt.schema.fields import COLUMN, DETAIL, FILE, NOTHING, PROBLEM, RESULTS, TRAINING, Setting, Text
+from distopt.schema.fields import DETAIL, FILE, NOTHING, PROBLEM, RESULTS, TRAINING, Setting
 from distopt.schema.run import BELOW_ONE, POSITIVE, SHARE
 from distopt.settings import FLAG, TEXT, Check, list_of, number, one_of, or_null, whole
 
 each = dict.fromkeys
 PATTERNS = list_of(TEXT, "a list of patterns of parameters' names")
 DEVICES = Check("a whole number from 1 to 64", whole(1, 64).accepts)
-TABLES, DELIMITED = ("csv", "parquet"), ("csv", "ratings")
-IMAGES = ("npz", "digits", "mnist", "fashion_mnist", "cifar10")
 CONVEX, ELASTIC, TIMED = ("logistic", "linear"), ("easgd", "aeasgd"), ("ray", "sim")
 
 SETTINGS = {
@@ -81,42 +79,4 @@ SETTINGS = {
     "launcher.chaos": Setting(RESULTS, chaos.CHECK, by_choice={"ray": None}),
     "launcher.width": Setting(DETAIL, or_null(whole(1))),
     "launcher.devices_per_worker": Setting(RESULTS, DEVICES, absent=1),
-    "cluster": Setting(RESULTS, compiled=False),
-    "cluster.name": Setting(RESULTS, text=Text.NAME),
-    "cluster.step.trace": Setting(RESULTS, text=FILE),
-    "cluster.network.collective": Setting(RESULTS, formerly="server"),
-    "cluster.network.group_size": Setting(RESULTS, formerly=None),
-    **each(("cluster.network.local.latency_s", "cluster.network.local.bytes_per_s"), Setting(RESULTS, formerly=None)),
-    "cluster.server.count": Setting(RESULTS, absent=1),
-    "cluster.server.pull": Setting(TRAINING, absent="immediate"),
-    "dataset": Setting(PROBLEM, costly=True),
-    **each(("dataset.partition", "dataset.alpha"), Setting(TRAINING)),
-    **each(("dataset.file", "dataset.validation_file"), Setting(PROBLEM, text=FILE)),
-    "dataset.root": Setting(DETAIL, text=Text.SOURCE),
-    "dataset.download": Setting(DETAIL),
-    "dataset.resident": Setting(NOTHING, by_choice=each((*TABLES, *IMAGES), "auto")),
-    "dataset.whiten": Setting(PROBLEM, by_choice=each(IMAGES)),
-    "dataset.validation_fraction": Setting(PROBLEM, by_choice={"digits": 0.2}),
-    "dataset.kind": Setting(PROBLEM, by_choice=each((*TABLES, "npz"), "classes")),
-    "dataset.key": Setting(PROBLEM, by_choice=each((*TABLES, "npz", "object")), text=Text.NAME),
-    "dataset.classes": Setting(PROBLEM, absent=None, by_choice={"object": None}),
-    "dataset.augmentation": Setting(
-        TRAINING, absent="fresh", by_choice={}, corrected=(lambda it: it.get("dataset.name") == "object", "frozen")
-    ),
-    "dataset.context": Setting(PROBLEM, by_choice=each(TABLES, 64)),
-    "dataset.text": Setting(PROBLEM, by_choice=each(TABLES), text=Text.NAME),
-    "dataset.encoding": Setting(PROBLEM, by_choice={**each(DELIMITED, "utf-8"), "text": "raw"}, text=Text.NAME),
-    "dataset.skip_rows": Setting(PROBLEM, by_choice=each(DELIMITED, 0)),
-    "dataset.header": Setting(PROBLEM, by_choice=each(DELIMITED, True)),
-    "dataset.sep": Setting(PROBLEM, by_choice=each(DELIMITED, ","), text=Text.NAME),
-    "dataset.decimal": Setting(PROBLEM, by_choice=each(DELIMITED, "."), text=Text.NAME),
-    "dataset.clean": Setting(PROBLEM, by_choice=each((*DELIMITED, "arrow", "parquet"), False)),
-    "dataset.keep_default_na": Setting(PROBLEM, by_choice={"csv": True}),
-    "dataset.na_values": Setting(PROBLEM, by_choice={"csv": None}, text=Text.LIST),
-    "dataset.features": Setting(PROBLEM, text=Text.LIST | Text.POSITION),
-    "dataset.label": Setting(PROBLEM, text=Text.LIST | COLUMN),
-    "dataset.index_col": Setting(PROBLEM, by_choice={"parquet": None}, text=COLUMN),
-    **each(("dataset.user", "dataset.item", "dataset.rating"), Setting(PROBLEM, text=COLUMN)),
-    **each(("dataset.train_x", "dataset.train_y"), Setting(PROBLEM, text=Text.NAME)),
-    **each(("dataset.validation_x", "dataset.validation_y"), Setting(PROBLEM, text=Text.NAME)),
 }

@@ -19,6 +19,12 @@ def test_every_setting_of_a_run_and_of_a_launcher_has_a_field():
     assert flat(packaged("config")).keys() | launchers <= SETTINGS.keys()
 
 
+@pytest.mark.parametrize("group", ["cluster", "dataset"])
+def test_every_setting_of_a_cluster_and_of_a_data_set_has_a_field_with_its_check(group):
+    keys = {key for name in descriptions(group) for key in keys_of(group, name)} - {"dataset.name"}
+    assert [key for key in keys if key not in SETTINGS or not SETTINGS[key].check] == []
+
+
 def test_every_field_is_a_packaged_setting_or_a_group():
     keys = {key for group in GROUPS for name in descriptions(group) for key in keys_of(group, name)}
     assert SETTINGS.keys() <= {*keys, *flat(packaged("config")), *packaged("config"), *GROUPS, "hydra"}

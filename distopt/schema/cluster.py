@@ -1,0 +1,52 @@
+"""The settings of the group `cluster`."""
+
+from distopt.schema.fields import FILE, RESULTS, TRAINING, Setting, Text
+from distopt.settings import FLAG, WORD, Check, list_of, number, one_of, or_null, whole
+
+LAWS = ("deterministic", "gamma", "exponential", "lognormal", "pareto", "trace")
+COLLECTIVES = ("server", "ring", "doubling", "halving", "tree", "hierarchical")
+
+
+def _sane(check: Check) -> Check:
+    """Return a check that also rejects numbers whose squares or sums could overflow or vanish."""
+    return check._replace(accepts=lambda v: check.accepts(v) and (v == 0 or 1e-15 <= abs(v) <= 1e15))
+
+
+_POSITIVE = _sane(number(0, above=True)._replace(words="a positive number"))
+_NOT_NEGATIVE = _sane(number(0)._replace(words="a number of at least 0"))
+_AS_WIDE = " or null for that of the other links"
+_NO_LIMIT = or_null(_POSITIVE)._replace(words="a positive number, or null for no limit")
+
+SETTINGS = {
+    "cluster": Setting(RESULTS, compiled=False),
+    "cluster.name": Setting(RESULTS, WORD, text=Text.NAME),
+    "cluster.start_s": Setting(RESULTS, _NOT_NEGATIVE),
+    "cluster.step.seconds": Setting(RESULTS, _POSITIVE),
+    "cluster.step.law": Setting(RESULTS, one_of(*LAWS)),
+    "cluster.step.cv": Setting(RESULTS, _NOT_NEGATIVE),
+    "cluster.step.trace": Setting(RESULTS, or_null(WORD._replace(words="a path")), text=FILE),
+    "cluster.step.spread": Setting(RESULTS, _NOT_NEGATIVE),
+    "cluster.stragglers.chance": Setting(RESULTS, _sane(number(0, 1)._replace(words="a probability"))),
+    "cluster.stragglers.factor": Setting(RESULTS, _sane(number(1)._replace(words="a number of at least 1"))),
+    "cluster.stragglers.workers": Setting(RESULTS, list_of(whole(0), "a list of worker ids")),
+    "cluster.network.up.latency_s": Setting(RESULTS, _NOT_NEGATIVE),
+    "cluster.network.up.bytes_per_s": Setting(RESULTS, _NO_LIMIT),
+    "cluster.network.down.latency_s": Setting(RESULTS, _NOT_NEGATIVE),
+    "cluster.network.down.bytes_per_s": Setting(RESULTS, _NO_LIMIT),
+    "cluster.network.shared": Setting(RESULTS, FLAG),
+    "cluster.network.collective": Setting(RESULTS, one_of(*COLLECTIVES), formerly="server"),
+    "cluster.network.group_size": Setting(RESULTS, or_null(whole(1)), formerly=None),
+    "cluster.network.local.latency_s": Setting(
+        RESULTS, or_null(_NOT_NEGATIVE)._replace(words=_NOT_NEGATIVE.words + _AS_WIDE), formerly=None
+    ),
+    "cluster.network.local.bytes_per_s": Setting(
+        RESULTS, or_null(_POSITIVE)._replace(words=_POSITIVE.words + _AS_WIDE), formerly=None
+    ),
+    "cluster.server.seconds": Setting(RESULTS, _NOT_NEGATIVE),
+    "cluster.server.law": Setting(RESULTS, one_of(*LAWS[:-1])),
+    "cluster.server.cv": Setting(RESULTS, _NOT_NEGATIVE),
+    "cluster.server.count": Setting(RESULTS, whole(1), absent=1),
+    "cluster.server.pull": Setting(TRAINING, one_of("immediate", "queued"), absent="immediate"),
+    "cluster.failures.mean_time_s": Setting(RESULTS, _NO_LIMIT),
+    "cluster.failures.downtime_s": Setting(RESULTS, _NOT_NEGATIVE),
+}

@@ -1,0 +1,191 @@
+"""The settings of the group `dataset`; each choice has those in its file."""
+
+from typing import Any
+
+from distopt.schema.fields import COLUMN, DETAIL, FILE, NOTHING, PROBLEM, TRAINING, Setting, Text
+from distopt.settings import FLAG, NAMED, TEXT, WORD, Check, list_of, number, one_of, or_null, whole
+
+each = dict.fromkeys
+TABLES, DELIMITED = ("csv", "parquet"), ("csv", "ratings")
+IMAGES = ("npz", "digits", "mnist", "fashion_mnist", "cifar10")
+SCHEMES = {
+    "iid": "shuffled, then cut into equal parts",
+    "label": "sorted by label or key, then cut into equal parts: each worker sees few classes",
+    "dirichlet": "each class or key is dealt out in random proportions; the smaller alpha, the more uneven",
+    "pathological": "sorted by label or key, then cut into two parts for each worker, which are dealt out at random",
+    "key": "one worker for each key, such as a user",
+    "contiguous": "cut into equal parts as it is: each worker sees a stretch of the text or table",
+    "shared": "every worker draws from the whole set",
+}
+
+
+def _is_encoding(name: Any) -> bool:
+    try:
+        b"\0\0\0\0".decode(name, "replace")
+    except (LookupError, TypeError, ValueError):
+        return False
+    return True
+
+
+def _of_functions(item: Check, words: str) -> Check:
+    """Ask for an item or a list of some for each of several functions, or null."""
+    each = list_of(item, "", least=1)
+    one = Check("", lambda v: item.accepts(v) or each.accepts(v))
+    return or_null(list_of(one, f"a list with {words}, or lists of them, for each function", least=1))
+
+
+_NEVER = "\"'\r\n.\0"  # as separators
+_ARRAY = TEXT._replace(words="the name of an array")
+_COLUMN = Check("the name of a column", lambda v: TEXT.accepts(v) or whole().accepts(v))  # a name may be a number
+_FILE = TEXT._replace(words="the path of a file")
+_PLACE = _COLUMN._replace(words="the name or position of a column")
+COLUMNS = list_of(_COLUMN, "a list of different column names", different=True, least=1)
+_SIDE = whole(1, 4096)
+_AUTO_FLAG = Check("auto, true or false", lambda v: isinstance(v, bool) or v == "auto")
+_FACTORY = TEXT._replace(words="module:factory, or the name of an entry point")
+
+SETTINGS = {
+    "dataset": Setting(PROBLEM, costly=True),
+    "dataset.partition": Setting(TRAINING, one_of(*SCHEMES)),
+    "dataset.alpha": Setting(TRAINING, number(0, above=True)._replace(words="a number above 0")),
+    "dataset.whiten": Setting(PROBLEM, or_null(number(0, above=True)), by_choice=each(IMAGES)),
+    "dataset.resident": Setting(
+        NOTHING,
+        one_of("auto", True, False)._replace(words="auto, true or false"),
+        by_choice=each((*TABLES, *IMAGES), "auto"),
+    ),
+    "dataset.context": Setting(
+        PROBLEM, Check(whole(1).words, lambda v: v == "auto" or whole(1).accepts(v)), by_choice=each(TABLES, 64)
+    ),
+    "dataset.size": Setting(
+        PROBLEM,
+        Check(
+            "a number of pixels from 1 to 4096, [height, width], or null",
+            lambda v: v is None or _SIDE.accepts(v) or (list_of(_SIDE, "").accepts(v) and len(v) == 2),
+        ),
+    ),
+    "dataset.dtype": Setting(PROBLEM, one_of("auto", "uint8", "uint16", "uint32", "uint64")),
+    "dataset.vocabulary": Setting(PROBLEM, or_null(whole(2))),
+    "dataset.kind": Setting(
+        PROBLEM,
+        one_of("classes", "numbers", "labels"),
+        by_choice=each((*TABLES, "npz"), "classes"),
+        check_by_choice={
+            "object": one_of("auto", "arrays", "classes", "numbers", "tokens"),
+            "ratings": one_of("ratings", "ranking"),
+        },
+    ),
+    "dataset.zero_based": Setting(PROBLEM, _AUTO_FLAG),
+    "dataset.root": Setting(DETAIL, or_null(TEXT._replace(words="a folder")), text=Text.SOURCE),
+    "dataset.download": Setting(DETAIL, FLAG),
+    "dataset.file": Setting(PROBLEM, _FILE, text=FILE),
+    "dataset.train_x": Setting(PROBLEM, _ARRAY, text=Text.NAME),
+    "dataset.train_y": Setting(PROBLEM, _ARRAY, text=Text.NAME),
+    "dataset.validation_x": Setting(PROBLEM, or_null(_ARRAY), text=Text.NAME),
+    "dataset.validation_y": Setting(PROBLEM, or_null(_ARRAY), text=Text.NAME),
+    "dataset.validation_fraction": Setting(
+        PROBLEM,
+        number(0, 1, above=True, below=True)._replace(words="a number between 0 and 1"),
+        by_choice={"digits": 0.2},
+    ),
+    "dataset.validation_file": Setting(PROBLEM, or_null(_FILE), text=FILE),
+    "dataset.features": Setting(
+        PROBLEM,
+        or_null(COLUMNS)._replace(words="a list of different column names, or null for all"),
+        text=Text.LIST | Text.POSITION,
+        check_by_choice={"svmlight": or_null(whole(1)), "zipf": whole(1)},
+    ),
+    "dataset.label": Setting(
+        PROBLEM,
+        Check(
+            "the name or position of a column, with dataset.kind=labels a list of them, or null",
+            lambda v: v is None or v == -1 or _COLUMN.accepts(v) or COLUMNS.accepts(v),
+        ),
+        text=Text.LIST | COLUMN,
+    ),
+    "dataset.text": Setting(
+        PROBLEM, or_null(TEXT._replace(words="the name of a column")), by_choice=each(TABLES), text=Text.NAME
+    ),
+    "dataset.key": Setting(
+        PROBLEM,
+        or_null(TEXT._replace(words="the name of a column or an array")),
+        by_choice=each((*TABLES, "npz", "object")),
+        text=Text.NAME,
+        check_by_choice={"object": or_null(_COLUMN._replace(words="the name or position of a field"))},
+    ),
+    "dataset.index_col": Setting(
+        PROBLEM,
+        Check(
+            "the name or number of a column, false for none, or null",
+            lambda v: v is None or v is False or TEXT.accepts(v) or whole().accepts(v),
+        ),
+        by_choice={"parquet": None},
+        text=COLUMN,
+    ),
+    "dataset.user": Setting(PROBLEM, _PLACE, text=COLUMN),
+    "dataset.item": Setting(PROBLEM, _PLACE, text=COLUMN),
+    "dataset.rating": Setting(PROBLEM, _PLACE, text=COLUMN),
+    "dataset.header": Setting(PROBLEM, _AUTO_FLAG, by_choice=each(DELIMITED, True)),
+    "dataset.clean": Setting(PROBLEM, FLAG, by_choice=each((*DELIMITED, "arrow", "parquet"), False)),
+    "dataset.encoding": Setting(
+        PROBLEM,
+        Check("auto, or an encoding such as utf-8 or cp1252", lambda v: v == "auto" or _is_encoding(v)),
+        by_choice={**each(DELIMITED, "utf-8"), "text": "raw"},
+        text=Text.NAME,
+        check_by_choice={"text": Check("auto, raw, or an encoding", lambda v: v in ("auto", "raw") or _is_encoding(v))},
+    ),
+    "dataset.skip_rows": Setting(
+        PROBLEM,
+        Check("auto, or a whole number >= 0", lambda v: v == "auto" or whole(0).accepts(v)),
+        by_choice=each(DELIMITED, 0),
+    ),
+    "dataset.sep": Setting(
+        PROBLEM,
+        Check(
+            "auto, one character, ::, tab or space",
+            lambda v: (
+                isinstance(v, str)
+                and (
+                    v in ("auto", "::", "space", "tab", "\\t")
+                    or (len(v) == 1 and (not v.isalnum()) and (v not in _NEVER))
+                )
+            ),
+        ),
+        by_choice=each(DELIMITED, ","),
+        text=Text.NAME,
+    ),
+    "dataset.decimal": Setting(PROBLEM, one_of("auto", ".", ","), by_choice=each(DELIMITED, "."), text=Text.NAME),
+    "dataset.na_values": Setting(
+        PROBLEM,
+        or_null(list_of(WORD, "a list of texts"))._replace(words="a list of texts, or null"),
+        by_choice={"csv": None},
+        text=Text.LIST,
+    ),
+    "dataset.keep_default_na": Setting(PROBLEM, FLAG, by_choice={"csv": True}),
+    "dataset.standardize": Setting(PROBLEM, FLAG),
+    "dataset.factory": Setting(PROBLEM, _FACTORY),
+    "dataset.validation_factory": Setting(PROBLEM, or_null(_FACTORY)),
+    "dataset.arguments": Setting(PROBLEM, NAMED),
+    "dataset.augmentation": Setting(
+        TRAINING,
+        one_of("fresh", "frozen"),
+        absent="fresh",
+        by_choice={},
+        corrected=(lambda it: it.get("dataset.name") == "object", "frozen"),
+    ),
+    "dataset.classes": Setting(PROBLEM, or_null(whole(2)), absent=None, by_choice={"object": None}),
+    "dataset.curvatures": Setting(PROBLEM, _of_functions(number(0, above=True), "numbers > 0")),
+    "dataset.optima": Setting(PROBLEM, _of_functions(number(), "numbers")),
+    "dataset.functions": Setting(PROBLEM, or_null(whole(1))),
+    "dataset.dimension": Setting(PROBLEM, or_null(whole(1))),
+    "dataset.condition": Setting(PROBLEM, number(1)),
+    "dataset.spread": Setting(PROBLEM, number(0)),
+    "dataset.rotated": Setting(PROBLEM, FLAG),
+    "dataset.seed": Setting(PROBLEM, whole(0)),
+    "dataset.samples": Setting(PROBLEM, whole(2)),
+    "dataset.length": Setting(PROBLEM, whole(1)),
+    "dataset.margin": Setting(PROBLEM, number(0)),
+    "dataset.rows": Setting(PROBLEM, whole(1)),
+    "dataset.columns": Setting(PROBLEM, whole(1)),
+    "dataset.spectrum": Setting(PROBLEM, list_of(number(0, above=True), "a list of numbers > 0", least=1)),
+}

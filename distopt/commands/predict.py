@@ -51,6 +51,8 @@ def main(args: argparse.Namespace) -> int:
         say("training decides when windows end: predicted with full ones, of optimizer.window steps", file=sys.stderr)
     if args.parameters and (which := statistics.chosen(config)) != "recompute":
         say(f"model.statistics={which}: predicted without the statistics that commits carry", file=sys.stderr)
+    for key in filter(config.get, ("teacher", "init_from")):
+        say(f"{key}={config[key]}: a prediction reads no weights, so only a run checks them", file=sys.stderr)
     for warning in step_time.warnings(experiment, args.overrides):
         say(f"warning: {warning}", file=sys.stderr)
     found = {"cluster": str(cluster), **predict(cluster, load, stop["updates"], stop["seconds"])}

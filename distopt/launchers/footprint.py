@@ -5,6 +5,7 @@ import math
 from distopt.datasets import Dataset
 from distopt.datasets.dataset import in_memory
 from distopt.launchers.ray.memory import Memory, memory
+from distopt.process import KEPT_UP_TO
 from distopt.runs.checkpoints import wanted
 from distopt.runs.provenance import cores
 from distopt.training.plan.experiment import Experiment
@@ -52,6 +53,7 @@ def simulated(experiment: Experiment, data: Dataset | None, activations: int) ->
     own = workers * params if experiment.peering or server.get("replies") else 0
     ended = min(workers, experiment.quorum + computing)  # those of an update, and those computed ahead meanwhile
     windows = ended * params + computing * (worker["gradients"] + activations)
+    windows += computing * (params + worker["gradients"]) * (params <= KEPT_UP_TO)  # freed, but kept by each thread
     frozen = tree_bytes(converted.frozen) if (converted := experiment.model.converted) else 0
     return SIMULATOR + 2 * _data_bytes(data) + frozen + server.get("center", params) + held + own + windows
 

@@ -78,14 +78,15 @@ def _load(config: Mapping[str, Any]) -> Dataset | None:
 
 
 def _as_recorded(config: Mapping[str, Any]) -> Mapping[str, Any]:
-    """Return the data's settings. A run that found no header is resumed and replayed without, whatever is found now."""
+    """Return the data's settings. A run is resumed and replayed with its separator, and without a header it missed."""
     settings: Mapping[str, Any] = config["dataset"]
     run = config.get("resume") or config.get("launcher", {}).get("trace")
-    if run and settings.get("header") == "auto":
-        with suppress(*BROKEN):
-            detected = preprocessing.recorded(Path(run).expanduser())[1]["detected"]
-            if {each["header"] for each in detected.values()} == {False}:
-                return {**settings, "header": False}
+    for key in ("header", "sep"):
+        if run and settings.get(key) == "auto":
+            with suppress(*BROKEN):
+                detected = preprocessing.recorded(Path(run).expanduser())[1]["detected"]
+                if len(found := {each[key] for each in detected.values()}) == 1 and found != {True}:
+                    settings = {**settings, key: found.pop()}
     return settings
 
 

@@ -27,7 +27,8 @@ def test_every_setting_of_a_cluster_and_of_a_data_set_has_a_field_with_its_check
 
 def test_every_field_is_a_packaged_setting_or_a_group():
     keys = {key for group in GROUPS for name in descriptions(group) for key in keys_of(group, name)}
-    assert SETTINGS.keys() <= {*keys, *flat(packaged("config")), *packaged("config"), *GROUPS, "hydra"}
+    open_groups = "hydra", "dataset.arguments"  # which have no packaged keys
+    assert SETTINGS.keys() <= {*keys, *flat(packaged("config")), *packaged("config"), *GROUPS, *open_groups}
 
 
 @pytest.mark.parametrize("key", ["micro_batch_size", "fragments", "adapter", "clients", "fold", "checkpoint"])

@@ -8,7 +8,7 @@ from tests.launchers.ray.test_network import arguments, assert_replayed
 from tests.pytorch.test_tutorial import blocks
 
 WHY = unavailable()
-pytestmark = [pytest.mark.ray, pytest.mark.slow, pytest.mark.skipif(WHY is not None, reason=str(WHY))]
+pytestmark = [pytest.mark.ray, pytest.mark.thorough, pytest.mark.skipif(WHY is not None, reason=str(WHY))]
 
 WITNESS = """
 import os

@@ -146,7 +146,7 @@ def _gaussian_nll(mean: Any, target: Any, var: Any, *, full: bool, eps: float, r
 
 
 REWRITES: dict[Any, Callable[..., Any]] = {
-    torch.Tensor.data.__get__: torch.detach,  # type: ignore[attr-defined]
+    torch.Tensor.data.__get__: torch.detach,
     torch.Tensor.fill_diagonal_: _fill_diagonal,
     torch.cdist: _cdist,
     torch.nn.functional.gaussian_nll_loss: _gaussian_nll,

@@ -3,7 +3,7 @@
 import numpy as np
 
 from distopt.datasets import divided
-from distopt.datasets.dataset import Dataset, length
+from distopt.datasets.dataset import Dataset, Samples, length
 from distopt.tuning.goal import Goal
 
 MOST = 100_000  # samples that are looked at
@@ -23,12 +23,18 @@ def trivial(data: Dataset | None, metric: str) -> tuple[float, str] | None:
     """Return the metric of a trivial predictor on the held-out samples, and its name; None if there is none."""
     if data is None or data.kind not in PREDICTORS:
         return None
-    part = 0 if data.kind == "tokens" else 1
     held_out = data.validation if length(data.validation) else data.train
-    train, test = (np.asarray(samples[part][:MOST]) for samples in (data.train, held_out))
+    train, test = (_pairs(it) if data.kind == "tokens" else np.asarray(it[1][:MOST]) for it in (data.train, held_out))
     predictor, name = PREDICTORS[data.kind]
     value = predictor(train, test, data.classes).get(metric)
     return None if value is None else (float(value), name)
+
+
+def _pairs(samples: Samples) -> np.ndarray:
+    """Return each token that counts in the loss, after the one before it: shape (2, n). Prompts and padding do not."""
+    blocks, *weights = (np.asarray(each[:MOST]) for each in samples)
+    pairs = np.stack([blocks[:, :-1], blocks[:, 1:]]).astype(np.int64)
+    return pairs[:, weights[0] > 0] if weights else pairs.reshape(2, -1)
 
 
 def _majority(train: np.ndarray, test: np.ndarray, classes: int) -> dict[str, float]:
@@ -45,9 +51,7 @@ def _mean(train: np.ndarray, test: np.ndarray, classes: int) -> dict[str, float]
 
 def _bigram(train: np.ndarray, test: np.ndarray, tokens: int) -> dict[str, float]:
     """Return the cross-entropy of a bigram model that is smoothed towards the unigram one."""
-    (before, after), (given, wanted) = (
-        (blocks[:, :-1].ravel().astype(np.int64), blocks[:, 1:].ravel().astype(np.int64)) for blocks in (train, test)
-    )
+    (before, after), (given, wanted) = train, test
     unigram = (np.bincount(after, minlength=tokens) + PRIOR / tokens) / (len(after) + PRIOR)
     pairs, asked = np.sort(before * tokens + after), given * tokens + wanted
     counts = np.searchsorted(pairs, asked, "right") - np.searchsorted(pairs, asked, "left")

@@ -7,6 +7,7 @@ import pytest
 import distopt
 from distopt import datasets
 from distopt.errors import DataError
+from distopt.tuning.trivial import trivial
 from tests.datasets.test_own import load
 
 TABLE = pd.DataFrame(
@@ -46,6 +47,12 @@ def test_each_user_predicts_its_own_text_once_and_holds_out_the_end(name):
         assert train + held_out == expected
     for half in ("validation", "test"):
         assert {*datasets.divided(data, half).validation_keys} == {0, 1}
+
+
+def test_padding_does_not_flatter_the_baseline_of_a_tuning():
+    settings = SETTINGS | {"file": "lines.csv", "validation_file": "lines.csv"}
+    tight, padded = (trivial(load("csv", **settings | {"context": size}), "loss")[0] for size in (8, 1000))
+    assert padded == pytest.approx(tight)
 
 
 def test_every_user_is_a_client():

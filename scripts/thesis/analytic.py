@@ -1,4 +1,4 @@
-"""Results without runs: the shape of a staleness distribution, and averaging and EASGD on Beale's function."""
+"""Results without runs: averaging and EASGD on Beale's function."""
 
 from functools import cache, partial
 from typing import NamedTuple
@@ -16,13 +16,6 @@ BEALE_STEPS = 100_000  # of size 1e-4
 BEALE_RUNS = 300
 NOISE = 10**0.5  # of the gradients: the thesis states a variance of 10
 WORKERS, RATE, RHO = 5, 1e-5, 5.0  # of EASGD in figures 2.7 to 2.11
-
-
-def distance_to_geometric(shares: np.ndarray, mean: float) -> float:
-    """Return the Kolmogorov–Smirnov distance of shares of 0, 1, 2, ... to the geometric law with this mean."""
-    stop = 1 / (mean + 1)
-    cdf = 1 - (1 - stop) ** (np.arange(len(shares)) + 1)
-    return float(np.abs(shares.cumsum() - cdf).max())
 
 
 @cache

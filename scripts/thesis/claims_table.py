@@ -1,21 +1,22 @@
-"""The claims about AGN, ADAG and AEASGD over workers × window."""
+"""The claims about AGN and AEASGD over workers × window."""
 
 from collections.abc import Callable
 
 import pandas as pd
 
+from scripts.thesis import table
 from scripts.thesis.studies import WORST
 from scripts.thesis.verdicts import Check, Claim, percent, points
 
 COLLAPSE, STABLE = 0.01, 0.005  # a loss of accuracy that counts as a collapse, and one that does not count
+NEAR, TIE = 0.02, 0.002  # a distance to a published accuracy that is small; and of E to 1, twice its range over seeds
 
 
 def judge(cells: pd.DataFrame) -> list[Claim]:
-    """Return the claims that `table.cells` decides."""
-    return [
-        make(cells)
-        for make in (_agn_robust, _adag_robust, _wins, _losses, _collapse, _training, _workers, _flattening, _general)
-    ]
+    """Return the claims that `table.cells` decides; every check is also applied to the published numbers."""
+    makers = _robust, _crowded, _wins, _losses, _recovery, _training, _workers, _flattening
+    pairs = [(make(cells), make(table.as_published(cells))) for make in makers]
+    return [ours._replace(checks=[*map(Check.beside, ours.checks, theirs.checks)]) for ours, theirs in pairs]
 
 
 def _check(criterion: str, values: pd.Series | pd.DataFrame, rule: Callable[[], tuple[str, object]]) -> Check:
@@ -26,53 +27,41 @@ def _check(criterion: str, values: pd.Series | pd.DataFrame, rule: Callable[[], 
     return Check(criterion, measured, bool(met))
 
 
-def _robust(cells: pd.DataFrame, name: str, where: str) -> Check:
-    own, other = cells[f"{name}_validation"], cells["aeasgd_validation"]
-    ranges = own.max() - own.min(), other.max() - other.min()
-    words = f"{points(ranges[0])} (worst {percent(own.min())}) against {points(ranges[1])} ({percent(other.min())})"
-    criterion = f"{name.upper()}'s validation accuracy varies less than AEASGD's over {where}"
-    return _check(criterion, pd.concat([own, other]), lambda: (words, ranges[0] < ranges[1]))
-
-
-def _agn_robust(cells: pd.DataFrame) -> Claim:
+def _robust(cells: pd.DataFrame) -> Claim:
+    both = cells[["agn_validation", "aeasgd_validation"]]
+    own, other = both.max() - both.min()
+    criterion = "AGN's validation accuracy varies less than AEASGD's over the nine cells"
     return Claim(
         "A1",
         "AGN is more robust to workers and window than AEASGD",
-        "Abstract. Over these nine cells of table 3.2, AGN varies by 3.06 points and AEASGD by 1.22.",
-        [_robust(cells, "agn", "the nine cells")],
-        "The published table does not support this either. Against Downpour, see D2 and D3.",
+        "Abstract; table 3.2.",
+        [_check(criterion, both, lambda: (f"{points(own)} against {points(other)}", own < other))],
     )
 
 
-def _adag_robust(cells: pd.DataFrame) -> Claim:
-    worst = cells.loc[list(WORST)]
-    gain = worst["adag_validation"].min() - worst["agn_validation"].min()
+def _crowded(cells: pd.DataFrame) -> Claim:
+    def ahead(what: str, words: str) -> Check:
+        own, other = both = cells[[f"agn_{what}", f"aeasgd_{what}"]].loc[[(40, 40)]].iloc[0]
+        told = f"{percent(own)} against {percent(other)}"
+        return _check(f"AGN's {words} accuracy at (40, 40) is higher", both, lambda: (told, own > other))
+
     return Claim(
-        "A2",
-        "ADAG is more robust to workers and window than AGN and AEASGD",
-        "Abstract; there is no table for ADAG.",
-        [
-            _check(
-                "ADAG's worst cell is better than AGN's",
-                worst[["adag_validation", "agn_validation"]],
-                lambda: (f"by {points(gain)}", gain > 0),
-            ),
-            _robust(worst, "adag", "the three cells"),
-        ],
-        "ADAG ran only in AGN's three worst cells, a selection that favours it over AGN.",
+        "C1",
+        "AGN is more accurate than AEASGD with many workers and long windows",
+        "Conclusion; table 3.2.",
+        [ahead("validation", "validation"), ahead("workers_train", "training")],
     )
 
 
 def _wins(cells: pd.DataFrame) -> Claim:
-    ahead = {key: int((cells[key] > 1).sum()) for key in ("e_workers", "e_center")}
-    words = f"{ahead['e_workers']} of 9; on the center {ahead['e_center']} of 9"
+    surely, ahead, perhaps = (int((cells["e_workers"] > 1 + margin).sum()) for margin in (TIE, 0, -TIE))
     return Claim(
         "D7",
         "AGN beats AEASGD in temporal efficiency in most cells",
-        "Table 3.1: 34 of 49 cells, and 6 of these nine.",
-        [_check("E > 1 in at least 5 of 9 cells", cells["e_workers"], lambda: (words, ahead["e_workers"] >= 5))],
-        "E is a ratio of areas under accuracy, so it stays within a few percent of 1 unless a run is unstable. "
-        "Two cells are ties to within 0.002, and the verdict turns on them.",
+        "Table 3.1: 34 of 49 cells.",
+        [_check("E > 1 in at least 5 of 9 cells", cells["e_workers"], lambda: (f"{ahead} of 9", ahead >= 5))],
+        "E is a ratio of areas under accuracy, so it stays within a few percent of 1 unless a run is unstable.",
+        f"The count turns on cells that are ties to within {TIE}." if surely < 5 <= perhaps else "",
     )
 
 
@@ -85,29 +74,38 @@ def _losses(cells: pd.DataFrame) -> Claim:
         "D8",
         "AGN loses with many workers and short windows, and with few workers and long ones",
         "Table 3.1: 0.881 at (35, 10), 0.990 at (10, 40), but 1.044 at (40, 10).",
-        [behind((40, 10)), behind((10, 40))],
-        "The published AEASGD run at (40, 10) took 1256 s, and its neighbours about 770 s.",
+        [behind((20, 10)), behind((10, 40))],
+        "(40, 10) cannot test it: the published AEASGD run there took 1256 s, and its neighbours about 770 s.",
     )
 
 
-def _collapse(cells: pd.DataFrame) -> Claim:
-    short, longer = pair = cells["agn_validation"][[(40, 10), (40, 20)]]
-    criterion = f"validation accuracy at (40, 10) is at least {points(COLLAPSE)} below that at (40, 20)"
+def _recovery(cells: pd.DataFrame) -> Claim:
+    short, theirs = cells["agn_median"][WORST], cells["published_agn_val_acc"][WORST]
+    longer = cells["agn_validation"][40, 20]
+    both, lower = pd.Series([short, longer]), f"it ends at least {points(COLLAPSE)} below (40, 20)"
     return Claim(
         "D8b",
-        "AGN collapses with 40 workers and window 10",
-        "Table 3.2: 95.55 %, against 98.40 % with window 20.",
-        [_check(criterion, pair, lambda: (percent(short, longer), longer - short >= COLLAPSE))],
+        "With 40 workers and window 10, AGN loses accuracy but recovers",
+        "Table 3.2 and figure 3.10; the conclusion says that AGN stabilizes in all situations.",
+        [
+            _check(lower, both, lambda: (percent(short, longer), longer - short >= COLLAPSE)),
+            _check(
+                f"it ends at most {points(NEAR)} below the published value",
+                both,
+                lambda: (percent(short), short >= theirs - NEAR),
+            ),
+        ],
+        "Validation accuracy, as the median of three seeds. See also the [training curves](#training-curves).",
     )
 
 
 def _training(cells: pd.DataFrame) -> Claim:
     gap = cells["agn_workers_train"] - cells["aeasgd_workers_train"]
-    words = f"{(gap > 0).sum()} of 9; on the center {(cells['agn_train'] > cells['aeasgd_train']).sum()} of 9"
+    words = f"{(gap > 0).sum()} of 9"
     return Claim(
         "D9",
         "AGN's training accuracy is above AEASGD's in all configurations",
-        "Table 3.2 has it in 42 of 49 cells, and in 8 of these nine.",
+        "Table 3.2 has it in 42 of 49 cells.",
         [_check("the workers' accuracy is higher in all nine cells", gap, lambda: (words, (gap > 0).all()))],
     )
 
@@ -132,7 +130,7 @@ def _flattening(cells: pd.DataFrame) -> Claim:
     return Claim(
         "D13",
         "AEASGD flattens below AGN, the more so with more workers",
-        "Figures 3.12 and 3.13. With windows 20 and 40 the gap is 0.78 points at 10 workers and 1.91 at 40.",
+        "Figures 3.12 and 3.13.",
         [
             _check(
                 "with windows 20 and 40, AGN's workers end above AEASGD's, and by more at 40 workers than at 10",
@@ -141,17 +139,4 @@ def _flattening(cells: pd.DataFrame) -> Claim:
             )
         ],
         "This tests the gap, not the equilibrium as its cause.",
-    )
-
-
-def _general(cells: pd.DataFrame) -> Claim:
-    gap = cells["aeasgd_validation"] - cells["aeasgd_workers_train"]
-    center = (cells["aeasgd_validation"] >= cells["aeasgd_train"]).sum()
-    words = f"{(gap >= 0).sum()} of 9; against the center's own training accuracy {center} of 9"
-    return Claim(
-        "D14",
-        "AEASGD's validation accuracy is at least its training accuracy in almost all tests",
-        "Figure 2.17, after 5 epochs. Table 3.2 has it in 28 of 49 cells, and in 7 of these nine.",
-        [_check("so in at least 8 of 9 cells", gap, lambda: (words, (gap >= 0).sum() >= 8))],
-        "The thesis compares the center's validation accuracy with the workers' training accuracy.",
     )

@@ -1,8 +1,8 @@
-"""The claims about staleness and about analytic functions, for which the thesis's size is small."""
+"""The claims about analytic functions, for which the thesis's size is small."""
 
 import numpy as np
 
-from scripts.thesis import analytic, fit
+from scripts.thesis import analytic
 from scripts.thesis.store import Store
 from scripts.thesis.verdicts import Check, Claim
 
@@ -11,24 +11,7 @@ STEPS = 40_000  # local steps after which the thesis reports the equilibrium
 
 def judge(store: Store) -> list[Claim]:
     """Return the claims of this module."""
-    return [_staleness(), _divergence(store), _equilibrium(), _early(), _averaging(), _direction(store)]
-
-
-def _staleness() -> Claim:
-    shares = fit.histogram(fit.cluster())
-    mean = float(shares @ np.arange(len(shares)))
-    gap = analytic.distance_to_geometric(shares, mean)
-    return Claim(
-        "D1",
-        "Staleness has the mean n − 1 and is geometrically distributed",
-        "Figures 2.1 and 4.2, whose histograms peak near n − 1.",
-        [
-            Check("the mean with 20 workers is within 10 % of 19", f"{mean:.1f}", abs(mean / 19 - 1) <= 0.1),
-            Check("the Kolmogorov–Smirnov distance to a geometric distribution is below 0.1", f"{gap:.2f}", gap < 0.1),
-        ],
-        "The mean is an identity at any speeds, until the first workers finish. The shape is the fitted one, but no "
-        "geometric distribution has the published peak: its mode is 0.",
-    )
+    return [_divergence(store), _equilibrium(), _early(), _averaging(), _direction(store)]
 
 
 def _divergence(store: Store) -> Claim:
@@ -83,6 +66,7 @@ def _early() -> Claim:
             check(10, "window 10: it is between 0.99 and 1.01", 0.99, 1.01),
         ],
         "As in D16. The test ‖ηg‖ − ‖ηρ (x − c)‖ < η is not scale-free: with any window it is met wherever ‖g‖ < 1.",
+        "The published run with window 10 never meets that condition, and its starting point is unknown.",
     )
 
 

@@ -1,4 +1,4 @@
-"""Fit `cluster=thesis` to the published times and staleness: `python -m scripts.thesis.fit`, three minutes.
+"""Fit `cluster=thesis` to the published times and commit intervals: `python -m scripts.thesis.fit`, five minutes.
 
 Nothing is trained and no accuracy is read. The printed settings, rounded, are those of `conf/cluster/thesis.yaml`.
 """
@@ -11,7 +11,7 @@ import pandas as pd
 from numpy.typing import NDArray
 from scipy.optimize import least_squares
 
-from distopt.cluster import Cluster, predict
+from distopt.cluster import Cluster, predict, schedule
 from distopt.cluster.draws import Workload
 from distopt.config import compose, validate
 from distopt.launchers.workload import workload_from_config
@@ -31,7 +31,9 @@ START = {
     "stragglers.chance": 0.002,
     "server.seconds": 0.37,
     "server.cv": 1.0,
+    "adag_cv": 1.8,  # no setting of the cluster; see `histogram`
 }
+ADAG_CV = 1.88  # as fitted
 #: the deviations that count as 1: of a time (relative), and of reading a quantile or the mode's share from the figure
 TIME, QUANTILE, MODE = 0.03, 2.0, 0.02
 
@@ -69,10 +71,27 @@ def times(model: Cluster) -> pd.DataFrame:
     return frame
 
 
-def histogram(model: Cluster) -> NDArray[np.float64]:
-    """Return the share of commits with each staleness in the setting of the published histogram."""
+def intervals(model: Cluster, load: Workload) -> list[int]:
+    """Return the updates between two commits of a worker: what dist-keras records as staleness, whenever it pulls."""
+    found, last = [], [0] * load.workers
+    for version, update in enumerate(schedule(model, load)):
+        (commit,) = update.commits
+        found.append(version - last[commit.worker])
+        last[commit.worker] = version + 1
+    return found
+
+
+def histogram(model: Cluster, cv: float = ADAG_CV) -> NDArray[np.float64]:
+    """Return the share of commits with each interval in the setting of the published histogram.
+
+    That run of ADAG took three times as long as AGN's, with the same work at the workers. So its server was saturated,
+    and its time gives the server's mean work on a commit. That other work has its own coefficient of variation, `cv`:
+    with one value for all servers, the median error of the times is 5.8 %.
+    """
     loads = [_load("agn", *published.STALENESS_CELL, seed) for seed in range(SCHEDULES)]
-    counts = pd.DataFrame(pd.Series(predict(model, load)["staleness_histogram"]) for load in loads).sum().to_numpy()
+    seconds = (published.STALENESS_TIME_S - model.start_s) / np.ceil(loads[0].steps / loads[0].window).sum()
+    model = model._replace(server=model.server._replace(seconds=float(seconds), cv=cv))
+    counts = np.bincount(np.concatenate([intervals(model, load) for load in loads]))
     return counts / counts.sum()
 
 
@@ -84,8 +103,10 @@ def describe(shares: NDArray[np.float64]) -> Staleness:
 
 def residuals(logs: NDArray[np.float64]) -> NDArray[np.float64]:
     """Return the deviations of the cluster with the settings `START` · exp(logs); times and staleness weigh equally."""
-    model = cluster(_values(logs))
-    errors, found = np.log1p(times(model).relative_error.to_numpy()) / TIME, describe(histogram(model))
+    values = _values(logs)
+    cv = values.pop("adag_cv")
+    model = cluster(values)
+    errors, found = np.log1p(times(model).relative_error.to_numpy()) / TIME, describe(histogram(model, cv))
     robust = np.sign(errors) * np.sqrt(2 * (np.hypot(1, errors) - 1))  # a few runs took twice as long as their peers
     shape = [*(found.quantiles - published.QUANTILES) / QUANTILE, (found.mode_share - published.MODE_SHARE) / MODE]
     return np.concatenate([robust / np.sqrt(len(robust)), np.array(shape) / np.sqrt(len(shape))])
@@ -104,10 +125,11 @@ def _slopes(logs: NDArray[np.float64]) -> NDArray[np.float64]:
 def main() -> None:
     """Print the fitted settings and how well they fit."""
     values = _values(least_squares(residuals, np.zeros(len(START)), _slopes, max_nfev=5).x)
-    print(*(f"cluster.{key}={value:.3g}" for key, value in values.items()))
+    cv = values.pop("adag_cv")
+    print(*(f"cluster.{key}={value:.3g}" for key, value in values.items()), f"ADAG_CV={cv:.3g}")
     model = cluster(values)
     print(f"median error of the times: {times(model).relative_error.abs().median():.1%}")
-    print(describe(histogram(model)))
+    print(describe(histogram(model, cv)))
 
 
 if __name__ == "__main__":

@@ -7,8 +7,9 @@ import pandas as pd
 
 TABLE = Path(__file__).parents[2] / "results" / "thesis" / "published" / "agn_vs_aeasgd.csv"
 
-#: staleness with 20 workers and window 15, read by eye from figure 4.2
+#: Figure 4.2, read by eye: the updates between two commits of a worker, in a run of ADAG with 20 workers and window 15
 STALENESS_CELL = (20, 15)
+STALENESS_TIME_S = 1855.0  # of that run
 LEVELS = (0.05, 0.25, 0.75, 0.95)
 QUANTILES = (7, 17, 22, 29)
 MODE_SHARE = 0.11
@@ -18,6 +19,14 @@ MODE_SHARE = 0.11
 def cells() -> pd.DataFrame:
     """Return tables 3.1 and 3.2, indexed by workers and window."""
     return pd.read_csv(TABLE).set_index(["workers", "window"])
+
+
+def curve(workers: int, window: int) -> pd.DataFrame:
+    """Return AGN's training accuracy in figure 3.10: the median height of its pixels in every five seconds.
+
+    The figure ends at 90 %, and lines cover each other; such times have no row.
+    """
+    return pd.read_csv(TABLE.with_name("agn_curves.csv")).query(f"workers == {workers} and window == {window}")
 
 
 def runs() -> pd.DataFrame:

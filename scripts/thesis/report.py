@@ -9,13 +9,19 @@ import jinja2
 import numpy as np
 import pandas as pd
 
-from scripts.thesis import claims_short, claims_table, claims_toy, figures, fit, published, table
+from scripts.thesis import claims_scaling, claims_short, claims_table, claims_toy, figures, fit, published, table
 from scripts.thesis.store import Store
-from scripts.thesis.studies import NOISE, ONSET, STEPS_PER_EPOCH, WORST
-from scripts.thesis.summaries import EARLY
+from scripts.thesis.studies import CROWDED, GAMMAS, NOISE, SCALING, WORST
 from scripts.thesis.verdicts import Claim, Verdict
 
+LAST = 0.1  # the share of a training curve that counts as its end
 UNTESTED = (
+    Claim(
+        "D1",
+        "Staleness has the mean n − 1, and the right half of its distribution is geometric",
+        "Figures 2.1 and 4.2, which count the updates between two commits of a worker.",
+        note="That mean is an identity at any speeds. The cluster is fitted to the shape, so it is no evidence for it.",
+    ),
     Claim(
         "D6",
         "Near their best settings, AGN is more accurate than AEASGD and DynSGD",
@@ -45,7 +51,8 @@ UNTESTED = (
 
 def judge(store: Store, cells: pd.DataFrame) -> list[Claim]:
     """Return all claims in the order of their names."""
-    claims = [*claims_table.judge(cells), *claims_short.judge(store), *claims_toy.judge(store), *UNTESTED]
+    claims = [*claims_table.judge(cells), *UNTESTED]
+    claims += [claim for module in (claims_scaling, claims_short, claims_toy) for claim in module.judge(store)]
     return sorted(claims, key=lambda claim: re.sub(r"\d+", lambda number: number[0].zfill(2), claim.name))
 
 
@@ -73,20 +80,25 @@ def page(store: Store, cells: pd.DataFrame, claims: list[Claim]) -> str:
         distances=distances,
         noise=_noise(store),
         cell=NOISE,
-        onset=ONSET,
         theirs=published.cells().loc[NOISE],
         time_error=fit.times(model).relative_error.abs().median(),
         staleness=fit.describe(fit.histogram(model)),
         published=published,
-        worst=WORST[0],
-        orders=_orders(store),
+        worst=WORST,
+        curves=_curves(store),
+        names=figures.NAMES,
+        gammas=GAMMAS,
+        workers=SCALING,
+        table=table,
     )
 
 
 def _noise(store: Store) -> list[dict[str, Any]]:
-    """Return one row for each seed that has both runs of the repeated cell."""
+    """Return one row for each seed that has both runs of the repeated cell; AGN's with an immediate pull."""
     workers, window = NOISE
-    runs = [run for study in ("table", "noise") for run in store.pick(study, workers=workers, window=window)]
+    runs = [
+        run for study in ("table", "immediate", "noise") for run in store.pick(study, workers=workers, window=window)
+    ]
     rows = []
     for seed in sorted({run["seed"] for run in runs}):
         pair = {run["optimizer"]: run for run in runs if run["seed"] == seed}
@@ -96,15 +108,19 @@ def _noise(store: Store) -> list[dict[str, Any]]:
     return rows
 
 
-def _orders(store: Store) -> list[dict[str, Any]]:
-    """Return one row for each commit order with which AGN's worst cell ran, of its first updates."""
-    workers, window = WORST[0]
+def _curves(store: Store) -> list[dict[str, Any]]:
+    """Return one row for each run of AGN with more workers than steps in a window, and for the published one."""
     rows = []
-    for run in store.pick("table", optimizer="agn", workers=workers, window=window) + store.pick("order"):
-        accuracies = run["validation_curve"]["y"]  # evenly spaced in updates
-        updates = EARLY if run["study"] == "order" else 40 * STEPS_PER_EPOCH / window
-        near = accuracies[round(EARLY / updates * (len(accuracies) - 1))]
-        rows.append({"variant": "as run", **run, "peak": max(run["early_loss"]), "accuracy": near})
+    for cell in CROWDED:
+        theirs = published.curve(*cell)
+        end = theirs.accuracy[theirs.time_s >= (1 - LAST) * theirs.time_s.max()].mean()
+        final = published.cells().agn_val_acc[cell]
+        rows.append({"cell": cell, "what": "*published*", "validation": final, "end": end, "trough": None})
+        for run in table.seeds(store, cell) + store.pick("immediate", workers=cell[0], window=cell[1]):
+            what = "immediate pull" if run["study"] == "immediate" else f"queued pull, seed {run['seed']}"
+            values = run["workers_curve"]["y"]
+            end = np.mean(values[round((1 - LAST) * len(values)) :])
+            rows.append({"cell": cell, "what": what, **run, "end": end, "trough": table.trough(run)})
     return rows
 
 

@@ -1,6 +1,6 @@
 """The runs behind the verdicts, each an `experiment=thesis/...` at the size that the thesis ran."""
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from itertools import product
 from typing import NamedTuple
 
@@ -11,9 +11,23 @@ MNIST = ("dataset=mnist", "evaluate.samples=5000")
 LONG, SHORT = (*MNIST, "evaluate.points=24"), (*MNIST, "epochs=5", "evaluate.points=8")
 AEASGD = ("optimizer=aeasgd", "optimizer.atomic=false")
 WORKERS, WINDOWS = (10, 20, 40), (10, 20, 40)
-NOISE = (20, 20)  # the cell that has three seeds
-WORST = ((40, 10), (40, 20), (20, 10))  # the cells with the lowest measured validation accuracy of AGN
-SPIKE = (10, 15, 20)  # the windows with which the thesis's script ran ADAG on 30 workers
+NOISE = (20, 20)  # a stable cell that has three seeds
+WORST = (40, 10)  # the cell with the lowest published validation accuracy of AGN; it has three seeds
+CROWDED = (WORST, (40, 20), (20, 10))  # the cells with more workers than steps in a window
+SPIKE = (30, 10)  # of the windows that the thesis's script ran with 30 workers, the one where AGN diverges
+GAMMAS = (1e-4, 1e-6, 1e-8)  # the thesis's recommendation, and lower ones as it advises while divergence persists
+SCALING = (5, 10, 20, 40)  # workers, with the window of `WORST` and a narrow network
+RATES = (3e-4, 1e-4)  # below the thesis's 1e-3: would AGN with smaller steps do what ADAG does?
+
+#: The cluster with an immediate pull, fitted to the same times. It is the control for AGN, and AEASGD's cluster: that
+#: rule has no pull after its commit.
+IMMEDIATE = tuple(
+    f"cluster.{setting}"
+    for setting in (
+        *("server.pull=immediate", "step.seconds=0.362", "step.cv=1.27", "step.spread=0.0812"),
+        *("stragglers.chance=0.00149", "server.seconds=0.385", "server.cv=1.08"),
+    )
+)
 
 #: what the screening changes, one at a time, in the setting of the thesis
 VARIANTS = {
@@ -25,13 +39,6 @@ VARIANTS = {
     "atomic exchange": ("optimizer.atomic=true",),
     "α = 0.5": ("optimizer.elastic_learning_rate=0.1",),
     "α = 0.5, disjoint shards": ("optimizer.elastic_learning_rate=0.1", "dataset.partition=iid"),
-}
-#: the same for the first updates of Downpour
-ONSET = {
-    "as run": (),
-    "no clipping": ("model.clip=null",),
-    "irregular order": ("cluster.server.seconds=0.001",),
-    "one worker makes 20 updates first": ("optimizer.warm_start=20",),
 }
 
 
@@ -54,6 +61,7 @@ def _network(
     optimizer, workers, window = cell
     rule = AEASGD if optimizer == "aeasgd" else (f"optimizer={optimizer}",)
     chosen = (*rule, f"workers={workers}", f"optimizer.window={window}", f"seed={seed}")
+    chosen += IMMEDIATE if optimizer == "aeasgd" or study in ("immediate", "noise") else ()
     labels = {"optimizer": optimizer, "workers": workers, "window": window, "seed": seed}
     seconds = steps * (STEP_S + COMMIT_S / window)
     return Planned(study, labels, (f"experiment=thesis/{experiment}", *chosen, *settings), seconds)
@@ -67,19 +75,29 @@ def _short(study: str, experiment: str, optimizer: str, workers: int, window: in
     return _network(study, experiment, (optimizer, workers, window), seed, SHORT, 5 * STEPS_PER_EPOCH)
 
 
-def _spike(study: str, optimizer: str, workers: int, window: int, seed: int = 0) -> Planned:
+def _spike(optimizer: str) -> Planned:
     """Return the first 400 updates of a run of 40 epochs; the published peak is near update 200."""
     settings = (*MNIST, "epochs=40", "stop.updates=400", "evaluate.points=8")
-    return _network(study, "spike", (optimizer, workers, window), seed, settings, 400 * window)
+    return _network("spike", "spike", (optimizer, *SPIKE), 0, settings, 400 * SPIKE[1])
 
 
-def _onset(workers: int, seed: int) -> Planned:
-    settings = (*MNIST, "epochs=5", "stop.updates=250", "evaluate.points=1")
-    return _network("onset", "downpour", ("downpour", workers, 1), seed, settings, 250)
+def _scaling(optimizer: str, workers: int, seed: int = 0) -> Planned:
+    """Return a run of 40 epochs on a network of a twenty-ninth of the parameters."""
+    run = _long("scaling", optimizer, workers, WORST[1], seed)
+    return run._replace(overrides=(*run.overrides, "model.hidden=[128,256,128]"), seconds=50)
+
+
+def _with(run: Planned, key: str, value: float) -> Planned:
+    """Return a run with one more setting, whose last part is its label."""
+    return run._replace(labels={**run.labels, key.split(".")[-1]: value}, overrides=(*run.overrides, f"{key}={value}"))
+
+
+def _adag(run: Planned, gammas: Sequence[float]) -> list[Planned]:
+    return [_with(run, "optimizer.gamma", gamma) for gamma in gammas]
 
 
 def _variant(run: Planned, name: str) -> Planned:
-    changes = (VARIANTS | ONSET)[name]
+    changes = VARIANTS[name]
     keys = {override.partition("=")[0] for override in changes}
     kept = [override for override in run.overrides if override.partition("=")[0] not in keys]
     return run._replace(labels={**run.labels, "variant": name}, overrides=(*kept, *changes))
@@ -104,7 +122,7 @@ def _toy(study: str, experiment: str, seconds: float, axes: Mapping[str, tuple],
     ]
 
 
-#: the cheapest studies first
+#: in the order in which they are made
 PLAN = (
     *_toy(
         "direction",
@@ -122,20 +140,21 @@ PLAN = (
     *(_variant(_narrow(0), name) for name in VARIANTS),
     *(_variant(_short("elastic", "elastic", "aeasgd", 20, 15), name) for name in ("as run", "α = 0.5")),
     _variant(_short("elastic", "elastic", "aeasgd", 20, 30), "as run"),
+    *(_scaling(optimizer, n) for n in SCALING for optimizer in ("downpour", "dynsgd", "agn", "aeasgd")),
+    *(run for n in SCALING for run in _adag(_scaling("adag", n), GAMMAS)),
+    *(_with(_scaling("agn", WORST[0]), "local.learning_rate", rate) for rate in RATES),
+    *(_long("table", "agn", *cell) for cell in CROWDED),
+    *(_long("seeds", "agn", *WORST, seed) for seed in (1, 2)),
     *(_short("downpour", "downpour", "downpour", workers, 1, seed) for workers in (10, 20) for seed in range(3)),
-    *(
-        _variant(_onset(n, seed), name)
-        for name in ONSET
-        for n in (10, 20)
-        for seed in range(3 if name == "as run" else 1)
-    ),
     _short("dynsgd", "dynsgd", "dynsgd", 20, 1),
     *(_short("windows", "downpour", "downpour", 10, window) for window in (5, 10, 20)),
     _short("windows", "dynsgd", "dynsgd", 20, 10),
-    *(_spike("spike", optimizer, 30, window) for window in SPIKE for optimizer in ("agn", "adag")),
-    _variant(_spike("order", "agn", *WORST[0]), "irregular order"),
-    *(_long("table", optimizer, *cell) for cell in product(WORKERS, WINDOWS) for optimizer in ("agn", "aeasgd")),
+    _spike("agn"),
+    *_adag(_spike("adag"), GAMMAS[:2]),
+    *(_long("table", "agn", *cell) for cell in product(WORKERS[::-1], WINDOWS) if cell not in CROWDED),
+    *_adag(_long("adag", "adag", *WORST), GAMMAS[:2]),
+    *(_long("table", "aeasgd", *cell) for cell in product(WORKERS, WINDOWS)),
+    *(_long("immediate", "agn", *cell) for cell in product(WORKERS, WINDOWS)),
     _variant(_long("ablation", "aeasgd", *NOISE), "disjoint shards"),
-    *(_long("adag", "adag", *cell) for cell in WORST),
     *(_long("noise", optimizer, *NOISE, seed) for seed in (1, 2) for optimizer in ("agn", "aeasgd")),
 )

@@ -57,6 +57,7 @@ def _network(run: Run) -> Summary:
         "train": _short(run.summary["train_accuracy_final"]),
         "workers_train": _short(np.average(last["accuracy"], weights=last["steps"])),
         "staleness": _short(commits["staleness"].quantile(LEVELS)),
+        "staleness_mean": _short(commits["staleness"].mean()),
         "validation_curve": _stored(curve(run.evals, "accuracy", "validation")),
         "train_curve": _stored(curve(run.evals, "accuracy", "train")),
         "workers_curve": {"y": _short(workers_accuracy(commits))},

@@ -10,7 +10,9 @@ class Verdict(Enum):
 
     REPRODUCED = "reproduced"
     NOT_REPRODUCED = "not reproduced"
-    NOT_TESTED = "not tested at full size"
+    CONTRADICTED = "contradicted by the thesis's own data"
+    INCONCLUSIVE = "inconclusive"
+    NOT_TESTED = "not tested"
 
 
 class Check(NamedTuple):
@@ -19,6 +21,12 @@ class Check(NamedTuple):
     criterion: str
     measured: str = "not run yet"
     met: bool | None = None
+    published: str = "–"  # the same measurement of the thesis's numbers, where it has them
+    met_there: bool | None = None
+
+    def beside(self, theirs: "Check") -> "Check":
+        """Return the check with its result on the published numbers."""
+        return self if theirs.met is None else self._replace(published=theirs.measured, met_there=theirs.met)
 
 
 class Claim(NamedTuple):
@@ -29,14 +37,20 @@ class Claim(NamedTuple):
     published: str
     checks: Sequence[Check] = ()
     note: str = ""
+    doubt: str = ""  # why the checks cannot decide it, whether they are met or not
+    remark: str = ""  # what the overview must not leave out
 
     @property
     def verdict(self) -> Verdict:
-        """Reproduced if every check is met; one failed check refutes the claim, whatever the others say."""
+        """Reproduced if every check is met. A check that the published numbers fail says nothing about the runs."""
         met = [check.met for check in self.checks]
-        if False in met:
-            return Verdict.NOT_REPRODUCED
-        return Verdict.REPRODUCED if met and None not in met else Verdict.NOT_TESTED
+        if any(check.met_there is False for check in self.checks):
+            return Verdict.CONTRADICTED
+        if False not in met and (not met or None in met):
+            return Verdict.NOT_TESTED
+        if self.doubt:
+            return Verdict.INCONCLUSIVE
+        return Verdict.NOT_REPRODUCED if False in met else Verdict.REPRODUCED
 
 
 def percent(*shares: float) -> str:

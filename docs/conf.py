@@ -7,7 +7,7 @@ from sphinx.application import Sphinx
 project = "distopt"
 extensions = ["myst_parser"]
 myst_enable_extensions = ["dollarmath"]
-myst_heading_anchors = 3
+myst_heading_anchors = 4
 highlight_language = "text"
 html_theme = "furo"
 html_title = "distopt"

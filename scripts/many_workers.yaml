@@ -7,5 +7,5 @@ settings: >-
   metric=suboptimality target=0.02
 workloads:
   words_wan_32: workers=32
-  # Shards are half as large, and client drift keeps every stable setting of AGN above 0.02.
+  # Every stable setting of AGN that was tried stays above 0.02.
   words_wan_64: workers=64 target=0.03

@@ -8,7 +8,7 @@ from tests.conftest import COLLECTED, on_ray
 QUICK = {
     "ray": "test_every_commit_is_applied_once_and_the_budget_is_used_up[adag]",
     "sim": "test_every_checkpoint_leads_to_the_same_end[Single-overrides0]",
-    "vectorized": "test_every_checkpoint_leads_to_the_same_end[Batched-overrides7]",
+    "vectorized": "test_every_checkpoint_leads_to_the_same_end[Batched-overrides8]",
     "replay": "test_the_replay_of_a_run_has_the_same_bits[adag]",
     "browser": "test_everything_is_shown_at_first",
     "docs": "test_the_references_are_fresh",

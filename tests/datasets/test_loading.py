@@ -16,7 +16,7 @@ from distopt.errors import DataError
 from distopt.training.building import outline
 
 CONF = Path(__file__).parents[2] / "conf" / "dataset"
-OWN = {"npz", "csv", "parquet", "arrow", "jsonl", "svmlight", "ratings", "text", "tokens"}
+OWN = {"images", "npz", "csv", "parquet", "arrow", "jsonl", "svmlight", "ratings", "text", "tokens"}
 
 
 def test_every_data_set_has_a_description_and_a_configuration() -> None:

@@ -74,6 +74,7 @@ def test_a_run_says_it_once_before_training_and_keeps_it(tmp_path: Path) -> None
     [_] = runner.run_together([config], console, said=said)
     assert run.info["data"] == list(load("csv", file=file).told)
     assert words.getvalue().count(f"{file}: 60 rows (utf-8, separated by ','), 1 feature: a\n") == 1
+    runner.run_together([config], Console(file=(words := io.StringIO()), width=200))  # a sweep prints no title
     assert words.getvalue().index("60 rows") < words.getvalue().index("2 workers, window 10")
 
 

@@ -130,6 +130,7 @@ def test_each_process_adds_its_runtime_to_the_arrays() -> None:
 def test_a_large_simulation_holds_twelve_copies_with_diloco(monkeypatch: pytest.MonkeyPatch) -> None:
     """Two centers, momentum, for two workers Adam's moments, parameters and a gradient; one copy are activations."""
     monkeypatch.setattr(footprint, "cores", lambda: 2)
+    monkeypatch.setattr(footprint, "KEPT_UP_TO", 0)  # the model counts as large
     found = footprint.simulated(experiment("optimizer=diloco", "workers=2", "local=adam"), None, SIZE // 2)
     assert found - footprint.SIMULATOR == pytest.approx(12 * SIZE, abs=16)
 

@@ -58,7 +58,7 @@ def test_what_a_notebook_defines_again_is_built_again(monkeypatch: pytest.Monkey
     one = built("optimizer=averaging", override)
     programs = family(one)
     assert programs == family(built("optimizer=averaging", override))
-    exec(CELL, vars(notebook))
+    exec(CELL + "rules.edited = net.edited = True", vars(notebook))  # an unchanged cell keeps its programs
     other = built("optimizer=averaging", override)
     assert programs != family(other)
     assert (one.optimizer, one.model) != (other.optimizer, other.model)

@@ -10,6 +10,7 @@ import pandas as pd
 
 from distopt.errors import listed
 from distopt.records import SHOWN, Metric
+from distopt.report.longer import longer_command
 from distopt.report.order import round_robin
 from distopt.report.table import render
 from distopt.runs.results import Run
@@ -23,17 +24,21 @@ COLUMNS = ("time_s", "staleness_mean")
 FINAL = re.compile(r"validation_(.+)_final")
 
 
-def summary(run: Run) -> str:
-    """Return how a run ended and its most important numbers, one per line; of one that never trained, only the end."""
+def summary(run: Run, arguments: Sequence[str] | None = None) -> str:
+    """Return how a run ended and its most important numbers, one per line; of one that never trained, only the end.
+
+    Given the arguments of its command, an undertrained run also gets a command that trains for longer.
+    """
     info, numbers = run.info, run.summary
     end = f"{run.status} ({info['reason']})" if info["reason"] else run.status
     if not numbers["commits"]:
         return end
+    clock = "simulated" if info["clock"] == "virtual" else info["clock"]
     rows: dict[str, str | None] = {
         "updates": f"{numbers['updates']:,} from {numbers['commits']:,} commits{_refused(numbers)}, "
         f"{numbers['samples']:,} samples",
-        "time": f"{numbers['time_s']:.2f} s {info['clock']} (start-up {info['startup_s']:.1f} s, compilation "
-        f"{info['compile_s']:.1f} s, evaluation {info['evaluate_s']:.1f} s of the wall clock apart)",
+        "time": f"{numbers['time_s']:.2f} s {clock} (not counted: start-up {info['startup_s']:.1f} s, compilation "
+        f"{info['compile_s']:.1f} s, evaluation {info['evaluate_s']:.1f} s)",
         "staleness": f"mean {_number(numbers['staleness_mean'])}, max {_number(numbers['staleness_max'])}",
         "order": round_robin(run),
         "lost": _lost(run),
@@ -58,7 +63,9 @@ def summary(run: Run) -> str:
     shown = run.folder / SHOWN
     sample = _printable(shown.read_bytes().decode(errors="replace")) if shown.is_file() else []
     written = ["", f"  a sample of what it writes ({SHOWN}):", *(f"    {line}" for line in sample)] if sample else []
-    return "\n".join([end, *lines, *written])
+    command = None if arguments is None else longer_command(run, arguments)
+    longer = ["to train for longer:", f"  {command}"] if command else []
+    return "\n".join([end, *lines, *written, *longer])
 
 
 def table(ends: Sequence["End"]) -> str:

@@ -1,0 +1,60 @@
+"""The command that repeats an undertrained run with a larger budget."""
+
+import math
+import shlex
+from collections.abc import Sequence
+from itertools import count
+
+from distopt.choices import packaged
+from distopt.runs.results import Run
+from distopt.runs.unconverged import FEWEST, ended_early, still_improving
+from distopt.settings import flat
+
+BUDGETS = ("steps", "tokens", "epochs")  # the first that is set counts
+DURATIONS = ("stop.updates", "stop.seconds", "schedule.length")  # which would cut a larger budget short
+UPDATES = 1_500  # that small models need at usual learning rates, however few samples an epoch has
+USUAL, LEAST = 10, 3  # factors of the budget: for a cheap run, and for an expensive one
+CHEAP = 1e12  # floating-point operations of a run: about a minute on one core
+
+
+def longer_command(run: Run, arguments: Sequence[str]) -> str | None:
+    """Return the command of a run, given its arguments, with a larger budget; None if the run needs none.
+
+    A resumed or replayed run gets none, since its arguments do not set its budget.
+    """
+    if not run.finished or run.info.get("launcher") == "replay" or "resume" in map(_key, arguments):
+        return None
+    if not (changes := _larger_budget(run)):
+        return None
+    if run.config["name"] is not None:  # a run's folder is never overwritten
+        endings = ("-longer" if n == 1 else f"-longer-{n}" for n in count(1))
+        free = next(each for each in endings if not run.folder.with_name(run.folder.name + each).exists())
+        changes["name"] = f"{run.config['name']}{free}"
+    kept = [word for word in arguments if _key(word) not in changes]
+    return shlex.join(["distopt", "run", *kept, *(f"{key}={value}" for key, value in changes.items())])
+
+
+def _larger_budget(run: Run) -> dict[str, str]:
+    """Return the overrides that let a run train for longer; none if it has trained enough."""
+    improving = still_improving(run)
+    if ended_early(run) != improving:  # the default budget came before the user's own limit
+        return {"epochs": "null"}
+    settings = flat(run.config)
+    budget = [key for key in BUDGETS if settings[key] is not None][:1]
+    default = budget == ["epochs"] and settings["epochs"] == packaged("config")["epochs"]
+    too_short_to_judge = default and run.status == "done" and 0 < run.summary["updates"] < FEWEST
+    if not improving and not too_short_to_judge:
+        return {}
+    factor = _factor(run)
+    return {key: f"{settings[key] * factor:.15g}" for key in (*budget, *DURATIONS) if settings.get(key)}
+
+
+def _factor(run: Run) -> int:
+    """Return how many times as long the next run should be, rounded to one significant digit."""
+    flops = (run.info.get("step_flops") or 1) * max(1, int(run.commits["steps"].sum()))
+    factor = max(LEAST, min(max(USUAL, UPDATES / run.summary["updates"]), CHEAP / flops))
+    return int(round(factor, -math.floor(math.log10(factor))))
+
+
+def _key(word: str) -> str | None:
+    return word.partition("=")[0].lstrip("+") if "=" in word else None

@@ -93,7 +93,7 @@ class Client(NamedTuple):
 
 
 class Seat(NamedTuple):
-    """Where the window of a sampled client opens that has a state of its own."""
+    """The parameters and the stored states with which a sampled client starts its window."""
 
     params: Params
     local: Any  # the state of the local method; None if it is not kept

@@ -1,7 +1,8 @@
 # deterministic simulation in one process, timed by the model in cluster=
 # @alias simulation, simulated
 name: sim
-width: null  # windows per vectorized batch; null: by the model's size
+width: null  # windows per vectorized batch and device; null: by the model's size
 servers: 1  # the same as cluster.server.count
 exchange: server  # allreduce is the same as cluster.network.collective=ring
+devices: 1  # over which the workers are divided: GPUs, or virtual CPU devices
 devices_per_worker: 1  # over which each worker's replica lies: GPUs, or virtual CPU devices; see model.sharding

@@ -33,6 +33,7 @@ def main(args: argparse.Namespace) -> int:
     from distopt.launchers import footprint, step_time
     from distopt.launchers.workload import cluster as cluster_of
     from distopt.launchers.workload import workload
+    from distopt.models.pipeline import bubble
     from distopt.training.building import outline
     from distopt.training.checks.runnable import require_runnable
     from distopt.training.pipeline import statistics
@@ -53,9 +54,13 @@ def main(args: argparse.Namespace) -> int:
         say(f"model.statistics={which}: predicted without the statistics that commits carry", file=sys.stderr)
     for key in filter(config.get, ("teacher", "init_from")):
         say(f"{key}={config[key]}: a prediction reads no weights, so only a run checks them", file=sys.stderr)
-    for warning in step_time.warnings(experiment, args.overrides):
+    for warning in step_time.warnings(experiment, args.overrides) + (
+        [] if args.parameters else devices.warnings(experiment)
+    ):
         say(f"warning: {warning}", file=sys.stderr)
     found = {"cluster": str(cluster), **predict(cluster, load, stop["updates"], stop["seconds"])}
+    if experiment.stages > 1:
+        found["pipeline_bubble"] = bubble(experiment.config)
     if load.regions is None:  # these have no real workers and servers
         known = args.memory and args.parameters is None
         data = experiment.dataset if known else None
@@ -83,7 +88,7 @@ def _table(found: dict[str, Any]) -> list[str]:
     for name, value in found.items():
         if value is None:
             continue
-        if name.endswith(("_busy", "_wait")):
+        if name.endswith(("_busy", "_wait", "_bubble")):
             value = f"{100 * value:.1f} %"
         elif isinstance(value, int | float):
             value = f"{value:,}" if isinstance(value, int) else f"{value:,.2f}" if value >= 1 else f"{value:.3g}"

@@ -1,5 +1,6 @@
 """Virtual time: a cluster model gives commit order and clock, and this process trains."""
 
+import math
 from collections.abc import Generator, Iterable, Sequence
 
 import jax
@@ -57,7 +58,23 @@ def check(experiment: Experiment) -> list[str]:
         )
     if why and (experiment.config["launcher"]["width"] or 1) > 1:
         words.append(f"launcher.width: windows are computed one by one, because of {why}")
+    if (asked := experiment.config["launcher"].get("devices", 1)) > (used := spread(experiment)):
+        cause = why or "the checkpoint, which was written that way"
+        told = f"has no effect: windows are computed one by one, because of {cause}"
+        few = f"is more than {experiment.workers} workers need when each device has equally many; set {used}"
+        words.append(f"launcher.devices={asked} {few if _vectorizable(experiment) else told}")
     return words
+
+
+def _vectorizable(experiment: Experiment) -> bool:
+    """Return whether the vectorized engine can do a run, and read its checkpoint."""
+    return unsupported(experiment) is None and (not experiment.start or "idle" in experiment.start.numbers["engine"])
+
+
+def spread(experiment: Experiment) -> int:
+    """Return the number of devices over which the workers are divided: `launcher.devices`, without empty ones."""
+    asked, workers = experiment.config["launcher"].get("devices", 1), experiment.workers
+    return math.ceil(workers / math.ceil(workers / asked)) if asked > 1 and _vectorizable(experiment) else 1
 
 
 def room(experiment: Experiment) -> int:
@@ -88,13 +105,15 @@ def _train(experiments: Sequence[Experiment], first: int, watch: Watch, interrup
     """Train some runs together, vectorized over workers and runs where replicas are small enough to gain from it."""
     watch.enter("compile")
     replicas = [Replica(experiment, brief=True) for experiment in experiments]
-    wide, chains = width(experiments), chained(experiments[0])
-    if start := experiments[0].start:  # the engine that wrote it: another release or device may choose the other one
+    wide, chains, count = width(experiments), chained(experiments[0]), spread(experiments[0])
+    # A run resumes in the engine that wrote its checkpoint: another release or device may choose the other one.
+    if count == 1 and (start := experiments[0].start):
         wide = max(wide, WORTHWHILE) if "idle" in start.numbers["engine"] else 1
         chains = "chained" in start.numbers["engine"]
     pool = None
-    if chains or wide >= WORTHWHILE:
-        pool = Pool(experiments, replicas, watch, max(wide, WORTHWHILE) if chains else wide, prepare=not chains)
+    if chains or wide >= WORTHWHILE or count > 1:
+        most = max(wide, WORTHWHILE) if chains else wide
+        pool = Pool(experiments, replicas, watch, most, prepare=not chains, devices=count)
     active: dict[int, Training] = {}
     for i, (experiment, replica) in enumerate(zip(experiments, replicas, strict=True)):
         planned = cluster(experiment), workload(experiment)
@@ -111,6 +130,7 @@ def _train(experiments: Sequence[Experiment], first: int, watch: Watch, interrup
             outcome = yield from _advance(training, first + i)
             if outcome is not None:
                 details = {**outcome.details, "vectorized": pool is not None}
+                details |= {"worker_bytes_per_device": pool.device_bytes} if pool else {}
                 yield News([], [], first + i, outcome=outcome._replace(details=details))
                 del active[i]
         if pool:
@@ -151,7 +171,7 @@ def chained(experiment: Experiment) -> bool:
         return False
     updates = experiment.config["stop"]["updates"] or MANY
     windows = sum(experiment.windows) if experiment.limited else updates * experiment.quorum
-    if windows < MANY or not chainable(experiment):
+    if windows < MANY or not chainable(experiment) or spread(experiment) > 1:
         return False
     replica = replica_bytes(experiment)
     if replica * LEAST <= CACHE_BYTES < replica * experiment.quorum:  # a batch fits in the cache, an update does not
@@ -161,7 +181,7 @@ def chained(experiment: Experiment) -> bool:
 
 
 def width(experiments: Sequence[Experiment]) -> int:
-    """Return how many windows one batch should hold at most; one where the vectorized engine cannot do the run."""
+    """Return how many windows a batch should hold on each device; one where the vectorized engine cannot do the run."""
     settings = experiments[0].config["launcher"]
     if unsupported(experiments[0]) is not None:
         return 1
@@ -173,4 +193,5 @@ def width(experiments: Sequence[Experiment]) -> int:
         limit = (jax.local_devices()[0].memory_stats() or {}).get("bytes_limit", 2 * GPU_BYTES)
         fits = min(GPU_BYTES, limit // 2) // (replica_bytes(experiments[0]) + step_bytes(experiments[0]) or 1)
     fits = max(1, fits)
-    return min(power_of_four(min(fits, STRETCH)), width_for(experiments[0].workers * len(experiments)))
+    rows = math.ceil(experiments[0].workers * len(experiments) / spread(experiments[0]))
+    return min(power_of_four(min(fits, STRETCH)), width_for(rows))

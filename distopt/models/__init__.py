@@ -86,6 +86,9 @@ def build(
             it.
     """
     name = settings["name"]
+    if settings.get("sharding") == "pipeline":
+        require_stages(name)
+        settings = {**settings, "pipeline": True}
     if name in ANALYTIC and shape is not None:
         raise ConfigError(f"model={name} is an analytic function and takes no data: set dataset=none")
     if name in ANALYTIC:
@@ -103,6 +106,15 @@ def build(
     if isinstance(made, Converted):
         return of_converted(made.rounded() if settings.get("precision") == "bf16" else made, settings, adapter)
     return _completed(made, settings, shape, classes, kind, sparse, adapter)
+
+
+def require_stages(name: str) -> None:
+    """Raise ConfigError unless the layers of a model can be divided into the stages of a pipeline."""
+    if name != "gpt":
+        raise ConfigError(
+            f"model.sharding=pipeline: only model=gpt can be divided into stages; for model={name} set "
+            "model.sharding to none, fsdp or tensor"
+        )
 
 
 def is_foreign(name: str) -> bool:

@@ -20,7 +20,7 @@ SETTINGS = {
     "fold.name": Setting(TRAINING, absent="mean", by_choice={}),
     "model": Setting(PROBLEM, costly=True),
     "model.precision": Setting(PROBLEM, one_of("float32", "bf16"), absent="float32"),
-    "model.sharding": Setting(PROBLEM, one_of("none", "fsdp", "tensor"), absent="none"),
+    "model.sharding": Setting(PROBLEM, one_of("none", "fsdp", "tensor", "pipeline"), absent="none"),
     "model.statistics": Setting(PROBLEM, one_of("recompute", "average", "local"), by_choice={"mlp": "recompute"}),
     "model.activation": Setting(PROBLEM, by_choice={"mlp": "relu"}),
     "model.norm": Setting(PROBLEM, by_choice={"mlp": "none"}),
@@ -78,5 +78,6 @@ SETTINGS = {
     ),
     "launcher.chaos": Setting(RESULTS, chaos.CHECK, by_choice={"ray": None}),
     "launcher.width": Setting(DETAIL, or_null(whole(1))),
+    "launcher.devices": Setting(DETAIL, DEVICES, absent=1, by_choice={"sim": 1}, adjustable=True),
     "launcher.devices_per_worker": Setting(RESULTS, DEVICES, absent=1),
 }

@@ -93,7 +93,7 @@ def test_only_one_device_has_the_vectorized_engine() -> None:
     [
         ("launcher.devices_per_worker=0", "launcher.devices_per_worker=0 must be a whole number from 1 to 64"),
         ("launcher.devices_per_worker=65", "launcher.devices_per_worker=65 must be a whole number from 1 to 64"),
-        ("model.sharding=both", "model.sharding=both must be one of none, fsdp, tensor"),
+        ("model.sharding=both", "model.sharding=both must be one of none, fsdp, tensor, pipeline"),
     ],
 )
 def test_settings_out_of_range_are_refused(override: str, words: str) -> None:

@@ -91,7 +91,7 @@ def _of_model(config: Mapping[str, Any], task: Task, optimizer: DistributedOptim
     if differences and config["conversion_check"] == "error":
         name = config["model"]["name"]
         problems.append(f"model={name}: {differences[0]}, or accept the difference with conversion_check=warn")
-    return problems + _odd_norms(config, task) + _unnamed(config, task)
+    return problems + _odd_norms(config, task) + _unnamed(config, task) + _empty_stages(config)
 
 
 def _of_settings(
@@ -137,6 +137,17 @@ def _indivisible(config: Mapping[str, Any], data: Dataset | None) -> list[str]:
     if micro and data is None:
         return [f"micro_batch_size={micro}: dataset=none has no samples; leave it out"]
     return [f"micro_batch_size={micro}: must divide batch_size={batch}"] if micro and batch % micro else []
+
+
+def _empty_stages(config: Mapping[str, Any]) -> list[str]:
+    """Return a problem if a pipeline has more stages than layers."""
+    model, stages = config["model"], config["launcher"].get("devices_per_worker", 1)
+    if model.get("sharding") != "pipeline" or stages <= model["layers"]:
+        return []
+    return [
+        f"model.sharding=pipeline: launcher.devices_per_worker={stages} makes more stages than model.layers="
+        f"{model['layers']}; set launcher.devices_per_worker={model['layers']}, more layers, or model.sharding=fsdp"
+    ]
 
 
 def _too_many(config: Mapping[str, Any], task: Task) -> list[str]:

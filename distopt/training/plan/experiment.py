@@ -176,8 +176,13 @@ class Experiment(NamedTuple):
 
     @property
     def sharding(self) -> str:
-        """Return how parameters lie on these devices: `none`, `fsdp` or `tensor`; see `training.worker.devices`."""
+        """Return how parameters lie on these devices; see `training.worker.devices`."""
         return str(self.config["model"].get("sharding", "none"))
+
+    @property
+    def stages(self) -> int:
+        """Return the number of stages of a worker's pipeline; 1 without one."""
+        return self.devices if self.sharding == "pipeline" else 1
 
     @property
     def precision(self) -> str:

@@ -64,15 +64,19 @@ def _batch(experiment: Experiment) -> str:
     return f"a batch of {experiment.batch_size} in parts of {experiment.config['micro_batch_size']}"
 
 
-def _gradient(experiment: Experiment, rewrite: Callable[[Any], Any] = lambda function: function) -> Any:
+def gradient(experiment: Experiment, rewrite: Callable[[Any], Any] = canonical) -> tuple[Callable[..., Any], tuple]:
+    """Return the value and gradient of a batch as a function, and the shapes of its arguments; the first is frozen."""
     task, micro = experiment.model, experiment.config["micro_batch_size"]
 
     # No array is made: nothing may compute before the launcher has begun.
     key, frozen = jax.eval_shape(lambda: jax.random.key(0)), task.converted.frozen if task.converted else {}
-    like = *task.initial, batch_shapes(experiment.dataset, experiment.batch_size), key
-    return jax.jit(rewrite(lambda frozen, *given: value_and_grad(task.holding(frozen), micro)(*given))).trace(
-        frozen, *like
-    )
+    like = frozen, *task.initial, batch_shapes(experiment.dataset, experiment.batch_size), key
+    return rewrite(lambda frozen, *given: value_and_grad(task.holding(frozen), micro)(*given)), like
+
+
+def _gradient(experiment: Experiment, rewrite: Callable[[Any], Any] = lambda function: function) -> Any:
+    function, like = gradient(experiment, rewrite)
+    return jax.jit(function).trace(*like)
 
 
 def operations(jaxpr: Any) -> int:

@@ -92,6 +92,10 @@ def fitted(arrays: Weights, task: Task, members: int | None = None) -> dict[str,
     params, state = task.initial
     trained, kept = dict(zip(paths(params), jax.tree.leaves(params), strict=True)), of_state(state)
     arrays = {name: array for name, array in arrays.items() if name in trained or not name.startswith(KEPT_AVERAGE)}
+    if trained.keys() - arrays.keys():
+        from distopt.models.gpt import restacked
+
+        arrays = other if (other := restacked(arrays)).keys() == trained.keys() else arrays
     missing, strange = [n for n in trained if n not in arrays], [n for n in arrays if n not in trained | kept]
     if missing or strange:
         lacks = f"lacks the model's {listed(missing, NAMED)}" if missing else ""

@@ -4,8 +4,8 @@ A replica's devices are a mesh of one axis. Every array lies on all of them: eit
 its axes, or a whole copy on each. Programs are those of one device. The compiler adds the exchanges between devices
 that they need, and a mean or a norm is that of the whole batch and the whole gradient.
 
-Which axis is split is a function of an array's shape alone. So whatever has the shape of a parameter, such as its
-gradient, its moments or a commit, is split as the parameter is.
+Which axis is split is a function of an array's shape, and in a pipeline of its name. So a parameter's gradient, its
+moments and its part of a commit are split as the parameter is.
 """
 
 from collections.abc import Callable, Iterator, Mapping
@@ -19,12 +19,17 @@ from jax.sharding import AxisType, Mesh, NamedSharding, PartitionSpec
 
 from distopt import process
 from distopt.errors import ConfigError, listed
+from distopt.models.pipeline import STACK, bubble, micro_batches
+from distopt.rules import Params
+from distopt.tasks import Batch, ModelState, Task
+from distopt.tasks.accumulation import value_and_grad
 from distopt.training.plan.experiment import Experiment
 from distopt.training.worker.batches import Batches
-from distopt.trees import paths, tree_bytes
+from distopt.trees import name_of, paths, tree_bytes
 
 AXIS = "devices"
 SMALL = 1024  # numbers up to which an array is not split: exchanging parts would take longer than it saves
+COUNTS = ("devices_per_worker", "devices")  # the settings of a launcher that ask for devices
 SHOWN = 3  # arrays named in a warning
 
 
@@ -38,16 +43,19 @@ class Part(NamedTuple):
     bytes: int  # on each device
 
 
-def split(shape: tuple[int, ...], devices: int, sharding: str) -> int | None:
+def split(shape: tuple[int, ...], devices: int, sharding: str, name: str = "") -> int | None:
     """Return the axis along which an array is split over devices; None if each has a whole copy.
 
     With `fsdp` it is the longest axis that the devices divide. With `tensor` it is the longer of the last two, inputs
     and outputs of a layer, of equal ones the inputs: so the wide layer of a pair is split by its outputs, the narrow
     one after it by its inputs, and what is between them needs no exchange (Shoeybi et al. 2019, section 3).
+    With `pipeline` it is the axis that counts layers, and other arrays are split as with `fsdp`.
     """
+    if sharding == "pipeline" and devices > 1 and STACK in name.split("/") and shape and shape[0] % devices == 0:
+        return 0
     if sharding == "none" or devices == 1 or np.prod(shape, dtype=int) <= SMALL:
         return None
-    axes = range(len(shape)) if sharding == "fsdp" else range(max(0, len(shape) - 2), len(shape))
+    axes = range(len(shape)) if sharding != "tensor" else range(max(0, len(shape) - 2), len(shape))
     fitting = [axis for axis in axes if shape[axis] % devices == 0]
     return max(fitting, key=lambda axis: shape[axis], default=None)
 
@@ -56,7 +64,7 @@ def partition(tree: Any, devices: int, sharding: str) -> list[Part]:
     """Return what each device holds of the arrays of a tree, or of their shapes, in order."""
     parts = []
     for name, leaf in zip(paths(tree), jax.tree.leaves(tree), strict=True):
-        axis, size = split(leaf.shape, devices, sharding), tree_bytes(leaf)
+        axis, size = split(leaf.shape, devices, sharding, name), tree_bytes(leaf)
         why = ""
         if axis is None:
             small = sharding == "none" or leaf.size <= SMALL
@@ -83,7 +91,7 @@ def warnings(experiment: Experiment) -> list[str]:
     k, sharding = experiment.devices, experiment.sharding
     if k == 1:
         return [f"model.sharding={sharding}: set launcher.devices_per_worker=2 or more"] if sharding != "none" else []
-    words = []
+    words = _of_pipeline(experiment) if sharding == "pipeline" else []
     params, _ = experiment.model.initial
     parts = partition(params, k, sharding)
     if whole := [f"{part.name} {list(part.shape)}" for part in parts if part.why.startswith("no axis")]:
@@ -91,18 +99,63 @@ def warnings(experiment: Experiment) -> list[str]:
         words.append(f"model.sharding={sharding}: no axis divides by {k}, so every device has a whole copy of {named}")
     elif sharding != "none" and all(part.axis is None for part in parts):
         words.append(f"model.sharding={sharding}: no array has more than {SMALL} numbers, so none is split")
-    if sharding != "tensor" and experiment.batch_size % k:
+    if sharding in ("none", "fsdp") and experiment.batch_size % k:
         words.append(f"batch_size={experiment.batch_size} does not divide by {k}: every device computes whole batches")
     return words
 
 
+def _of_pipeline(experiment: Experiment) -> list[str]:
+    """Return what keeps the stages of a pipeline from working all the time."""
+    config, stages, words = experiment.config, experiment.stages, []
+    if micro_batches(config) < stages:
+        fitting = [size for size in range(1, config["batch_size"] // stages + 1) if config["batch_size"] % size == 0]
+        remedy = f"micro_batch_size={fitting[-1]} or less" if fitting else "a larger batch_size, and micro_batch_size=1"
+        words.append(
+            f"model.sharding=pipeline: with fewer micro-batches than stages, the {stages} devices are idle for "
+            f"{100 * bubble(config):.0f} % of each step; set {remedy}"
+        )
+    if (layers := config["model"]["layers"]) % stages:
+        words.append(
+            f"model.layers={layers} does not divide into {stages} equal stages, so the layers are stored as with "
+            f"model.sharding=fsdp and sent to their stages in every step; a multiple of {stages} avoids that"
+        )
+    return words
+
+
+def differentiated(task: Task, micro: int | None, stages: int) -> Callable[..., Any]:
+    """Return `accumulation.value_and_grad` of a task; with several stages its micro-batches pass through a pipeline."""
+    if stages == 1:
+        return value_and_grad(task, micro)
+
+    def staged(params: Params, state: ModelState, batch: Batch, key: jax.Array) -> Any:
+        keys = jax.random.split(key, len(batch[0]) // micro) if micro else key[None]
+        with jax.sharding.use_abstract_mesh(mesh_of(stages).abstract_mesh):
+            return value_and_grad(task, None)(params, state, batch, keys)
+
+    return staged
+
+
+def mesh_of(count: int) -> Mesh:
+    """Return the mesh of the first devices of this process; the compiler places what programs leave open."""
+    return Mesh(np.array(jax.local_devices()[:count]), (AXIS,), axis_types=(AxisType.Auto,))
+
+
+def along(mesh: Mesh, axis: int | None) -> NamedSharding:
+    """Return the sharding that splits one axis of an array; None: a whole copy on each device."""
+    return NamedSharding(mesh, PartitionSpec() if axis is None else PartitionSpec(*[None] * axis, AXIS))
+
+
+def wanted(config: Mapping[str, Any]) -> int:
+    """Return the number of devices that a process needs to train."""
+    return int(max(config["launcher"].get(key, 1) for key in COUNTS))
+
+
 def ask(config: Mapping[str, Any]) -> None:
-    """Ask JAX for as many parts of the CPU as a replica has devices; it no longer hears that once it has computed."""
+    """Ask JAX for as many parts of the CPU as a run has devices; it no longer hears that once it has computed."""
     process.share_gpus()
-    wanted = config["launcher"].get("devices_per_worker", 1)
     with suppress(RuntimeError):
-        if wanted > max(1, jax.config.jax_num_cpu_devices):  # type: ignore[attr-defined]
-            jax.config.update("jax_num_cpu_devices", wanted)
+        if wanted(config) > max(1, jax.config.jax_num_cpu_devices):  # type: ignore[attr-defined]
+            jax.config.update("jax_num_cpu_devices", wanted(config))
 
 
 @contextmanager
@@ -131,14 +184,13 @@ def told() -> dict[str, Any]:
 
 
 def claim(experiment: Experiment) -> None:
-    """Raise ConfigError if this process has fewer devices than a replica."""
-    wanted = experiment.devices
-    if wanted == 1 or (have := jax.local_device_count()) >= wanted:
-        return
-    platform = jax.default_backend()
-    way = f"start Python with JAX_NUM_CPU_DEVICES={wanted}" if platform == "cpu" else "set JAX_PLATFORMS=cpu"
-    told = f"JAX has {have} here ({platform}); set {have}, or {way} for as many virtual CPU devices"
-    raise ConfigError(f"launcher.devices_per_worker={wanted}: {told}")
+    """Raise ConfigError if this process has fewer devices than a run asks for."""
+    for key in COUNTS:
+        if (count := experiment.config["launcher"].get(key, 1)) > 1 and (have := jax.local_device_count()) < count:
+            platform = jax.default_backend()
+            way = f"start Python with JAX_NUM_CPU_DEVICES={count}" if platform == "cpu" else "set JAX_PLATFORMS=cpu"
+            told = f"JAX has {have} here ({platform}); set {have}, or {way} for as many virtual CPU devices"
+            raise ConfigError(f"launcher.{key}={count}: {told}")
 
 
 class Devices:
@@ -151,8 +203,7 @@ class Devices:
     def __init__(self, experiment: Experiment) -> None:
         self._count, self._sharding, self._mesh = experiment.devices, experiment.sharding, None
         if self._count > 1 or experiment.together:
-            chosen = np.array(jax.local_devices()[: self._count])
-            self._mesh = Mesh(chosen, (AXIS,), axis_types=(AxisType.Auto,))  # the compiler sees to what is not said
+            self._mesh = mesh_of(self._count)
         self._near = jax.default_backend() == "cpu"  # programs then read the host's arrays where they are
         self._copy = jax.jit(self.pinned(lambda tree: jax.tree.map(jnp.copy, tree)))
 
@@ -160,7 +211,7 @@ class Devices:
         """Return arrays on the devices, each split as its shape says."""
         if self._mesh is None:
             return tree if self._near else jax.device_put(tree)
-        return jax.device_put(tree, jax.tree.map(self._of, tree))
+        return jax.device_put(tree, jax.tree.map_with_path(self._of, tree))
 
     def spread(self, tree: Any) -> Any:
         """Return arrays with a whole copy on every device."""
@@ -187,12 +238,11 @@ class Devices:
         if self._mesh is None:
             return function
 
-        def pin(leaf: Any) -> Any:
-            return jax.lax.with_sharding_constraint(leaf, self._of(leaf))
+        def pin(path: Any, leaf: Any) -> Any:
+            return jax.lax.with_sharding_constraint(leaf, self._of(path, leaf))
 
-        return lambda *arguments: jax.tree.map(pin, function(*arguments))
+        return lambda *arguments: jax.tree.map_with_path(pin, function(*arguments))
 
-    def _of(self, leaf: Any) -> NamedSharding:
+    def _of(self, path: Any, leaf: Any) -> NamedSharding:
         assert self._mesh is not None
-        axis = split(np.shape(leaf), self._count, self._sharding)
-        return NamedSharding(self._mesh, PartitionSpec(*[AXIS if i == axis else None for i in range(np.ndim(leaf))]))
+        return along(self._mesh, split(np.shape(leaf), self._count, self._sharding, name_of(path)))

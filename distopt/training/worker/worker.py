@@ -15,12 +15,12 @@ from distopt.optimizers.parts import probes
 from distopt.rules import Message, Params, Reply, Seat, State, Window
 from distopt.schedules import Clock
 from distopt.tasks import ModelState, Sums
-from distopt.tasks.accumulation import value_and_grad
 from distopt.training.pipeline import statistics
 from distopt.training.pipeline.trial import landing
 from distopt.training.plan.convolutions import canonical
 from distopt.training.plan.experiment import Experiment
 from distopt.training.worker.batches import Batches, portion_indices
+from distopt.training.worker.devices import differentiated
 from distopt.training.worker.mislabeling import mislabeled
 from distopt.windows import Judged
 
@@ -98,7 +98,7 @@ class Worker:
         self._model, self._local, self._rules = experiment.model, experiment.local, experiment.optimizer
         self._schedule, self._workers = experiment.schedule, experiment.workers
         self._rate = experiment.config["local"].get("learning_rate", 1.0)
-        self._micro = experiment.config["micro_batch_size"]
+        self._micro, self._stages = experiment.config["micro_batch_size"], experiment.stages
         self._seen = mislabeled(experiment)
         self.reset = experiment.config["local"]["on_pull"] == "reset"
 
@@ -160,7 +160,7 @@ class Worker:
         indices, owner = batches.indices, batches.worker if batches.client is None else batches.client.number
         if passes and data.samples:
             indices = portion_indices(passes.portion(rule, batches.worker), length(data.samples), indices.shape)
-        differentiate = canonical(value_and_grad(self._model.holding(data.frozen), self._micro))
+        differentiate = canonical(differentiated(self._model.holding(data.frozen), self._micro, self._stages))
         clock = self._clock(batches, rule)
 
         def more(progress: Progress) -> jax.Array:

@@ -17,6 +17,7 @@ from distopt.launchers.inprocess.cores import done, threads
 from distopt.launchers.inprocess.vectorized.chain import chain_of, chain_program, length
 from distopt.launchers.inprocess.vectorized.fleet import Central, Fleet, Pulls, Served, Turns
 from distopt.launchers.inprocess.vectorized.programs import LocalSteps, Program, Programs
+from distopt.launchers.inprocess.vectorized.sharding import OneDevice, Sharded
 from distopt.launchers.inprocess.vectorized.turns import Stretches, Turn
 from distopt.records import Watch
 from distopt.rules import Evaluated, Params
@@ -27,11 +28,13 @@ from distopt.training.plan.program_cache import family, shared
 from distopt.training.worker.batches import Batches, Itinerary
 from distopt.training.worker.worker import Position, Progress
 from distopt.training.worker.worker_programs import Replica, stepping
+from distopt.trees import tree_bytes
 from distopt.windows import WhenFree
 
 LEAST = 16  # windows of a batch: so many small ones take little longer than one, and a program for one a second
 COMPILERS = ThreadPoolExecutor(2, thread_name_prefix="compile")
 AT_ONCE = 4  # batches under way for each core: enough that none waits for Python, and more would take memory
+Request = tuple[int, Itinerary, int]  # of a window: the row of its worker, and its steps
 
 
 def power_of_four(number: int) -> int:
@@ -76,7 +79,7 @@ class Recorded(NamedTuple):
 
 
 class Pool:
-    """All replicas and servers of `experiments`, in batches of up to `most` windows.
+    """All replicas and servers of `experiments`, in batches of up to `most` windows on each of some `devices`.
 
     With `prepare` the programs for batches are compiled ahead; a run of chains rarely needs them.
     """
@@ -89,25 +92,30 @@ class Pool:
         most: int,
         *,
         prepare: bool = True,
+        devices: int = 1,
     ) -> None:
         self._workers = experiments[0].workers
         self._replicas = replicas
         self._watch = watch
         self._most = most
-        self._threads = threads(AT_ONCE)
+        rows = len(experiments) * self._workers
+        self._devices = on_devices = Sharded(rows, devices) if devices > 1 else OneDevice(rows)
+        self._data = on_devices.place(replicas[0].data)
+        self._threads = threads(AT_ONCE) if devices == 1 else threads()[:1]  # devices compute side by side anyway
+        fleet = f"fleet of {len(experiments)} on {devices}"
         self._rules = experiments[0].optimizer
         self._peered = experiments[0].peering is not None
         self._programs: Programs = shared(
-            experiments[0], f"fleet of {len(experiments)}", lambda: Programs(experiments[0]), on=family(experiments[0])
+            experiments[0], fleet, lambda: Programs(experiments[0], on_devices), on=family(experiments[0])
         )
         on, names = stepping(experiments[0])
         self._steps: LocalSteps = shared(
-            experiments[0], f"steps of a fleet of {len(experiments)}", lambda: LocalSteps(experiments[0], names), on=on
+            experiments[0], f"steps of a {fleet}", lambda: LocalSteps(experiments[0], names, on_devices), on=on
         )
         self._ruled = on == family(experiments[0])  # whether rules have a part in local steps
         self._numbers = joined(tuple(numbers.of(experiment.source).values for experiment in experiments))
         self._step_numbers = joined(tuple(numbers.of(experiment.source, names).values for experiment in experiments))
-        self._flights: list[tuple[int, Itinerary, int]] = []  # row, and the steps of the window
+        self._flights: list[Request] = []
         # Whether windows of other lengths are computed together: where every worker has another one.
         self._varied = isinstance(experiments[0].optimizer.worker.steps.until, WhenFree)
         self._stretches = Stretches(experiments)
@@ -116,7 +124,7 @@ class Pool:
         self._chain: Program = shared(
             experiments[0], "chain", lambda: chain_program(self._steps, self._programs), on=family(experiments[0])
         )
-        if prepare:
+        if prepare and devices == 1:
             self._prepare(experiments[0])
         initial = [replica.params for replica in replicas], [replica.model_state for replica in replicas]
         self._fleet: Fleet
@@ -128,16 +136,23 @@ class Pool:
         rules, central = self._rules, self._central
         if self._peered and rules.result is None:
             own = slice(run * self._workers, (run + 1) * self._workers)
-            return jax.tree.map(lambda leaf: leaf[own], self._fleet.position.params)
+            return jax.tree.map(lambda leaf: leaf[own], self._devices.whole(self._fleet.position.params))
         needed = central.center, central.state if rules.keeps_more else ()
-        return rules.evaluated(*_row(needed, np.int32(run)))
+        return self._devices.whole(rules.evaluated(*_row(needed, np.int32(run))))
+
+    @property
+    def device_bytes(self) -> int:
+        """The bytes of one run's workers on each device."""
+        held = [leaf.addressable_data(0) for leaf in jax.tree.leaves(self._fleet)]
+        return tree_bytes(held) // len(self._replicas)
 
     def save(self) -> dict[str, Any]:
         """Return the arrays of all workers and servers; no request may be open."""
-        return {"fleet": self._fleet, "central": self._central}
+        return {"fleet": self._devices.trimmed(self._fleet), "central": self._central}
 
-    def load(self, saved: Mapping[str, Any]) -> None:
-        """Restore what `save` returned."""
+    def load(self, arrays: Mapping[str, np.ndarray]) -> None:
+        """Restore what `save` returned, from its arrays by name; it may have been on another number of devices."""
+        saved = self._devices.load(self.save(), arrays)
         self._fleet, self._central = saved["fleet"], saved["central"]
 
     def fly(self, run: int, windows: Iterable[tuple[Itinerary, int]]) -> None:
@@ -159,7 +174,7 @@ class Pool:
         quorum = len(turns[0].commits)
         chain = chain_of(turns, itineraries, self._stretches.links({0: turns}, (length(quorum), 1, quorum)))
         state = (self._numbers, self._step_numbers), self._fleet, self._central
-        given = *state, chain, self._keys, self._replicas[0].data
+        given = *state, chain, self._keys, self._data
         self._fleet, self._central, served = self._call(self._chain, _sizes(chain), *given)
         return Recorded(served, 0, len(turns))
 
@@ -193,11 +208,11 @@ class Pool:
 
         Every core has a thread of its own that asks for batches; see `distopt.launchers.inprocess.cores`.
         """
-        by_steps: dict[int, list[tuple[int, Itinerary, int]]] = {}
+        by_steps: dict[int, list[Request]] = {}
         for flight in sorted(self._flights, key=lambda flight: (flight[2], flight[0])):
             by_steps.setdefault(0 if self._varied else flight[2], []).append(flight)
         self._flights = []
-        together = [chunk for flights in by_steps.values() for chunk in chunks(flights, self._most)]
+        together = [chunk for flights in by_steps.values() for chunk in self._batches(flights)]
         for first in range(0, len(together), len(self._threads)):
             others = self._threads if len(together) > 1 else [None]  # a handover costs more than a small batch
             places = [
@@ -219,19 +234,31 @@ class Pool:
                 given = self._numbers, self._fleet, rows, progress, batches, self._keys
                 self._fleet = self._call(self._programs.arrive, len(rows), *given)
 
+    def _batches(self, flights: list[Request]) -> Iterator[tuple[list[Request], int]]:
+        """Split windows into batches, and return each with its size on a device."""
+        queues: list[list[Request]] = [[] for _ in range(self._devices.count)]
+        for flight in flights:
+            queues[flight[0] // self._devices.each].append(flight)
+        first = 0
+        for _, size in chunks(max(queues, key=len), self._most):
+            yield [flight for queue in queues for flight in queue[first : first + size]], size
+            first += size
+
     def _take(
-        self, thread: ThreadPoolExecutor | None, batch: tuple[list[tuple[int, Itinerary, int]], int]
+        self, thread: ThreadPoolExecutor | None, batch: tuple[list[Request], int]
     ) -> tuple[np.ndarray, Future[Progress], Batches]:
         """Start to take the steps of a batch of windows; return its rows, and what their commits need."""
         flights, size = batch
         each = [itinerary.next(steps) for _, itinerary, steps in flights]
-        each += each[:1] * (size - len(flights))
-        rows = np.full(size, self._workers * len(self._replicas), np.int32)  # what is missing is nobody's
-        rows[: len(flights)] = [row for row, *_ in flights]
-        batches: Batches = jax.tree.map(lambda *leaves: np.array(leaves), *each)
+        devices = np.array([row for row, *_ in flights]) // self._devices.each
+        places = devices * size + np.arange(len(flights)) - np.searchsorted(devices, devices)
+        rows = np.full(size * self._devices.count, self._devices.rows, np.int32)  # what is missing is nobody's
+        source = np.zeros_like(rows)  # and repeats the first window
+        rows[places], source[places] = [row for row, *_ in flights], range(len(flights))
+        batches: Batches = jax.tree.map(lambda *leaves: np.array(leaves), *[each[i] for i in source.tolist()])
         if not self._varied:
             batches = batches._replace(steps=each[0].steps)
-        given = self._step_numbers, self._position(self._fleet), rows, batches, self._keys, self._replicas[0].data
+        given = self._step_numbers, self._position(self._fleet), rows, batches, self._keys, self._data
         program = self._ready(self._steps.take, _sizes(batches), *given)
         progress = thread.submit(program, *given) if thread else done(program(*given))
         return rows, progress, batches._replace(indices=None, samples=None)
@@ -249,7 +276,7 @@ class Pool:
 
     def _prepare(self, experiment: Experiment) -> None:
         """Start to compile, side by side, the programs that most runs need first."""
-        runs, data, numbers = len(self._replicas), self._replicas[0].data, self._numbers
+        runs, data, numbers = len(self._replicas), self._data, self._numbers
         initial = [[each] * runs for each in experiment.model.initial]
         fleet, central = jax.eval_shape(self._programs.begin.jitted, numbers, *initial)
         _, w = next(chunks([None] * runs * self._workers, self._most))

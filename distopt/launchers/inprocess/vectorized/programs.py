@@ -9,6 +9,7 @@ import jax
 import jax.numpy as jnp
 
 from distopt.launchers.inprocess.vectorized.fleet import Central, Fleet, Pulls, Sent, Served, Standing, Turns
+from distopt.launchers.inprocess.vectorized.sharding import OneDevice
 from distopt.rules import NOBODY, Commits, Links, Meetings, Params, State, Window
 from distopt.tasks import ModelState
 from distopt.training.pipeline.numbers import taken
@@ -33,9 +34,9 @@ class Program:
 class LocalSteps:
     """The program that takes local steps, which all optimizers share that leave these to the local method."""
 
-    def __init__(self, experiment: Experiment, names: tuple[str, ...]) -> None:
-        self._experiment, self._names = experiment.bare, names
-        self.take = Program(self._take)
+    def __init__(self, experiment: Experiment, names: tuple[str, ...], devices: OneDevice) -> None:
+        self._experiment, self._names, self._devices = experiment.bare, names, devices
+        self.take = Program(devices.by_rows(self._take, 1, 2, 3))
 
     def _take(
         self,
@@ -57,7 +58,7 @@ class LocalSteps:
             data: the training samples.
         """
         run = rows // self._experiment.workers
-        return self.windows(numbers[run], _rows(position, rows), batches, keys[run], data)
+        return self.windows(numbers[run], _rows(position, self._devices.own(rows)), batches, keys[run], data)
 
     def windows(self, numbers: jax.Array, start: Position, batches: Batches, keys: jax.Array, data: Any) -> Progress:
         """Take the steps of some windows; every argument but `data` has a row for each."""
@@ -76,17 +77,18 @@ class Programs:
     The first argument of each are the numbers of all runs, float32 of shape (S, K), see `training.pipeline.numbers`.
     """
 
-    def __init__(self, experiment: Experiment) -> None:
+    def __init__(self, experiment: Experiment, devices: OneDevice) -> None:
+        self._devices = devices
         self.experiment = experiment.bare
         self.worker = Worker(experiment.bare)
         self.pulls = experiment.optimizer.worker.pull
         self._layout = shapes(experiment)
         self._names = taken(experiment.source) if experiment.source else ()
-        self.begin = Program(self._begin)
-        self.arrive = Program(self._arrive, donate=(1,))
-        self.serve = Program(self._serve, donate=(1, 2))
-        self.pull = Program(self._pull, donate=(1,))
-        self.finish = Program(self._finish, donate=(1,))
+        self.begin = Program(devices.pinned(self._begin))
+        self.arrive = Program(devices.by_rows(self._arrive, 1, 2, 3, 4), donate=(1,))
+        self.serve = Program(devices.by_parameters(self._serve), donate=(1, 2))
+        self.pull = Program(devices.pinned(self._pull), donate=(1,))
+        self.finish = Program(devices.pinned(self._finish), donate=(1,))
 
     def _of(self, numbers: jax.Array) -> Experiment:
         """Return the experiment of one run, given its numbers."""
@@ -129,7 +131,8 @@ class Programs:
 
         Their commits are made as well, unless they pull the center before.
         """
-        start, run = _rows(fleet.position, rows), rows // self.experiment.workers
+        run, rows = rows // self.experiment.workers, self._devices.own(rows)
+        start = _rows(fleet.position, rows)
         flights = self._ended(numbers[run], start, progress, batches, keys[run])
         put = partial(_put, rows)
         return fleet._replace(

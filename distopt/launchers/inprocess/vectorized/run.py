@@ -18,7 +18,6 @@ from distopt.launchers.inprocess.vectorized.turns import STRETCH, Turn
 from distopt.launchers.workload import queued
 from distopt.records import Event, commit_row
 from distopt.rules import Params, Seat
-from distopt.runs.checkpoints import unpack
 from distopt.training.plan.experiment import Experiment
 from distopt.training.plan.shapes import replies, shapes, traffic
 from distopt.training.server.admission import Admission
@@ -37,7 +36,7 @@ def unsupported(experiment: Experiment) -> str | None:
     """
     rules = experiment.optimizer
     if experiment.devices > 1:
-        return "replicas over several devices: many windows at once are computed on one"
+        return "replicas over several devices (launcher.devices_per_worker)"
     if experiment.guarded:
         return "commits that may be refused: it cannot leave one out of an update"
     if isinstance(shapes(experiment).reply, Seat) and experiment.config["cluster"]["failures"]["mean_time_s"]:
@@ -118,7 +117,7 @@ class Batched:
 
     def load(self, arrays: Mapping[str, np.ndarray], numbers: Mapping[str, Any]) -> None:
         """Restore what `save` returned."""
-        self._pool.load(unpack(self._pool.save(), arrays))
+        self._pool.load(arrays)
         self._idle, self._sequence = set(numbers["idle"]), list(numbers["sequence"])
         self.version, self.samples = numbers["version"], numbers["samples"]
         for itinerary, saved in zip(self._itineraries, numbers["itineraries"], strict=True):

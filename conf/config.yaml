@@ -105,6 +105,7 @@ hydra:
         distopt run -m launcher=sim cluster=wan optimizer=local_sgd,diloco seed=0,1,2
 
       -m runs every combination, --config-dir DIR adds your own files, and `distopt list` describes the choices.
+      Simulated runs are made in parallel with processes=4, or on a Ray cluster with address=auto.
   run:
     dir: .
   sweep:

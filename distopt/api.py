@@ -56,14 +56,17 @@ def run(parts: Sequence[Any], folder: Folder) -> TrainedRun:
 @plugins.frozen()
 def sweep(parts: Sequence[Any], folder: Folder, progress: bool) -> Runs:
     """See `distopt.sweep`."""
-    from distopt.runner.sweep import NOT_STARTED, Sweep
+    from distopt.runner.sweep import NOT_STARTED
+    from distopt.runner.sweep import sweep as carry_out
     from distopt.tuning import settings
 
     words, folder = python.command(parts, folder, several=True)
-    own = [word for word in words if word.startswith("processes=")]
-    runs = combine([word for word in words if word not in own], folder)
+    resources, words = settings.read_resources(words)
+    if resources.address is None:  # a script need not be safe to import in other processes
+        resources = resources._replace(processes=resources.processes or 1)
+    runs = combine(words, folder)
     labelled = [*zip(labels(runs), (each.config for each in runs), strict=True)]
-    ends = Sweep(_console(progress), processes=settings.read(own)[0].processes).run(labelled)
+    ends = carry_out(labelled, resources, _console(progress))
     if any(end.status in ("interrupted", NOT_STARTED) for end in ends):
         raise KeyboardInterrupt
     if not any(end.folder for end in ends):
@@ -85,5 +88,5 @@ def tune(parts: Sequence[Any], folder: Folder, progress: bool) -> "TuningResult"
         raise KeyboardInterrupt from None
 
 
-def _console(progress: bool) -> Console | None:
-    return Terminal() if progress else None
+def _console(progress: bool) -> Console:
+    return Terminal() if progress else Console(quiet=True)

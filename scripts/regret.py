@@ -21,9 +21,10 @@ from scipy.stats.qmc import Halton
 from distopt import process
 from distopt.config.spaces import Range
 from distopt.runner.display import Terminal
+from distopt.runner.executor.interface import Executor
+from distopt.runner.resources import Resources
 from distopt.tuning import settings as tuning
 from distopt.tuning.contenders import Contender, as_point, as_words
-from distopt.tuning.pool import Pool
 from distopt.tuning.search import Search, Task
 from distopt.tuning.tuned import Tuned, Words, by_label, ranked
 from scripts.tools import study
@@ -113,13 +114,15 @@ def main() -> None:
     alone, grouped = workload.settings._replace(processes=1, sampler=tuning.COORDINATE), by_label(searches)
     tuned = [each for each in workload.contenders if each.label in OPTIMIZERS]
     tasks = {each.label: Task(each, alone, goal, alone.searches) for each in tuned}  # with seeds that no search had
-    with Pool(2, Terminal()) as pool:
+    with Executor(Resources(2), Terminal()) as executor:
         if earlier:
             best = pd.read_csv(earlier, index_col="optimizer")["reference"]
-            found = pool.map(measured, [(tasks[label], [each.chosen for each in grouped[label]]) for label in tasks])
+            found = executor.map(
+                measured, [(tasks[label], [each.chosen for each in grouped[label]]) for label in tasks]
+            )
             rows = [[best[label], *own] for label, own in zip(tasks, found, strict=True)]
         else:
-            rows = pool.map(reference, [(task, args.dense, grouped[label]) for label, task in tasks.items()])
+            rows = executor.map(reference, [(task, args.dense, grouped[label]) for label, task in tasks.items()])
     columns = ["reference", *(f"search {i + 1}" for i in range(alone.searches))]
     times = pd.DataFrame(rows, pd.Index([*tasks], name="optimizer"), columns)
     times.to_csv(path, float_format="%.4g")

@@ -12,6 +12,7 @@ from distopt.terminal import say
 if TYPE_CHECKING:
     from distopt.config import Combination
     from distopt.runner.plugin import Plugin
+    from distopt.runner.resources import Resources
     from distopt.runner.sweep import End
     from distopt.runs.results import Run
 
@@ -55,11 +56,10 @@ def main(arguments: list[str]) -> int:
     from distopt.config import combine
     from distopt.tuning import settings
 
-    own = [word for word in given.overrides if word.startswith("processes=")]  # no setting of runs
-    processes = settings.read(own)[0].processes if own else None
-    words = [word for word in given.overrides if word not in own]
+    resources, words = settings.read_resources(given.overrides)
+    own = [f"{key}={value}" for key, value in resources._asdict().items() if value is not None]
     runs = combine(words, given.config_dir, given.config_name, multirun=given.multirun, launchers=True)
-    if len(runs) > 1 or given.multirun:
+    if len(runs) > 1 or given.multirun or resources.address:
         from distopt.config.combinations import plugin_words
         from distopt.runner.plugin import Plugin
 
@@ -67,7 +67,7 @@ def main(arguments: list[str]) -> int:
         if chosen is not None and own:
             raise ConfigError(f"{own[-1]}: hydra/launcher decides how many runs are made at a time; leave it out")
         plugin = None if chosen is None else Plugin(chosen, given.config_dir, given.config_name)
-        return _run_several(runs, arguments, processes, plugin)
+        return _run_several(runs, arguments, resources, plugin)
     if own:
         raise ConfigError(f"{own[-1]}: is for several runs, and this is one; leave it out")
     from distopt.runner import run as runner
@@ -102,14 +102,14 @@ def _inform(arguments: list[str]) -> int:
 
 
 def _run_several(
-    runs: Sequence["Combination"], arguments: list[str], processes: int | None, plugin: "Plugin | None"
+    runs: Sequence["Combination"], arguments: list[str], resources: "Resources", plugin: "Plugin | None"
 ) -> int:
     """Carry out a sweep and print its table, and after an interruption the command to go on."""
     from distopt import process
     from distopt.config.combinations import labels
     from distopt.report import ends
     from distopt.runner.display import Terminal
-    from distopt.runner.sweep import FEW, Sweep, kind_of
+    from distopt.runner.sweep import FEW, Sweep, kind_of, sweep
 
     hints: dict[str, list[str]] = {}
 
@@ -122,9 +122,11 @@ def _run_several(
         if end.folder and not sys.stdout.isatty():  # for scripts, which may start on a run before the table is there
             say(f"{end.label}: finished before, not repeated\n" * end.before + f"results: {end.folder}", flush=True)
 
-    carried_out = Sweep(Terminal(), show, processes=processes, plugin=plugin.launch if plugin else None).run(
-        list(zip(labels(runs), (run.config for run in runs), strict=True))
-    )
+    configs = [*zip(labels(runs), (run.config for run in runs), strict=True)]
+    if plugin:
+        carried_out = Sweep(Terminal(), show, plugin=plugin.launch).run(configs)
+    else:
+        carried_out = sweep(configs, resources, Terminal(), show)
     for first, *others in hints.values():
         say(f"note: {f'in {len(others) + 1} runs, such as ' * bool(others)}{first}", file=sys.stderr)
     code = max(EXIT_CODES.get(end.status, 1) for end in carried_out)

@@ -25,6 +25,7 @@ settings of the tuning, anywhere among the overrides:
   within=60         give every run so many seconds; reference: the time of its runs at its best setting
   reference=adag    default: the first optimizer
   processes=4       parallel processes, in simulation
+  address=auto      simulate on a Ray cluster, or HOST:PORT; with cpus_per_trial=1 and gpus_per_trial=1
   sampler=tpe       or quasi_random; default: coordinate, which refines the best of 8 quasi-random trials
   pruner=halving    prune two thirds of the trials after 1/9 of the budget, and again after 1/3
 

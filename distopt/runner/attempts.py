@@ -1,15 +1,9 @@
-"""One attempt to make runs: claimed first, so that no other process makes them too; here or in a process of a pool."""
+"""One attempt to make runs: claimed first, so that no other process makes them too."""
 
-import multiprocessing
-import os
-import signal
-import threading
 import time
 import traceback
-from collections.abc import Callable, Iterator, Mapping, Sequence
-from concurrent.futures import Future, ProcessPoolExecutor
-from concurrent.futures.process import BrokenProcessPool
-from contextlib import contextmanager, suppress
+from collections.abc import Callable, Sequence
+from contextlib import suppress
 from itertools import count
 from pathlib import Path
 from typing import TYPE_CHECKING, NamedTuple
@@ -18,21 +12,16 @@ from omegaconf import DictConfig
 from rich.console import Console
 
 from distopt import config as configuration
-from distopt import plugins, process
 from distopt.errors import DistoptError, unwritten
-from distopt.files.bundle import Bundle
 from distopt.files.lock import Claim, is_free
 from distopt.runner import run as runner
 from distopt.runner.finished import History, Past, claim
 from distopt.runs import provenance
 from distopt.settings import changed, numbers
-from distopt.signals import Interrupt, as_keyboard_interrupt
+from distopt.signals import Interrupt
 
 if TYPE_CHECKING:
     from distopt.runs.results import Run
-
-_AT_WORK = threading.Lock()  # while a process of a pool has a task
-KILLED = "the process that made it was killed, also when it ran alone; it may need more memory than there is"
 
 
 class Job(NamedTuple):
@@ -97,9 +86,16 @@ class Made(NamedTuple):
 
 
 def attempt(
-    jobs: Sequence[Job], console: Console, begin: Callable[[], None] = lambda: None, said: set[str] | None = None
+    jobs: Sequence[Job],
+    console: Console,
+    begin: Callable[[], None] = lambda: None,
+    said: set[str] | None = None,
+    instead: Callable[[Sequence[Job]], Made] | None = None,
 ) -> Made:
-    """Make runs together, but for those that another process has made since the sweep began."""
+    """Make runs together, but for those that another process has made since the sweep began.
+
+    This process trains them, unless `instead` makes them elsewhere while it holds their claims.
+    """
     claims: list[Claim] = []
     try:
         for job in jobs:
@@ -107,11 +103,12 @@ def attempt(
             if not claims[-1].taken:
                 return Made([None] * len(jobs), elsewhere=True)
         found = [_found(job, console, alone=len(jobs) == 1) for job in jobs]
-        configs = [each.config for each in found if isinstance(each, Job)]
-        if not configs:
+        left = [each for each in found if isinstance(each, Job)]
+        if not left:
             return Made([past for past in found if isinstance(past, Past)])
         begin()
-        made = _carry_out(configs, console, said)
+        configs = [job.config for job in left]
+        made = instead(left) if instead else carry_out(configs, console, said, Interrupt(listens=True))
         runs = iter(made.runs)
         return made._replace(runs=[next(runs) if isinstance(each, Job) else each for each in found])
     finally:
@@ -146,9 +143,9 @@ def _make_way(job: Job, history: History, console: Console) -> None:
         console.print(told, markup=False, soft_wrap=True, highlight=False)
 
 
-def _carry_out(configs: Sequence[DictConfig], console: Console, said: set[str] | None) -> Made:
+def carry_out(configs: Sequence[DictConfig], console: Console, said: set[str] | None, interrupt: Interrupt) -> Made:
     """Make runs together; every end but Ctrl-C is a result. If they cannot be made together, each is made alone."""
-    started, interrupt = time.monotonic(), Interrupt(listens=True)
+    started = time.monotonic()
     try:
         runs = runner.run_together(configs, console, interrupt=interrupt, said=said)
         return Made(runs, time.monotonic() - started, signalled=interrupt())
@@ -163,67 +160,8 @@ def _carry_out(configs: Sequence[DictConfig], console: Console, said: set[str] |
         return Made([reason] * len(configs), signalled=interrupt())
     each: list[Run | Past | str | None] = []
     for config in configs:  # one of them may be to blame
-        made = _carry_out([config], console, said)
+        made = carry_out([config], console, said, interrupt)
         each += made.runs
         if made.interrupted:
             break
     return Made([*each, *[None] * (len(configs) - len(each))], time.monotonic() - started, signalled=made.signalled)
-
-
-def pool(processes: int, threads: int) -> ProcessPoolExecutor:
-    """Return processes that make runs, with the user's code as this one has read it."""
-    spawn = multiprocessing.get_context("spawn")  # JAX's threads do not survive a fork
-    return ProcessPoolExecutor(processes, spawn, set_up, (threads, plugins.held()))
-
-
-def set_up(threads: int, code: Mapping[str, Bundle] | None = None) -> None:
-    """Set up a process of a pool, which computes with so many threads: its share of the cores."""
-    be_idle()
-    os.environ["PJRT_NPROC"] = str(threads)
-    process.set_up()
-    plugins.receive(code or {})
-    threading.Thread(target=_end_with_parent, daemon=True).start()
-
-
-def _end_with_parent() -> None:
-    """Once the parent was killed, stop the run at hand and end: nobody will give this process another task."""
-    parent = multiprocessing.parent_process()
-    assert parent, "only processes of a pool wait for one"
-    parent.join()
-    os.kill(os.getpid(), signal.SIGTERM)  # which ends a run as `interrupted`, and at once a process that has none
-    with _AT_WORK:
-        os._exit(1)
-
-
-def be_idle() -> None:
-    """Ignore Ctrl-C in a process that waits for a task; its parent decides."""
-    signal.signal(signal.SIGINT, signal.SIG_IGN)
-
-
-@contextmanager
-def at_work() -> Iterator[None]:
-    """Let a process of a pool mind stop signals while it has a task; they raise KeyboardInterrupt."""
-    signal.signal(signal.SIGINT, signal.default_int_handler)
-    try:
-        with _AT_WORK, as_keyboard_interrupt():
-            yield
-    finally:
-        be_idle()
-
-
-def attempt_elsewhere(jobs: Sequence[Job]) -> Made:
-    """Make runs together in another process than the sweep's, which only then minds Ctrl-C."""
-    try:
-        with at_work():
-            return attempt(jobs, Console(quiet=True))
-    except KeyboardInterrupt:  # pressed before the first run began
-        return Made([None] * len(jobs), signalled=True)
-
-
-def result_of(future: Future[Made], jobs: Sequence[Job]) -> Made | None:
-    """Return the result of runs that another process made; None if it was killed before it had any."""
-    try:
-        return future.result()
-    except BrokenProcessPool:
-        found = [job.answer(job.history()) for job in jobs]
-        return Made(found) if all(found) else None

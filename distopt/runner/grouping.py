@@ -1,4 +1,4 @@
-"""Which runs of a sweep wait for others, which train together, and which one process makes one after the other."""
+"""Which runs of a sweep wait for others, which train together, and which share compiled programs."""
 
 from collections.abc import Hashable, Mapping, Sequence
 
@@ -33,12 +33,6 @@ def even(runs: int, most: int) -> int:
     """Return the size of equal portions of at most so many runs; the most if those of many would be much smaller."""
     equal = max(size for size in range(1, min(runs, most) + 1) if runs % size == 0)
     return equal if runs < MANY or 2 * equal > most else min(runs, most)
-
-
-def tasks_of(groups: Sequence[list[int]], jobs: Mapping[int, Job], processes: int) -> list[list[list[int]]]:
-    """Divide runs among processes: those that share compiled programs are one task, if every process then has one."""
-    most = -(-len(groups) // processes)
-    return [each[first : first + most] for each in alike(groups, jobs) for first in range(0, len(each), most)]
 
 
 def alike(groups: Sequence[list[int]], jobs: Mapping[int, Job]) -> list[list[list[int]]]:

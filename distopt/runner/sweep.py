@@ -21,15 +21,20 @@ from distopt.launchers import reuse
 from distopt.records import FINISHED
 from distopt.runner import run as runner
 from distopt.runner.attempts import Job, Made, attempt
-from distopt.runner.beside import side_by_side
+from distopt.runner.estimate import duration, plan
+from distopt.runner.executor.interface import Executor
 from distopt.runner.finished import History, Past, expect
 from distopt.runner.grouping import MANY, alike, even, in_turn, together, twins_of
+from distopt.runner.resources import Resources
 from distopt.runner.resume import by_other_code
 from distopt.runs import provenance
 from distopt.terminal import printable
+from distopt.training.plan.loading import reusing
 
 if TYPE_CHECKING:
     from distopt.runs.results import Run
+
+__all__ = ["FEW", "NOT_STARTED", "End", "Sweep", "duration", "kind_of", "sweep"]
 
 NOT_STARTED = "not started"
 POLL_S = 0.5
@@ -63,6 +68,7 @@ class Sweep:
         processes: int | None = 1,
         together: int | None = None,
         plugin: Callable[[Sequence[Job]], list[Made]] | None = None,
+        executor: Executor | None = None,
     ) -> None:
         """Prepare a sweep.
 
@@ -74,13 +80,14 @@ class Sweep:
                 runs to make, else 1.
             together: most runs that train together; None: as many as can.
             plugin: makes runs elsewhere, one job each, in place of this machine's processes.
+            executor: makes the runs in virtual time; `processes` is then the number among which they are divided.
         """
         self._console = console or Console(quiet=True)
-        self._ended, self._plugin = ended, plugin
+        self._ended, self._plugin, self._executor = ended, plugin, executor
         self._wanted, self._processes, self._together = processes, processes or 1, together
         self._seconds: list[float] = []  # wall seconds of the runs made so far
         self._interrupted = False
-        self._history = lru_cache(1)(History)  # a search makes many small sweeps in one large folder
+        self._history = executor.history if executor else lru_cache(1)(History)  # a search makes many small sweeps
         self._said: set[str] = set()  # what need not be said again
         self._line = Live(console=self._console, transient=True, redirect_stdout=False)
 
@@ -94,7 +101,7 @@ class Sweep:
                 jobs[i] = Job.of(label, config)
             except DistoptError as error:
                 ends[i] = self._tell(End(label, "failed", str(error)))
-        with reuse.across_runs(), self._line if self._redraws else nullcontext():
+        with reuse.across_runs(), reusing(configuration.contents), self._line if self._redraws else nullcontext():
             for numbers in in_turn(jobs):
                 if not self._interrupted:
                     # What a teacher says decides a run's numbers: its fingerprint is known once the teacher is there.
@@ -119,7 +126,7 @@ class Sweep:
         if self._wanted is None and not self._plugin:
             many = len(pending) > FEW and runner.is_small(next(iter(pending.values())).config)
             self._processes = provenance.cores() if many else 1
-        self._say(_plan(len(jobs), [job.workload for job in pending.values()], history, self._at_once(pending)))
+        self._say(plan(len(jobs), [job.workload for job in pending.values()], history, self._at_once(pending)))
         try:
             while pending:
                 elsewhere: list[int] = []
@@ -150,8 +157,11 @@ class Sweep:
             self._said.add(labels)
         reuse.release()  # the other process may need the cluster's resources
         groups = together(pending)
-        while not any(all(pending[i].free for i in group) for group in groups):
-            time.sleep(POLL_S)
+        with self._executor.waiting() if self._executor else nullcontext():
+            while not any(all(pending[i].free for i in group) for group in groups):
+                if self._executor and self._executor.stopped:
+                    raise KeyboardInterrupt
+                time.sleep(POLL_S)
         return History({job.output for job in pending.values()})
 
     def _resumed(self, job: Job, history: History) -> Job:
@@ -207,8 +217,9 @@ class Sweep:
             which = f"run {first}" if len(numbers) == 1 else f"runs {first} to {first + len(numbers) - 1}"
             self._progress(f"{which} of {len(pending)}{about}: {', '.join(pending[i].label for i in numbers)}")
 
-        beside = [group for group in groups if self._processes > 1 and runner.is_virtual(pending[group[0]].config)]
-        for numbers, made in side_by_side(beside, pending, self._processes) if beside else ():
+        parallel = self._executor or self._processes > 1
+        beside = [group for group in groups if parallel and runner.is_virtual(pending[group[0]].config)]
+        for numbers, made in self._in_parallel(beside, pending) if beside else ():
             if not made.elsewhere:
                 announce(numbers)
             self._interrupted |= made.interrupted
@@ -220,6 +231,12 @@ class Sweep:
             made = attempt([pending[i] for i in numbers], self._console, begin, self._said)
             self._interrupted |= made.interrupted
             yield numbers, made
+
+    def _in_parallel(self, groups: Sequence[list[int]], jobs: Mapping[int, Job]) -> Iterator[tuple[list[int], Made]]:
+        own = Resources(min(self._processes, len(groups)))
+        with nullcontext(self._executor) if self._executor else Executor(own, self._console) as executor:
+            for index, made in executor.make([[jobs[i] for i in group] for group in groups]):
+                yield groups[index], made
 
     def _at_once(self, jobs: Mapping[int, Job]) -> int:
         """Return how many of some runs are made side by side."""
@@ -278,26 +295,19 @@ class Sweep:
         self._console.print(words, style=style, markup=False, soft_wrap=True, highlight=False)
 
 
+def sweep(
+    configs: Sequence[tuple[str, DictConfig]],
+    resources: Resources,
+    console: Console,
+    ended: Callable[[End, "Run | None"], None] | None = None,
+) -> list[End]:
+    """Carry out a `Sweep` on this machine or on a cluster; raises DistoptError if that cannot make the runs."""
+    if resources.address is None:
+        return Sweep(console, ended, processes=resources.processes).run(configs)
+    with Executor(resources, console, [config for _, config in configs]) as executor:
+        return Sweep(console, ended, processes=executor.slots, executor=executor).run(configs)
+
+
 def kind_of(warning: str) -> str:
     """Return what warnings have in common that differ only in numbers and remedy."""
     return re.sub(r"\S*\d\S*", "", warning.partition(": ")[0])
-
-
-def _plan(runs: int, workloads: Sequence[str], history: History, at_once: int) -> str:
-    """Return a line on how many runs there are to make, and how long they may take if that is known."""
-    words = f"{runs} runs"
-    if len(workloads) < runs:
-        words += f", {len(workloads)} of them to be made"
-    expected, judged_by = expect(workloads, history)
-    if expected is None:
-        return f"{words}; the first one will tell how long they take"
-    return f"{words}; about {duration(expected / at_once)}, judging by {judged_by} like them" if expected else words
-
-
-def duration(seconds: float) -> str:
-    """Return a time in words, to two units."""
-    for size, unit, below, rest in ((3600, "h", 60, "min"), (60, "min", 1, "s")):
-        if seconds >= size:
-            whole, part = divmod(round(seconds / below), size // below)
-            return f"{whole} {unit} {part} {rest}"
-    return f"{seconds:.0f} s"

@@ -5,6 +5,7 @@ import math
 import os
 import re
 import shutil
+import tempfile
 import time
 from collections.abc import Mapping
 from contextlib import suppress
@@ -55,16 +56,29 @@ def make_folder(config: Mapping[str, Any], info: Mapping[str, Any]) -> Path:
                 if not folder.exists():  # a rename would replace an empty folder
                     return hidden.rename(folder)
     except OSError as error:
-        raise ResultsError(
-            f"output={config['output']}: cannot be written ({error.strerror}); choose another folder"
-        ) from None
+        raise _unwritable(config, error) from None
     finally:
         shutil.rmtree(hidden, ignore_errors=True)
-    if config["name"]:
+    require_place(config)
+    raise ResultsError(f"output={config['output']}: no free name for the run's folder")
+
+
+def require_place(config: Mapping[str, Any]) -> None:
+    """Raise ResultsError if `make_folder` would."""
+    output, name = Path(config["output"]).absolute(), config["name"]
+    if name and (folder := output / name).exists():
         way = f"continue its run with resume={folder}, or choose another name"
         way = way if checkpoints.exists(folder) and unfinished(folder) else "choose another name, or remove it"
         raise ResultsError(f"name={name}: {folder} exists; {way}")
-    raise ResultsError(f"output={config['output']}: no free name for the run's folder")
+    try:
+        output.mkdir(parents=True, exist_ok=True)
+        tempfile.TemporaryFile(dir=output).close()
+    except OSError as error:
+        raise _unwritable(config, error) from None
+
+
+def _unwritable(config: Mapping[str, Any], error: OSError) -> ResultsError:
+    return ResultsError(f"output={config['output']}: cannot be written ({error.strerror}); choose another folder")
 
 
 def unfinished(folder: Path) -> bool:

@@ -14,14 +14,14 @@ from distopt.errors import ResultsError, listed
 from distopt.files import formats
 from distopt.files.atomic import write_atomically
 from distopt.files.untrusted import BROKEN, read_mapping, reason
+from distopt.runner.estimate import duration
 from distopt.runner.finished import History
-from distopt.runner.sweep import duration
 from distopt.runs.provenance import code_of
 from distopt.study.plan import Study, Workload
 from distopt.study.transfer import offered
 from distopt.tuning import record
 from distopt.tuning.audit import Finding, audit
-from distopt.tuning.goal import Goal
+from distopt.tuning.goal import Goal, Score
 from distopt.tuning.journal import turn
 from distopt.tuning.protocol import Tuning, retune, tune
 from distopt.tuning.record import Record
@@ -130,7 +130,7 @@ def transferred(group: Sequence[Result], console: Console, *, any_code: bool = F
         sources = tuple(other.name for other, _ in others)
         console.rule(f"{workload.name}, transfer from {listed(sources)}", align="left", style="dim")
         more = [offered(workload, each, others) for each in own.tuned]
-        marks = _marks(workload) | {"transfer": _hashed([[each.portable for each in own.tuned], more])}
+        marks = _marks(workload) | {"transfer": _hashed([[_as_released(each.portable) for each in own.tuned], more])}
         result = _stored(_file(workload, "transfer"), workload, marks, any_code=any_code)
         if result is None:
             tuning = retune(workload.contenders, workload.settings, Tuning(own.goal, own.tuned), more, console)
@@ -153,10 +153,17 @@ def _marks(workload: Workload) -> dict[str, str]:
         for each in every
     ]
     told = {
-        "asked": (spaces, [*map(fingerprint, configs)], workload.settings._replace(processes=1)),
+        "asked": (spaces, [*map(fingerprint, configs)], workload.settings.identity),
         "code": [*map(code_of, configs)],
     }
     return {key: _hashed(value) for key, value in told.items()}
+
+
+def _as_released(value: object) -> object:
+    """Return a search with the fields of its scores that 0.3 had, whose stored transfers must still match."""
+    if isinstance(value, Score):
+        return value[: Score._fields.index("updates")]
+    return [*map(_as_released, value)] if isinstance(value, tuple) else value
 
 
 def _hashed(value: object) -> str:
@@ -194,5 +201,6 @@ def cost(study: Study) -> str:
     words = f"about {needed:,} runs"
     if history.mean is None:
         return f"{words}; the first ones will tell how long they take"
-    whole = duration(history.mean * needed / study.settings(next(iter(names))).processes)
-    return f"{words}, about {whole} for all; its folder has {history.made:,}"
+    processes = study.settings(next(iter(names))).processes
+    whole = duration(history.mean * needed / (processes or 1))
+    return f"{words}, about {whole} for all{'' if processes else ', one at a time'}; its folder has {history.made:,}"

@@ -32,6 +32,7 @@ class Score(NamedTuple):
     time_s: float = float("nan")
     rounds: float = float("nan")  # commits of a worker
     folder: str | None = None
+    updates: float = float("nan")  # of the center until the target
 
 
 class Goal(NamedTuple):
@@ -45,6 +46,7 @@ class Goal(NamedTuple):
     equal: bool = False  # whether every run has that time as its budget
     trivial: tuple[float, str] | None = None  # the metric of a trivial predictor, and its name
     reported_on: str = "test"  # the half of the held-out samples that evaluates the final runs
+    whole: bool = False  # whether all held-out samples evaluate every run, instead of a half
 
     @property
     def lower(self) -> bool:
@@ -120,7 +122,11 @@ class Goal(NamedTuple):
         numbers, last = run.summary, float(found.y[-1]) if sound else float("nan")
         values = last, best(found.y, self.metric.better), float(found.y[0])
         rounds = numbers["commits"] / run.info["workers"]
-        return Score(value, ending, *values, numbers["samples"], numbers["time_s"], rounds, str(run.folder))
+        score = Score(value, ending, *values, numbers["samples"], numbers["time_s"], rounds, str(run.folder))
+        if self.target is None or ending != "scored":
+            return score
+        updates = curve(run.columns, self.metric.name, self.split, "updates").x
+        return score._replace(updates=float(updates[np.searchsorted(found.x, value)]))
 
     def _value(self, found: Curve, sound: bool, *, pruned: bool) -> tuple[float, Ending]:
         if self.target is None:

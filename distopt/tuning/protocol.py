@@ -12,7 +12,8 @@ from distopt.config.validation import CHECKS
 from distopt.datasets.dataset import Dataset, length
 from distopt.errors import ConfigError, listed
 from distopt.launchers import reuse
-from distopt.runner.run import check, is_virtual
+from distopt.runner.executor.interface import Executor
+from distopt.runner.run import check
 from distopt.settings import problem
 from distopt.training import building
 from distopt.training.worker import devices
@@ -20,10 +21,10 @@ from distopt.tuning.contenders import Contender
 from distopt.tuning.goal import NO_TEST, Goal
 from distopt.tuning.journal import journal
 from distopt.tuning.names import resolved
-from distopt.tuning.pool import Pool
-from distopt.tuning.search import Search, Task, conclude, explore, extend
+from distopt.tuning.search import Search, Task
 from distopt.tuning.settings import COORDINATE, QUASI_RANDOM, REFERENCE, Settings
 from distopt.tuning.special import special_cases
+from distopt.tuning.stages import conclude, explore, extend
 from distopt.tuning.trials import earlier_space
 from distopt.tuning.trivial import baseline
 from distopt.tuning.tuned import Tuned, Words
@@ -83,15 +84,15 @@ def tune(contenders: Sequence[Contender], settings: Settings, goal: Goal, consol
         ResultsError: the journal is another file, or cannot be written.
     """
     contenders, settings = _resumed(contenders, settings, console)
-    with reuse.across_runs(), _pool(contenders, settings, console) as pool:
+    with reuse.across_runs(), _executor(contenders, settings, console) as executor:
         first = _reference_first(contenders, settings)
         if settings.derived:
-            goal = _derived(first, settings, goal, pool, console)
-        goal = _timed(first, settings, goal, pool)
+            goal = _derived(first, settings, goal, executor, console)
+        goal = _timed(first, settings, goal, executor)
         console.print(f"tuning for the {goal.words}", markup=False, highlight=False)
         tasks = _tasks(contenders, settings, goal)
-        explored = pool.map(explore, [(task,) for task in tasks])
-        return Tuning(goal, _concluded(contenders, tasks, explored, [None] * len(tasks), pool))
+        explored = executor.map(explore, [(task,) for task in tasks])
+        return Tuning(goal, _concluded(contenders, tasks, explored, [None] * len(tasks), executor))
 
 
 def retune(
@@ -115,19 +116,17 @@ def retune(
     """
     contenders, settings = _resumed(contenders, settings, console)
     tasks = _tasks(contenders, settings, tuning.goal)
-    with reuse.across_runs(), _pool(contenders, settings, console) as pool:
-        extended = pool.map(extend, [*zip(tasks, tuning.searches, more, strict=True)])
-        return Tuning(tuning.goal, _concluded(contenders, tasks, extended, tuning.searches, pool))
+    with reuse.across_runs(), _executor(contenders, settings, console) as executor:
+        extended = executor.map(extend, [*zip(tasks, tuning.searches, more, strict=True)])
+        return Tuning(tuning.goal, _concluded(contenders, tasks, extended, tuning.searches, executor))
 
 
-def _pool(contenders: Sequence[Contender], settings: Settings, console: Console) -> Pool:
-    return Pool(settings.processes if is_virtual(contenders[0].config()) else 1, console)
+def _executor(contenders: Sequence[Contender], settings: Settings, console: Console) -> Executor:
+    return Executor(settings.resources, console, [each.config() for each in contenders])
 
 
 def _tasks(contenders: Sequence[Contender], settings: Settings, goal: Goal) -> list[Task]:
-    alone = len(contenders) * settings.searches == 1  # then its runs may be made in parallel
-    own = settings if alone else settings._replace(processes=1)
-    return [Task(each, own, goal, search) for each in contenders for search in range(settings.searches)]
+    return [Task(each, settings, goal, search) for each in contenders for search in range(settings.searches)]
 
 
 def _concluded(
@@ -135,7 +134,7 @@ def _concluded(
     tasks: Sequence[Task],
     explored: Sequence[Tuned],
     earlier: Sequence[Tuned | None],
-    pool: Pool,
+    executor: Executor,
 ) -> list[Tuned]:
     """Return every search after its special cases, its selection and its final runs; see `conclude`."""
     special = [
@@ -144,7 +143,7 @@ def _concluded(
         else ({}, {})
         for contender, settings, goal, search in tasks
     ]
-    found = pool.map(conclude, [*zip(tasks, explored, (tried for tried, _ in special), earlier, strict=True)])
+    found = executor.map(conclude, [*zip(tasks, explored, (tried for tried, _ in special), earlier, strict=True)])
     return [each._replace(included=included) for each, (_, included) in zip(found, special, strict=True)]
 
 
@@ -182,14 +181,16 @@ def _resumed(
     return kept, settings._replace(sampler=sampler)
 
 
-def _derived(contenders: Sequence[Contender], settings: Settings, goal: Goal, pool: Pool, console: Console) -> Goal:
+def _derived(
+    contenders: Sequence[Contender], settings: Settings, goal: Goal, executor: Executor, console: Console
+) -> Goal:
     """Tune the reference for its last value; return the goal with a share of its best as target, or with its time.
 
     If no trial of it finishes, the next contender takes its place; without any, nothing is derived.
     """
-    last = _timed(contenders, settings, goal._replace(target=None), pool)
+    last = _timed(contenders, settings, goal._replace(target=None), executor)
     for contender in contenders:
-        (found,) = pool.map(explore, [(Task(contender, settings._replace(target=None), last),)])
+        (found,) = executor.map(explore, [(Task(contender, settings._replace(target=None), last),)])
         if found.scores:
             break
     else:
@@ -203,7 +204,7 @@ def _derived(contenders: Sequence[Contender], settings: Settings, goal: Goal, po
     return goal._replace(within=seconds if settings.within == REFERENCE else goal.within)
 
 
-def _timed(contenders: Sequence[Contender], settings: Settings, goal: Goal, pool: Pool) -> Goal:
+def _timed(contenders: Sequence[Contender], settings: Settings, goal: Goal, executor: Executor) -> Goal:
     """Return the goal with the time that every run gets, if time is scored.
 
     It is `within`, or `stop.seconds` if that is the only budget, or else what the reference's defaults take for the
@@ -216,7 +217,7 @@ def _timed(contenders: Sequence[Contender], settings: Settings, goal: Goal, pool
     budgets = contenders[0].budgets
     horizon = goal.within or (budgets["stop.seconds"] if [*budgets] == ["stop.seconds"] else None)
     for contender in contenders if horizon is None else ():
-        (horizon,) = pool.map(_pilot, [(Task(contender, settings, goal._replace(target=None)),)])
+        (horizon,) = executor.map(_pilot, [(Task(contender, settings, goal._replace(target=None)),)])
         if horizon:
             break
     equal = equal and bool(horizon)

@@ -1,82 +1,30 @@
 """One search of one contender: its trials, the choice of a setting, and the runs that report it."""
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Sequence
 from functools import cached_property
 from pathlib import Path
-from typing import NamedTuple
 
 import numpy as np
 from rich.console import Console
 
 from distopt.config.spaces import Choices, Range
-from distopt.runner.sweep import FEW, NOT_STARTED, End, Sweep
-from distopt.runs import results
-from distopt.runs.results import Run
+from distopt.runner.executor.interface import Interrupted
 from distopt.tuning import starts
-from distopt.tuning.contenders import Contender, as_point, as_words, last
+from distopt.tuning.contenders import Contender, as_point, as_words
 from distopt.tuning.goal import SPAN, Goal, Score
 from distopt.tuning.journal import journal, turn
 from distopt.tuning.refine import FIRST, LAST, RATE, Point, neighbour, refine
-from distopt.tuning.settings import COORDINATE, FINALISTS, KEPT, Settings
+from distopt.tuning.scoring import Scorer, Task
+from distopt.tuning.settings import COORDINATE, FINALISTS, KEPT
 from distopt.tuning.trials import AT_RANDOM, Trials
 from distopt.tuning.tuned import SEARCHES, Trial, Tuned, Words, ranked
+
+__all__ = ["Interrupted", "Search", "Task"]
 
 SAMPLED = 4  # quasi-random trials of each inner optimizer, between bracket and refinement
 INFINITE = 1e30
 SLACK = 1.25  # a trial is pruned at this multiple of the best one's time, so that runners-up are still measured
 SELECTION = SEARCHES // 2  # offset of the seeds that select
-
-
-class Interrupted(Exception):
-    """A stop signal ended the runs."""
-
-
-class Task(NamedTuple):
-    """A search to make."""
-
-    contender: Contender
-    settings: Settings
-    goal: Goal
-    search: int = 0
-
-
-def explore(task: Task, console: Console) -> Tuned:
-    """Make the sampled trials and refine the best; what is finished is found in the folder of the runs."""
-    search = Search(task, console)
-    if task.settings.sampler == COORDINATE:
-        search.begin()
-        search.refine()
-    else:
-        search.sample(search.studies, task.settings.trials)
-    return search.tuned._replace(chosen=search.choice(search.trials.values()))
-
-
-def extend(task: Task, found: Tuned, more: Mapping[str, Words], console: Console) -> Tuned:
-    """Add a trial to a search for each of some settings, which are given by where they come from."""
-    search = Search(task, console, found)
-    for origin, words in more.items():
-        search.attempt([words], f"from {origin}")
-    return search.tuned
-
-
-def conclude(task: Task, found: Tuned, special: Mapping[str, Words], earlier: Tuned | None, console: Console) -> Tuned:
-    """Try special cases, choose among the best trials with more seeds, and make the final runs.
-
-    Args:
-        task: the search.
-        found: what `explore` or `extend` returned.
-        special: settings of this contender that make it another method, by that one's name.
-        earlier: the search before it was extended; runs that would only repeat its selection or report are not made.
-        console: shows a line per trial.
-    """
-    search = Search(task, console, found)
-    for name, words in special.items():
-        search.attempt([words], f"as {name}")
-    if earlier is None:
-        return search.report(search.select())
-    unchanged = search.finalists(earlier.trials) == search.finalists(search.trials.values())
-    chosen = earlier.chosen if unchanged else search.select()
-    return search.report(chosen, earlier.final if chosen == earlier.chosen else ())
 
 
 def _off(dimension: Range | Choices, value: str) -> bool:
@@ -88,15 +36,14 @@ class Search:
     """The trials of a task so far."""
 
     def __init__(self, task: Task, console: Console, found: Tuned | None = None) -> None:
-        self._task, self._console = task, console
+        self._task = task
         self._contender, self._settings, self._goal = task.contender, task.settings, task.goal
         self.trials = {trial.words: trial for trial in found.trials} if found else {}
         self._samples = found.samples if found else 0
         self._default = found.default if found else ()
         config = task.contender.config()
         self._seed, self._folder = config.seed + SEARCHES * task.search, Path(config.output)
-        self._fresh: dict[Path, Run] = {}
-        self._sweep = Sweep(None, self._keep)
+        self._scorer = Scorer(task, console)
 
     @cached_property
     def studies(self) -> list[Trials]:
@@ -117,7 +64,7 @@ class Search:
 
     def pilot(self) -> Score:
         """Make one run with the contender's defaults."""
-        return self._make([()], self._seeds(0, 1), self._goal, "validation")[0][0]
+        return self._scorer.scores([()], self._seeds(0, 1), self._goal, "validation")[0][0]
 
     @property
     def _spent(self) -> bool:
@@ -213,7 +160,7 @@ class Search:
         deadline = self._deadline() if self._settings.sampler == COORDINATE else None
         for words, scores in zip(new, self._race(new, deadline), strict=True):
             self.trials[words] = Trial(words, scores)
-            self._say(f"trial {len(self.trials)}, {origin}", words, scores)
+            self._scorer.show(f"trial {len(self.trials)}, {origin}", words, scores)
             if origin != "sampled":
                 study = self.studies[0]
                 with turn(self._folder):
@@ -261,13 +208,13 @@ class Search:
             return self.tuned
         if not final:
             seeds = self._seeds(self._settings.seeds, self._settings.final_seeds)
-            (final,) = self._make([chosen], seeds, self._goal, self._goal.reported_on)
-        self._say("final", chosen, final)
+            (final,) = self._scorer.scores([chosen], seeds, self._goal, self._goal.reported_on)
+        self._scorer.show("final", chosen, final)
         return self.tuned._replace(chosen=chosen, final=final, edges=self._edges(chosen))
 
     def measure(self, asked: Sequence[Words], first: int, count: int, part: str) -> list[Trial]:
         """Return some settings with `count` seeds from number `first` on, on a part of the held-out samples."""
-        made = self._make(
+        made = self._scorer.scores(
             [(*words, *self._goal.early(None)) for words in asked], self._seeds(first, count), self._goal, part
         )
         return [*map(Trial, asked, made)]
@@ -292,44 +239,10 @@ class Search:
 
     def _spend(self, asked: Sequence[Words], seeds: range, goal: Goal) -> list[tuple[Score, ...]]:
         """Make runs that count as the cost of the search."""
-        made = self._make(asked, seeds, goal, "validation")
+        made = self._scorer.scores(asked, seeds, goal, "validation")
         self._samples += sum(each.samples for scores in made for each in scores)
         return made
-
-    def _make(self, asked: Sequence[Words], seeds: range, goal: Goal, part: str) -> list[tuple[Score, ...]]:
-        """Make the runs of some settings with every seed, evaluated on a part of the held-out samples."""
-        common = f"held_out={part if goal.split == 'validation' else 'null'}"
-        every = [last([*self._goal.budget, *words, common, f"seed={seed}"]) for words in asked for seed in seeds]
-        configs = [(" ".join([self._contender.label, *words]), self._contender.config(*words)) for words in every]
-        if not configs:
-            return [() for _ in asked]
-        sweep, processes = self._sweep, self._settings.processes
-        if processes > 1 and len(configs) > FEW:
-            sweep = Sweep(None, self._keep, processes=processes)
-        ends = sweep.run(configs)
-        if any(end.status in ("interrupted", NOT_STARTED) for end in ends):
-            raise Interrupted
-        for reason in dict.fromkeys(end.reason for end in ends if end.status == "failed"):
-            self._print(f"{self._contender.label}: a run failed: {reason}", "red")
-        runs = (self._fresh.pop(end.folder, None) or results.load(end.folder) if end.folder else None for end in ends)
-        scores = [goal.score(run) for run in runs]
-        return [tuple(scores[i : i + len(seeds)]) for i in range(0, len(scores), len(seeds))]
-
-    def _keep(self, end: End, run: Run | None) -> None:
-        if run and end.folder:
-            self._fresh[end.folder] = run
 
     def _noted(self, words: Words) -> float:
         """Return a trial's value for Optuna, which minimizes."""
         return self._goal.worse(self._goal.value(self.trials[words].scores), 0.0)
-
-    def _say(self, what: str, words: Words, scores: Sequence[Score]) -> None:
-        goal, value = self._goal, self._goal.value(scores)
-        told = f"{value:.4g}{'' if goal.target is None else ' s'}"
-        if not np.isfinite(value):
-            told = next(each.ending for each in scores if each.ending != "scored")
-        which = f" (search {self._task.search + 1})" if self._settings.searches > 1 else ""
-        self._print(f"{self._contender.label}{which}, {what}: {' '.join(words)}: {told}")
-
-    def _print(self, line: str, style: str | None = None) -> None:
-        self._console.print(line, style=style, markup=False, soft_wrap=True, highlight=False)

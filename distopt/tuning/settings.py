@@ -5,13 +5,15 @@ from typing import Any, NamedTuple
 
 from distopt.config.overrides import base, keys, nearest, parse, unknown
 from distopt.errors import ConfigError
+from distopt.runner import resources
+from distopt.runner.resources import Resources
 from distopt.settings import WORD, Check, count, number, one_of, or_null, problem
 
 COORDINATE, QUASI_RANDOM, _ = SAMPLERS = ("coordinate", "quasi_random", "tpe")
 REFERENCE = "reference"
 KEPT = 3  # of so many trials a pruner keeps one
 FINALISTS = 3  # best trials that get more seeds
-MOST_TRIALS, MOST_SEEDS, MOST_SEARCHES, MOST_PROCESSES = 10_000, 1000, 100, 1024
+MOST_TRIALS, MOST_SEEDS, MOST_SEARCHES = 10_000, 1000, 100
 _SHARE = number(0, 100, above=True)
 
 
@@ -36,10 +38,23 @@ class Settings(NamedTuple):
     reference: str | None = None  # the contender that targets refer to; null: the first one
     sampler: str | None = None  # null: coordinate, unless there is a pruner or the journal has an earlier search
     pruner: str | None = None  # halving: only the best third of the trials goes on, twice
-    processes: int = 1  # that train side by side, in virtual time
+    processes: int | None = 1  # this and the last three: see `Resources`
     searches: int = 1  # independent repetitions of the whole search, each with its own seeds
     sampler_seed: int = 0  # of the first of them
     restarts: int = 1  # of the coordinate search, from other sampled trials than the best
+    address: str | None = None
+    cpus_per_trial: int | None = None
+    gpus_per_trial: float | None = None
+
+    @property
+    def resources(self) -> Resources:
+        """Where the runs are made."""
+        return Resources(*(getattr(self, key) for key in Resources._fields))
+
+    @property
+    def identity(self) -> tuple[Any, ...]:
+        """What decides the results, as stored studies have it."""
+        return self._replace(processes=1)[: self._fields.index("address")]
 
     def tuned_for(self) -> str:
         """Return what tells the journal's studies of one goal from those of others."""
@@ -87,20 +102,28 @@ CHECKS: dict[str, Check] = {
     "reference": or_null(WORD._replace(words="the name of an optimizer")),
     "sampler": or_null(one_of(*SAMPLERS)),
     "pruner": or_null(one_of("halving")),
-    "processes": count(1, MOST_PROCESSES),
+    **resources.CHECKS,
 }
 
 
 def _quoted(word: str) -> str:
-    """Return a word with its value in quotes if that has a space, as the name of a contender may."""
+    """Return a word with its value in quotes if that has a space, as the name of a contender may, or is IPv6."""
     key, _, value = word.partition("=")
-    return f'{key}="{value}"' if " " in value and value[0] not in "\"'" else word
+    return f'{key}="{value}"' if (" " in value or "]:" in value) and value[0] not in "\"'" else word
 
 
 def _misspelt(key: str) -> bool:
     """Return whether a key is no setting of runs, and most like one of these."""
     known = [*CHECKS, *keys(base(())[1])]
     return "." not in key and key not in known and nearest(key, known) in CHECKS
+
+
+def read_resources(words: Sequence[str]) -> tuple[Resources, list[str]]:
+    """Return where the words of a sweep ask for its runs to be made, and the other words; raises ConfigError."""
+    own = [word for word in words if word.partition("=")[0] in Resources._fields]
+    found = read(own)[0].resources
+    counted = any(word.startswith("processes=") for word in own)
+    return found if counted else found._replace(processes=None), [word for word in words if word not in own]
 
 
 def read(words: Sequence[str]) -> tuple[Settings, list[str]]:
@@ -121,7 +144,10 @@ def read(words: Sequence[str]) -> tuple[Settings, list[str]]:
     problems = [told for key, value in given.items() if (told := problem(key, value, CHECKS[key]))]
     if problems:
         raise ConfigError(problems)
+    if given.get("address"):
+        given.setdefault("processes", None)
     settings = Settings(**given)
+    settings.resources.check()
     if settings.pruner and settings.sampler not in (None, QUASI_RANDOM):
         both = f"pruner=halving sampler={settings.sampler}"
         raise ConfigError(f"{both}: a choice among trials needs all of them; leave one out")

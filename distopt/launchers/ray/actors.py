@@ -1,16 +1,16 @@
 """The actors of a run: their placement, their resources and how long they live."""
 
-from collections.abc import Callable, Hashable, Iterable
+from collections.abc import Hashable
 from typing import Any
 
 from distopt import modes, plugins
 from distopt.datasets.encoding import Encoding
 from distopt.launchers.ray.control.client import Client
 from distopt.launchers.ray.control.mode import ServerSpec
-from distopt.launchers.ray.hosts import versions
 from distopt.launchers.ray.hosts.host import EvaluatorHost, Host, WorkerHost, environment, packed
 from distopt.launchers.ray.hosts.idle import Idle
 from distopt.launchers.ray.hosts.layout import Layout
+from distopt.launchers.ray.hosts.nodes import on_node
 from distopt.runs.provenance import cores
 from distopt.training.plan.experiment import Experiment
 from distopt.trees import LARGE, tree_bytes
@@ -67,7 +67,7 @@ class Actors:
         """Create a server-side actor on its node and on no other: Ray ignores a mere wish of an actor without cores."""
         run = self._experiment
         calls = max(CALLS, 4 * run.workers + 8)  # at a time: a commit may wait for its quorum, and be sent again
-        options: dict[str, Any] = {"max_concurrency": calls, "scheduling_strategy": _on(spec.node)}
+        options: dict[str, Any] = {"max_concurrency": calls, "scheduling_strategy": on_node(spec.node)}
         given = spec.backend, run.source, run.budget.tolist(), epoch
         threads = _idle_cores(run) if run.optimizer.synchrony.barrier(run.workers) else 0
         server = self._actor(spec.host, spec.node, SERVER, *given, threads=threads, **options)
@@ -87,7 +87,7 @@ class Actors:
         if self._layout.spare:
             return self._group(EvaluatorHost, None, [], gpus=self._layout.gpus)
         here = self._ray.get_runtime_context().get_node_id()
-        return self._group(EvaluatorHost, here, [], scheduling_strategy=_on(here))
+        return self._group(EvaluatorHost, here, [], scheduling_strategy=on_node(here))
 
     def _group(self, host: type[Host], place: Hashable, hosted: list[int], **options: Any) -> Any:
         options["devices"] = self._experiment.devices
@@ -148,22 +148,3 @@ def _idle_cores(experiment: Experiment) -> int:
     """Return the threads of a server whose workers wait for it: theirs, if the update is large enough to divide."""
     large = tree_bytes(experiment.model.initial[0]) >= LARGE
     return min(cores(), experiment.workers) // modes.servers(experiment.config) if large else 0
-
-
-def ask_nodes(ray: Any, function: Callable[[], Any], nodes: Iterable[str]) -> dict[str, Any]:
-    """Call a function of `versions` on nodes, whatever distopt they have; return the references by node."""
-    from ray import cloudpickle
-
-    cloudpickle.register_pickle_by_value(versions)
-    try:
-        ask = ray.remote(function)
-        return {node: ask.options(num_cpus=0, scheduling_strategy=_on(node)).remote() for node in nodes}
-    finally:
-        cloudpickle.unregister_pickle_by_value(versions)
-
-
-def _on(node: str) -> Any:
-    """Return the strategy that places an actor or a task on a node, or nowhere."""
-    from ray.util.scheduling_strategies import NodeAffinitySchedulingStrategy
-
-    return NodeAffinitySchedulingStrategy(node, soft=False)

@@ -2,13 +2,12 @@
 
 import math
 import time
-from collections.abc import Callable, Collection, Generator
+from collections.abc import Callable, Generator
 from contextlib import suppress
 from typing import Any
 
 from distopt import preload
-from distopt.errors import DistoptError
-from distopt.launchers.ray.actors import Actors, ask_nodes
+from distopt.launchers.ray.actors import Actors
 from distopt.launchers.ray.control import local_state
 from distopt.launchers.ray.control.checkpointer import split
 from distopt.launchers.ray.evaluation import Evaluation
@@ -16,8 +15,8 @@ from distopt.launchers.ray.hosts.calls import POLL_S, Calls, Lost, call_all
 from distopt.launchers.ray.hosts.idle import Idle
 from distopt.launchers.ray.hosts.layout import layout, nvidia_gpus, unlike, unused
 from distopt.launchers.ray.hosts.liveness import Attendance, Group
+from distopt.launchers.ray.hosts.nodes import lacking_cuda, require_same_versions
 from distopt.launchers.ray.hosts.placement import Placement, require_room
-from distopt.launchers.ray.hosts.versions import difference, has_cuda, installed
 from distopt.launchers.ray.modes import MODES
 from distopt.launchers.ray.transport.channel import Endpoint
 from distopt.launchers.ray.transport.pieces import Assembly, Messages
@@ -106,7 +105,7 @@ class Driver:
         experiment = self._experiment
         resources = self._ray.cluster_resources()
         gpus = resources.get("GPU", 0)
-        lacking = self._lacking_cuda() if gpus else None
+        lacking = lacking_cuda(self._ray, self._wait) if gpus else None
         self.layout = layout(experiment, resources.get("CPU", 0), gpus, lacking)
         self.warnings = unused(
             self.layout, experiment.config["launcher"], nvidia_gpus(self._ray.nodes()), lacking or ()
@@ -118,7 +117,7 @@ class Driver:
         here, nodes = self._ray.get_runtime_context().get_node_id(), self._actors.nodes()
         homes = [node for node, hosted in zip(nodes, self.layout.hosted, strict=True) for _ in hosted]
         specs = self._mode.servers(here, homes, [node["NodeID"] for node in self._ray.nodes() if node["Alive"]])
-        self._compare({*nodes, *(spec.node for spec in specs)} - {here})
+        require_same_versions(self._ray, {*nodes, *(spec.node for spec in specs)} - {here}, self._wait)
         self._mode.actors = [self._actors.server(spec, self._epoch) for spec in specs]
         self._workers = [self._actors.worker(hosted) for hosted in self.layout.hosted]
         targets = Targets(experiment)
@@ -155,26 +154,6 @@ class Driver:
             self._wait(worker.call.remote("client.probe"))
         self._wait(call_all(servers, "backend.meet", servers))
         return center
-
-    def _lacking_cuda(self) -> list[str]:
-        """Return the addresses of the nodes with GPUs whose JAX cannot use them."""
-        alive = [node for node in self._ray.nodes() if node["Alive"] and node["Resources"].get("GPU")]
-        answers = ask_nodes(self._ray, has_cuda, [node["NodeID"] for node in alive])
-        found = self._wait(list(answers.values()), "an answer of the nodes with GPUs")
-        return [node["NodeManagerAddress"] for node, able in zip(alive, found, strict=True) if not able]
-
-    def _compare(self, nodes: Collection[str]) -> None:
-        """Raise DistoptError if other nodes have other versions of what computes the run than this one has."""
-        if not nodes:
-            return
-        answers = ask_nodes(self._ray, installed, nodes)
-        here, there = installed(), self._wait(list(answers.values()), f"an answer of {len(nodes)} other nodes")
-        address = {node["NodeID"]: node["NodeManagerAddress"] for node in self._ray.nodes()}
-        for node, found in zip(answers, there, strict=True):
-            if other := difference(here, found):
-                raise DistoptError(
-                    f"launcher.address: the node {address[node]} has {other}; install the same versions on every node"
-                )
 
     def _speeds(self) -> tuple[float, ...]:
         """Let all workers compute at the same time, and return how fast each is relative to the fastest one."""

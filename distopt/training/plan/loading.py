@@ -21,6 +21,7 @@ from distopt.training.plan import preprocessing, weights
 
 Contents = Callable[[Mapping[str, Any]], Mapping[str, str]]
 _last: ContextVar[tuple[Contents, dict[str, Dataset | None]] | None] = ContextVar("last data set", default=None)
+_given: ContextVar[Dataset | None] = ContextVar("data set of another machine", default=None)
 
 
 @contextmanager
@@ -30,11 +31,27 @@ def reusing(contents: Contents) -> Iterator[None]:
     Args:
         contents: returns the hashes of the files that a configuration names.
     """
-    token = _last.set((contents, {}))
+    token = _last.set(_last.get() or (contents, {}))
     try:
         yield
     finally:
         _last.reset(token)
+
+
+@contextmanager
+def given(data: Dataset | None) -> Iterator[None]:
+    """Use data that another machine has loaded, while the context lasts."""
+    token = _given.set(data)
+    try:
+        yield
+    finally:
+        _given.reset(token)
+
+
+def identity(config: Mapping[str, Any], contents: Contents) -> str:
+    """Return what configurations with the same data have in common, within this process; see `reusing`."""
+    settings = _as_recorded(config), config["held_out"], config.get("refit_preprocessing")
+    return json.dumps([settings, contents(config), hash(tokenizer(config))], sort_keys=True)
 
 
 def loaded(config: Mapping[str, Any]) -> Dataset | None:
@@ -43,12 +60,12 @@ def loaded(config: Mapping[str, Any]) -> Dataset | None:
     Raises:
         DataError: data that are missing or damaged.
     """
+    if data := _given.get():
+        return data
     if (kept := _last.get()) is None:
         return _load(config)
     contents, last = kept
-    settings = _as_recorded(config), config["held_out"], config.get("refit_preprocessing")
-    key = json.dumps([settings, contents(config), hash(tokenizer(config))], sort_keys=True)
-    if key not in last:
+    if (key := identity(config, contents)) not in last:
         last.clear()  # first, so that two data sets are never in memory together
         last[key] = _load(config)
     return last[key]

@@ -117,6 +117,10 @@ class EvaluatorHost(Host):
     """Hosts a group without workers, which only evaluates."""
 
 
+class TrialHost(Host):
+    """Hosts whole simulated runs of a sweep or tuning."""
+
+
 def environment(cpus: float, gpus: float, devices: int = 1) -> dict[str, str]:
     """Return the environment variables of an actor: JAX's platform and threads, and the parts of its CPU.
 

@@ -50,7 +50,7 @@ def layout(experiment: Experiment, cpus: float, gpus: float | None, lacking: Seq
         raise ConfigError(f"launcher.gpus_per_actor={per_actor}: {without}")
     places = int(cpus / settings["cpus_per_actor"])
     if per_actor and gpus is not None:
-        places = min(places, _places(gpus, per_actor))
+        places = min(places, gpu_places(gpus, per_actor))
     each = settings["workers_per_actor"] or alone
     actors = math.ceil(n / each) if each else max(1, min(n, places))
     if actors > places and not (per_actor and gpus is None):
@@ -65,7 +65,7 @@ def layout(experiment: Experiment, cpus: float, gpus: float | None, lacking: Seq
         )
         raise ConfigError(f"launcher: {n} workers in {actors} actors need {need}, there are {have}: {ways}")
     ends = [min(n, i * each if each else math.ceil(i * n / actors)) for i in range(actors + 1)]
-    spare = bool(per_actor and gpus) and _places(gpus or 0, per_actor) > actors
+    spare = bool(per_actor and gpus) and gpu_places(gpus or 0, per_actor) > actors
     return Layout([list(range(*pair)) for pair in pairwise(ends)], settings["cpus_per_actor"], per_actor, spare)
 
 
@@ -82,7 +82,7 @@ def unused(planned: Layout, settings: Mapping[str, Any], gpus: float, lacking: S
     if not planned.gpus:
         return [f"training on CPUs, although Ray has {gpus:g} GPUs: {without_gpus(lacking)}"]
     used = (
-        math.ceil(len(planned.hosted) / _places(1, planned.gpus))
+        math.ceil(len(planned.hosted) / gpu_places(1, planned.gpus))
         if planned.gpus < 1
         else len(planned.hosted) * planned.gpus
     )
@@ -104,7 +104,7 @@ def without_gpus(lacking: Sequence[str] | None = None) -> str | None:
     return None
 
 
-def _places(gpus: float, per_actor: float) -> int:
+def gpu_places(gpus: float, per_actor: float) -> int:
     """Return how many actors the GPUs have room for; a share of a GPU is all on one of them."""
     if per_actor < 1:
         return int(gpus) * int(1 / per_actor + 1e-9)

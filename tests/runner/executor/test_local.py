@@ -4,17 +4,14 @@ import os
 import signal
 import time
 from collections.abc import Sequence
-from concurrent.futures import Future
-from concurrent.futures.process import BrokenProcessPool
 from pathlib import Path
 from typing import Any
 
 import pytest
 
-from distopt.config import combine
-from distopt.runner.attempts import Job, Made, attempt_elsewhere, result_of
-from distopt.runner.finished import Past
-from tests.runner.test_sweep import SMALL, sweep
+from distopt.runner.attempts import Job, Made
+from distopt.runner.executor.local import environment, work
+from tests.runner.test_sweep import sweep
 
 
 @pytest.mark.thorough
@@ -36,7 +33,7 @@ def test_processes_side_by_side_make_what_one_process_makes(tmp_path: Path) -> N
 def test_what_a_process_has_made_is_told_before_it_makes_the_rest(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("distopt.runner.beside.attempt_elsewhere", once_told)
+    monkeypatch.setattr("distopt.runner.executor.local.work", once_told)
     told = lambda *_: (tmp_path / "told").touch()  # noqa: E731
     ends, _ = sweep(tmp_path, "seed=0,1,2,3", processes=2, together=1, ended=told)
     assert [end.reason for end in ends] == ["not made"] * 4
@@ -55,7 +52,7 @@ def once_told(jobs: Sequence[Job]) -> Made:
 
 @pytest.mark.thorough
 def test_a_process_that_is_killed_costs_its_runs_and_is_named(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("distopt.runner.beside.attempt_elsewhere", kill)
+    monkeypatch.setattr("distopt.runner.executor.local.work", kill)
     ends, told = sweep(tmp_path, "batch_size=1,2,3", processes=2)
     assert [end.status for end in ends] == ["failed"] * 3
     assert "the process that made it was killed" in told
@@ -70,7 +67,7 @@ def kill(jobs: Any) -> None:
 def test_what_is_under_way_when_a_process_is_killed_is_made_at_last(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("distopt.runner.beside.attempt_elsewhere", kill_once)
+    monkeypatch.setattr("distopt.runner.executor.local.work", kill_once)
     ends, _ = sweep(tmp_path, "batch_size=1,2,3,4,5", processes=2)
     assert [end.status for end in ends] == ["stopped"] * 5
 
@@ -80,18 +77,29 @@ def kill_once(jobs: Sequence[Job]) -> Made:
     try:
         (Path(jobs[0].output) / "killed").touch(exist_ok=False)
     except FileExistsError:
-        return attempt_elsewhere(jobs)
+        return work(jobs)
     os.kill(os.getpid(), signal.SIGKILL)
     return Made([])
 
 
 @pytest.mark.thorough
-def test_what_a_process_had_made_before_it_was_killed_counts(tmp_path: Path) -> None:
-    sweep(tmp_path, "seed=0")
-    jobs = [Job.of("", run.config) for run in combine([*SMALL, f"output={tmp_path}", "seed=0,1"])]
-    future = Future[Made]()
-    future.set_exception(BrokenProcessPool())
-    made = result_of(future, jobs[:1])
-    assert made
-    assert isinstance(made.runs[0], Past)
-    assert result_of(future, jobs) is None
+def test_what_a_process_had_made_before_it_was_killed_counts(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("distopt.runner.executor.local.work", kill_afterwards)
+    ends, told = sweep(tmp_path, "seed=0", processes=2)
+    assert [end.status for end in ends] == ["stopped"]
+    assert "repeated" not in told
+
+
+def kill_afterwards(jobs: Sequence[Job]) -> None:
+    """Die before the results are told."""
+    work(jobs)
+    kill(jobs)
+
+
+@pytest.mark.parametrize(
+    ("visible", "processes", "first"), [(None, 2, "0 2"), (None, 6, "0 1 2 3 0 1"), ("7,5,GPU-a,1", 3, "7 5 GPU-a")]
+)
+def test_processes_take_turns_at_the_gpus(monkeypatch: pytest.MonkeyPatch, visible, processes, first) -> None:
+    monkeypatch.setenv("CUDA_VISIBLE_DEVICES", visible or "")
+    seen = [environment(i, processes, 4)["CUDA_VISIBLE_DEVICES"].split(",") for i in range(processes)]
+    assert [each[0] for each in seen] == first.split()

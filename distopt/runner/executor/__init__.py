@@ -1,0 +1,13 @@
+"""Makes the simulated runs of sweeps and tunings in parallel: in processes of this machine, or on a Ray cluster.
+
+The driver keeps all state: run folders, Optuna's journal and the searches. A task is a group of runs that train
+together, so a lost process or node costs no more than that.
+
+| module | purpose |
+|---|---|
+| `interface` | `Executor`, which sweeps and tunings use |
+| `scheduler` | the queue of tasks, and which process takes which |
+| `local` | processes of this machine |
+| `cluster`, `remote`, `node` | a Ray cluster; the driver's side of one of its actors; the actor's side |
+| `inputs`, `outputs` | what is sent to a node, and how its run folders come back |
+"""

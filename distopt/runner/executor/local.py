@@ -1,0 +1,121 @@
+"""Processes of this machine, each with its share of the cores and GPUs. They write the run folders themselves."""
+
+import multiprocessing
+import os
+import signal
+import threading
+from collections.abc import Callable, Mapping, Sequence
+from concurrent.futures import ProcessPoolExecutor
+from concurrent.futures.process import BrokenProcessPool
+from contextlib import ExitStack
+
+import jax
+from rich.console import Console
+
+from distopt import plugins, process
+from distopt.config.identity import contents
+from distopt.files.bundle import Bundle
+from distopt.launchers.ray.hosts.versions import has_cuda
+from distopt.runner.attempts import Job, Made, attempt
+from distopt.runner.executor.scheduler import Lost
+from distopt.runs.provenance import cores
+from distopt.signals import as_keyboard_interrupt
+from distopt.training.plan.loading import reusing
+
+_AT_WORK = threading.Lock()  # while a child has a task
+_FOR_LIFE = ExitStack()  # of a child
+
+
+class Machine:
+    """A `Backend` of a fixed number of processes."""
+
+    retries = 0
+
+    def __init__(self, processes: int) -> None:
+        self._processes = processes
+
+    def slots(self) -> int:
+        """Return the number of processes."""
+        return self._processes
+
+    def start(self, index: int, wanted: Callable[[], bool]) -> "Child":
+        """Return a process, which starts with its first task."""
+        del wanted
+        gpus = jax.local_device_count() if has_cuda() and jax.default_backend() == "gpu" else 0
+        return Child(environment(index, self._processes, gpus))
+
+
+def environment(index: int, processes: int, gpus: int) -> dict[str, str]:
+    """Return the variables of a process. Runs use the first GPUs that they see, so each sees its own first."""
+    variables = {"PJRT_NPROC": str(max(1, cores() // processes))}  # more threads would only compete
+    if gpus:
+        visible = os.environ.get("CUDA_VISIBLE_DEVICES")
+        names = visible.split(",")[:gpus] if visible else [*map(str, range(gpus))]
+        first = index * max(1, gpus // processes) % gpus
+        variables["CUDA_VISIBLE_DEVICES"] = ",".join(names[first:] + names[:first])
+    return variables
+
+
+class Child:
+    """A `Process` that has the user's code as the driver has read it."""
+
+    def __init__(self, variables: Mapping[str, str]) -> None:
+        spawn = multiprocessing.get_context("spawn")  # JAX's threads do not survive a fork
+        self._pool = ProcessPoolExecutor(1, spawn, _set_up, (variables,))
+        self._code: Mapping[str, Bundle] = {}
+        self._submitting, self._stopped = threading.Lock(), False
+
+    def make(self, jobs: Sequence[Job]) -> Made:
+        """Make runs together; raises Lost."""
+        try:
+            with self._submitting:
+                if self._stopped:
+                    return Made([None] * len(jobs), signalled=True)
+                if (code := plugins.held()) != self._code:
+                    self._code = code
+                    self._pool.submit(plugins.receive, code)
+                made = self._pool.submit(work, jobs)
+            return made.result()
+        except BrokenProcessPool:
+            raise Lost("a process was killed") from None
+
+    def stop(self) -> None:
+        """Send a stop signal, as the driver may be the only process that got one."""
+        with self._submitting:
+            self._stopped = True
+            for each in [*(self._pool._processes or {}).values()]:
+                each.terminate()
+
+    def close(self) -> None:
+        """End the process."""
+        self._pool.shutdown()
+
+
+def _set_up(variables: Mapping[str, str]) -> None:
+    signal.signal(signal.SIGINT, signal.SIG_IGN)  # while it has no task, its parent decides
+    os.environ.update(variables)
+    process.set_up()
+    _FOR_LIFE.enter_context(reusing(contents))
+    threading.Thread(target=_end_with_parent, daemon=True).start()
+
+
+def _end_with_parent() -> None:
+    """Once the parent was killed, stop the run at hand and end: nobody will give this process another task."""
+    parent = multiprocessing.parent_process()
+    assert parent, "only a child waits for one"
+    parent.join()
+    os.kill(os.getpid(), signal.SIGTERM)  # which ends a run as `interrupted`, and at once a process that has none
+    with _AT_WORK:
+        os._exit(1)
+
+
+def work(jobs: Sequence[Job]) -> Made:
+    """Make runs together in a child, which minds stop signals meanwhile."""
+    signal.signal(signal.SIGINT, signal.default_int_handler)
+    try:
+        with _AT_WORK, as_keyboard_interrupt():
+            return attempt(jobs, Console(quiet=True))
+    except KeyboardInterrupt:  # before the first run began
+        return Made([None] * len(jobs), signalled=True)
+    finally:
+        signal.signal(signal.SIGINT, signal.SIG_IGN)

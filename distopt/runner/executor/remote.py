@@ -1,0 +1,136 @@
+"""The driver's side of one actor: it claims runs, sends what they read, and fetches their folders."""
+
+import threading
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import ExitStack, suppress
+from pathlib import Path
+from typing import Any
+
+from rich.console import Console
+
+from distopt.errors import DistoptError, unwritten
+from distopt.files import transfer
+from distopt.files.bundle import Bundle
+from distopt.files.untrusted import reason
+from distopt.runner.attempts import Job, Made, attempt
+from distopt.runner.executor.inputs import Order, Orders, listing, mirrored
+from distopt.runner.executor.outputs import Destination, restored
+from distopt.runner.executor.scheduler import Lost
+from distopt.runs import checkpoints
+from distopt.runs.results import Run
+from distopt.settings import changed
+
+SYNC_S = 5.0  # between two looks for a new checkpoint
+CLOSE_S = 5.0
+
+
+class Actor:
+    """A `Process` on a node of a Ray cluster."""
+
+    def __init__(
+        self, ray: Any, handle: Any, host: str, orders: Orders, turn: threading.Lock, sending: threading.Lock
+    ) -> None:
+        """Take over an actor that hosts a `Node`.
+
+        Args:
+            ray: the module.
+            handle: of the actor.
+            host: the address of its node.
+            orders: shared by all actors.
+            turn: held while the driver's state is used.
+            sending: held while its node gets files, so that it gets them once.
+        """
+        self._ray, self._handle, self._host = ray, handle, host
+        self._orders, self._turn, self._sending = orders, turn, sending
+        self._code: Mapping[str, Bundle] | None = None
+        self._stopped = False
+
+    def make(self, jobs: Sequence[Job]) -> Made:
+        """Make runs together.
+
+        Raises:
+            Lost: the actor has died.
+            DistoptError: files cannot be copied. That is no result of the runs, so it ends the command.
+        """
+        try:
+            return attempt(jobs, Console(quiet=True), instead=self._carry_out)
+        except KeyboardInterrupt:
+            return Made([None] * len(jobs), signalled=True)
+        except self._ray.exceptions.RayTaskError as error:
+            why = f"{unwritten(error.cause)} with XDG_CACHE_HOME" if isinstance(error, OSError) else reason(error.cause)
+            raise DistoptError(f"address: on the node {self._host}: {why}") from error
+        except self._ray.exceptions.RayError:
+            raise Lost(f"a process on the node {self._host} was lost") from None
+
+    def _carry_out(self, jobs: Sequence[Job]) -> Made:
+        with ExitStack() as stack:
+            try:
+                with self._turn:
+                    order = self._orders.of(jobs)
+                    places = [*map(stack.enter_context, map(Destination, jobs, order.configs))]
+            except DistoptError as error:
+                return Made([str(error)] * len(jobs))
+            configs, originals = self._supply(order)
+            running = self._handle.call.remote("make", configs, order.data)
+            while checkpoints.wanted(configs[0]) and not self._ray.wait([running], timeout=SYNC_S)[0]:
+                if snapshot := self._call("snapshot"):  # a run with checkpoints trains alone
+                    places[0].receive(self._download(snapshot), originals)
+            made: Made = self._ray.get(running)
+            runs: list[Run | str | None] = []
+            for place, run in zip(places, made.runs, strict=True):
+                if isinstance(run, str | None):
+                    runs.append(run and f"{restored(run, originals)} (on the node {self._host})")
+                else:
+                    place.receive(self._download(run.folder), originals)
+                    runs.append(place.finish(self._turn))
+            return made._replace(runs=runs)
+
+    def _supply(self, order: Order) -> tuple[list[dict[str, Any]], dict[str, str]]:
+        """Send what the node lacks; return the configurations for it, and the driver's paths by those of the node."""
+        if order.code != self._code:
+            self._call("adopt", order.code, str(Path.cwd()))
+            self._code = order.code
+        changes: dict[str, Any] = {"trackers": [], "trust_code": order.trusted}
+        originals = {}
+        for key, path in order.paths.items():
+            if root := self._copy(path):
+                changes[key] = f"{root}/{mirrored(path)}"
+                originals |= {changes[key]: path, root: ""}
+        if folder := order.configs[0]["resume"]:
+            self._upload(transfer.below(Path(folder)))
+        return [changed(config, changes) for config in order.configs], originals
+
+    def _copy(self, path: str) -> str:
+        """Return the node's folder with a copy of a path's files; "" if it needs none."""
+        mark, files = listing(path)
+        with self._sending:
+            if (root := self._call("find", path, mark) if files else "") is None:
+                self._upload({mirrored(file): file for file in files})
+                root = self._call("keep", mark)
+        return str(root)
+
+    def _upload(self, files: Mapping[str, Path]) -> None:
+        for message in transfer.messages(files):
+            if self._stopped:
+                raise KeyboardInterrupt
+            self._call("receive", message)
+
+    def _download(self, folder: Path) -> Iterator[transfer.Message]:
+        message = self._call("send", folder)
+        while message:
+            yield message
+            message = self._call("send")
+
+    def _call(self, method: str, *arguments: Any) -> Any:
+        return self._ray.get(self._handle.call.remote(method, *arguments))
+
+    def stop(self) -> None:
+        """Ask the runs to end; their folders still come back."""
+        self._stopped = True
+        self._handle.call.remote("stop")
+
+    def close(self) -> None:
+        """End the actor, and free its resources."""
+        with suppress(self._ray.exceptions.RayError):
+            self._ray.get(self._handle.call.remote("close"), timeout=CLOSE_S)
+        self._ray.kill(self._handle)

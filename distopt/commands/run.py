@@ -78,7 +78,7 @@ def main(arguments: list[str]) -> int:
     if finished.status == "interrupted" and checkpoints.exists(finished.folder):
         process.mute_unread_output()
         say("the run has a checkpoint: repeat the command to resume it", file=sys.stderr)
-    _show(finished)
+    _show(finished, arguments)
     return EXIT_CODES.get(finished.status, 1)
 
 
@@ -147,13 +147,13 @@ def _hints(run: "Run") -> list[str]:
     return [*filter(None, (round_robin(run), lost))]
 
 
-def _show(run: "Run") -> None:
+def _show(run: "Run", arguments: list[str]) -> None:
     """Print how a run ended, and draw its figures."""
     from distopt import process
     from distopt.report import ends
 
     process.mute_unread_output()
-    say(ends.summary(run), flush=True)
+    say(ends.summary(run, arguments), flush=True)
     _draw(run)
     say(f"results: {run.folder}", flush=True)
 

@@ -40,6 +40,13 @@ def _unequal_clients(stored: Mapping[str, Any]) -> bool:
     return stored.get("clients.epochs") is not None or (carried and stored.get("clients.weighting") == "samples")
 
 
+def _large_kernels(stored: Mapping[str, Any]) -> bool:
+    """Return whether a model may have convolutions or large matrix products; see `distopt.training.plan.kernels`."""
+    large = ("cnn", "resnet", "gpt", "hf", "factorisation", "mlp_thesis", "mlp_keras")
+    narrow = list_of(whole(1, 64), "").accepts(stored.get("model.hidden", []))
+    return _own_model(stored) or stored.get("model.name") in large or not narrow
+
+
 SETTINGS = {
     "workers": Setting(TRAINING, count(1, 1_000_000), costly=True),
     "epochs": Setting(TRAINING, or_null(number(0, above=True, most=1e9)), costly=True, compiled=False),
@@ -50,6 +57,7 @@ SETTINGS = {
     "label_smoothing": Setting(TRAINING, BELOW_ONE, formerly=0.0),
     "held_out": Setting(RESULTS | Affects.TABLE, or_null(one_of(*HELD_OUT)), absent=None, compiled=False),
     "matmul_precision": Setting(TRAINING, or_null(PRECISIONS), absent=None),
+    "legacy_kernels": Setting(DETAIL, FLAG, absent=False, corrected=(_large_kernels, True)),
     "seed": Setting(DETAIL | Affects.REPLAY, whole(0), compiled=False),
     "seeds": Setting(NOTHING, SEEDS, compiled=False),
     "on_bad_commit": Setting(TRAINING, one_of("stop", "drop", "restart"), formerly="stop"),

@@ -46,11 +46,25 @@ class Network:
         rate: bytes per second of every host's line, each way; 0: no limit.
         delay: seconds from host to host.
         joined: whether the Ray nodes are started.
+        gpus: logical ones of each node.
+        hidden: a folder of which each node has an empty one of its own, as without a shared file system.
+        pinned: whether each host runs on one core of its own.
         environment: more variables of the nodes.
     """
 
-    def __init__(self, *cores: int, rate: float = 0, delay: float = 0, joined: bool = True, **environment: str) -> None:
+    def __init__(
+        self,
+        *cores: int,
+        rate: float = 0,
+        delay: float = 0,
+        joined: bool = True,
+        gpus: int = 0,
+        hidden: Path | None = None,
+        pinned: bool = False,
+        **environment: str,
+    ) -> None:
         self._cores, self._joined = cores, joined
+        self._gpus, self._hidden, self._pinned = gpus, hidden, pinned
         self._folder = Path(tempfile.mkdtemp(prefix="dt", dir="/tmp"))  # a short name: Ray's sockets lie below it
         self._names = {host: f"{self._folder.name}-{host}" for host in range(1, len(cores) + 1)}
         self._start = [f"delay {delay}", *(f"rate {self.ip(host)} {rate}" for host in self._names)]
@@ -67,7 +81,8 @@ class Network:
 
     def on(self, host: int) -> list[str]:
         """Return what to write before a command so that it runs on a host."""
-        return ["ip", "netns", "exec", self._names[host]]
+        core = ["taskset", "-c", str(sorted(os.sched_getaffinity(0))[host - 1])] if self._pinned else []
+        return [*core, "ip", "netns", "exec", self._names[host]]
 
     def __enter__(self) -> "Network":
         """Make the hosts, the lines between them and the cluster."""
@@ -113,7 +128,10 @@ class Network:
         options = [f"--node-ip-address={self.ip(host)}", f"--num-cpus={self._cores[host - 1]}", "--disable-usage-stats"]
         options += ["--object-store-memory=300000000", f"--temp-dir={self._folder / str(host)}"]
         log = self._folder / f"{host}.txt"
-        command, environment = [*self.on(host), RAY, "start", *where, *options], os.environ | self.environment
+        options += [f"--num-gpus={self._gpus}"] * bool(self._gpus)
+        # `ip netns exec` gives every command a mount namespace of its own.
+        hide = ["sh", "-c", 'mount -t tmpfs none "$0" && exec "$@"', str(self._hidden)] if self._hidden else []
+        command, environment = [*self.on(host), *hide, RAY, "start", *where, *options], os.environ | self.environment
         with log.open("w") as file:
             return subprocess.Popen(command, stdout=file, stderr=subprocess.STDOUT, env=environment), log
 

@@ -10,6 +10,7 @@ from pathlib import Path
 from typing import Any
 
 from distopt import plugins
+from distopt.config import workload
 from distopt.errors import DistoptError
 from distopt.files import bundle, transfer
 from distopt.files.atomic import write_atomically
@@ -48,12 +49,13 @@ class Destination(ExitStack):
             for message in messages:
                 transfer.write(message, Path(name))
             files = transfer.below(Path(name))
-            info = restored(read_mapping(files["run.json"]), originals) | {"workload": self._job.workload}
+            config, info = (restored(read_mapping(files[each]), originals) for each in ("config.yaml", "run.json"))
+            info["workload"] = workload(config)
             if info["code"] != self._job.code:
                 told = f"the node {info['host']['name']} has other code for {self._job.label}"
                 raise DistoptError(f"address: {told}; install the same versions of your packages on every node")
             files["run.json"].write_text(json.dumps(info, indent=2))
-            self._folder = self._folder or self._create(restored(read_mapping(files["config.yaml"]), originals), info)
+            self._folder = self._folder or self._create(config, info)
             _replace(self._folder, files)
 
     def _create(self, config: dict[str, Any], info: dict[str, Any]) -> Path:

@@ -10,7 +10,7 @@ from distopt import config
 from distopt.datasets.dataset import whole
 from distopt.models import convolution
 from distopt.training import building
-from distopt.training.plan.convolutions import canonical
+from distopt.training.plan.kernels import rewritten
 
 
 def measure(overrides: list[str], data: str, windows: int, *, xla: bool = False) -> float:
@@ -39,7 +39,7 @@ def measure(overrides: list[str], data: str, windows: int, *, xla: bool = False)
         def step(carry: tuple, index: jax.Array) -> tuple[tuple, None]:
             params, local = carry
             batch = jax.tree.map(lambda array: array[index], samples)
-            g = (gradient if xla else canonical(gradient))(params, batch)
+            g = (gradient if xla else rewritten(gradient))(params, batch)
             updates, local = run.local.update(g, local, params)
             return (optax.apply_updates(params, updates), local), None
 

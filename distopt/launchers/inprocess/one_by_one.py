@@ -121,7 +121,7 @@ class Single:
     def load(self, arrays: Mapping[str, np.ndarray], numbers: Mapping[str, Any]) -> None:
         """Restore what `save` returned."""
         begin = jax.eval_shape(self._replica.begin, shapes(self._experiment).params)
-        flight = jax.eval_shape(self._replica.fly, begin, Itinerary(self._experiment, 0).next())
+        flight = self._replica.traced().out_info
         made = jax.eval_shape(self._replica.commit, flight, begin.params) if self._rule.pull else flight
         likes = {"begun": begin, "fetched": begin.params, "ahead": flight, "flights": made}
         likes["late"] = shapes(self._experiment).reply

@@ -179,4 +179,5 @@ def _evaluator(task: Task, start: Weights | None) -> Callable[[Batch], np.ndarra
 @lru_cache(maxsize=4)
 def _programs(task: Task) -> tuple[Callable[..., Any], Callable[..., Any]]:
     """Return initialization and evaluation, compiled once for all runs of a model."""
-    return jax.jit(task.init, compiler_options=HASTY), task.jit(lambda task, *given: task.forward(*given, None)[0])
+    init = jax.jit(task.init, compiler_options=HASTY if jax.default_backend() == "cpu" else None)
+    return init, task.jit(lambda task, *given: task.forward(*given, None)[0])

@@ -5,74 +5,28 @@ convolution has other layouts, so it would run on a naive kernel that is many ti
 """
 
 import math
-from collections.abc import Callable
-from functools import partial
 from typing import Any
 
 import jax
 import jax.numpy as jnp
 import numpy as np
-from jax.custom_batching import sequential_vmap
-from jax.extend.core import ClosedJaxpr, Jaxpr, Literal, jaxprs_in_params, primitives
+from jax.extend.core import primitives
 
 CONVOLUTION = primitives.conv_general_dilated_p
 GROUPS = ("feature_group_count", "batch_group_count")
-FEATURES = 32  # that fill the vector registers of XLA's fastest kernel; with 16 a convolution takes as long
+PIXELS = 128  # of an image from which it repays a matrix product of its own
+FEATURES = 32  # that fill the vector registers of XLA's fastest kernel with AVX-512; fewer take as long
 
 
-def canonical(function: Callable[..., Any]) -> Callable[..., Any]:
-    """Return a function of arrays whose convolutions all have that layout, on a CPU; differentiate before."""
-    if jax.default_backend() != "cpu":
-        return function
+def lanes() -> int:
+    """Return the number of features that fill this processor's vector registers."""
+    from numpy._core._multiarray_umath import __cpu_features__
 
-    def rewritten(*arguments: Any) -> Any:
-        inlined = jax.jit(function, inline=True)
-        traced = inlined.trace(*arguments)
-        if not _convolves(traced.jaxpr.jaxpr):
-            return inlined(*arguments)  # not traced again
-        closed, like = jax.make_jaxpr(inlined, return_shape=True)(*arguments)
-        results = _evaluate(closed.jaxpr, closed.consts, *jax.tree.leaves(arguments))
-        return jax.tree.unflatten(jax.tree.structure(like), results)
-
-    return rewritten
+    return FEATURES if __cpu_features__.get("AVX512F") else FEATURES // 2
 
 
-def _convolves(jaxpr: Jaxpr) -> bool:
-    inner = (nested for each in jaxpr.eqns for nested in jaxprs_in_params(each.params))
-    return any(each.primitive is CONVOLUTION for each in jaxpr.eqns) or any(map(_convolves, inner))
-
-
-def _evaluate(jaxpr: Jaxpr, constants: Any, *arguments: Any) -> list[Any]:
-    values = dict(zip((*jaxpr.constvars, *jaxpr.invars), (*constants, *arguments), strict=True))
-
-    def read(variable: Any) -> Any:
-        return variable.val if isinstance(variable, Literal) else values[variable]
-
-    for equation in jaxpr.eqns:
-        operands, primitive = [*map(read, equation.invars)], equation.primitive
-        with equation.ctx.manager:
-            if primitive is CONVOLUTION:
-                # In turn under `vmap`, which would make a grouped convolution in yet another layout.
-                found = sequential_vmap(partial(_convolution, **equation.params))(*operands)
-            else:
-                params = {name: _nested(value) for name, value in equation.params.items()}
-                found = primitive.bind(*operands, **primitive.get_bind_params(params))
-        values.update(zip(equation.outvars, found if primitive.multiple_results else [found], strict=True))
-    return [*map(read, jaxpr.outvars)]
-
-
-def _nested(value: Any) -> Any:
-    """Return a parameter of an equation, rewritten if it is the body of a call, a loop or a branch."""
-    if type(value) is tuple:
-        return tuple(map(_nested, value))
-    if isinstance(value, ClosedJaxpr) and _convolves(value.jaxpr):
-        return jax.make_jaxpr(partial(_evaluate, value.jaxpr, value.consts))(*value.in_avals)
-    if isinstance(value, Jaxpr) and _convolves(value):
-        return _nested(ClosedJaxpr(value, ())).jaxpr
-    return value
-
-
-def _convolution(x: jax.Array, kernel: jax.Array, *, dimension_numbers: Any, **params: Any) -> jax.Array:
+def convolution(x: jax.Array, kernel: jax.Array, *, legacy: bool, dimension_numbers: Any, **params: Any) -> jax.Array:
+    """Compute the primitive `conv_general_dilated`; for `legacy` see `kernels.rewritten`."""
     (batch, channels, *pixels), (outputs, inputs, *taps), (rows, features, *places) = dimension_numbers
     images = (0, len(pixels) + 1, *range(1, len(pixels) + 1))
     layout = jax.lax.ConvDimensionNumbers(images, (len(taps) + 1, len(taps), *range(len(taps))), images)
@@ -80,8 +34,36 @@ def _convolution(x: jax.Array, kernel: jax.Array, *, dimension_numbers: Any, **p
     spacing = ("window_strides", "lhs_dilation", "rhs_dilation")
     counts = (*(each for name in spacing for each in params[name]), *(params[name] for name in GROUPS))
     dense = len(pixels) == 2 and set(counts) == {1}
-    convolve = _widened if dense and kernel.shape[-1] < FEATURES and 4 * kernel.shape[1] <= x.shape[2] else _plain
-    return convolve(x, kernel, dimension_numbers=layout, **params).transpose(np.argsort((rows, *places, features)))
+    filling = FEATURES if legacy else lanes()
+    of_weights = x.shape[1:3] == kernel.shape[:2] and params["padding"] == ((1, 1), (1, 1)) and x.dtype == jnp.float32
+    if dense and of_weights and math.prod(x.shape[1:3]) >= PIXELS and not legacy:
+        y = _weight_gradient(x.transpose(3, 1, 2, 0), kernel.transpose(2, 0, 1, 3))
+    elif dense and kernel.shape[-1] < filling and 4 * kernel.shape[1] <= x.shape[2]:
+        y = _widened(x, kernel, filling, dimension_numbers=layout, **params)
+    else:
+        y = _plain(x, kernel, dimension_numbers=layout, **params)
+    return y.transpose(np.argsort((rows, *places, features)))
+
+
+def _weight_gradient(images: jax.Array, errors: jax.Array) -> jax.Array:
+    """Return the gradient of a 3×3 kernel, of shape (channels, 3, 3, features), from NHWC inputs and output gradients.
+
+    Shifting the inputs sideways and the gradients vertically gives all nine taps in one matrix product that is three
+    times as wide on both sides. It takes one image at a time, whose shifted copies stay in the cache.
+    """
+
+    def shifts(image: jax.Array, axis: int) -> jax.Array:
+        padded = jnp.pad(image, [(int(each == axis),) * 2 for each in range(3)])
+        views = [jax.lax.slice_in_dim(padded, i, i + image.shape[axis], axis=axis) for i in range(3)]
+        return jnp.concatenate(views, axis=-1).reshape(-1, 3 * image.shape[-1])
+
+    channels, features = images.shape[-1], errors.shape[-1]
+    taps, _ = jax.lax.scan(
+        lambda taps, one: (taps + shifts(one[0], 1).T @ shifts(one[1], 0), None),
+        jnp.zeros((3 * channels, 3 * features), images.dtype),
+        (images, errors),
+    )
+    return taps.reshape(3, channels, 3, features).transpose(1, 2, 0, 3)[:, ::-1]
 
 
 def _plain(x: jax.Array, kernel: jax.Array, *, padding: Any, lhs_dilation: Any, **params: Any) -> jax.Array:
@@ -94,10 +76,10 @@ def _plain(x: jax.Array, kernel: jax.Array, *, padding: Any, lhs_dilation: Any, 
     return y
 
 
-def _widened(x: jax.Array, kernel: jax.Array, *, padding: Any, **params: Any) -> jax.Array:
+def _widened(x: jax.Array, kernel: jax.Array, filling: int, *, padding: Any, **params: Any) -> jax.Array:
     """Convolve with few features: neighbouring pixels are computed at once, as the features of shifted kernels."""
     features, (left, right) = kernel.shape[-1], padding[1]
-    at_once, width = min(-(-FEATURES // features), 4), x.shape[2] + left + right - kernel.shape[1] + 1
+    at_once, width = min(-(-filling // features), 4), x.shape[2] + left + right - kernel.shape[1] + 1
     shifted = [jnp.pad(kernel, ((0, 0), (i, at_once - 1 - i), (0, 0), (0, 0))) for i in range(at_once)]
     params |= {"window_strides": (1, at_once), "padding": (padding[0], (left, right + -width % at_once))}
     y = _plain(x, jnp.concatenate(shifted, axis=-1), **params)

@@ -27,6 +27,7 @@ from distopt.training.plan.cohorts import Cohorts
 from distopt.windows import Judged, WhenFree, count, length
 
 RESIDENT = 256 << 20  # bytes of samples in files up to which `dataset.resident=auto` keeps them on the device
+UNLOOPED = 2**18  # parameters from which a single gradient repays a program of its own, without a loop and a sum
 ROWS = 16  # batches that programs are given for short windows
 
 
@@ -110,7 +111,7 @@ class Experiment(NamedTuple):
         """Return the sizes on which compiled programs depend."""
         data = jax.tree.leaves((self.dataset.train, self.dataset.validation)) if self.dataset else ()
         shapes = tuple((array.shape, array.dtype) for array in data)
-        computing = self.config.get("matmul_precision"), self.config.get("micro_batch_size")
+        computing = map(self.config.get, ("matmul_precision", "micro_batch_size", "legacy_kernels"))
         return self.workers, self.batch_size, self.devices, self.sharding, shapes, *computing
 
     @property
@@ -123,6 +124,8 @@ class Experiment(NamedTuple):
         longest = min(self.window, int(self.budget.max()))
         if self.portions or not self.resident:
             return longest if self.dataset and self.dataset.on_demand else self.window
+        if longest == 1 and self.optimizer.worker.steps.takes == "gradients" and self.parameters >= UNLOOPED:
+            return 1
         return max(ROWS, 4 ** (((longest - 1).bit_length() + 1) // 2))
 
     @property

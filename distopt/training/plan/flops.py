@@ -13,8 +13,8 @@ import numpy as np
 from jax.extend.core import jaxprs_in_params
 
 from distopt.tasks.accumulation import value_and_grad
-from distopt.training.plan.convolutions import canonical
 from distopt.training.plan.experiment import Experiment
+from distopt.training.plan.kernels import rewritten
 from distopt.training.plan.program_cache import shared
 from distopt.training.plan.teacher import batch_shapes
 
@@ -54,7 +54,7 @@ def step_bytes(experiment: Experiment) -> int:
     """Return the memory that the gradient of one batch needs, activations included, by XLA's analysis."""
 
     def analyse() -> tuple[int]:
-        found = _gradient(experiment, canonical).lower().compile().memory_analysis()
+        found = _gradient(experiment, rewritten).lower().compile().memory_analysis()
         return (found.temp_size_in_bytes + found.output_size_in_bytes,)
 
     return int(shared(experiment, f"bytes of {_batch(experiment)}", analyse, on=experiment.model)[0])
@@ -64,7 +64,7 @@ def _batch(experiment: Experiment) -> str:
     return f"a batch of {experiment.batch_size} in parts of {experiment.config['micro_batch_size']}"
 
 
-def gradient(experiment: Experiment, rewrite: Callable[[Any], Any] = canonical) -> tuple[Callable[..., Any], tuple]:
+def gradient(experiment: Experiment, rewrite: Callable[[Any], Any] = rewritten) -> tuple[Callable[..., Any], tuple]:
     """Return the value and gradient of a batch as a function, and the shapes of its arguments; the first is frozen."""
     task, micro = experiment.model, experiment.config["micro_batch_size"]
 

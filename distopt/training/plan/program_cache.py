@@ -2,7 +2,7 @@
 
 from collections import OrderedDict
 from collections.abc import Callable, Hashable
-from functools import partial
+from functools import cache, partial
 from typing import Any
 
 import jax
@@ -23,6 +23,25 @@ def quick() -> dict[str, Any] | None:
     return {"xla_backend_optimization_level": 1} if jax.default_backend() == "cpu" else None
 
 
+def without_copies() -> dict[str, Any] | None:
+    """Return compiler options for a loop of local steps; None: the default ones.
+
+    On CPU, XLA would copy in every step each weight that the backward pass reads, before it updates it in place.
+    """
+    name = "xla_cpu_copy_insertion_use_region_analysis"
+    return {name: True} if jax.default_backend() == "cpu" and _has_flag(name) else None
+
+
+@cache
+def _has_flag(name: str) -> bool:
+    """Return whether this version of XLA has a compiler option; these are no stable interface."""
+    try:
+        jax.jit(lambda: None, compiler_options={name: True}).lower().compile()
+    except jax.errors.JaxRuntimeError:
+        return False
+    return True
+
+
 def shared(experiment: Experiment, name: str, make: Callable[[], Any], on: Hashable = None) -> Any:
     """Return the program `name` of an experiment; call `make` unless a run like it has made the program before.
 
@@ -38,7 +57,11 @@ def shared(experiment: Experiment, name: str, make: Callable[[], Any], on: Hasha
 
 
 def program(
-    experiment: Experiment, name: str, make: Callable[[Experiment], Callable[..., Any]], donate: int | None = None
+    experiment: Experiment,
+    name: str,
+    make: Callable[[Experiment], Callable[..., Any]],
+    donate: int | None = None,
+    options: dict[str, Any] | None = None,
 ) -> Callable[..., Any]:
     """Return a function of an experiment, compiled, which gets the experiment's numbers with each call.
 
@@ -47,6 +70,7 @@ def program(
         name: of the function.
         make: from an experiment without data, whose rules may compute with arguments, to a pure function.
         donate: the argument of the function whose memory it may use for its results.
+        options: of the compiler.
     """
     bare, (names, values) = experiment.bare, numbers.of(experiment.source)
 
@@ -54,7 +78,7 @@ def program(
         def function(values: jax.Array, *arguments: Any) -> Any:
             return make(bare.taking(names, values))(*arguments)
 
-        return jax.jit(function, donate_argnums=() if donate is None else donate + 1)
+        return jax.jit(function, donate_argnums=() if donate is None else donate + 1, compiler_options=options)
 
     return partial(shared(experiment, name, compile_it, on=family(experiment)), values)
 

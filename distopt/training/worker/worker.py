@@ -17,8 +17,8 @@ from distopt.schedules import Clock
 from distopt.tasks import ModelState, Sums
 from distopt.training.pipeline import statistics
 from distopt.training.pipeline.trial import landing
-from distopt.training.plan.convolutions import canonical
 from distopt.training.plan.experiment import Experiment
+from distopt.training.plan.kernels import rewritten
 from distopt.training.worker.batches import Batches, portion_indices
 from distopt.training.worker.devices import differentiated
 from distopt.training.worker.mislabeling import mislabeled
@@ -99,6 +99,8 @@ class Worker:
         self._schedule, self._workers = experiment.schedule, experiment.workers
         self._rate = experiment.config["local"].get("learning_rate", 1.0)
         self._micro, self._stages = experiment.config["micro_batch_size"], experiment.stages
+        # The later rewrites are made for whole batches and whole weights on one device.
+        self._legacy = experiment.config.get("legacy_kernels", False) or experiment.devices > 1
         self._seen = mislabeled(experiment)
         self.reset = experiment.config["local"]["on_pull"] == "reset"
 
@@ -160,7 +162,9 @@ class Worker:
         indices, owner = batches.indices, batches.worker if batches.client is None else batches.client.number
         if passes and data.samples:
             indices = portion_indices(passes.portion(rule, batches.worker), length(data.samples), indices.shape)
-        differentiate = canonical(differentiated(self._model.holding(data.frozen), self._micro, self._stages))
+        differentiate = rewritten(
+            differentiated(self._model.holding(data.frozen), self._micro, self._stages), self._legacy
+        )
         clock = self._clock(batches, rule)
 
         def more(progress: Progress) -> jax.Array:

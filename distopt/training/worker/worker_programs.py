@@ -2,7 +2,7 @@
 
 import weakref
 from collections.abc import Callable, Hashable
-from functools import cached_property
+from functools import cached_property, partial
 from typing import Any
 
 import jax
@@ -16,7 +16,7 @@ from distopt.tasks import ModelState, Task
 from distopt.training.pipeline import numbers
 from distopt.training.pipeline.trial import landing, trial_window
 from distopt.training.plan.experiment import Experiment
-from distopt.training.plan.program_cache import family, program, quick, shared
+from distopt.training.plan.program_cache import family, program, quick, shared, without_copies
 from distopt.training.plan.shapes import shapes
 from distopt.training.plan.weights import applied
 from distopt.training.worker.batches import Batches, Itinerary
@@ -45,12 +45,13 @@ class Replica:
         pinned = self.devices.pinned
         brief = brief and self._forgets()
         window, arrival = ("brief window", "brief arrival") if brief else ("window", "arrival")
+        looping = partial(program, experiment, options=without_copies())
         # The local state is donated, because it is never needed again. The parameters are not: `adopt` may read them.
-        self.advance = program(experiment, window, lambda it: pinned(Worker(it, brief).window), donate=1)
+        self.advance = looping(window, lambda it: pinned(Worker(it, brief).window), donate=1)
         # Windows that may be cut off after any step have their own programs in every launcher: steps then give the same
         # bits, taken one by one or all at once.
         self._depart = program(experiment, "departure", lambda it: pinned(Worker(it).depart), donate=1)
-        self._steps = program(experiment, "steps", lambda it: pinned(Worker(it).steps), donate=0)
+        self._steps = looping("steps", lambda it: pinned(Worker(it).steps), donate=0)
         # Not of use for anything that comes out, so the sums are not donated.
         self._arrive = program(experiment, arrival, lambda it: pinned(_arrival(Worker(it, brief))), donate=0)
         self.adopt = self._adoption()
@@ -131,6 +132,13 @@ class Replica:
         return self.advance(
             position.params, position.local, position.model, position.rule, batches, self.step_key, self.data
         )
+
+    def traced(self) -> Any:
+        """Return the program of a window, traced for its shapes; `fly` cannot be, as it has compiler options."""
+        advance: Any = self.advance
+        position = jax.eval_shape(self.begin, shapes(self.experiment).params)
+        batches = Itinerary(self.experiment, 0).next()
+        return advance.func.trace(*advance.args, *position, batches, self.step_key, self.data)
 
     def depart(self, position: Position) -> Progress:
         """Open a window that may be cut off after any step."""

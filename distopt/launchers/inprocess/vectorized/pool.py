@@ -52,9 +52,9 @@ def width_for(windows: int) -> int:
 
 
 def chunks(items: list[Any], most: int) -> Iterator[tuple[list[Any], int]]:
-    """Split a list into batches, and return each with its size: 16, 64, 256, ..., of which a part may be missing."""
+    """Split a list into batches, and return each with its size: 16, 64, 256, ... or `most`; a part may be missing."""
     while items:
-        size = min(most, max(LEAST, width_for(len(items))))
+        size = most if 2 * len(items) >= most else min(most, max(LEAST, width_for(len(items))))
         yield items[:size], size
         items = items[size:]
 

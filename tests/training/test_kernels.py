@@ -1,4 +1,4 @@
-"""Rewritten convolutions compute the same, in the one layout that is fast in a loop."""
+"""Rewritten convolutions and products compute the same, in the forms that are fast in a loop."""
 
 import jax
 import jax.numpy as jnp
@@ -6,12 +6,19 @@ import numpy as np
 import pytest
 from jax.extend.core import jaxprs_in_params
 
-from distopt.training.plan.convolutions import canonical
+from distopt.compat.settings import completed
+from distopt.config import compose, validate
+from distopt.training.building import build
+from distopt.training.plan import kernels as rewriting
+from distopt.training.plan.program_cache import _has_flag
+from distopt.training.worker.worker_programs import Replica
 
 NHWC, NCHW = ("NHWC", "HWIO", "NHWC"), ("NCHW", "OIHW", "NCHW")
 CASES = {
     "plain": ((2, 6, 6, 3), (3, 3, 3, 32), NHWC, {}),
     "widened": ((2, 5, 13, 3), (3, 3, 3, 5), NHWC, {}),
+    "shifted weight gradient": ((2, 11, 13, 3), (3, 3, 3, 5), NHWC, {}),
+    "the same, channels first": ((2, 3, 13, 11), (5, 3, 3, 3), NCHW, {}),
     "widened without padding": ((2, 4, 9, 2), (1, 2, 2, 16), NHWC, {"padding": "VALID"}),
     "widened and cropped": ((2, 4, 14, 2), (2, 3, 2, 8), NHWC, {"padding": ((0, 1), (-1, 2))}),
     "channels first, strided": ((2, 3, 7, 8), (4, 3, 3, 2), NCHW, {"window_strides": (2, 3)}),
@@ -37,7 +44,7 @@ def layouts(jaxpr):
 
 
 def assert_same(function, *arrays, around=lambda it: it):
-    rewritten = around(canonical(function))
+    rewritten = around(rewriting.rewritten(function))
     expected, found = (jax.tree.leaves(jax.jit(each)(*arrays)) for each in (around(function), rewritten))
     for a, b in zip(expected, found, strict=True):
         np.testing.assert_allclose(b, a, rtol=1e-4, atol=1e-4)
@@ -79,6 +86,39 @@ def test_a_function_without_convolutions_is_traced_once_and_unchanged():
         traced.append(x)
         return {"y": jnp.tanh(x @ x)}
 
-    found = str(jax.make_jaxpr(canonical(function))(jnp.eye(2)))
+    found = str(jax.make_jaxpr(rewriting.rewritten(function))(jnp.eye(2)))
     assert len(traced) == 1
     assert found == str(jax.make_jaxpr(function)(jnp.eye(2)))
+
+
+def test_a_product_with_a_large_transposed_matrix_is_swapped():
+    rng = np.random.default_rng(0)
+    x, weights = rng.standard_normal((2, 3, 512), np.float32), rng.standard_normal((512, 520), np.float32) / 20
+    gradient = jax.grad(lambda x: jnp.sin(x @ weights).sum())
+    swapped = jax.jit(jax.vmap(rewriting.rewritten(gradient)))
+    assert "optimization_barrier" in str(swapped.trace(x).jaxpr)
+    np.testing.assert_allclose(swapped(x), np.cos(x @ weights) @ weights.T, atol=1e-4)
+
+
+def test_stored_runs_keep_the_kernels_that_they_were_trained_with():
+    def window(config):
+        return str(Replica(build(config)).traced().jaxpr)
+
+    def stored(config):
+        return completed({key: value for key, value in config.items() if key != "legacy_kernels"})
+
+    wide = validate(compose(["model.hidden=[512,512]", "batch_size=8"]))
+    assert "optimization_barrier" in window(wide)
+    assert "optimization_barrier" not in window(stored(wide))
+    assert stored(validate(compose(["model=resnet"])))["legacy_kernels"]
+    assert not stored(validate(compose([])))["legacy_kernels"]
+
+
+def test_the_single_gradient_of_a_large_model_needs_no_loop():
+    one, two = (["model.hidden=[512,512]", "optimizer=synchronous", f"optimizer.window={n}"] for n in (1, 2))
+    assert ["while[" in str(Replica(build(validate(compose(it)))).traced().jaxpr) for it in (one, two)] == [False, True]
+
+
+def test_an_option_that_the_compiler_lacks_is_recognized():
+    assert _has_flag("xla_cpu_enable_fast_math")
+    assert not _has_flag("xla_cpu_no_such_option")

@@ -74,14 +74,16 @@ def main(args: argparse.Namespace) -> int:
 def _draw(args: argparse.Namespace, sources: "Sources", found: "Comparison") -> list[str]:
     """Write the figures and say where they are; return the problems."""
     from distopt.report.figures.animation import animate
+    from distopt.report.figures.names import link_by_number, tags
     from distopt.report.figures.plots import MANY, drawings, plot_run, write
 
     folder = Path(args.output or (Path(args.paths[0]) / "plots" if len(args.paths) == 1 else "plots"))
     written = write(drawings(found, args.x, args.metric, partial(say, file=sys.stderr)), folder)
+    link_by_number(written, found.groups)
     count = len({path.stem for path in written})
     say(f"{count} figure{'s' * (count > 1)} in {folder}")
-    for i, group in enumerate(found.groups if found.groups[1:] else (), start=1):
-        say(f"  *_{i}: {listed(group.optimizers, 5)}" + f" ({group.name})" * bool(group.name))
+    for tag, group in zip(tags(found.groups), found.groups, strict=True) if found.groups[1:] else ():
+        say(f"  *_{tag}: {listed(group.optimizers, 5)}" + f" ({group.name})" * bool(group.name))
     if not args.output and 0 < len(sources.runs) <= MANY:  # with more runs this takes long
         for run in sources.runs:
             plot_run(run, run.folder / "plots", args.x, written)

@@ -32,6 +32,7 @@ from distopt.report.figures.heatmap import difference_figure, efficiency_figure,
 from distopt.report.figures.histograms import staleness_figure
 from distopt.report.figures.links import links_figure
 from distopt.report.figures.momenta import momentum_figure
+from distopt.report.figures.names import link_by_number, tags
 from distopt.report.figures.options import current, using
 from distopt.report.figures.paths import drawable, paths_figure
 from distopt.report.figures.profile import profile_figure, sensitivity_figure
@@ -112,12 +113,13 @@ def plot_runs(
     workers `scaling`; with three bandwidths of the virtual network `bandwidth`; with two numbers of attackers
     `attackers`; with several learning rates or windows `sensitivity`; with seeds on an analytic function, evaluated
     after every update, `momentum`; where clients are evaluated, `clients`. With several groups,
-    file names end in the group's number. Over all groups, with two workloads that optimizers share, `profile`. With
-    more than a dozen configurations, figures with a line or panel per configuration show only the leading one of each
-    optimizer.
+    file names end in what sets the group apart, and each file has a second name that ends in the group's number.
+    Over all groups, with two workloads that optimizers share, `profile`. With more than a dozen configurations,
+    figures with a line or panel per configuration show only the leading one of each optimizer.
     """
     found = compared(runs, x, metrics, reference, target)
-    return write(drawings(found, x, metrics, say), Path(folder))
+    written = write(drawings(found, x, metrics, say), Path(folder))
+    return written + link_by_number(written, found.groups)
 
 
 def figures(
@@ -183,9 +185,9 @@ def drawings(
 ) -> Drawings:
     """Return what draws each figure of `plot_runs`, by name; those of the main group come first."""
     every: Drawings = {}
-    parts = found.parts
+    parts, endings = found.parts, tags(found.groups)
     for i in dict.fromkeys([found.main, *range(len(parts))]):
-        (each, rows), suffix = parts[i], f"_{i + 1}" if parts[1:] else ""
+        (each, rows), suffix = parts[i], f"_{endings[i]}" if parts[1:] else ""
         if missing := told(each.left_out):
             say(missing)
         if each.tuning:

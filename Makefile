@@ -9,7 +9,7 @@ PEERS := build/peers
 # Old libraries call what their own, newer dependencies have deprecated.
 OLD_WARNINGS := -W ignore::DeprecationWarning
 
-.PHONY: run test test-thorough test-all test-lowest fuzz chaos plots lint docs bench thesis study clean
+.PHONY: run test test-thorough test-all test-lowest fuzz chaos plots lint docs images bench thesis study clean
 
 $(READY): pyproject.toml constraints.txt
 	$(PYTHON) -m venv $(VENV)
@@ -22,9 +22,9 @@ $(EXTRAS): $(READY)
 	touch $(EXTRAS)
 
 # Flower needs its own version of Ray.
-$(PEERS)/.ready:
+$(PEERS)/.ready: scripts/bench/peers/requirements.txt
 	$(PYTHON) -m venv $(PEERS)
-	$(PEERS)/bin/python -m pip install --quiet torch==2.13.0 'flwr[simulation]==1.42.0'
+	$(PEERS)/bin/python -m pip install --quiet --requirement $<
 	touch $@
 
 run: $(READY)  ## the main job: ADAG on the digits with 4 workers on real processes, at a tuned learning rate
@@ -68,9 +68,13 @@ docs: $(READY)  ## the documentation, into site/
 	$(BIN)/python -m sphinx -W -q -c docs . site
 	@echo site/docs/index.html
 
-bench: $(EXTRAS)  ## speed and memory, also beside PyTorch and Flower if they can be installed; in some hours
+images: $(READY)  ## every image of the manual, from the commands on its pages: about half an hour; needs Chromium
+	rm -rf build/images
+	$(BIN)/python -m scripts.images
+
+bench: $(EXTRAS)  ## speed and memory, also beside other libraries if they can be installed; under an hour; resumable
 	-$(MAKE) $(PEERS)/.ready
-	$(BIN)/python -m scripts.bench --json results/performance/measured.json
+	$(BIN)/python -m scripts.bench --publish
 
 thesis: $(READY)  ## the thesis at full size: makes the runs that results/thesis lacks (all: 6 hours on two cores); resumable
 	$(BIN)/python -m scripts.thesis

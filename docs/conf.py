@@ -14,15 +14,16 @@ html_title = "distopt"
 root_doc = "docs/index"
 include_patterns = ["docs/*.md", "docs/reference/*.md", "docs/tutorials/*.md", "CHANGELOG.md", "CONTRIBUTING.md"]
 include_patterns += ["results/faults.md", "results/performance/table.md", "results/thesis/claims.md"]
-include_patterns += ["results/study/full/study.md", "results/study/screening/study.md"]
+include_patterns += ["results/study/*.md", "results/study/*/study.md"]
 exclude_patterns = [".*", "build", "site", "study", "tuning"]
 
 
 def _navigation(app: Sphinx, name: str, source: list[str]) -> None:
     """Make the sidebar from the links of the index, so that the pages need no Sphinx directives."""
     if name == root_doc:
-        pages = "\n".join(re.findall(r"\]\((\S+)\.md\)", source[0]))
-        source[0] += f"\n```{{toctree}}\n:hidden:\n{pages}\n```\n"
+        for part in source[0].split("\n## ")[1:]:
+            title, pages = part.partition("\n")[0], "\n".join(re.findall(r"\]\((\S+)\.md\)", part))
+            source[0] += f"\n```{{toctree}}\n:hidden:\n:caption: {title}\n\n{pages}\n```\n"
     elif name.startswith("results/"):
         source[0] = f"---\norphan: true\n---\n{source[0]}"
 

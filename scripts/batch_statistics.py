@@ -3,21 +3,19 @@
 Four workers train a small residual network on the digits, and the mean of their parameters is taken after every ten
 steps. That center is measured in the ways of `model.statistics`, and with the statistics it was initialized with.
 
-    python -m scripts.batch_statistics
+    python -m scripts.images --only batch_statistics
 """
 
-import argparse
 from collections.abc import Iterator, Mapping
 from pathlib import Path
 
 import jax
 import jax.numpy as jnp
-import matplotlib
 import numpy as np
 from matplotlib.figure import Figure
 
 from distopt import config
-from distopt.report.figures.style import PAGE, STYLE
+from distopt.report.figures.style import PAGE
 from distopt.rules import Evaluated, Params
 from distopt.tasks import ModelState
 from distopt.training import building
@@ -33,13 +31,7 @@ WORKERS, WINDOW, ROUNDS, SEEDS, BETWEEN = 4, 10, 30, 3, 3
 RUN = ["model=resnet", "model.norm=batch", "optimizer=averaging", "local.learning_rate=0.01"]
 RUN += ["epochs=null", f"stop.updates={ROUNDS}", f"workers={WORKERS}", f"optimizer.window={WINDOW}"]
 PARTITIONS = {"iid": "random shards", "label": "shards sorted by label"}
-WHICH = {
-    "recompute": "computed anew",
-    "average": "mean of the workers'",
-    "local": "each worker's, mean accuracy",
-    "initial": "initial",
-}
-FILE = Path(__file__).parents[1] / "docs" / "images" / "batch_statistics.png"
+WHICH = {"recompute": "recompute", "average": "average", "local": "local", "initial": "(never updated)"}
 
 
 def build(partition: str, seed: int = 0, *more: str) -> Experiment:
@@ -109,11 +101,5 @@ def draw(path: Path) -> None:
             print(f"{title:<24} {which:<22} {curve[-1]:.3f}", flush=True)
         panel.set(title=title, xlabel="local steps of each worker", ylim=(0, 1.02))
     panels[0].set_ylabel("validation accuracy")
-    panels[1].legend(title="statistics", loc="center left", bbox_to_anchor=(1, 0.5))
-    figure.savefig(path, dpi=120)
-
-
-if __name__ == "__main__":
-    argparse.ArgumentParser(description=__doc__).parse_args()
-    with matplotlib.rc_context(STYLE):
-        draw(FILE)
+    panels[1].legend(title="model.statistics=", loc="center left", bbox_to_anchor=(1, 0.5))
+    figure.savefig(path, dpi=170)

@@ -1,4 +1,4 @@
-"""`python -m scripts.references`: write `docs/reference/` from docstrings and the configuration files.
+"""`python -m scripts.references`: write four pages of `docs/reference/` from docstrings and the configuration files.
 
 Sources are parsed, not imported, so the pages do not depend on the versions of libraries.
 """
@@ -68,9 +68,9 @@ def _support() -> Iterator[str]:
     yield (
         "Features by exchange mode. *Simulated* ones run with `launcher=sim` alone. Anything else is refused before\n"
         "training, with the nearest combinations that work. Single optimizers have further limits with\n"
-        "[compression](../compression.md#which-optimizers-can-be-compressed),\n"
-        "[fragments](../compression.md#fragments-and-overlap), [sharding](../clusters.md#sharded-parameter-servers)\n"
-        "and [all-reduce](../clusters.md#all-reduce)."
+        "[compression](compression.md#which-optimizers-can-be-compressed),\n"
+        "[fragments](compression.md#fragments-and-overlap), [sharding](clusters.md#sharded-parameter-servers)\n"
+        "and [all-reduce](clusters.md#all-reduce)."
     )
     lines = [f"| setting | {' | '.join(TITLES.values())} |", "|---" * (1 + len(TITLES)) + "|"]
     for name, feature in FEATURES.items():

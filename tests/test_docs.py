@@ -14,27 +14,35 @@ from distopt.choices import descriptions
 from distopt.cli import main
 from distopt.config import combine, validate
 from distopt.models.arguments import CONTEXT, INPUTS, OUTPUTS, RANDOM
+from distopt.runner.resources import Resources
 from distopt.study.tune import workloads
 from scripts import references
+from scripts.images.__main__ import NAMES
+from scripts.images.examples import EXAMPLES, TRAINING
+from scripts.tools.manual import BLOCK, DOCS, blocks, commands, read
 from tests.marks import slow
 
-ROOT = Path(__file__).parent.parent
-DOCS = ROOT / "docs"
-MANUAL = [ROOT / "README.md", *sorted(DOCS.glob("*.md"))]
-PAGES = [*MANUAL, *sorted(DOCS.glob("reference/*.md")), ROOT / "CHANGELOG.md", ROOT / "CONTRIBUTING.md"]
-OWN = DOCS / "own-model.md"  # whose commands are run
-BLOCK = re.compile(r"^```\w*\n(.*?)^```", re.MULTILINE | re.DOTALL)
+ROOT = DOCS.parent
+README, QUICKSTART = ROOT / "README.md", DOCS / "quickstart.md"
+TUTORIALS, GUIDES, REFERENCE = (sorted(DOCS.glob(f"{folder}*.md")) for folder in ("tutorials/", "", "reference/"))
+PAGES = [README, *TUTORIALS, *GUIDES, *REFERENCE, ROOT / "CHANGELOG.md", ROOT / "CONTRIBUTING.md"]
+OWN = DOCS / "own-model.md"
+#: the commands of the other pages are run, here or in the tests of the tutorials
+COMPOSED = [page for page in (*GUIDES, *REFERENCE) if commands(page) and page not in (OWN, QUICKSTART)]
+NO_OVERRIDES = ("resume", *Resources._fields)
+NUMBER = re.compile(r"\d+\.\d+")
 
 
-def read(page):
-    return page.read_text(encoding="utf-8")
+def named(page):
+    return page.relative_to(ROOT).as_posix()
 
 
-def commands(page):
-    """Return the arguments of each `distopt` command in the code blocks of a page."""
-    text = "".join(BLOCK.findall(read(page))).replace("\\\n", " ")
-    lines = re.findall(r"(?:^| )distopt (?!import)([^|\n]+)", text, re.MULTILINE)
-    return [shlex.split(line, comments=True) for line in lines]
+def is_printed(shown, printed):
+    """Tell whether a line is in an output, up to rounding on another machine; `...` stands for the rest of the line."""
+    start = " ".join(shown.removesuffix("...").split())
+    pattern = f"({NUMBER.pattern})".join(map(re.escape, NUMBER.split(start)))
+    numbers = pytest.approx([*map(float, NUMBER.findall(start))], rel=0.15, abs=0.01)
+    return any([*map(float, each.groups())] == numbers for each in re.finditer(pattern, " ".join(printed.split())))
 
 
 def test_the_references_are_fresh():
@@ -52,7 +60,7 @@ def test_the_site_builds_without_a_warning_and_links_every_page(tmp_path):
     assert [page.stem for page in PAGES[1:] if f'{page.stem}.html"' not in sidebar] == ["security"]
 
 
-@pytest.mark.parametrize("page", PAGES, ids=lambda page: page.name)
+@pytest.mark.parametrize("page", PAGES, ids=named)
 def test_pages_work_on_a_git_host(page):
     assert not re.search(r"^```\{|^\(\S+\)=$", read(page), re.MULTILINE), "a Sphinx directive"
     for link in re.findall(r"\]\((?!http)([^)\s]+)\)", re.sub(r"`[^`]*`", "", BLOCK.sub("", read(page)))):
@@ -71,7 +79,8 @@ def test_the_guide_names_every_optimizer():
 @pytest.fixture
 def own(tmp_path):
     """A `--config-dir` with the files that the manual has its reader write or generate."""
-    files = dict(re.findall(r"^# myconf/(\S+)\n(.*?)^```", read(DOCS / "extending.md"), re.MULTILINE | re.DOTALL))
+    text = read(DOCS / "extending.md") + read(DOCS / "reference" / "extending.md")
+    files = dict(re.findall(r"^# myconf/(\S+)\n(.*?)^```", text, re.MULTILINE | re.DOTALL))
     files |= {f"cluster/{name}.yaml": "defaults: [homogeneous]" for name in ("calibrated", "network")}
     for name, text in files.items():
         (tmp_path / name).parent.mkdir(exist_ok=True)
@@ -80,9 +89,7 @@ def own(tmp_path):
 
 
 @pytest.mark.thorough
-@pytest.mark.parametrize(
-    "page", [page for page in MANUAL if commands(page) and page != OWN], ids=lambda page: page.name
-)
+@pytest.mark.parametrize("page", COMPOSED, ids=named)
 def test_commands_parse_and_compose(page, own, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     for file in ("iris.data", "titanic.csv"):  # whose content picks the reader
@@ -94,7 +101,7 @@ def test_commands_parse_and_compose(page, own, tmp_path, monkeypatch):
         if name == "tune":
             assert workloads(args.overrides)
         elif name in ("run", "predict", "advise"):
-            overrides = [word for word in args.overrides if not word.startswith("resume=")]
+            overrides = [word for word in args.overrides if word.partition("=")[0] not in NO_OVERRIDES]
             several = name == "advise" or "-m" in words
             runs = combine(overrides, args.config_dir and own, multirun=several, launchers=name == "run")
             assert runs
@@ -105,15 +112,21 @@ def test_commands_parse_and_compose(page, own, tmp_path, monkeypatch):
 @pytest.mark.thorough
 def test_the_quickstart_ends_with_a_figure_and_a_table(tmp_path, monkeypatch, capsys):
     monkeypatch.chdir(tmp_path)
-    for words in commands(DOCS / "quickstart.md"):
+    printed = ""
+    for words in commands(QUICKSTART):
         redirected = ">" in words
-        assert main(words[:-2] if redirected else words) == 0, words
-        printed = capsys.readouterr().out
+        assert main([*words, "processes=1"] if "-m" in words else words[:-2] if redirected else words) == 0, words
+        out, err = capsys.readouterr()
+        printed += err + out
         if redirected:
-            Path(words[-1]).write_text(printed, encoding="utf-8")
+            Path(words[-1]).write_text(out, encoding="utf-8")
+    assert [words for words in commands(README) if words not in commands(QUICKSTART)] == []
+    shown = "".join(blocks(QUICKSTART, "text") + blocks(README, "text")).replace("─", "").splitlines()
+    assert [line for line in shown if not is_printed(line, printed)] == []
+    assert all(Path(each.file).is_file() for each in EXAMPLES.values() if each.page == "quickstart")
     assert Path("paper/convergence_time.pdf").read_bytes().startswith(b"%PDF")
     rows = re.findall(r"^(.+?) & 0\.\d+ \$\\pm", read(Path("paper/table.tex")), re.MULTILINE)
-    assert rows == ["ADAG", "Local SGD", "DiLoCo"]
+    assert rows == ["averaging", "diloco", "synchronous"]
 
 
 @pytest.mark.thorough
@@ -130,7 +143,8 @@ def test_a_model_in_a_file_is_trained_used_exported_and_trained_on(tmp_path, mon
 
 
 def test_the_manual_lists_the_arguments_that_a_module_gets():
-    assert [name for name in (*OUTPUTS, *INPUTS, *CONTEXT, *RANDOM) if f"`{name}`" not in read(OWN)] == []
+    page = read(DOCS / "reference" / "own-model.md")
+    assert [name for name in (*OUTPUTS, *INPUTS, *CONTEXT, *RANDOM) if f"`{name}`" not in page] == []
 
 
 PREDICTIONS = [block.split("\n\n") for block in BLOCK.findall(read(DOCS / "simulation.md")) if "\n\n" in block]
@@ -144,4 +158,29 @@ def test_predictions_are_what_the_command_prints(capsys, command, shown):
 
 
 def test_the_readme_is_short():
-    assert len(read(ROOT / "README.md").split()) <= 900
+    assert len(read(README).split()) <= 900
+
+
+def test_the_pages_outside_the_reference_are_short():
+    assert sum(len(read(page).split()) for page in (*TUTORIALS, *GUIDES)) <= 31_900, "move details to docs/reference/"
+
+
+def test_the_index_lists_every_page():
+    pages = [page.relative_to(DOCS).as_posix() for page in (*TUTORIALS, *GUIDES, *REFERENCE)]
+    assert [page for page in pages if f"]({page})" not in read(DOCS / "index.md")] == ["index.md"]
+
+
+def test_one_command_draws_every_image():
+    shown = {name for page in PAGES for name in re.findall(r"images/(\w+)\.\w+\)", read(page))}
+    assert {path.stem for path in (DOCS / "images").iterdir()} == shown == set(NAMES)
+    assert all(example.commands()[0][0] in TRAINING for example in EXAMPLES.values())
+
+
+@pytest.mark.thorough
+def test_the_study_and_the_experiment_of_the_guides_are_valid(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    Path("mine.yaml").write_text(*blocks(DOCS / "studies.md", "yaml"))
+    assert main(commands(DOCS / "studies.md")[0]) == 0
+    Path("myconf/experiment").mkdir(parents=True)
+    Path("myconf/experiment/mine.yaml").write_text(*blocks(DOCS / "sweeps.md", "yaml"))
+    assert len(combine(["experiment=mine"], str(tmp_path / "myconf"), multirun=True)) == 2

@@ -5,7 +5,7 @@ from pathlib import Path
 from distopt.records import KINDS, RESTARTS, Event
 from distopt.runs.schema import OPTIONAL, REQUIRED
 
-PAGE = Path(__file__).parent.parent / "docs" / "faults.md"
+PAGE = Path(__file__).parent.parent / "docs" / "reference" / "faults.md"
 
 
 def test_every_kind_and_column_is_documented() -> None:

@@ -118,7 +118,7 @@ def frame(accounts: Sequence[Account]) -> pd.DataFrame:
         row |= {"calls": sum(a.faults.values()) - signals, "received": a.calls, "applied": a.applied}
         row |= {"duplicated": a.duplicated, "lost": a.lost, "replay": "same" if a.identical else "different"}
         row |= {"accuracy": a.accuracy, "low": a.expected[0] if a.expected else None}
-        row |= {"high": a.expected[1] if a.expected else None}
+        row |= {"high": min(1.0, a.expected[1]) if a.expected else None}
         row |= {"away_s": float(np.median(a.away_s)) if a.away_s else None}
         rows.append(row)
     return pd.DataFrame(rows)

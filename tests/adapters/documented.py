@@ -7,15 +7,16 @@ from typing import Any
 import distopt
 from distopt.config import compose
 from distopt.runs.results import Run
+from scripts.tools.manual import DOCS, read
 
-PAGE = Path(__file__).parents[2] / "docs" / "extending.md"
+PAGES = (DOCS / "reference" / "extending.md", DOCS / "extending.md")
 WRITTEN = r"^```python\n# (own_\w+)\.py\n(.*?)^```"
 FRAMEWORKS = ("own_linen", "own_nnx", "own_equinox", "own_plain")
 
 
 def write(folder: Path) -> list[str]:
     """Write the documented models into a folder as modules, each with a YAML in `conf/model`; return their names."""
-    found = re.findall(WRITTEN, PAGE.read_text(encoding="utf-8"), flags=re.MULTILINE | re.DOTALL)
+    found = re.findall(WRITTEN, "".join(map(read, PAGES)), flags=re.MULTILINE | re.DOTALL)
     (folder / "conf" / "model").mkdir(parents=True)
     for name, source in found:
         (folder / f"{name}.py").write_text(source, encoding="utf-8")

@@ -11,34 +11,18 @@ import pytest
 import distopt
 from distopt.cli import main
 from distopt.report.table import with_interval
+from scripts.tools.manual import DOCS, commands, read, write_sources
 from tests.own.sources import BOOTH, SGD, center, edit
 
-DOCS = Path(__file__).parents[2] / "docs"
 PAGE = DOCS / "tutorials" / "new-optimizer.md"
 SMALL = "model=logistic workers=2,4 target=0.7 within=1 trials=1 final_seeds=2 launcher.width=1 evaluate.points=10"
 SMALL += " optimizer.window=2 local.learning_rate=0.02"
 TIME = "time_to_target_s"
 
 
-def read(page):
-    return page.read_text(encoding="utf-8")
-
-
-def commands(page):
-    return [line.split()[1:] for line in read(page).splitlines() if line.startswith("distopt ")]
-
-
-def sources(page):
-    """Write the files that a page shows."""
-    found = re.findall(r"^```python\n(.*?)^```", read(page), re.MULTILINE | re.DOTALL)
-    for source in found:
-        if named := re.match(r"# (\w+\.py)\n", source):
-            Path(named[1]).write_text(source)
-
-
 @pytest.mark.thorough
 def test_it_ends_with_a_table_a_figure_and_a_report_that_agree(capsys):
-    sources(PAGE)
+    write_sources(PAGE)
     run, tune, plot, compare = commands(PAGE)
     assert main(run) == 0
     shown, printed = (
@@ -63,7 +47,7 @@ def test_it_ends_with_a_table_a_figure_and_a_report_that_agree(capsys):
 
 
 def test_its_special_case_and_its_error_are_as_it_says(capsys):
-    sources(PAGE)
+    write_sources(PAGE)
     special = distopt.run(BOOTH, SGD, "optimizer=./mine.py optimizer.damping=1 optimizer.momentum=0")
     dynsgd = distopt.run(BOOTH, SGD, "optimizer=dynsgd optimizer.window=10")
     np.testing.assert_allclose(center(special), center(dynsgd), rtol=1e-5)
@@ -73,6 +57,6 @@ def test_its_special_case_and_its_error_are_as_it_says(capsys):
 
 
 def test_the_files_of_the_reference_page_train():
-    sources(DOCS / "extending.md")
+    write_sources(DOCS / "extending.md")
     losses = distopt.run(BOOTH, "optimizer=./half.py optimizer.factor=0.25 local=./inner.py").evals["loss"]
     assert losses.iloc[-1] < losses.iloc[0]

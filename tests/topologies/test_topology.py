@@ -50,7 +50,7 @@ def test_gaps(topology: Topology, gap: float) -> None:
 
 
 def test_the_gaps_of_the_page() -> None:
-    page = (Path(__file__).parents[2] / "docs" / "decentralized.md").read_text(encoding="utf-8")
+    page = (Path(__file__).parents[2] / "docs" / "reference" / "decentralized.md").read_text(encoding="utf-8")
     rows = {cells[1].strip(" `"): cells for cells in (line.split("|") for line in page.splitlines()) if len(cells) == 8}
     assert {*GRAPHS, "none"} <= rows.keys()
     for name in GRAPHS.keys() - {"pairs"}:

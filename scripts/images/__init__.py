@@ -1,0 +1,1 @@
+"""Everything that draws the images of the manual."""

@@ -27,7 +27,7 @@ from distopt.training.worker.worker import Position
 from distopt.training.worker.worker_programs import Replica
 from distopt.trees import paths
 
-WORKERS, WINDOW, ROUNDS, SEEDS, BETWEEN = 4, 10, 30, 3, 3
+WORKERS, WINDOW, ROUNDS, SEEDS, BETWEEN = 4, 10, 30, 1, 3
 RUN = ["model=resnet", "model.norm=batch", "optimizer=averaging", "local.learning_rate=0.01"]
 RUN += ["epochs=null", f"stop.updates={ROUNDS}", f"workers={WORKERS}", f"optimizer.window={WINDOW}"]
 PARTITIONS = {"iid": "random shards", "label": "shards sorted by label"}

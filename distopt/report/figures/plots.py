@@ -197,9 +197,10 @@ def drawings(
             if len(shown) < len(each.configurations):
                 few = f"figures with a line or panel per configuration show {len(shown)} of {len(each.configurations)}"
                 say(f"{few}: each optimizer's first at the target")
-            own = _of_runs(shown, found.chosen[i], x, metrics) | {
-                name: partial(draw, each, rows) for name, draw in OVER_SETTINGS.items()
-            }
+            lines = _of_runs(shown, found.chosen[i], x, metrics)
+            overview: Drawings = {name: partial(draw, each, rows) for name, draw in OVER_SETTINGS.items()}
+            one_of_many = len(shown) == 1 < len(each.configurations)
+            own = overview | lines if one_of_many else lines | overview
         every |= {name + suffix: draw for name, draw in own.items()}
     plain = [] if any(each.tuning for each in found.groups) else [c for g in found.groups for c in g.configurations]
     return every | {"profile": lambda: profile_figure(profiles(cells(parts)), plain)}

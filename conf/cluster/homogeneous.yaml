@@ -2,8 +2,11 @@
 # This file has every setting of a cluster; the other presets change some of them and keep the rest.
 name: homogeneous
 start_s: 0.0  # seconds before the first local step
+proxy_for: null  # parameters of a larger model that this one stands for: messages, and steps on an accelerator, take that one's time
 step:
   seconds: 0.01  # mean of one local step of a small network on one core; only ratios to the other times matter
+  accelerator: null  # a name such as a100: `seconds` then follows from the model's FLOPs; here: predict and advise time a step
+  mfu: 0.4  # model FLOPs utilisation: the share of the accelerator's dense 16-bit peak that a step achieves
   law: gamma  # deterministic, gamma, exponential, lognormal, pareto or trace; decides the shape of the staleness
   cv: 0.1  # std over mean of one step (gamma, lognormal, pareto); equal cores on quiet hosts still vary a little
   trace: null  # CSV with the columns worker,step_s for law=trace
@@ -15,9 +18,11 @@ stragglers:
 network:  # a message takes latency_s + bytes / bytes_per_s
   up: {latency_s: 0.0, bytes_per_s: null}  # worker to server; null: no limit
   down: {latency_s: 0.0, bytes_per_s: null}  # server to worker
+  workers: {latency_s: null, bytes_per_s: null}  # lists with each worker's own link, both ways; a short list repeats; null: up and down
   shared: false  # true: messages under way share the server's port, as TCP connections do; each way by itself
   collective: server  # aggregation at a barrier: server, or an all-reduce algorithm: ring,
   # doubling, halving, tree or hierarchical; their links are up and down, and server and shared have no effect
+  requantize: false  # true: quantized commits take the time of an all-reduce that quantizes every partial sum; false: of an all-gather
   group_size: null  # hierarchical: workers with consecutive ranks that are close to each other
   local: {latency_s: null, bytes_per_s: null}  # links inside a group of `hierarchical`, or inside a region with a server of
   # its own (optimizer=hierarchical, halos), whose server up and down join with the global one; null: as up and down

@@ -31,6 +31,28 @@ class Link(NamedTuple):
         return (self.latency_s, transfer) if shared else (self.latency_s + transfer, 0.0)
 
 
+class WorkerLinks(NamedTuple):
+    """The links of single workers, or of clients. A list repeats if it is too short; an empty one says nothing."""
+
+    latency_s: tuple[float, ...] = ()
+    bytes_per_s: tuple[float, ...] = ()
+
+    def of(self, worker: int, common: Link) -> Link:
+        """Return a worker's link, with the values of the common link where it has none of its own."""
+        return Link(*(own[worker % len(own)] if own else value for own, value in zip(self, common, strict=True)))
+
+    def slowest(self, common: Link) -> Link:
+        """Return the link that sets the pace of an all-reduce."""
+        return Link(max(self.latency_s, default=common.latency_s), min(self.bytes_per_s, default=common.bytes_per_s))
+
+    def delay(self, worker: int, common: Link, size: int, shared: bool) -> float:
+        """Return the delay of `Link.split` on a worker's link: with a shared port, what the link adds to the port."""
+        if not (self.latency_s or self.bytes_per_s):
+            return common.split(size, shared)[0]
+        own = self.of(worker, common)
+        return own.latency_s + max(0.0, size / own.bytes_per_s - common.split(size, shared)[1])
+
+
 def fit(times: Sequence[Sequence[float]]) -> tuple[float, float]:
     """Return a and s of a + s B seconds, which messages of B bytes take; least squares of relative errors.
 

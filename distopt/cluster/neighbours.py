@@ -12,7 +12,7 @@ from typing import Any, NamedTuple
 import numpy as np
 
 from distopt.cluster.draws import Draws, Workload
-from distopt.cluster.links import Link
+from distopt.cluster.links import Link, WorkerLinks
 from distopt.cluster.settings import Cluster, slower
 from distopt.cluster.workers import Commit, Update, Workers
 from distopt.peering import Peering
@@ -33,22 +33,28 @@ class _Ports:
     """Every worker's port, out and in."""
 
     def __init__(self, cluster: Cluster, load: Workload) -> None:
-        line = slower(cluster.up, cluster.down)
-        self.latency_s, self._message_s = line.latency_s, load.bytes_up / line.bytes_per_s
+        lines = [cluster.links.of(k, slower(cluster.up, cluster.down)) for k in range(load.workers)]
+        self._latency_s = [line.latency_s for line in lines]
+        self._message_s = [load.bytes_up / line.bytes_per_s for line in lines]
         self.shared = cluster.shared
         self._out, self._in = [cluster.start_s] * load.workers, [cluster.start_s] * load.workers
 
-    def send(self, worker: int, now: float) -> float:
+    def latency_s(self, worker: int, other: int) -> float:
+        """Return the latency between two workers."""
+        return max(self._latency_s[worker], self._latency_s[other])
+
+    def send(self, worker: int, to: int, now: float) -> float:
         """Send a message at time `now`; return when it arrives, unless the port that it arrives at is busy."""
+        message_s = max(self._message_s[worker], self._message_s[to])
         if not self.shared:
-            return now + self._message_s + self.latency_s
-        self._out[worker] = max(self._out[worker], now) + self._message_s
-        return self._out[worker] + self.latency_s
+            return now + message_s + self.latency_s(worker, to)
+        self._out[worker] = max(self._out[worker], now) + message_s
+        return self._out[worker] + self.latency_s(worker, to)
 
     def receive(self, worker: int, arrival: float) -> float:
         """Return when a message has passed the port that it arrives at."""
         if self.shared:
-            arrival = self._in[worker] = max(arrival, self._in[worker] + self._message_s)
+            arrival = self._in[worker] = max(arrival, self._in[worker] + self._message_s[worker])
         return arrival
 
 
@@ -56,7 +62,7 @@ class _Simulation:
     """What both ways of exchanging have in common: workers that compute, and a queue of events."""
 
     def __init__(self, cluster: Cluster, load: Workload, peering: Peering) -> None:
-        self.workers = Workers(cluster._replace(up=Link(), down=Link()), load, None)
+        self.workers = Workers(cluster._replace(up=Link(), down=Link(), links=WorkerLinks()), load, None)
         self.ports, self.peering = _Ports(cluster, load), peering
         self.returned: set[int] = set()
         self._queue: list[tuple[float, int, int, Any]] = []
@@ -135,7 +141,7 @@ class _Rounds(_Simulation):
         self._round(number).commits[worker] = what
         heard_in = number + self.peering.lag
         for hearer in self._sent(number).get(worker, ()):
-            arrival = self.ports.send(worker, now)
+            arrival = self.ports.send(worker, hearer, now)
             if self.ports.shared:
                 self.push(arrival, hearer, heard_in)
             else:
@@ -233,7 +239,8 @@ class _Meetings(_Simulation):
             self._sequence[worker] += 1
             present = sorted(self._admission.active)
             commit = what._replace(partner=self.peering.partner(worker, self._sequence[worker], present))
-            self.push(now + (self.ports.latency_s if commit.partner >= 0 else 0.0), worker, _Request(commit))
+            asking_s = self.ports.latency_s(worker, commit.partner) if commit.partner >= 0 else 0.0
+            self.push(now + asking_s, worker, _Request(commit))
 
     def _meet(self, now: float, worker: int, commit: Commit) -> float:
         """Return when a committer that asked for another's value has worked on both."""
@@ -241,7 +248,7 @@ class _Meetings(_Simulation):
         begins = max(now, self._free[worker], self._free[other])
         if other == worker:
             return begins + commit.server_s
-        done = self.ports.receive(worker, self.ports.send(other, begins)) + commit.server_s
+        done = self.ports.receive(worker, self.ports.send(other, worker, begins)) + commit.server_s
         self._free[worker] = done
-        self._free[other] = self.ports.receive(other, self.ports.send(worker, done))
+        self._free[other] = self.ports.receive(other, self.ports.send(worker, other, done))
         return done

@@ -87,16 +87,14 @@ class _Close(NamedTuple):
 
 
 class _Server:
-    """A server's queue and processor, and how long its messages are on the way."""
+    """A server's queue and processor, and how long messages occupy its ports."""
 
     def __init__(self, cluster: Cluster, load: Workload) -> None:
         _, self.up_s = cluster.up.split(load.bytes_up, cluster.shared)
         center = load.bytes_down if load.bytes_center is None else load.bytes_center
-        sizes = {"reply": load.bytes_down, "center": center, "nothing": 0}
-        self.down = {what: cluster.down.split(size, cluster.shared) for what, size in sizes.items()}
+        self.sizes = {"reply": load.bytes_down, "center": center, "nothing": 0}
+        self.down_s = {what: cluster.down.split(size, cluster.shared)[1] for what, size in self.sizes.items()}
         self._collective, self._size = cluster.collective, load.bytes_up
-        if self._collective:
-            self.down["reply"] = (0.0, 0.0)  # the sum and what follows from it is where the workers are
         self.served = cluster.start_s
 
     def serve(self, arrival: float, seconds: float = 0.0) -> None:
@@ -119,7 +117,7 @@ class _Simulation:
         self._workers = Workers(cluster, load, steps_of)
         self._server = _Server(cluster, load)
         self._ports = [Port(cluster.servers) for _ in ("up", "down")] if cluster.shared else []
-        self._start_s = cluster.start_s
+        self._cluster, self._bytes_up = cluster, load.bytes_up
         self._admission = Admission(load.synchrony, load.workers, np.flatnonzero(load.steps).tolist())
         self._pending: dict[int, Commit] = {}
         self._returned: set[int] = set()
@@ -134,7 +132,7 @@ class _Simulation:
     def updates(self) -> Iterator[Update]:
         """Yield the updates; the simulation continues after one when the next one is requested."""
         for worker in sorted(self._admission.active):
-            heappush(self._queue, self._workers.start(worker, self._start_s))
+            heappush(self._queue, self._workers.start(worker, self._cluster.start_s))
         while (passed := self._passed()) or self._queue:
             now, worker, what = passed or heappop(self._queue)
             if isinstance(what, str):
@@ -152,7 +150,7 @@ class _Simulation:
                 if passed:
                     self._arrive(now, worker, what)
                 else:
-                    self._ports[1].begin(now, worker, what, self._server.down[what.what][1])
+                    self._ports[1].begin(now, worker, what, self._server.down_s[what.what])
             elif self._pulls and worker not in self._fetched:
                 self._fetched.add(worker)
                 self._pull(now, worker, _Answer("center", what))  # the commit follows once the worker has the center
@@ -251,8 +249,10 @@ class _Simulation:
 
     def _arrive(self, now: float, worker: int, answer: _Answer) -> None:
         """Let a worker go on as soon as it has an answer, which has left the server and its port."""
-        delay_s, _ = self._server.down[answer.what]
+        there = self._cluster.collective and answer.what == "reply"  # the sum is where the workers are
+        delay_s = 0.0 if there else self._workers.delay(worker, self._cluster.down, self._server.sizes[answer.what])
         if answer.commit:
-            heappush(self._queue, (now + delay_s + self._workers.up_s, worker, answer.commit))
+            up_s = self._workers.delay(worker, self._cluster.up, self._bytes_up)
+            heappush(self._queue, (now + delay_s + up_s, worker, answer.commit))
         elif not answer.last:
             heappush(self._queue, self._workers.start(worker, now + delay_s))

@@ -9,14 +9,17 @@ from numpy.typing import NDArray
 
 from distopt.cluster.collectives import Collective
 from distopt.cluster.laws import Law
-from distopt.cluster.links import Link
+from distopt.cluster.links import Link, WorkerLinks
 from distopt.errors import ConfigError
 from distopt.files import formats
 from distopt.files.untrusted import BROKEN, read_csv, reason
-from distopt.schema import checks
+from distopt.schema import SETTINGS, checks
+from distopt.schema.cluster import HERE
 from distopt.settings import flat, problem
 
 RULES = checks("cluster")
+#: the values of the settings that a file may leave out
+OPTIONAL = {key: absent for key in RULES if (absent := SETTINGS[f"cluster.{key}"].absent) is not ...}
 Trace = dict[int, NDArray[np.float64]]
 
 
@@ -32,7 +35,7 @@ class Cluster(NamedTuple):
     its port and its work then take no time. local: links inside a region that has a server of its own, where up and
     down lead to the one above; None: as these. Workers fail after an exponential time of computing with mean failure_s
     and come back downtime_s later. start_s: fixed time before the first local step. queued_pull: the pull after a
-    commit is a second message; see `schedule.queues_pulls`.
+    commit is a second message; see `schedule.queues_pulls`. links: of single workers, in place of up and down.
     """
 
     step: Law
@@ -53,6 +56,7 @@ class Cluster(NamedTuple):
     start_s: float = 0.0
     name: str = "custom"
     queued_pull: bool = False
+    links: WorkerLinks = WorkerLinks()
 
     @classmethod
     def from_settings(cls, settings: Mapping[str, Any]) -> "Cluster":
@@ -62,14 +66,16 @@ class Cluster(NamedTuple):
         step, server, network = settings["step"], settings["server"], settings["network"]
         up, down = (Link(network[way]["latency_s"], _or_inf(network[way]["bytes_per_s"])) for way in ("up", "down"))
         trace = read_trace(step["trace"]) if step["law"] == "trace" else None
+        given = OPTIONAL | flat(settings)
+        links = WorkerLinks(*(tuple(given[f"network.workers.{key}"] or ()) for key in Link._fields))
         return cls(
             step=_trace_law(trace) if trace else Law(step["seconds"], step["law"], step["cv"]),
             server=Law(server["seconds"], server["law"], server["cv"]),
             up=up,
             down=down,
             shared=network["shared"],
-            servers=server["count"],
-            collective=_collective(network, up, down),
+            servers=given["server.count"],
+            collective=_collective(network, links.slowest(up), links.slowest(down)),
             local=_local(network, up, down) if {*network["local"].values()} != {None} else None,
             spread=step["spread"],
             trace=trace,
@@ -80,7 +86,23 @@ class Cluster(NamedTuple):
             downtime_s=settings["failures"]["downtime_s"],
             start_s=settings["start_s"],
             name=settings["name"],
-            queued_pull=server["pull"] == "queued",
+            queued_pull=given["server.pull"] == "queued",
+            links=links,
+        )
+
+    def scaled(self, factor: float) -> "Cluster":
+        """Return the cluster on which every message takes as long as one with `factor` times its bytes."""
+
+        def slowed(link: Link) -> Link:
+            return link._replace(bytes_per_s=link.bytes_per_s / factor)
+
+        among = self.collective
+        return self._replace(
+            up=slowed(self.up),
+            down=slowed(self.down),
+            local=self.local and slowed(self.local),
+            collective=among and among._replace(wide=slowed(among.wide), local=slowed(among.local)),
+            links=self.links._replace(bytes_per_s=tuple(each / factor for each in self.links.bytes_per_s)),
         )
 
     def __str__(self) -> str:
@@ -135,7 +157,7 @@ def _or_inf(value: float | None) -> float:
 
 def check_settings(settings: Mapping[str, Any]) -> list[str]:
     """Return everything that is wrong with the `cluster` group of a configuration; empty if nothing is."""
-    given = flat(settings)
+    given = OPTIONAL | flat(settings)
     formats.require_known("cluster", given.pop("format", None), f"cluster={given.get('name')}")
     missing = ", ".join(f"cluster.{key}" for key in RULES if key not in given)
     problems = [f"{missing} missing; see cluster=homogeneous"] if missing else []
@@ -156,6 +178,12 @@ def check_settings(settings: Mapping[str, Any]) -> list[str]:
         problems.append("cluster.step.law=trace needs cluster.step.trace=FILE.csv with the columns worker,step_s")
     if given.get("step.law") != "trace" and given.get("step.trace") is not None:
         problems.append("cluster.step.trace needs cluster.step.law=trace")
+    if given["step.accelerator"] and given.get("step.law") == "trace":
+        problems.append(
+            f"cluster.step.accelerator={given['step.accelerator']}: a trace has its own times; set it to null"
+        )
+    if given["step.mfu"] != OPTIONAL["step.mfu"] and given["step.accelerator"] in (None, HERE):
+        problems.append(f"cluster.step.mfu={given['step.mfu']} needs a name, such as cluster.step.accelerator=a100")
     if given.get("network.collective") == "hierarchical" and given.get("network.group_size") is None:
         problems.append("cluster.network.collective=hierarchical needs cluster.network.group_size=M workers of a group")
     return sorted(problems)

@@ -25,6 +25,11 @@ def check(cluster: Cluster, load: Workload) -> list[str]:
     strange = [k for k in cluster.straggler_workers if k >= load.clients]
     if strange:
         problems.append(f"cluster.stragglers.workers={strange}: there are only the workers 0 to {load.clients - 1}")
+    problems += [
+        f"cluster.network.workers.{key}={[*own]}: there are only {load.clients} workers; shorten the list"
+        for key, own in cluster.links._asdict().items()
+        if len(own) > load.clients
+    ]
     if problems:
         return problems
     if load.parameters is not None and cluster.servers > load.parameters:
@@ -49,6 +54,8 @@ def _check_regions(cluster: Cluster) -> list[str]:
     if cluster.collective:
         key = "cluster.network.collective"
         problems.append(f"{key}={cluster.collective.pattern}: {why}; set {key}=server")
+    if any(cluster.links):
+        problems.append(f"cluster.network.workers: {why}; set its lists to null, and cluster.network.local instead")
     if cluster.servers > 1:
         problems.append(f"cluster.server.count={cluster.servers}: {why}; set cluster.server.count=1")
     return problems

@@ -5,6 +5,7 @@ from collections.abc import Callable
 from typing import NamedTuple
 
 from distopt.cluster.draws import Draws, Workload
+from distopt.cluster.links import Link
 from distopt.cluster.settings import Cluster
 from distopt.training.server.trips import Trip
 from distopt.windows import WhenFree, length
@@ -89,12 +90,7 @@ class Workers:
         ids = range(load.workers)
         self.window, self.when_free, self.steps_of = load.window, isinstance(load.until, WhenFree), steps_of
         self.overlap = load.synchrony.overlap / load.window  # share of a window that is computed while a reply travels
-        self.up_s, _ = cluster.up.split(load.bytes_up, cluster.shared)
-        self.latency_s = cluster.up.latency_s
-        self.first_s = self.up_s if load.bytes_center is None else self.latency_s  # uplink of a commit or a pull
-        if cluster.collective:
-            self.first_s = 0.0  # workers meet when their windows end
-        self.pull_s = cluster.downtime_s + self.latency_s
+        self._cluster, self._load = cluster, load
         self.left = load.steps.tolist()
         self.began = [cluster.start_s] * load.workers
         self.ended = [cluster.start_s] * load.workers
@@ -112,6 +108,12 @@ class Workers:
         self.service = [draws.services(k) for k in ids]
         self.gaps = [draws.failures(k) for k in ids]
         self.uptime = [next(gaps) for gaps in self.gaps]
+
+    def delay(self, worker: int, way: Link, size: int) -> float:
+        """Return the delay of a message on the link of a worker, which is that of its client in the current round."""
+        links, cohorts = self._cluster.links, self._load.cohorts
+        client = cohorts.client(worker, self.sequence[worker] - 1) if cohorts and any(links) else worker
+        return links.delay(client, way, size, self._cluster.shared)
 
     def start(self, worker: int, now: float) -> Event:
         """Open a window at time `now`."""
@@ -135,7 +137,7 @@ class Workers:
         if seconds >= uptime:
             redo.extendleft(reversed(taken))
             self.uptime[worker], self.returned[worker] = next(self.gaps[worker]), True
-            return now + uptime + self.pull_s, worker, None
+            return now + uptime + (self._cluster.downtime_s + self.delay(worker, self._cluster.up, 0)), worker, None
         self.uptime[worker] = uptime - seconds
         return (now + seconds, worker, STEP) if self.when_free else self.commit(worker, now + seconds)
 
@@ -148,10 +150,12 @@ class Workers:
         """End the window at time `now`, and send the commit."""
         steps = sum(steps for steps, _ in self.taken[worker])
         seconds = sum(self.factor[worker] * seconds for _, seconds in self.taken[worker])
+        first = self._load.bytes_up if self._load.bytes_center is None else 0  # a commit, or the pull before it
+        up_s = 0.0 if self._cluster.collective else self.delay(worker, self._cluster.up, first)
         waited = self.began[worker] - self.ended[worker]
         self.left[worker] -= steps
         self.sequence[worker] += 1
         self.returned[worker] = False
         self.ended[worker] = now
         work = next(self.service[worker])
-        return now + self.first_s, worker, Commit(worker, steps, seconds, waited, work, hidden_s=self.hidden[worker])
+        return now + up_s, worker, Commit(worker, steps, seconds, waited, work, hidden_s=self.hidden[worker])

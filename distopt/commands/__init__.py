@@ -29,6 +29,14 @@ def finite(text: str, least: float = -math.inf) -> float:
     return value
 
 
+def count(text: str) -> int:
+    """Return the whole number from 1 that an argument gives, such as 1e9."""
+    value = finite(text, least=1)
+    if value % 1:
+        raise argparse.ArgumentTypeError(f"{text} is not a whole number")
+    return int(value)
+
+
 def add_runs(parser: argparse.ArgumentParser, reference: str) -> None:
     """Declare which runs a command reads, and what it compares of them; `reference` says what is relative to one."""
     parser.add_argument("paths", nargs="+", metavar="DIR", help="the folder of a run or tuning, or one above such")

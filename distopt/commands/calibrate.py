@@ -29,6 +29,7 @@ def main(args: argparse.Namespace) -> int:
     """Write the cluster file; print the estimates and, after a simulation, the errors."""
     from distopt.cluster.calibrate import calibrate, line
     from distopt.cluster.files import write
+    from distopt.models.pipeline import bubble
     from distopt.runs import results
 
     real = results.load(args.folder)
@@ -36,6 +37,7 @@ def main(args: argparse.Namespace) -> int:
     found = calibrate(real.commits, line(real.info.get("actors") or []), pulls=bool(real.info.get("pulls")))
     path = Path(args.output or real.folder / "calibration" / "cluster" / "calibrated.yaml")
     settings = found.settings(path.stem)
+    settings["step"]["seconds"] *= 1 - bubble(real.config)  # a simulation adds it
     usage = write(path, settings, f"calibrated on {real.folder.name}")
     table, files = _simulate(real, settings) if args.simulate else (None, [])
     text = _json(found, settings, path, table, files) if args.format == "json" else _text(found, table, files)
@@ -84,6 +86,8 @@ def _simulate(real: "Run", settings: dict[str, Any]) -> tuple["pd.DataFrame", li
 
     folder = real.folder / "calibration"
     launcher = dict(config.compose(["launcher=sim"]).launcher)
+    if real.config["model"].get("sharding") == "pipeline":
+        launcher["devices_per_worker"] = real.config["launcher"]["devices_per_worker"]
     changes: dict[str, Any] = {"launcher": launcher, "cluster": settings, "output": str(folder / "simulated")}
     changes |= {"name": None, "trackers": [], "trackers_output": None}
     simulated = runner.run(real.config | changes, Terminal())

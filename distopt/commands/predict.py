@@ -4,7 +4,7 @@ import argparse
 import sys
 from typing import Any
 
-from distopt.commands import finite
+from distopt.commands import count
 from distopt.terminal import say
 
 HELP = "predict time, staleness, utilisation, traffic and memory of a run; nothing is trained or allocated"
@@ -14,10 +14,10 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     """Add the arguments of `distopt predict`."""
     parser.add_argument("overrides", nargs="*", help="Hydra overrides such as workers=20 cluster=thesis")
     parser.add_argument("--config-dir", metavar="DIR", help="a folder with your own configuration files")
-    parser.add_argument("--samples", type=_count, help="size of the training set, instead of looking at the data")
-    parser.add_argument("--parameters", type=_count, help="float32 parameters, instead of those of the model")
+    parser.add_argument("--samples", type=count, help="size of the training set, instead of looking at the data")
+    parser.add_argument("--parameters", type=count, help="float32 parameters, instead of those of the model")
     parser.add_argument(
-        "--nodes", type=_count, default=1, help="nodes over which workers and servers are distributed; default: 1"
+        "--nodes", type=count, default=1, help="nodes over which workers and servers are distributed; default: 1"
     )
     parser.add_argument("--memory", action="store_true", help="count activations and data too, and show each part")
     parser.add_argument("--arrays", action="store_true", help="also show what each device of a worker holds")
@@ -73,13 +73,6 @@ def main(args: argparse.Namespace) -> int:
         found |= devices.held(experiment)
     say(json.dumps(found) if args.format == "json" else "\n".join(_table(found)))
     return 0
-
-
-def _count(text: str) -> int:
-    value = finite(text, least=1)
-    if value % 1:
-        raise argparse.ArgumentTypeError(f"{text} is not a whole number")
-    return int(value)
 
 
 def _table(found: dict[str, Any]) -> list[str]:

@@ -6,7 +6,8 @@ from collections.abc import Generator, Iterable, Sequence
 import jax
 
 from distopt.cluster import Draws, Update, schedule
-from distopt.launchers import footprint
+from distopt.errors import ConfigError
+from distopt.launchers import footprint, step_time
 from distopt.launchers.inprocess.loop import NOTHING, Engine, train
 from distopt.launchers.inprocess.one_by_one import Single
 from distopt.launchers.inprocess.vectorized.chained import Chained, chainable
@@ -16,6 +17,7 @@ from distopt.launchers.inprocess.vectorized.turns import STRETCH
 from distopt.launchers.workload import cluster, queued, workload
 from distopt.records import Interrupted, Launch, News, Outcome, Training, Watch
 from distopt.runs.checkpoints import wanted
+from distopt.schema.cluster import HERE
 from distopt.training.building import taught
 from distopt.training.checks import capacity
 from distopt.training.checks.warnings import uneven
@@ -41,11 +43,16 @@ MANY = 2000  # windows of a run from which a program of its own repays its compi
 
 def check(experiment: Experiment) -> list[str]:
     """Return warnings; raises ConfigError if the cluster cannot run this experiment."""
+    if experiment.config["cluster"]["step"]["accelerator"] == HERE:
+        raise ConfigError(
+            f"cluster.step.accelerator={HERE}: a timed step differs each time, and so would the run; set "
+            f"cluster.step.seconds={step_time.step_seconds(experiment):.3g}, which it took just now"
+        )
     schedule(cluster(experiment), workload(experiment))
     devices.claim(experiment)
     if jax.default_backend() == "cpu":
         capacity.require(experiment, footprint.simulated(experiment, None, 0) - footprint.SIMULATOR)
-    words, why = devices.warnings(experiment), unsupported(experiment)
+    words, why = devices.warnings(experiment) + step_time.assumptions(experiment), unsupported(experiment)
     words += [] if uneven(experiment) else uneven(paced(experiment))  # known here, as the cluster decides the speeds
     rules = experiment.optimizer
     same = rules.worker.pull or rules.synchrony.barrier(
@@ -194,4 +201,9 @@ def width(experiments: Sequence[Experiment]) -> int:
         fits = min(GPU_BYTES, limit // 2) // (replica_bytes(experiments[0]) + step_bytes(experiments[0]) or 1)
     fits = max(1, fits)
     rows = math.ceil(experiments[0].workers * len(experiments) / spread(experiments[0]))
-    return min(power_of_four(min(fits, STRETCH)), width_for(rows))
+    most = min(power_of_four(min(fits, STRETCH)), width_for(rows))
+    first = experiments[0]
+    if LEAST <= most < rows and first.quorum == first.workers and step_flops(first) * first.window <= CHEAP_FLOPS:
+        # All windows begin together, so one program of any size serves: few equal batches save calls and padding.
+        return max(most, math.ceil(rows / max(2, math.ceil(rows / min(fits, STRETCH)))))
+    return most

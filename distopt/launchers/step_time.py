@@ -1,33 +1,64 @@
-"""The warning for a prediction that keeps the step time of a preset cluster, although the model is too large for it."""
+"""What a cluster model assumes about steps and messages, in words, for runs, predictions and advice."""
 
 from collections.abc import Sequence
 
+from distopt import modes
 from distopt.choices import packaged
+from distopt.launchers.workload import QUANTIZERS, requantizes
+from distopt.schema.cluster import ACCELERATORS, HERE
 from distopt.training.plan.experiment import Experiment
-from distopt.training.plan.flops import forward_flops
+from distopt.training.plan.step_time import model_flops, proxy_scale, step_seconds
 
 KEY = "cluster.step.seconds"
 CORE = 1e11  # operations per second that one CPU core, for which the presets are made, hardly exceeds
-PASSES = 3  # a gradient costs about so many forward passes
+LAUNCH_S = 1e-3  # a step on an accelerator is hardly shorter, since it launches many kernels
 
 
 def warnings(experiment: Experiment, overrides: Sequence[str]) -> list[str]:
-    """Return a warning if the step time is the presets' own, and implausible for the model of a prediction."""
+    """Return the `assumptions` of a prediction, and a warning if the presets' step time is implausible for it."""
     step, preset = experiment.config["cluster"]["step"], packaged("cluster/homogeneous")["step"]["seconds"]
-    if step["seconds"] != preset or step["trace"] or any(word.lstrip("+").startswith(f"{KEY}=") for word in overrides):
-        return []
-    flops = PASSES * experiment.batch_size * _of_sample(experiment)
-    if flops <= CORE * preset:
-        return []
+    given = step["trace"] or step["accelerator"] or any(word.lstrip("+").startswith(f"{KEY}=") for word in overrides)
+    if given or step["seconds"] != preset or (flops := model_flops(experiment)) <= CORE * preset:
+        return assumptions(experiment)
     return [
+        *assumptions(experiment),
         f"{KEY}={preset} is the preset's step time, that of a small network on one core. A step of this model has "
         f"about {flops / 1e9:,.0f} GFLOP, so it implies {flops / preset / 1e12:,.1f} TFLOP/s per worker. Times and "
-        f"utilisation depend on it: set {KEY} to what a step takes on your hardware"
+        f"utilisation depend on it: set {KEY} to what a step takes on your hardware, or name that, as in "
+        "cluster.step.accelerator=a100",
     ]
 
 
-def _of_sample(experiment: Experiment) -> int:
-    """Return the operations of one sample's forward pass; of a stand-in, two for each parameter and token."""
-    if (data := experiment.dataset) is None or data.sparse or data.kind in ("ratings", "ranking"):
-        return 0  # a sample touches few of the parameters
-    return forward_flops(experiment) or 2 * experiment.parameters * (data.shape[0] if data.kind == "tokens" else 1)
+def assumptions(experiment: Experiment) -> list[str]:
+    """Return where simulated times are estimated, or are those of something else than what is trained."""
+    settings, found = experiment.config["cluster"], []
+    if name := settings["step"]["accelerator"]:
+        found.append(f"cluster.step.accelerator={name}: {_derived(experiment)}")
+    if large := settings["proxy_for"]:
+        found.append(
+            f"cluster.proxy_for={large:g}: this model is a proxy; its messages take as long as those of a model with "
+            f"{proxy_scale(experiment):,.4g} times its parameters, but convergence and recorded bytes are its own"
+        )
+    if requantizes(experiment) and modes.collective(experiment.config) != "server":
+        found.append(
+            "cluster.network.requantize=true models only the time of a quantized all-reduce: training quantizes each "
+            "commit once, without the error of quantized partial sums, and on Ray it all-gathers them"
+        )
+    elif settings["network"]["requantize"]:
+        found.append(
+            "cluster.network.requantize=true has no effect here: it needs cluster.network.collective=ring, plain "
+            f"averaging, and compression={' or '.join(QUANTIZERS)}"
+        )
+    return found
+
+
+def _derived(experiment: Experiment) -> str:
+    step, seconds = experiment.config["cluster"]["step"], step_seconds(experiment)
+    instead = f"in place of {KEY}={step['seconds']:g}"
+    if step["accelerator"] == HERE:
+        return f"a step takes {seconds:.3g} s on this machine, {instead}"
+    rate = f"{step['mfu']:.0%} of {ACCELERATORS[step['accelerator']]} TFLOP/s (cluster.step.mfu)"
+    small = "; so small a step cannot fill the device, and will take longer" * (seconds < LAUNCH_S)
+    return (
+        f"a step of {model_flops(experiment) / 1e9:,.4g} GFLOP at {rate} takes about {seconds:.3g} s, {instead}{small}"
+    )

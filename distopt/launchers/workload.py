@@ -8,19 +8,34 @@ import jax
 from distopt import modes
 from distopt.cluster import Cluster, Regions, Workload
 from distopt.cluster.schedule import queues_pulls
+from distopt.models.pipeline import bubble
 from distopt.rules import Params
 from distopt.training.building import outline
 from distopt.training.checks.properties import apart, gathers
 from distopt.training.pipeline.trial import exchange
 from distopt.training.plan.experiment import Experiment
 from distopt.training.plan.shapes import replies, shapes, traffic
+from distopt.training.plan.step_time import proxy_scale, step_seconds
 from distopt.trees import tree_bytes
+
+QUANTIZERS = ("bf16", "int8", "qsgd")  # whose codes keep their size when a sum of them is quantized again
 
 
 def cluster(experiment: Experiment) -> Cluster:
     """Return the cluster model of an experiment."""
-    found = Cluster.from_settings(modes.cluster_settings(experiment.config))
-    return found._replace(collective=found.collective and found.collective._replace(gathers=gathers(experiment)))
+    found = Cluster.from_settings(modes.cluster_settings(experiment.config)).scaled(proxy_scale(experiment))
+    if found.collective:
+        gathered = gathers(experiment) and not requantizes(experiment)
+        found = found._replace(collective=found.collective._replace(gathers=gathered))
+    seconds = step_seconds(experiment) / (1 - bubble(experiment.config))
+    return found if found.trace else found._replace(step=found.step._replace(seconds=seconds))
+
+
+def requantizes(experiment: Experiment) -> bool:
+    """Return whether `cluster.network.requantize` is set, and the commits are quantized ones that may be summed."""
+    config = experiment.config
+    summed = config["fold"]["name"] == "mean" and config["attack"]["name"] == "none"
+    return bool(config["cluster"]["network"]["requantize"] and summed and config["compression"]["name"] in QUANTIZERS)
 
 
 def workload(experiment: Experiment) -> Workload:

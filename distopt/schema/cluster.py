@@ -5,6 +5,22 @@ from distopt.settings import FLAG, WORD, Check, list_of, number, one_of, or_null
 
 LAWS = ("deterministic", "gamma", "exponential", "lognormal", "pareto", "trace")
 COLLECTIVES = ("server", "ring", "doubling", "halving", "tree", "hierarchical")
+#: nominal peaks in TFLOP/s of dense 16-bit matrix products that accumulate in float32, to which an MFU refers
+ACCELERATORS = {
+    "t4": 65,
+    "v100": 125,
+    "l4": 121,
+    "l40s": 362,
+    "a100": 312,
+    "h100": 989,
+    "h200": 989,
+    "b200": 2250,
+    "rtx3090": 71,
+    "rtx4090": 165,
+    "tpu_v4": 275,
+    "tpu_v5e": 197,
+}
+HERE = "here"  # in place of an accelerator: a step is timed on this machine
 
 
 def _sane(check: Check) -> Check:
@@ -21,7 +37,10 @@ SETTINGS = {
     "cluster": Setting(RESULTS, compiled=False),
     "cluster.name": Setting(RESULTS, WORD, text=Text.NAME),
     "cluster.start_s": Setting(RESULTS, _NOT_NEGATIVE),
+    "cluster.proxy_for": Setting(RESULTS, or_null(_sane(number(1))), absent=None),
     "cluster.step.seconds": Setting(RESULTS, _POSITIVE),
+    "cluster.step.accelerator": Setting(RESULTS, or_null(one_of(*ACCELERATORS, HERE)), absent=None),
+    "cluster.step.mfu": Setting(RESULTS, _sane(number(0, 1, above=True)), absent=0.4),
     "cluster.step.law": Setting(RESULTS, one_of(*LAWS)),
     "cluster.step.cv": Setting(RESULTS, _NOT_NEGATIVE),
     "cluster.step.trace": Setting(RESULTS, or_null(WORD._replace(words="a path")), text=FILE),
@@ -33,6 +52,13 @@ SETTINGS = {
     "cluster.network.up.bytes_per_s": Setting(RESULTS, _NO_LIMIT),
     "cluster.network.down.latency_s": Setting(RESULTS, _NOT_NEGATIVE),
     "cluster.network.down.bytes_per_s": Setting(RESULTS, _NO_LIMIT),
+    "cluster.network.workers.latency_s": Setting(
+        RESULTS, or_null(list_of(_NOT_NEGATIVE, "a list of seconds", least=1)), absent=None
+    ),
+    "cluster.network.workers.bytes_per_s": Setting(
+        RESULTS, or_null(list_of(_POSITIVE, "a list of positive numbers", least=1)), absent=None
+    ),
+    "cluster.network.requantize": Setting(RESULTS, FLAG, absent=False),
     "cluster.network.shared": Setting(RESULTS, FLAG),
     "cluster.network.collective": Setting(RESULTS, one_of(*COLLECTIVES), formerly="server"),
     "cluster.network.group_size": Setting(RESULTS, or_null(whole(1)), formerly=None),

@@ -10,9 +10,10 @@ from distopt import modes
 from distopt.cluster import Cluster, predict
 from distopt.cluster.draws import Workload
 from distopt.cluster.laws import Law
-from distopt.cluster.links import Link
+from distopt.cluster.links import Link, WorkerLinks
 from distopt.synchrony import Synchrony
-from distopt.training.building import model_of
+from distopt.training.building import model_of, outline
+from distopt.training.plan.step_time import step_seconds
 
 ROUNDS, SEEDS = 40, 5  # of synchronous SGD that are predicted
 BYTES = 4  # of a parameter
@@ -37,11 +38,16 @@ class Conditions(NamedTuple):
 
 def conditions(config: Mapping[str, Any]) -> Conditions:
     """Return the conditions of a validated configuration, on its cluster model."""
-    workers, size = config["workers"], BYTES * sum(leaf.size for leaf in jax.tree.leaves(model_of(config).initial[0]))
+    parameters = config["cluster"]["proxy_for"] or sum(
+        leaf.size for leaf in jax.tree.leaves(model_of(config).initial[0])
+    )
+    workers, size = config["workers"], BYTES * int(parameters)
     cluster = Cluster.from_settings(modes.cluster_settings(config))._replace(start_s=0.0, failure_s=float("inf"))
+    if config["cluster"]["step"]["accelerator"]:
+        cluster = cluster._replace(step=cluster.step._replace(seconds=step_seconds(outline(config))))
     step = Law(cluster.step.seconds)
     equal = cluster._replace(step=step, trace=None, spread=0.0, straggler_chance=0.0, straggler_workers=())
-    free = cluster._replace(up=Link(), down=Link(), server=Law(0.0), collective=None, shared=False)
+    free = cluster._replace(up=Link(), down=Link(), links=WorkerLinks(), server=Law(0.0), collective=None, shared=False)
 
     def round_s(model: Cluster, seeds: int) -> float:
         load = Workload(workers, 1, np.full(workers, ROUNDS), Synchrony(quorum=workers), bytes_up=size, bytes_down=size)

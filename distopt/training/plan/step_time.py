@@ -1,0 +1,85 @@
+"""The mean time of a simulated local step: given, derived from the model's FLOPs and an accelerator, or timed here."""
+
+import statistics
+import time
+
+import jax
+import jax.numpy as jnp
+import optax
+
+from distopt.errors import ConfigError
+from distopt.files import memory
+from distopt.schema.cluster import ACCELERATORS, HERE
+from distopt.training.plan.experiment import Experiment
+from distopt.training.plan.flops import forward_flops, gradient, step_flops
+from distopt.training.plan.program_cache import shared
+from distopt.trees import tree_bytes
+
+PASSES = 3  # a gradient costs about so many forward passes
+COPIES = 8  # of the parameters, which timing a step may need
+REPEATS, TIMING_S = 25, 2.0  # steps that are timed, or fewer after so many seconds
+
+
+def proxy_scale(experiment: Experiment) -> float:
+    """Return how many times as many parameters the model of `cluster.proxy_for` has; 1 without one."""
+    large = experiment.config["cluster"]["proxy_for"]
+    return float(large / experiment.parameters) if large else 1.0
+
+
+def step_seconds(experiment: Experiment) -> float:
+    """Return the mean time of a step without a pipeline's bubble; raises ConfigError if it cannot be derived."""
+    step = experiment.config["cluster"]["step"]
+    if (name := step["accelerator"]) is None:
+        return float(step["seconds"])
+    if name == HERE:
+        return proxy_scale(experiment) * timed_step(experiment) / experiment.devices
+    if not (flops := model_flops(experiment)):
+        raise ConfigError(
+            f"cluster.step.accelerator={name}: matrix products do not decide this model's step time; "
+            "set cluster.step.seconds instead"
+        )
+    return float(flops / (1e12 * ACCELERATORS[name] * step["mfu"] * experiment.devices))
+
+
+def model_flops(experiment: Experiment) -> float:
+    """Return the operations of a step of the model that is simulated; of a stand-in, six per parameter and token."""
+    if (data := experiment.dataset) is None or data.sparse or data.kind in ("ratings", "ranking"):
+        return 0.0  # a sample touches few of the parameters
+    if forward_flops(experiment):
+        return proxy_scale(experiment) * step_flops(experiment)
+    tokens = experiment.batch_size * (data.shape[0] if data.kind == "tokens" else 1)
+    return proxy_scale(experiment) * PASSES * 2 * experiment.parameters * tokens
+
+
+def timed_step(experiment: Experiment) -> float:
+    """Return the median seconds of a gradient and an Adam update on this machine, with two digits.
+
+    Raises:
+        ConfigError: the model is a stand-in, or does not fit into the memory.
+    """
+    params = experiment.model.initial[0]
+    stand_in = experiment.dataset is not None and not isinstance(params, dict) and not forward_flops(experiment)
+    if stand_in or COPIES * tree_bytes(params) > memory.free():
+        why = "--parameters gives no model to time" if stand_in else "the model is too large for this machine"
+        raise ConfigError(f"cluster.step.accelerator={HERE}: {why}; name an accelerator, or set cluster.step.seconds")
+    name = f"time of a batch of {experiment.batch_size}"
+    return float(shared(experiment, name, lambda: (_timed(experiment),), on=experiment.model)[0])
+
+
+def _timed(experiment: Experiment) -> float:
+    function, like = gradient(experiment)
+    frozen, params, *rest = jax.tree.map(lambda leaf: jnp.zeros(leaf.shape, leaf.dtype), like)
+    adam = optax.adam(1e-3)
+
+    def step(params: optax.Params, state: optax.OptState, frozen: object, *rest: object) -> tuple:
+        updates, state = adam.update(function(frozen, params, *rest)[1], state)
+        return optax.apply_updates(params, updates), state
+
+    compiled = jax.jit(step, donate_argnums=(0, 1))
+    carried = jax.block_until_ready(compiled(params, adam.init(params), frozen, *rest))
+    seconds: list[float] = []
+    while len(seconds) < REPEATS and sum(seconds) < TIMING_S:
+        began = time.perf_counter()
+        carried = jax.block_until_ready(compiled(*carried, frozen, *rest))
+        seconds.append(time.perf_counter() - began)
+    return float(f"{statistics.median(seconds):.2g}")

@@ -13,7 +13,7 @@ from distopt.training.plan.flops import step_bytes
 from distopt.training.plan.shapes import shapes
 from distopt.trees import tree_bytes
 
-# Proportional set sizes with a tiny model, on Linux; `python -m scripts.bench --only memory` checks the sums.
+# Proportional set sizes with a tiny model, on Linux; `python -m scripts.bench --only estimates` checks the sums.
 ACTOR, DRIVER, RAY, SIMULATOR = 225_000_000, 250_000_000, 180_000_000, 400_000_000
 STORED = 2  # copies of the parameters in Ray's object store: the initial or final center, and a snapshot
 

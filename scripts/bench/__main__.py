@@ -1,101 +1,69 @@
-"""Benchmarks of speed and memory: prints a table, and writes JSON with `--json`.
+"""Benchmarks of speed and memory, for an idle machine. Each row is printed at once, and saved with `--publish`.
 
-Both sides of a ratio are measured within minutes on the same machine; absolute numbers are for orientation.
+An interrupted `--publish` continues with the rows that it has not measured yet.
 """
 
 import argparse
 import json
+import sys
 import tempfile
-from collections.abc import Callable, Iterable
-from datetime import date
+import time
 from pathlib import Path
 
-from scripts.bench.augmented import augmented
-from scripts.bench.clients import sampled_clients
-from scripts.bench.converted import converted
-from scripts.bench.exchange import exchange, throughput
-from scripts.bench.long import flat_memory, many_commits
-from scripts.bench.many import comparison, report, sweep
-from scripts.bench.memory import estimates, large_model, memory
-from scripts.bench.models import model_speed
-from scripts.bench.neighbours import all_reduce, neighbours
-from scripts.bench.network import network
-from scripts.bench.page import report_page
-from scripts.bench.peers.compare import peers
-from scripts.bench.readers import readers
-from scripts.bench.server import server_cost
-from scripts.bench.servers import servers
-from scripts.bench.sim import (
-    simulated_cost,
-    simulated_memory,
-    simulated_orders,
-    simulated_rates,
-    simulated_throughput,
-)
-from scripts.bench.start import commands, start
-from scripts.bench.streaming import streaming
-from scripts.bench.tools import Line, make_images
-from scripts.bench.tuning import tuning
+from distopt.runs.provenance import provenance
+from scripts.bench import publish, tools
+from scripts.bench.parts import PARTS
 
-BENCHMARKS: dict[str, Callable[[Path], Iterable[Line]]] = {
-    "peers": peers,
-    "throughput": throughput,
-    "exchange": exchange,
-    "neighbours": neighbours,
-    "network": network,
-    "servers": servers,
-    "allreduce": all_reduce,
-    "start": start,
-    "commands": commands,
-    "memory": memory,
-    "estimates": estimates,
-    "large": large_model,
-    "server": server_cost,
-    "sim": simulated_throughput,
-    "sim-orders": simulated_orders,
-    "sim-cost": simulated_cost,
-    "sim-rates": simulated_rates,
-    "sim-memory": simulated_memory,
-    "clients": sampled_clients,
-    "models": model_speed,
-    "converted": converted,
-    "augmented": augmented,
-    "streaming": streaming,
-    "readers": readers,
-    "long": flat_memory,
-    "million": many_commits,
-    "sweep": sweep,
-    "tuning": tuning,
-    "compare": comparison,
-    "report": report,
-    "page": report_page,
-}
+ROWS = {f"{name}/{row}": measure for name, part in PARTS.items() for row, measure in part.rows.items()}
 
 
-def main() -> int:
-    """Run the chosen benchmarks and print their results."""
+def machine() -> str:
+    """Return what the figures depend on."""
+    host, versions = (found := provenance())["host"], found["versions"]
+    hardware = f"{host['cores']} cores of an {host['cpu']}, {host['memory_bytes'] / 1e9:.0f} GB of memory"
+    return f"{hardware}, JAX {versions['jax']}"
+
+
+def main(arguments: list[str] | None = None) -> int:
+    """Measure the chosen rows; return 1 if one has failed."""
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--only", choices=list(BENCHMARKS), action="append", help="default: all")
-    parser.add_argument("--json", type=Path, help="also put the numbers into this file, which keeps those of others")
-    args = parser.parse_args()
+    parser.add_argument("--only", choices=[*PARTS, *ROWS], action="append", help="a part or a row; default: all")
+    parser.add_argument("--times", type=int, choices=range(1, 10), default=tools.TIMES, help="repetitions")
+    parser.add_argument("--publish", action="store_true", help="update results/performance and docs/benchmarks.md")
+    args = parser.parse_args(arguments)
+    tools.TIMES = args.times
+    record = json.loads(publish.MEASURED.read_text())
+    if record["machine"] != machine() or not args.publish:
+        if args.publish and args.only:
+            parser.error(f"the other rows are from {record['machine']}; leave out --only to measure all of them here")
+        record = {"machine": machine(), "pending": [], "rows": {}}
+    if args.only:
+        chosen = [key for key in ROWS if {key, key.partition("/")[0]} & set(args.only)]
+    else:
+        chosen = record["pending"] = [key for key in ROWS if key in record["pending"]] or list(ROWS)
+    failed = False
+    for key in chosen:
+        measures = _measured(key)
+        failed |= measures is None
+        if measures is not None and args.publish:
+            rows = record["rows"] | {key: [each._asdict() for each in measures]}
+            record["rows"] = {each: rows[each] for each in ROWS if rows.get(each)}
+            record["pending"] = [each for each in record["pending"] if each != key]
+            publish.write(record)
+    return int(failed)
+
+
+def _measured(key: str) -> list[tools.Measure] | None:
+    """Measure and print a row; None if it fails, which does not stop the others."""
+    began = time.monotonic()
     with tempfile.TemporaryDirectory(prefix="distopt-bench-") as folder:
-        data = Path(folder) / "images.npz"
-        make_images(data)
-        for name in args.only or BENCHMARKS:
-            lines = []
-            for line in BENCHMARKS[name](data):
-                print(line.row, flush=True)
-                lines.append(line._asdict())
-            if args.json and lines:
-                _keep(args.json, name, lines)
-    return 0
-
-
-def _keep(file: Path, name: str, lines: list[dict[str, object]]) -> None:
-    """Put the lines of one benchmark into a file, in the place of earlier ones."""
-    found = json.loads(file.read_text()) if file.exists() else {}
-    found[name] = {"measured": date.today().isoformat(), "lines": lines}
-    file.write_text(json.dumps({each: found[each] for each in BENCHMARKS if each in found}, indent=2) + "\n")
+        try:
+            measures = list(ROWS[key](tools.make_images(Path(folder, "images.npz"))))
+        except (Exception, SystemExit) as error:
+            print(f"{key} failed: {type(error).__name__}: {error}", file=sys.stderr)
+            return None
+    print(f"{key} took {time.monotonic() - began:.0f} s", *map(publish.row, measures), sep="\n", flush=True)
+    return measures
 
 
 if __name__ == "__main__":

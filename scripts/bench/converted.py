@@ -1,11 +1,10 @@
-"""Converted PyTorch models: a training step over eager PyTorch's, and the memory of LoRA. Needs the extra `hf`.
+"""Converted PyTorch models: a training step beside eager PyTorch's. Needs the extra `hf`.
 
 Both sides take SGD steps in training mode on one thread, in turns; their processor time counts.
 """
 
 import json
 import os
-import statistics
 import subprocess
 import sys
 import time
@@ -14,54 +13,36 @@ from pathlib import Path
 from typing import Any
 
 import numpy as np
-import pandas as pd
 
-from scripts.bench.memory import peak_bytes
-from scripts.bench.tools import Line
+from scripts.bench.tools import Measure
 
 OWN = Path(__file__).with_name("torch_models.py")
-MODELS = {  # with the batch size
-    "mlp": 64,
-    "cnn": 32,
-    "sentence-transformers/all-MiniLM-L6-v2": 4,
-    "EleutherAI/pythia-14m": 2,
-    "distilbert/distilgpt2": 2,
-    "HuggingFaceTB/SmolLM2-135M-Instruct": 2,
-}
+MODELS = {
+    "mlp": ("an MLP", 64),
+    "cnn": ("a CNN", 32),
+    "distilbert/distilgpt2": ("distilgpt2", 2),
+}  # with the batch size
 TURNS, RATE = 4, 1e-5  # the first turn compiles
 
 
-def converted(data: Path) -> Iterator[Line]:
-    """Measure each model in a process of its own, and then a LoRA run."""
-    ratios = []
-    for name, batch in MODELS.items():
-        command = [sys.executable, "-m", "scripts.bench.converted", name, str(data)]
-        told = subprocess.run(command, stdout=subprocess.PIPE, check=True, env=os.environ | {"PJRT_NPROC": "1"})
-        ours, theirs = json.loads(told.stdout)
-        ratios.append(ours / theirs)
-        detail = f"{ours * 1e3:,.1f} against {theirs * 1e3:,.1f} ms, batch {batch}"
-        yield Line(f"converted {name.rpartition('/')[2]}: step over eager PyTorch's", ratios[-1], "ratio", "", detail)
-    yield Line("converted models: step over eager PyTorch's", statistics.median(ratios), "ratio", "<= 1.3", "median")
-    yield from _lora(data.parent)
+def step(name: str, data: Path) -> Iterator[Measure]:
+    """Measure a model."""
+    title, batch = MODELS[name]
+    yield beside_pytorch(f"a step of {title}, batch size {batch}", __name__, name, str(data))
 
 
-def _lora(folder: Path) -> Iterator[Line]:
-    words = "model=hf model.id=distilbert/distilgpt2 model.lora.rank=8 dataset=pydoc launcher=sim workers=8 steps=2"
-    words += f" optimizer=diloco optimizer.window=1 checkpoint.every=1 output={folder} name=lora"
-    peak = peak_bytes(words.split())
-    largest = max(file.stat().st_size for file in (folder / "lora" / "checkpoints").rglob("*") if file.is_file())
-    yield Line("LoRA on distilgpt2, 8 simulated workers: peak memory", peak / 1e9, "GB", "<= 2", "PSS, rank 8, batch 4")
-    yield Line("LoRA on distilgpt2, 8 simulated workers: checkpoint", largest / 1e6, "MB", "<= 20", "with Adam's state")
+def beside_pytorch(what: str, module: str, *arguments: str) -> Measure:
+    """Run a module on one thread; it prints the milliseconds of distopt's and of PyTorch's steps."""
+    command = [sys.executable, "-m", module, *arguments]
+    told = subprocess.run(command, stdout=subprocess.PIPE, check=True, env=os.environ | {"PJRT_NPROC": "1"})
+    ours, theirs = json.loads(told.stdout)
+    return Measure(what, "ms", ours, "eager PyTorch", theirs)
 
 
 def _settings(name: str, data: Path) -> list[str]:
     if "/" not in name:
         return [f"model={OWN}:{name}", "dataset=npz", f"dataset.file={data}", "optimizer.window=10"]
-    if "MiniLM" not in name:
-        return ["model=hf", f"model.id={name}", "dataset=pydoc", "optimizer.window=2"]
-    table = data.with_name("texts.csv")
-    pd.DataFrame({"text": ["word " * n for n in range(30, 70)], "label": [0, 1] * 20}).to_csv(table, index=False)
-    return ["model=hf", f"model.id={name}", "dataset=csv", f"dataset.file={table}", "optimizer.window=2"]
+    return ["model=hf", f"model.id={name}", "dataset=pydoc", "optimizer.window=2"]
 
 
 def windows(experiment: Any) -> Callable[[], None]:
@@ -85,11 +66,11 @@ def _theirs(name: str, experiment: Any) -> Callable[[], None]:
     torch.set_num_threads(1)
     torch.set_flush_denormal(True)  # as XLA does
     data = experiment.dataset
-    x, *labels = (torch.as_tensor(np.array(leaf[: MODELS[name]])) for leaf in data.train)
+    x, *labels = (torch.as_tensor(np.array(leaf[: experiment.batch_size])) for leaf in data.train)
     if "/" in name:
         module = loading.model(hub.pinned(experiment.config["model"]), data.classes, data.kind).module
         module.set_attn_implementation("sdpa")  # the default of transformers
-        x, y = (x.long(), labels[0]) if labels else (x[:, :-1].long(), x[:, 1:])
+        x, y = x[:, :-1].long(), x[:, 1:]
         forward = lambda: loading.call(module.config, data.kind)(module, x)  # noqa: E731
     else:
         module, y = torch_models.cnn(10) if name == "cnn" else torch_models.mlp(784, 10), labels[0]
@@ -106,7 +87,7 @@ def _theirs(name: str, experiment: Any) -> Callable[[], None]:
 
 
 def main(name: str, data: str) -> None:
-    """Print the processor seconds of a step in distopt and in PyTorch."""
+    """Print the processor milliseconds of a step in distopt and in PyTorch."""
     from distopt import process
 
     process.set_up()
@@ -114,13 +95,13 @@ def main(name: str, data: str) -> None:
     from distopt.training.building import build
 
     common = f"launcher=sim workers=1 optimizer=averaging local=sgd local.learning_rate={RATE} steps=1000".split()
-    experiment = build(validate(compose([*_settings(name, Path(data)), *common, f"batch_size={MODELS[name]}"])))
+    experiment = build(validate(compose([*_settings(name, Path(data)), *common, f"batch_size={MODELS[name][1]}"])))
     sides, seconds = (windows(experiment), _theirs(name, experiment)), np.zeros((TURNS, 2))
     for turn, side in np.ndindex(seconds.shape):
         began = time.process_time()
         sides[side]()
         seconds[turn, side] = (time.process_time() - began) / experiment.window
-    print(json.dumps(np.median(seconds[1:], axis=0).tolist()))
+    print(json.dumps((1e3 * seconds[1:].T).tolist()))
 
 
 if __name__ == "__main__":

@@ -1,72 +1,51 @@
-"""Real workers: their steps over those of the plain loop, and what an exchange with the server costs."""
+"""What an exchange costs real workers: the median time from sending a commit to having its reply."""
 
-import statistics
-import time
-from collections.abc import Callable, Iterator
+import sys
+from collections.abc import Iterator
 from pathlib import Path
-from typing import Any
 
-import numpy as np
+import pandas as pd
 
-from distopt.launchers.ray.hosts import local_cluster
-from scripts.bench.tools import LIMITED, Line, plain_loop, run
+from distopt.runs import results
+from scripts.bench.tools import LIMITED, Measure, run
+from scripts.tools.network import Network, unavailable
+from scripts.tools.processes import Launched
 
-THESIS = ["model=mlp_thesis", "dataset=npz", "batch_size=128", "optimizer.window=10", *LIMITED]
-OFTEN = ["batch_size=1", "optimizer.window=1", "workers=1"]  # one worker that hardly computes
+OFTEN = ["batch_size=1", "optimizer.window=1", "local=sgd", "local.learning_rate=0.0001", "stop.updates=50", *LIMITED]
+ALONE, LARGE = ["optimizer=downpour", "workers=1"], "model.hidden=[1000,2000,1000]"
 SETTLED = 10  # commits until all memory has been touched
+BYTES_PER_S = 125e6  # 1 Gbit/s
 
 
-def throughput(data: Path) -> Iterator[Line]:
-    """Measure gradient steps per second of real workers over those of the plain loop."""
-    plain_task = [word for word in THESIS if word != "dataset=npz"]
-    for workers in (2, 16):
-        before = plain_loop(plain_task, data)
-        updates = max(5 * workers, 60)
-        commits = run(*THESIS, f"workers={workers}", f"stop.updates={updates}", data=data).commits
-        after = plain_loop(plain_task, data)
-        warm = commits.iloc[workers:]  # the first window of each worker touches its memory for the first time
-        speed = warm["steps"].sum() / (warm["time_s"].max() - commits["time_s"].iloc[workers - 1])
-        plain = statistics.mean((before, after))
-        detail = f"{speed:.1f} over {plain:.1f} steps/s (plain loop before {before:.1f}, after {after:.1f})"
-        what = f"ray: steps/s over plain loop, thesis MLP, {workers} workers"
-        yield Line(what, speed / plain, "ratio", ">= 0.98", detail)
+def on_one_node(data: Path) -> Iterator[Measure]:
+    """Measure a small and a large model with a parameter server, and the large one with all-reduce."""
+    for model in ("model.hidden=[64]", LARGE):
+        commits = run(model, *OFTEN, *ALONE, data=data).commits
+        yield Measure(f"an exchange of {_size(commits)} with a server on the same node", "ms", _milliseconds(commits))
+    pair = [LARGE, *OFTEN, "optimizer=averaging", "workers=2"]
+    summed, served = (run(*pair, f"launcher.exchange={way}", data=data).commits for way in ("allreduce", "server"))
+    what = f"an all-reduce of {_size(served)} between two workers on one node"
+    yield Measure(what, "ms", _milliseconds(summed), "a parameter server", _milliseconds(served))
 
 
-def exchange(data: Path) -> Iterator[Line]:
-    """Measure an exchange of 19.2 MB over the plainest actor, and one of 20 KB over a call."""
-    ours, size = _exchange([*THESIS, *OFTEN, "optimizer=downpour", "stop.updates=60"], data)
-    what, plain = f"ray: exchange of {size / 1e6:.1f} MB, downpour, over the plainest actor", _call_ms(size)
-    yield Line(what, ours / plain, "ratio", "<= 0.5", f"{ours:.1f} over {plain:.1f} ms")
-    small = ["dataset=digits", "model.hidden=[64]", "optimizer=downpour", *LIMITED, *OFTEN, "stop.updates=300"]
-    ours, size = _exchange(small, data)
-    empty = _call_ms(0)
-    what = f"ray: exchange of {size / 1e3:.0f} KB over an empty call of an actor"
-    yield Line(what, ours / empty, "ratio", "<= 1.3", f"{ours:.1f} over {empty:.1f} ms")
+def between_nodes(data: Path) -> Iterator[Measure]:
+    """Measure the large model between two network namespaces with a limited rate, where these can be made."""
+    if why := unavailable():
+        print(f"no exchange over a network: {why}", file=sys.stderr)
+        return
+    with Network(0, 1, rate=BYTES_PER_S) as hosts:
+        words = (LARGE, *OFTEN, *ALONE, f"launcher.address={hosts.address}", f"output={data.parent}", "name=run")
+        with Launched("run", *words, cwd=data.parent, before=hosts.on(1), **hosts.environment) as launched:
+            assert launched.end() == 0, launched.output
+    commits = results.load(data.parent / "run").commits
+    transfer = 1e3 * float((commits["bytes_up"] + commits["bytes_down"]).iloc[0]) / BYTES_PER_S
+    what = f"an exchange of {_size(commits)} with a server at 1 Gbit/s"
+    yield Measure(what, "ms", _milliseconds(commits), "its bytes at that rate", [transfer])
 
 
-def _exchange(task: list[str], data: Path) -> tuple[float, int]:
-    """Return the median milliseconds of an exchange of a run, and the bytes of a commit."""
-    commits = run(*task, data=data).commits
-    return 1e3 * float(commits["exchange_s"].iloc[SETTLED:].median()), int(commits["bytes_up"].iloc[0])
+def _milliseconds(commits: pd.DataFrame) -> list[float]:
+    return [1e3 * float(commits["exchange_s"].iloc[SETTLED:].median())]
 
 
-def _median_ms(work: Callable[[], Any], repeats: int = 40) -> float:
-    seconds = []
-    for _ in range(repeats):
-        began = time.perf_counter()
-        work()
-        seconds.append(time.perf_counter() - began)
-    return 1e3 * statistics.median(seconds[repeats // 4 :])
-
-
-def _call_ms(size: int) -> float:
-    """Return the median milliseconds in which an actor takes an array of that many bytes and returns it."""
-
-    class Echo:
-        async def echo(self, *arrays: np.ndarray) -> tuple[np.ndarray, ...]:
-            return arrays
-
-    with local_cluster.started(2) as ray:
-        actor = ray.remote(Echo).options(num_cpus=0).remote()
-        arrays = [np.ones(size, np.uint8)] if size else []
-        return _median_ms(lambda: ray.get(actor.echo.remote(*arrays)))
+def _size(commits: pd.DataFrame) -> str:
+    return f"{commits['bytes_up'].iloc[0] / 1e6:.2g} MB"

@@ -1,115 +1,92 @@
-"""Draws the table and the figure in results/performance from what the benchmarks have measured.
-
-python -m scripts.bench --json results/performance/measured.json
-python -m scripts.bench.publish
-"""
+"""Writes results/performance/table.md, and the table of docs/benchmarks.md, from results/performance/measured.json."""
 
 import argparse
 import json
 import re
+import statistics
 from collections.abc import Sequence
 from pathlib import Path
-from typing import Any, NamedTuple
+from typing import Any
 
-from matplotlib.figure import Figure
-from matplotlib.ticker import FuncFormatter
+from scripts.bench.parts import PARTS
+from scripts.bench.tools import Measure
 
-from distopt.report.figures.style import PAGE, STYLE
+ROOT = Path(__file__).parents[2]
+MEASURED, MANUAL = ROOT / "results" / "performance" / "measured.json", ROOT / "docs" / "benchmarks.md"
+GENERATED = re.compile(r"^\| work \| peer \|.*?^Measured on [^\n]*\n", re.MULTILINE | re.DOTALL)
+INTRODUCTION = """# Speed and memory
 
-FOLDER = Path(__file__).parents[2] / "results" / "performance"
-APART = {"server", "peers"}  # the first has a line per optimizer and is printed only; the second has its own table
-MANUAL = FOLDER.parents[1] / "docs" / "benchmarks.md"
-PEERS = re.compile(r"^\| work \| peer \|.*?\n\n", re.MULTILINE | re.DOTALL)
-MET, MISSED = "#0072B2", "#D55E00"
-ROW = 0.17  # inches
-MOST = 100  # times better than a goal that are drawn
+Measured on {machine}, with `make bench`.
 
-
-class Measured(NamedTuple):
-    """A line of a benchmark that has a goal."""
-
-    what: str
-    value: float
-    goal: float
-    most: bool  # whether the goal is a bound from above
-
-    @property
-    def better(self) -> float:
-        """Return how many times better than its goal a value is, at most 100 times; below 1 it is missed."""
-        if self.value <= 0:  # something that grows by nothing, or by less
-            return float(MOST) if self.most else 1 / MOST
-        return min(MOST, self.goal / self.value if self.most else self.value / self.goal)
+A figure with a range in parentheses is the median of repeated runs, which alternated with those it is compared with.
+The ratio is the first figure divided by the second. [Benchmarks](../../docs/benchmarks.md) explains the rows.
+"""
+Record = dict[str, Any]
 
 
-def main() -> int:
-    """Write table and figure next to the numbers, and the comparison with peers into the manual."""
-    argparse.ArgumentParser(description=__doc__).parse_args()
-    found = json.loads((FOLDER / "measured.json").read_text())
-    rows = [(line, each["measured"]) for name, each in found.items() if name not in APART for line in each["lines"]]
-    (FOLDER / "table.md").write_text(table(rows))
-    beside = found["peers"]["lines"]
-    MANUAL.write_text(PEERS.sub(peers_table(beside) + "\n", MANUAL.read_text(), count=1))
-    goals = [measured for line in (*beside, *(line for line, _ in rows)) if (measured := goal_of(line))]
-    draw(goals).savefig(FOLDER / "goals.svg", metadata={"Date": None})
-    print(FOLDER)
-    return 0
+def write(record: Record) -> None:
+    """Save the measurements, and the pages that show them."""
+    for file, text in ({MEASURED: json.dumps(record, indent=1) + "\n"} | pages(record)).items():
+        file.write_text(text, encoding="utf-8")
 
 
-def goal_of(line: dict[str, Any]) -> Measured | None:
-    """Return a line as a number with its goal; None if it has none."""
-    bound = re.match(r"([<>])=? *([\d.]+)", line["target"])
-    return Measured(line["what"], line["value"], float(bound[2]), bound[1] == "<") if bound else None
+def pages(record: Record) -> dict[Path, str]:
+    """Return the text of both pages."""
+    found: dict[str, list[Measure]] = {}
+    for key, measures in record["rows"].items():
+        found.setdefault(key.partition("/")[0], []).extend(Measure(**each) for each in measures)
+    text = [INTRODUCTION.format(machine=record["machine"])]
+    for name, measures in found.items():
+        head = _head("measurement", "distopt", "compared with", "its figure", "ratio")
+        text += [f"## {PARTS[name].title}\n", head, *map(row, measures), ""]
+    peers = f"{peers_table(found.get('peers', []))}\n\nMeasured on {record['machine']}.\n"
+    manual = GENERATED.sub(lambda _: peers, MANUAL.read_text(encoding="utf-8"), count=1)
+    return {MEASURED.with_name("table.md"): "\n".join(text), MANUAL: manual}
 
 
-def table(rows: Sequence[tuple[dict[str, Any], str]]) -> str:
-    """Return the lines as a table in Markdown; missed goals are bold."""
-    text = ["| what | measured | goal | how it was | when |", "|---|---|---|---|---|"]
-    for line, day in rows:
-        goal = goal_of(line)
-        value = f"{line['value']:,.3g}" + ("" if line["unit"] == "ratio" else f" {line['unit']}")
-        value = f"**{value}**" if goal and goal.better < 1 else value
-        target = line["target"].replace("<=", "≤").replace(">=", "≥")
-        text.append(f"| {line['what']} | {value} | {target} | {line['detail']} | {day} |")
-    return "\n".join(text) + "\n"
+def row(measure: Measure) -> str:
+    """Return a row of the long table."""
+
+    def figure(values: Sequence[float]) -> str:
+        spread = f" ({_shown([min(values)])} to {_shown([max(values)])})" if len(values) > 1 else ""
+        return f"{_shown(values)} {measure.unit}{spread}" if values else ""
+
+    return _cells(measure.what, figure(measure.values), measure.other, figure(measure.others), _ratio(measure))
 
 
-def peers_table(lines: Sequence[dict[str, Any]]) -> str:
-    """Return the comparison with peers in Markdown, from two lines for each row; missed goals are bold."""
-
-    def cell(line: dict[str, Any]) -> str:
-        goal, value = goal_of(line), f"{line['value']:.{1 if line['value'] >= 10 else 2}f}"
-        value = f"**{value}**" if goal and goal.better < 1 else value
-        return f"{value} | {line['detail'].replace('; ratios', ';').replace(' steps/s', '')}"
-
-    text = ["| work | peer | steps/s, ratio | distopt against peer; range | whole command, ratio | the same |"]
-    text.append("|---|---|---|---|---|---|")
-    for steps, command in zip(lines[::2], lines[1::2], strict=True):
-        work, _, peer = steps["what"].rpartition(":")[0].partition(", beside ")
-        text.append(f"| {work} | {peer} | {cell(steps)} | {cell(command)} |")
-    return "\n".join(text) + "\n"
+def peers_table(measures: Sequence[Measure]) -> str:
+    """Return the manual's table, from a rate and a duration for each peer."""
+    text = [_head("work", "peer", "distopt, steps/s", "peer, steps/s", "ratio", "distopt, command", "peer, command")]
+    for rate, command in zip(measures[::2], measures[1::2], strict=True):
+        seconds = (f"{_shown(side)} s" for side in (command.values, command.others))
+        text.append(_cells(rate.what, rate.other, _shown(rate.values), _shown(rate.others), _ratio(rate), *seconds))
+    return "\n".join(text)
 
 
-def draw(goals: Sequence[Measured]) -> Figure:
-    """Return a figure of how far each value is from its goal, the worst at the top."""
-    import matplotlib as mpl
+def _rounded(values: Sequence[float]) -> float:
+    return float(f"{statistics.median(values):.3g}")
 
-    ordered = sorted(goals, key=lambda each: each.better, reverse=True)
-    with mpl.rc_context(STYLE):
-        figure = Figure((PAGE, 0.6 + ROW * len(ordered)), layout="constrained")
-        axes = figure.subplots()
-        for i, each in enumerate(ordered):
-            colour = MET if each.better >= 1 else MISSED
-            axes.plot([1, each.better], [i, i], color=colour, linewidth=1)
-            axes.plot(each.better, i, "o", color=colour)
-        axes.axvline(1, color="black", linewidth=0.8)
-        axes.set_xscale("log")
-        axes.xaxis.set_major_formatter(FuncFormatter(lambda value, _: f"{value:g}×"))
-        axes.xaxis.set_minor_formatter(FuncFormatter(lambda value, _: ""))
-        axes.set_yticks(range(len(ordered)), [each.what for each in ordered])
-        axes.set_ylim(-0.7, len(ordered) - 0.3)
-        axes.set_xlabel("times better than the goal, or worse")
-    return figure
+
+def _shown(values: Sequence[float]) -> str:
+    return f"{value:,.0f}" if (value := _rounded(values)) >= 100 else f"{value:#.3g}"
+
+
+def _ratio(measure: Measure) -> str:
+    """Return the ratio of the figures as they are shown, so that a reader's division agrees."""
+    if not measure.others:
+        return ""
+    ratio = _rounded(measure.values) / _rounded(measure.others)
+    return f"{ratio:.{1 if ratio >= 10 else 2}f}"
+
+
+def _cells(*cells: str) -> str:
+    return f"| {' | '.join(cells)} |"
+
+
+def _head(*names: str) -> str:
+    return f"{_cells(*names)}\n{'|---' * len(names)}|"
 
 
 if __name__ == "__main__":
-    raise SystemExit(main())
+    argparse.ArgumentParser(description=__doc__).parse_args()
+    write(json.loads(MEASURED.read_text()))

@@ -1,57 +1,33 @@
-"""Reading files: SVMlight against scikit-learn, the memory of one long row, and growth with ten times the size."""
+"""Reading files: the time, and its growth with ten times the size."""
 
 import json
 import time
-import tracemalloc
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from pathlib import Path
-from typing import Any
 
 import numpy as np
 import pandas as pd
-from sklearn.datasets import load_svmlight_file
 
 from distopt import datasets
 from distopt.choices import packaged
-from scripts.bench.tools import Line
+from scripts.bench.tools import Measure
 
 ROWS = 20_000  # of the smaller files
 
 
-def readers(data: Path) -> Iterator[Line]:
-    """Measure the processor time and the traced memory of loading."""
-    sparse = _sparse(data.with_name("even.svm"), 15 * ROWS)
-    ours, theirs = _seconds(lambda: _load("svmlight", sparse)), _seconds(lambda: load_svmlight_file(str(sparse)))
-    detail = f"{ours:.1f} against {theirs:.1f} s for {sparse.stat().st_size / 1e6:.0f} MB"
-    yield Line("loading SVMlight over scikit-learn", ours / theirs, "ratio", "<= 1.5", detail)
-    even = _peak("svmlight", small := _sparse(data.with_name("long.svm"), ROWS))
-    with small.open("a") as file:
-        file.write("1 " + " ".join(f"{i}:1" for i in range(1, 5000)))
-    yield Line("SVMlight's memory with one long row over without", _peak("svmlight", small) / even, "ratio", "<= 2", "")
+def readers(data: Path) -> Iterator[Measure]:
+    """Measure the processor time of loading a file for the first time."""
     for name, write in {"csv": _table, "jsonl": _documents, "svmlight": _sparse}.items():
-        files = [write(data.with_name(f"{rows}.{name}"), rows) for rows in (ROWS, 10 * ROWS)]
-        first, second = (_seconds(lambda name=name, file=file: _load(name, file)) for file in files)  # type: ignore[misc]
-        memory = _peak(name, files[1]) / _peak(name, files[0])
-        detail = f"{first:.2f} and {second:.2f} s; memory {memory:.1f} times"
-        yield Line(f"loading {name}: ten times the rows", max(second / first, memory), "ratio", "<= 12", detail)
+        files = [write(data.with_name(f"{rows}.{name}"), rows) for rows in (1000, ROWS, 10 * ROWS)]
+        _, small, large = (_seconds(name, file) for file in files)  # the first one imports the reader
+        what = f"`dataset={name}`, {10 * ROWS:,} rows, {files[-1].stat().st_size / 1e6:.0f} MB"
+        yield Measure(what, "s", [large], "a tenth of the rows", [small])
 
 
-def _load(name: str, file: Path) -> Any:
-    return datasets.load({**packaged(f"dataset/{name}"), "file": str(file)})
-
-
-def _seconds(work: Callable[[], Any]) -> float:
+def _seconds(name: str, file: Path) -> float:
     began = time.process_time()
-    work()
+    datasets.load({**packaged(f"dataset/{name}"), "file": str(file)})
     return time.process_time() - began
-
-
-def _peak(name: str, file: Path) -> int:
-    tracemalloc.start()
-    _load(name, file)
-    _, peak = tracemalloc.get_traced_memory()
-    tracemalloc.stop()
-    return peak
 
 
 def _sparse(file: Path, rows: int) -> Path:

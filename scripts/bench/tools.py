@@ -1,11 +1,10 @@
 """Shared parts of the benchmarks: data, runs in their own processes, and the plain loop."""
 
 import os
-import statistics
 import subprocess
 import sys
 import tempfile
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import Any, NamedTuple
 
@@ -13,22 +12,17 @@ import numpy as np
 
 LIMITED = ["epochs=null", "evaluate.points=1", "evaluate.samples=1"]  # benchmarks set the updates, and hardly evaluate
 
-TIMES = 3  # both sides in turns; the ratio is the median of these
+TIMES = 3  # repetitions; `--times` sets it
 
 
-class Line(NamedTuple):
-    """One line of the table."""
+class Measure(NamedTuple):
+    """A line of the published table: the value of each repetition, and those of what it is compared with."""
 
     what: str
-    value: float
     unit: str
-    target: str
-    detail: str
-
-    @property
-    def row(self) -> str:
-        """Return the line as a row of the printed table."""
-        return f"{self.what:<58} {self.value:>8.3g} {self.unit:<8} {self.target:<10} {self.detail}"
+    values: Sequence[float]
+    other: str = ""
+    others: Sequence[float] = ()
 
 
 def make_images(path: Path, shape: tuple[int, ...] = (28, 28), samples: int = 10_000) -> Path:
@@ -61,9 +55,9 @@ def run(*overrides: str, data: Path, **variables: str) -> Any:
     return distopt.load(folder)
 
 
-def plain_loop(overrides: list[str], data: Path, windows: int = 12, *, xla: bool = False) -> float:
+def plain_loop(overrides: list[str], data: Path, windows: int = 12) -> float:
     """Return the steps per second of the plain loop, measured in its own process; see `plain_loop.measure`."""
-    arguments = f"{overrides!r}, {str(data)!r}, {windows}, xla={xla}"
+    arguments = f"{overrides!r}, {str(data)!r}, {windows}"
     return elsewhere(f"from scripts.bench.plain_loop import measure; print(measure({arguments}))")
 
 
@@ -81,12 +75,17 @@ def elsewhere(code: str) -> float:
     return float(done.stdout.split()[-1])
 
 
-def in_turns(
-    ours: Callable[[], float], theirs: Callable[[], float], scale: float, unit: str, times: int = TIMES
-) -> tuple[float, str]:
-    """Measure both sides in turns; return the median ratio, and the values behind it."""
-    pairs = [(ours(), theirs()) for _ in range(times)]
-    ratios = sorted(a / b for a, b in pairs)
-    mine, other = (scale * statistics.median(values) for values in zip(*pairs, strict=True))
-    detail = f"{mine:,.1f} over {other:,.1f} {unit}; ratios {ratios[0]:.2f} to {ratios[-1]:.2f}"
-    return statistics.median(ratios), detail
+def in_turns(*sides: Callable[[], Any]) -> list[tuple[Any, ...]]:
+    """Call the sides one after the other, `TIMES` times; return the results of each."""
+    return list(zip(*[[side() for side in sides] for _ in range(TIMES)], strict=True))
+
+
+def repeated(what: str, unit: str, measure: Callable[[], float]) -> Measure:
+    """Measure something several times."""
+    return Measure(what, unit, in_turns(measure)[0])
+
+
+def compared(what: str, unit: str, ours: Callable[[], float], other: str, theirs: Callable[[], float]) -> Measure:
+    """Measure two sides in turns."""
+    values, others = in_turns(ours, theirs)
+    return Measure(what, unit, values, other, others)

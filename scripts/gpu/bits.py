@@ -16,7 +16,8 @@ from distopt.training import building
 from distopt.training.worker.batches import Itinerary
 from distopt.training.worker.worker_programs import Replica
 from distopt.trees import named
-from scripts.bench.tools import LIMITED, Line, run
+from scripts.bench.tools import LIMITED, run
+from scripts.gpu.line import Line
 from scripts.gpu.sizes import Sizes
 
 COMMITS = 10  # of each worker in a run that is replayed

@@ -11,7 +11,7 @@ import numpy as np
 
 from distopt.launchers.ray.transport.shared_memory import nearby
 from distopt.training.plan.flops import product_rate
-from scripts.bench.tools import Line
+from scripts.gpu.line import Line
 from scripts.gpu.sizes import Sizes
 
 REPEATS = 9

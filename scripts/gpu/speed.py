@@ -9,9 +9,10 @@ from typing import Any
 
 import distopt
 from distopt.records import ANSWERED
-from scripts.bench.tools import LIMITED, Line, plain_loop, run
+from scripts.bench.tools import LIMITED, plain_loop, run
 from scripts.gpu.bits import replayed
 from scripts.gpu.limits import copies
+from scripts.gpu.line import Line
 from scripts.gpu.sizes import Sizes
 
 GRID, EPOCHS = 98, 40  # cells of the thesis's grid, and passes over the data in each

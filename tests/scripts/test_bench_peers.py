@@ -1,12 +1,18 @@
 """The comparison with peers computes its ratios the right way round, and only of equal work."""
 
+import json
+import shutil
+from pathlib import Path
+
 import pytest
 
 from distopt.config import compose, validate
 from distopt.training.building import build
-from scripts.bench.peers.compare import lines, overrides
+from scripts.bench import __main__ as bench
+from scripts.bench import publish
+from scripts.bench.peers.compare import measures, overrides
 from scripts.bench.peers.work import ROWS, TRAIN, Result, steady_rate, write_data
-from scripts.bench.publish import peers_table
+from scripts.bench.tools import Measure
 
 WORK = ROWS["local-thesis"]
 
@@ -18,18 +24,34 @@ def test_the_rate_leaves_out_the_first_quarter():
         steady_rate(WORK, times[1:])
 
 
-def test_above_one_distopt_is_faster_and_losses_are_bold():
-    pairs = [((20.0, Result(rate, 5, 1.0)), (10.0, Result(40.0, 5, 1.1))) for rate in (50.0, 60.0, 400.0)]
-    found = [*lines(WORK, pairs)]
-    assert [line.value for line in found] == [1.5, 0.5]
-    row = peers_table([line._asdict() for line in found]).splitlines()[-1]
-    assert row.startswith(f"| {WORK.title} | PyTorch | 1.50 | 60.0 against 40.0; 1.25 to 10.00 | **0.50** |")
+def test_the_ratio_is_that_of_the_figures_beside_it():
+    ours = [(20.0, Result(rate, 5, 1.0)) for rate in (50.0, 60.04, 400.0)]
+    theirs = [(10.0, Result(rate, 5, 1.1)) for rate in (10.0, 80.0, 40.0)]
+    row = publish.peers_table([*measures(WORK, ours, "PyTorch", theirs)]).splitlines()[-1]
+    assert row == f"| {WORK.title} | PyTorch | 60.0 | 40.0 | 1.50 | 20.0 s | 10.0 s |"
+
+
+def test_the_pages_show_what_was_measured():
+    for file, text in publish.pages(json.loads(publish.MEASURED.read_text())).items():
+        assert file.read_text(encoding="utf-8") == text, "run `python -m scripts.bench.publish`"
+
+
+def test_rows_are_saved_one_by_one_and_a_second_call_measures_what_failed(tmp_path, monkeypatch):
+    for name in ("MEASURED", "MANUAL"):
+        monkeypatch.setattr(publish, name, Path(shutil.copy(getattr(publish, name), tmp_path)))
+    divisors = iter([0, 4, 2])
+    rows = {key: lambda data, key=key: [Measure(key, "s", [1 / next(divisors)])] for key in ("sim/a", "sim/b")}
+    monkeypatch.setattr(bench, "ROWS", rows)
+    assert bench.main(["--publish"]) == 1
+    assert json.loads(publish.MEASURED.read_text())["pending"] == ["sim/a"]
+    assert bench.main(["--publish"]) == 0
+    assert "| sim/a | 0.500 s |  |  |  |\n| sim/b | 0.250 s |" in (tmp_path / "table.md").read_text()
 
 
 @pytest.mark.parametrize("theirs", [Result(1.0, 6, 1.0), Result(1.0, 5, 2.3), Result(1.0, 5, float("nan"))])
 def test_unequal_work_is_refused(theirs):
     with pytest.raises(SystemExit, match="did not do the same work"):
-        [*lines(WORK, [((1.0, Result(1.0, 5, 1.0)), (1.0, theirs))])]
+        [*measures(WORK, [(1.0, Result(1.0, 5, 1.0))], "PyTorch", [(1.0, theirs)])]
 
 
 @pytest.mark.thorough

@@ -1,1 +1,1 @@
-"""distopt beside PyTorch and Flower on the same work. The peers' modules run in an environment without distopt."""
+"""distopt beside other libraries on the same work. The peers' modules run in an environment without distopt."""

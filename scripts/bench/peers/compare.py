@@ -2,21 +2,20 @@
 
 import json
 import os
-import statistics
 import subprocess
 import sys
 import tempfile
 import time
 from collections.abc import Iterator, Sequence
+from functools import partial
 from pathlib import Path
 
 from scripts.bench.peers import work as shared
 from scripts.bench.peers.work import ROWS, Result, Work
-from scripts.bench.tools import TIMES, Line
+from scripts.bench.tools import Measure, in_turns
 
 ROOT = Path(__file__).parents[3]
 PYTHON = Path(os.environ.get("DISTOPT_PEERS", ROOT / "build" / "peers" / "bin" / "python")).absolute()
-WAITING = 0.7  # goal for the peer's whole command over ours
 APART = 0.3  # nats by which the two sides' validation losses may differ
 OFFLINE = {
     "FLWR_DISABLE_UPDATE_CHECK": "1",
@@ -24,40 +23,36 @@ OFFLINE = {
     "GLOO_SOCKET_IFNAME": "lo",
     "RAY_ENABLE_WINDOWS_OR_OSX_CLUSTER": "0",  # loopback only
     "RAY_USAGE_STATS_ENABLED": "0",
+    "RAY_USAGE_STATS_REPORT_URL": "",
 }
+Timed = tuple[float, Result]  # with the seconds of the whole command
 
 
-def peers(data: Path, rows: Sequence[str] = tuple(ROWS), times: int = TIMES) -> Iterator[Line]:
-    """Measure steps per second and the whole command over a peer's, with compiled programs cached."""
-    if not PYTHON.exists() or subprocess.run([PYTHON, "-c", "import flwr, torch"], capture_output=True).returncode:
-        print(f"peers: skipped, as {PYTHON} lacks them; run `make build/peers/.ready`", file=sys.stderr)
+def beside(name: str, data: Path) -> Iterator[Measure]:
+    """Measure the steps per second and the whole command of a row, with distopt's compiled programs cached."""
+    if not PYTHON.exists():
+        print(f"peers: skipped, as there is no {PYTHON}; run `make build/peers/.ready`", file=sys.stderr)
         return
+    work = ROWS[name]
     with tempfile.TemporaryDirectory() as made:  # a short name, for Ray's sockets
         folder = Path(made)
         shared.write_data(folder)
         (folder / "ray_bootstrap_config.yaml").write_text("{}")  # else the peers' Ray queries cloud metadata services
-        for name in rows:
-            _timed([sys.executable, "-m", "distopt", "run", *overrides(ROWS[name]), "stop.updates=2"], folder)
-            yield from lines(ROWS[name], [(_ours(name, folder), _theirs(name, folder)) for _ in range(times)])
+        _timed(work, [sys.executable, "-m", "distopt", "run", *overrides(work), "stop.updates=2"], folder)
+        sides = [partial(_theirs, name, peer, folder) for peer in work.peers]
+        ours, *others = in_turns(partial(_ours, work, folder), *sides)
+    for peer, theirs in zip(work.peers, others, strict=True):
+        yield from measures(work, ours, peer, theirs)
 
 
-def lines(work: Work, pairs: Sequence[tuple[tuple[float, Result], tuple[float, Result]]]) -> Iterator[Line]:
-    """Return a row's two median ratios from seconds and results, ours first; both sides must have learnt alike."""
-    for (_, ours), (_, theirs) in pairs:
-        if ours.parameters != theirs.parameters or not abs(ours.loss - theirs.loss) <= APART:
-            raise SystemExit(f"{work.title}: the two sides did not do the same work: {ours} and {theirs}")
-    rates = [(ours.steps_per_s, theirs.steps_per_s) for (_, ours), (_, theirs) in pairs]
-    seconds = [(ours, theirs) for (ours, _), (theirs, _) in pairs]
-    for what, values, power, goal, unit in (
-        ("steps/s", rates, 1, work.goal, "steps/s"),
-        ("whole command", seconds, -1, WAITING, "s"),
-    ):
-        ratios = sorted((ours / theirs) ** power for ours, theirs in values)
-        medians = " against ".join(f"{statistics.median(side):,.1f}" for side in zip(*values, strict=True))
-        detail = f"{medians} {unit}; ratios {ratios[0]:.2f} to {ratios[-1]:.2f}"
-        yield Line(
-            f"{work.title}, beside {work.peer}: {what}", statistics.median(ratios), "ratio", f">= {goal:g}", detail
-        )
+def measures(work: Work, ours: Sequence[Timed], peer: str, theirs: Sequence[Timed]) -> Iterator[Measure]:
+    """Return the rates and the durations of two sides, which must have learnt alike."""
+    for (_, one), (_, other) in zip(ours, theirs, strict=True):
+        if one.parameters != other.parameters or not abs(one.loss - other.loss) <= APART:
+            raise SystemExit(f"{work.title}: distopt and {peer} did not do the same work: {one} and {other}")
+    rates = [[result.steps_per_s for _, result in side] for side in (ours, theirs)]
+    yield Measure(work.title, "steps/s", rates[0], peer, rates[1])
+    yield Measure("the whole command", "s", [seconds for seconds, _ in ours], peer, [seconds for seconds, _ in theirs])
 
 
 def overrides(work: Work) -> list[str]:
@@ -76,11 +71,13 @@ def overrides(work: Work) -> list[str]:
     return [*words, "launcher.workers_per_actor=1", "local=adam", f"local.learning_rate={shared.ADAM_RATE}"]
 
 
-def _ours(name: str, folder: Path) -> tuple[float, Result]:
+def _ours(work: Work, folder: Path) -> Timed:
     import distopt
 
-    work, output = ROWS[name], tempfile.mkdtemp(dir=folder)
-    seconds = _timed([sys.executable, "-m", "distopt", "run", *overrides(work), f"output={output}", "name=run"], folder)
+    output = tempfile.mkdtemp(dir=folder)
+    seconds = _timed(
+        work, [sys.executable, "-m", "distopt", "run", *overrides(work), f"output={output}", "name=run"], folder
+    )
     run = distopt.load(Path(output, "run"))
     if work.federated:  # its rows have simulated times
         rate = run.commits["steps"].sum() / run.info["train_s"]
@@ -89,14 +86,14 @@ def _ours(name: str, folder: Path) -> tuple[float, Result]:
     return seconds, Result(float(rate), run.info["parameters"], run.summary["validation_loss_final"])
 
 
-def _theirs(name: str, folder: Path) -> tuple[float, Result]:
+def _theirs(name: str, peer: str, folder: Path) -> Timed:
     (folder / shared.REPORT).unlink(missing_ok=True)
-    module = f"scripts.bench.peers.{'flower' if ROWS[name].federated else 'pytorch'}"
-    seconds = _timed([str(PYTHON), "-m", module, name], folder, OMP_NUM_THREADS="1")
+    module = f"scripts.bench.peers.{shared.SIMULATORS.get(peer, 'pytorch')}"
+    seconds = _timed(ROWS[name], [str(PYTHON), "-m", module, name], folder, OMP_NUM_THREADS="1")
     return seconds, Result(*json.loads((folder / shared.REPORT).read_text()))
 
 
-def _timed(command: list[str], folder: Path, **variables: str) -> float:
+def _timed(work: Work, command: list[str], folder: Path, **variables: str) -> float:
     """Return the seconds of a command whose home, cache and working directory are a folder."""
     print(*command[1:], file=sys.stderr, flush=True)
     own = {
@@ -107,6 +104,8 @@ def _timed(command: list[str], folder: Path, **variables: str) -> float:
     }
     unset = ("RAY_ADDRESS", "JAX_COMPILATION_CACHE_DIR", "PYTHONDONTWRITEBYTECODE")
     inherited = {name: value for name, value in os.environ.items() if name not in unset}
+    if work.one_core:
+        command = ["taskset", "-c", str(min(os.sched_getaffinity(0))), *command]
     began = time.perf_counter()
     done = subprocess.run(
         command, cwd=folder, env=inherited | OFFLINE | own | variables, capture_output=True, text=True

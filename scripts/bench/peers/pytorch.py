@@ -6,13 +6,12 @@ import time
 from collections.abc import Iterator, Sequence
 from typing import Any
 
-import numpy as np
 import torch
 from torch import distributed
 from torch.distributed.algorithms.model_averaging.utils import average_parameters
 
 from scripts.bench.peers.networks import NETWORKS
-from scripts.bench.peers.work import ADAM_RATE, BATCH, ROWS, TRAIN, Result, Work, report, steady_rate
+from scripts.bench.peers.work import ADAM_RATE, BATCH, ROWS, TRAIN, Result, Work, arrays, report, steady_rate
 
 
 class Trainer:
@@ -23,8 +22,7 @@ class Trainer:
         torch.set_flush_denormal(True)  # as XLA does
         torch.manual_seed(0)
         self._work, self.network = work, NETWORKS[work.model]()
-        with np.load(f"{work.model}.npz") as arrays:
-            self._data = {name: torch.tensor(arrays[name]) for name in arrays.files}
+        self._data = {name: torch.tensor(array) for name, array in arrays(work).items()}
 
     def steps(self, module: Any, optimizer: Any, worker: int, count: int) -> Iterator[int]:
         """Take steps on a worker's shard, and yield how many are taken."""

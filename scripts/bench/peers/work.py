@@ -12,34 +12,39 @@ TRAIN, VALIDATION = 6400, 128  # samples
 ADAM_RATE, SGD_RATE = 1e-3, 0.1
 INPUTS = {"mlp": (64,), "mlp_thesis": (784,), "resnet": (28, 28)}
 REPORT = "peer.json"
+SIMULATORS = {"Flower": "flower", "pfl": "with_pfl", "FedJAX": "with_fedjax", "plain JAX": "plain_jax"}  # their modules
 
 
 class Work(NamedTuple):
     """A row of the comparison."""
 
     title: str
-    peer: str
+    peers: tuple[str, ...]
     model: str
     optimizer: str
     workers: int
     window: int
     steps: int  # of each worker
-    goal: float = 1.0  # for steps per second over the peer's
+    one_core: bool = False  # to which both sides are pinned
 
     @property
     def federated(self) -> bool:
         """Whether both sides simulate clients that take SGD steps; else processes take Adam steps."""
-        return self.peer == "Flower"
+        return self.peers[0] in SIMULATORS
 
 
+FEDAVG = Work("FedAvg, small MLP, 100 simulated clients", ("Flower",), "mlp", "averaging", 100, 10, 200)
 ROWS = {
-    "fedavg": Work("FedAvg, 100 clients, simulated", "Flower", "mlp", "averaging", 100, 10, 200, goal=30),
-    "local-small": Work("local SGD, small MLP, 2 workers", "PyTorch", "mlp", "averaging", 2, 10, 6000),
-    "sync-small": Work("synchronous, small MLP, 2 workers", "DDP", "mlp", "synchronous", 2, 1, 1200),
-    "local-thesis": Work("local SGD, thesis MLP, 2 workers", "PyTorch", "mlp_thesis", "averaging", 2, 10, 120),
-    "sync-thesis": Work("synchronous, thesis MLP, 2 workers", "DDP", "mlp_thesis", "synchronous", 2, 1, 60),
-    "gpt": Work("GPT, 1 worker", "eager PyTorch", "gpt", "sequential", 1, 10, 80),
-    "resnet": Work("ResNet, 1 worker", "eager PyTorch", "resnet", "sequential", 1, 10, 40),
+    "fedavg": FEDAVG,
+    "fedavg-core": FEDAVG._replace(
+        title=f"{FEDAVG.title}, one core", peers=("pfl", "FedJAX", "plain JAX"), one_core=True
+    ),
+    "local-small": Work("local SGD, small MLP, 2 workers", ("PyTorch",), "mlp", "averaging", 2, 10, 6000),
+    "sync-small": Work("synchronous, small MLP, 2 workers", ("DDP",), "mlp", "synchronous", 2, 1, 1200),
+    "local-thesis": Work("local SGD, thesis MLP, 2 workers", ("PyTorch",), "mlp_thesis", "averaging", 2, 10, 120),
+    "sync-thesis": Work("synchronous, thesis MLP, 2 workers", ("DDP",), "mlp_thesis", "synchronous", 2, 1, 60),
+    "gpt": Work("GPT, 1 worker", ("eager PyTorch",), "gpt", "sequential", 1, 10, 80),
+    "resnet": Work("ResNet, 1 worker", ("eager PyTorch",), "resnet", "sequential", 1, 10, 80),
 }
 
 
@@ -63,6 +68,18 @@ def write_data(folder: Path) -> None:
     pairs["gpt"] = letters[:-1].reshape(count, CONTEXT), letters[1:].reshape(count, CONTEXT)
     for model, (x, y) in pairs.items():
         np.savez(folder / model, train_x=x[:TRAIN], train_y=y[:TRAIN], validation_x=x[TRAIN:], validation_y=y[TRAIN:])
+
+
+def arrays(work: Work) -> dict[str, np.ndarray]:
+    """Return a row's data from the working directory."""
+    with np.load(f"{work.model}.npz") as file:
+        return dict(file)
+
+
+def shards(work: Work) -> dict[int, tuple[np.ndarray, np.ndarray]]:
+    """Return the samples and labels of each client."""
+    data = arrays(work)
+    return {k: (data["train_x"][k :: work.workers], data["train_y"][k :: work.workers]) for k in range(work.workers)}
 
 
 def steady_rate(work: Work, times: Sequence[float]) -> float:

@@ -1,0 +1,35 @@
+"""The sections of the published table, and what measures their rows."""
+
+from collections.abc import Callable, Iterable
+from functools import partial
+from pathlib import Path
+from typing import NamedTuple
+
+from scripts.bench import augmented, converted, exchange, memory, readers, sim, waiting
+from scripts.bench.peers import compare
+from scripts.bench.tools import Measure
+
+Rows = dict[str, Callable[[Path], Iterable[Measure]]]  # each gets a file of images, in a folder that it may use
+
+
+class Part(NamedTuple):
+    """A section."""
+
+    title: str
+    rows: Rows
+
+
+def each(measure: Callable[[str, Path], Iterable[Measure]], names: Iterable[str]) -> Rows:
+    """Return a row for each name."""
+    return {name: partial(measure, name) for name in names}
+
+
+PARTS = {
+    "peers": Part("Beside other libraries", each(compare.beside, compare.ROWS)),
+    "commands": Part("Whole commands", each(waiting.command, waiting.COMMANDS) | {"folders": waiting.many_folders}),
+    "sim": Part("Simulation", each(sim.throughput, sim.MODELS) | {"workers": sim.many_workers, "clients": sim.sampled}),
+    "exchange": Part("Communication on Ray", {"local": exchange.on_one_node, "network": exchange.between_nodes}),
+    "pytorch": Part("PyTorch models", each(converted.step, converted.MODELS) | {"augmented": augmented.augmented}),
+    "estimates": Part("Peak memory", each(memory.estimate, memory.RUNS)),
+    "readers": Part("Reading data", {"files": readers.readers}),
+}

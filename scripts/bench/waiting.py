@@ -1,0 +1,53 @@
+"""How long whole commands take, with compiled programs cached."""
+
+import subprocess
+import sys
+import tempfile
+import time
+from collections.abc import Iterator
+from functools import partial
+from pathlib import Path
+
+from scripts.bench.tools import Measure, repeated
+from scripts.tools import folders
+
+RATES = ",".join(f"{0.001 * 1.2**i:.6f}" for i in range(20))
+COMMANDS = {  # with a description where the command is too long to show
+    "predict": ("predict optimizer=adag workers=16", None),
+    "sim": ("run optimizer=adag workers=16 launcher=sim", None),
+    "ray": ("run optimizer=adag workers=16", None),
+    "sweep": (
+        f"run -m launcher=sim epochs=5 workers=8 local.learning_rate={RATES} seed=range(10)",
+        "a sweep of 200 simulated runs: 8 workers, 5 epochs of the digits",
+    ),
+    "tune": (
+        "tune experiment=study/words workers=8 epochs=null cluster=ethernet_10g stop.seconds=5 metric=suboptimality "
+        "target=0.02 optimizer=downpour",
+        "tuning Downpour with 8 simulated workers on `experiment=study/words`",
+    ),
+}
+
+
+def command(name: str, data: Path) -> Iterator[Measure]:
+    """Measure a command, after one call that compiles."""
+    words, description = COMMANDS[name]
+    seconds = partial(_seconds, data.parent, *words.split())
+    seconds()
+    yield repeated(description or f"`distopt {words}`", "s", seconds)
+
+
+def many_folders(data: Path) -> Iterator[Measure]:
+    """Measure the commands that read a large sweep."""
+    folder = folders.sweep(data.parent / "runs", workers=[2**i for i in range(10)], windows=range(1, 21))
+    runs = len([*folder.rglob("run.json")])
+    for name in ("compare", "report"):
+        yield repeated(f"`distopt {name}` on {runs:,} runs", "s", partial(_seconds, data.parent, name, str(folder)))
+
+
+def _seconds(folder: Path, *words: str) -> float:
+    """Return the seconds of a command in a new working directory, where it finds no finished runs."""
+    began, fresh = time.perf_counter(), tempfile.mkdtemp(dir=folder)
+    done = subprocess.run([sys.executable, "-m", "distopt", *words], cwd=fresh, capture_output=True, text=True)
+    if done.returncode:
+        raise SystemExit(f"distopt {' '.join(words)}\n{done.stderr}")
+    return time.perf_counter() - began

@@ -1,13 +1,38 @@
-"""`distopt advise`: which optimizers to try first on a model and a cluster, and why; nothing is trained."""
+"""`distopt advise`: which optimizer suits a model and a cluster; with a target, measured on that model."""
 
 import argparse
+import json
+import shlex
 import sys
+from collections.abc import Mapping, Sequence
+from functools import partial
 from pathlib import Path
+from typing import TYPE_CHECKING, Any
 
-from distopt.commands import remarks, titled
+from distopt.commands import count, remarks, titled
+from distopt.errors import ConfigError
 from distopt.terminal import say
 
-HELP = "suggest optimizers and settings from a study, and predict their throughput on a cluster, without training"
+if TYPE_CHECKING:
+    import pandas as pd
+
+    from distopt.advice.question import Question
+    from distopt.advice.timing import Build
+    from distopt.training.plan.experiment import Experiment
+
+HELP = "choose an optimizer for a model and a cluster: by predicted utilisation, or with target=X by measured time"
+ABOUT = """\
+settings of the measurement, anywhere among the overrides:
+  target=0.95       the value of the metric to reach; without it nothing is trained
+  metric=loss       of the held-out samples; default: the primary one of the data
+  minutes=10        of real time, after which no further trial starts; the same command resumes
+  trials=8          at most, in a search of the learning rate at one window
+  seeds=1           of every trial
+  final_seeds=6     other ones, with which the finalists run on your cluster
+  processes=4       parallel processes; or address=auto, for a Ray cluster
+
+`optimizer=agn,diloco` replaces the candidates, and `optimizer.window=10,100` the windows.
+"""
 HEADERS = {
     "update_s": "time per\nupdate (s)",
     "samples_per_s": "samples\nper s",
@@ -17,24 +42,219 @@ HEADERS = {
     "server_busy": "server\nbusy",
     "place": "rank in\nthe study",
     "slowdown": "time over\nthe best's",
+    "time_to_target_s": "time to\ntarget (s)",
+    "success_rate": "reached",
+    "best_value": "best value\nseen",
+    "bytes_worker": "memory of\na worker",
+    "bytes_server": "memory of\na server",
 }
+RETIMED = "Re-timed: what the updates of the search would take there, without compression or overlap."
+KINDS = {"plain": "{}", "best": "  with int8 or overlap", "modelled": "  with int8 all-reduce *"}
+#: the columns that only `--study` fills; programs may read them without it
+OF_STUDY: dict[str, Any] = {"place": "–", "findings": "", "same_model": False, "same_problem": False}
+OF_STUDY |= dict.fromkeys(("slowdown", "workload", "workers_ratio", "communication_ratio", "inequality_ratio"))
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     """Declare the command's arguments."""
-    parser.add_argument("overrides", nargs="*", help="as for `distopt run`, such as workers=32 cluster=wan model=mlp")
-    parser.add_argument(
-        "--study", type=Path, metavar="DIR", help="the output of `distopt study`, in place of the packaged study"
-    )
+    parser.formatter_class = argparse.RawDescriptionHelpFormatter
+    parser.epilog = ABOUT
+    parser.add_argument("overrides", nargs="*", help="as for `distopt run`, such as workers=8 cluster=wan target=0.95")
+    parser.add_argument("--cost", action="store_true", help="only estimate what measuring takes")
+    parser.add_argument("--samples", type=count, help="size of the training set, instead of looking at the data")
+    parser.add_argument("--parameters", type=count, help="float32 parameters, instead of those of the model")
+    parser.add_argument("--study", type=Path, metavar="DIR", help="answer from this output of `distopt study`")
     parser.add_argument("--config-dir", metavar="DIR", help="a folder with your own configuration files")
     parser.add_argument("--format", choices=("table", "csv", "markdown", "latex", "json"), default="table")
 
 
 def main(args: argparse.Namespace) -> int:
-    """Print the advice."""
+    """Print the advice; return 1 if nobody reaches the target, 130 if interrupted."""
+    from distopt import process
+
+    process.set_up()
+    from distopt.advice import plan
+    from distopt.advice.question import ask
+    from distopt.training.building import outline
+
+    target = next((word for word in args.overrides if word.startswith("target=") and word != "target=null"), None)
+    if args.cost and not target:
+        raise ConfigError("--cost: nothing is trained without a target; add target=VALUE")
+    if args.study:
+        if target or args.parameters or args.samples:
+            raise ConfigError(f"--study={args.study} takes no target, --parameters or --samples; leave one out")
+        return _from_study(args)
+    build = partial(outline, samples=args.samples, parameters=args.parameters)
+    question, experiment = _outlined(ask(args.overrides, args.config_dir), build)
+    if not target:
+        return _predicted(args, question, build)
+    stand_in = "--parameters and --samples describe nothing to train" if args.parameters or args.samples else None
+    if not (why := stand_in or plan.too_large(experiment, question.minutes)):
+        return _measured(args, question)
+    say(f"warning: {target} is not measured, since {why}", file=sys.stderr)
+    _predicted(args, question, build)
+    kept = [word for word in args.overrides if word.startswith(("optimizer", "metric=", "target="))]
+    told = "Train a small proxy under this step time and message size, to a target that it can reach:"
+    _after(args, [told, _command(args, "advise", [*plan.proxy(question, experiment), *kept])])
+    return 0
+
+
+def _outlined(question: "Question", build: "Build") -> tuple["Question", "Experiment"]:
+    """Print what the cluster model assumes; return the question, with a timed step as a number, and an outline."""
+    from distopt.config import validate
+    from distopt.launchers import step_time
+    from distopt.schema.cluster import HERE
+
+    while True:
+        try:
+            experiment = build(validate(question.methods[0].config()))
+            break
+        except ConfigError as error:
+            question = question.without({question.methods[0].label: error.problems[0]})
+    for warning in step_time.warnings(experiment, question.words):
+        say(f"warning: {warning}", file=sys.stderr)
+    if experiment.config["cluster"]["step"]["accelerator"] == HERE:
+        seconds = f"{step_time.KEY}={step_time.step_seconds(experiment):.3g}"
+        question = question.changed("cluster.step.accelerator=null", seconds)
+    return question, experiment
+
+
+def _predicted(args: argparse.Namespace, question: "Question", build: "Build") -> int:
+    import pandas as pd
+
+    from distopt.advice import throughput
+    from distopt.report.table import WIDTH, render
+
+    rows, question = throughput.table(question, build)
+    _left_out(question.unfit)
+    frame = pd.DataFrame([row | OF_STUDY for row in rows])
+    if args.format == "json":
+        say(json.dumps([row | OF_STUDY for row in rows], indent=1))
+        return 0
+    if args.format == "csv":
+        best = [
+            {f"utilisation_{w['window']}": w["utilisation"] for w in row["windows"] if w["kind"] == "best"}
+            for row in rows
+        ]
+        say(render(frame.drop(columns="windows").join(pd.DataFrame(best)), "csv"), end="")
+        return 0
+    shares = _utilisation(rows)
+    title = "Predicted utilisation: the share of its time in which a worker computes, with the fastest collective."
+    headers = {name: f"window\n{name.removesuffix('_share')}" for name in shares.columns[1:]}
+    say(titled(args.format, [title], shares, headers, WIDTH))
+    notes = ["* Only its time is modelled: distopt cannot train with a quantized all-reduce.", ""]
+    notes = notes if KINDS["modelled"] in {*shares["optimizer"]} else []
+    notes.append(
+        f"The shortest window with {throughput.ENOUGH:.0%} of the best utilisation; memory is without activations."
+    )
+    frame = frame.assign(bytes_worker=frame["memory_worker"], bytes_server=frame["memory_server"].astype(float))
+    say(
+        titled(
+            args.format,
+            notes,
+            frame[["optimizer", "samples_per_s", "bytes_worker", "bytes_server", "why"]],
+            HEADERS,
+            WIDTH,
+        )
+    )
+    say(_settings(args, frame))
+    notes = [f"{row['optimizer']}: {row['bounds']}" for row in rows if row["bounds"]]
+    notes.append(
+        "This says nothing about convergence: longer windows, staleness and compression cost steps, and the window of "
+        "synchronous SGD multiplies its batch."
+        + " Add target=VALUE to measure it."
+        * (question.settings.target is None)
+    )
+    say(remarks(args.format, notes, WIDTH))
+    return 0
+
+
+def _utilisation(rows: Sequence[Mapping[str, Any]]) -> "pd.DataFrame":
+    """Return a column per window, and for each method a line per kind of setting that gains on the one before."""
+    import pandas as pd
+
+    lines = []
+    for row in rows:
+        before = None
+        for kind, label in KINDS.items():
+            shares = {f"{each['window']}_share": each["utilisation"] for each in row["windows"] if each["kind"] == kind}
+            if shares != before:
+                lines.append({"optimizer": label.format(row["optimizer"]), **shares})
+            before = shares
+    return pd.DataFrame(lines)
+
+
+def _settings(args: argparse.Namespace, rows: "pd.DataFrame") -> str:
+    """Return the settings; for a terminal each on one line, so that it can be copied."""
+    from distopt.report.table import render
+
+    rows = rows[rows["setting"] != ""]
+    if args.format == "table":
+        return "".join(f"  {setting}\n" for setting in rows["setting"])
+    return render(rows[["optimizer", "setting"]], args.format)
+
+
+def _measured(args: argparse.Namespace, question: "Question") -> int:
+    from distopt.advice import answer, measure, plan
+    from distopt.report.table import WIDTH, render
+    from distopt.runner.display import Terminal
+    from distopt.tuning.search import Interrupted
+
+    planned = plan.plan(question)
+    _left_out(planned.question.unfit)
+    for warning in planned.experiment.dataset.warnings if planned.experiment.dataset else ():
+        say(f"warning: {warning}", file=sys.stderr)
+    say(planned.cost, file=sys.stdout if args.cost else sys.stderr)
+    if args.cost:
+        return 0
+    try:
+        found = measure.measure(planned, Terminal())
+    except Interrupted:
+        say("interrupted; repeat the command to resume", file=sys.stderr)
+        return 130
+    rows = answer.table(found)
+    findings, confirming = answer.findings(found, rows), answer.confirmation(found, rows)
+    reached = rows["time_to_target_s"] < float("inf")
+    if args.format in ("csv", "json"):
+        say(render(rows, args.format), end="")
+    else:
+        shown = rows.drop(columns=["setting", "special_case", *["best_value"] * bool(reached.all())])
+        shown["optimizer"] += [f" (as {name})" if name else "" for name in rows["special_case"]]
+        proxy = " of the proxy" * bool(planned.experiment.config["cluster"]["proxy_for"])
+        title = f"Simulated {planned.goal.words}{proxy}; measured: the median over fresh seeds [95 % interval]."
+        say(
+            titled(
+                args.format,
+                [title, *[RETIMED] * bool((rows["basis"] == answer.RETIMED).any())],
+                shown.dropna(axis="columns", how="all"),
+                HEADERS,
+                WIDTH,
+            ).replace(" [–]", "    ")
+        )
+        say(_settings(args, rows), end="")
+    lines = [f"warning: {finding}" for finding in findings]
+    _after(args, lines + (["Confirm the best setting:", _command(args, "run", confirming)] if confirming else []))
+    _after(args, [f"{name}: {path}" for name, path in reversed(answer.write(found, rows, findings).items())])
+    return int(not reached.any())
+
+
+def _command(args: argparse.Namespace, name: str, words: Sequence[str]) -> str:
+    return "  " + shlex.join(["distopt", name, *(["--config-dir", args.config_dir] if args.config_dir else []), *words])
+
+
+def _after(args: argparse.Namespace, lines: Sequence[str]) -> None:
+    """Print lines below a table; other formats have no room for them."""
+    say("", *lines, sep="\n", file=sys.stdout if args.format == "table" else sys.stderr)
+
+
+def _left_out(unfit: Mapping[str, str]) -> None:
+    for name, why in unfit.items():
+        say(f"left out: {name}: {why}", file=sys.stderr)
+
+
+def _from_study(args: argparse.Namespace) -> int:
     from distopt.config import compose, validate
     from distopt.config.overrides import canonical
-    from distopt.errors import ConfigError
     from distopt.launchers import step_time
     from distopt.report.table import render
     from distopt.study import advice
@@ -43,7 +263,7 @@ def main(args: argparse.Namespace) -> int:
     if resumed := next((word for word in args.overrides if word.startswith("resume=")), None):
         raise ConfigError(f"{resumed}: advice is for runs that have not begun; give its settings instead")
     given = [word for word in args.overrides if word.startswith("optimizer=")]
-    ranks = advice.read(args.study or advice.PACKAGED)
+    ranks = advice.read(args.study)
     words = [word for word in args.overrides if word not in given]
     near = advice.nearest(words, ranks, args.config_dir)
     optimizers = [*dict.fromkeys([*(near.rows.index[: advice.BEST] if near else ()), *ranks.candidates])]
@@ -51,8 +271,7 @@ def main(args: argparse.Namespace) -> int:
         optimizers = canonical(given, args.config_dir)[-1].partition("=")[2].split(",")
     frame, unfit = advice.advise(words, optimizers, ranks, args.config_dir)
     frame = advice.measured(frame, near) if near else frame
-    for name, why in unfit.items():
-        say(f"left out: {name}: {why}", file=sys.stderr)
+    _left_out(unfit)
     first = validate(compose([*words, f"optimizer={frame['optimizer'][0]}"], args.config_dir))
     for warning in step_time.warnings(outline(first), words):
         say(f"warning: {warning}", file=sys.stderr)

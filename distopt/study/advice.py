@@ -1,4 +1,4 @@
-"""What to try first: the predicted speed of some optimizers on a cluster, and how they did in a study."""
+"""`distopt advise --study`: the predicted speed of some optimizers on a cluster, and how they did in a user's study."""
 
 import shlex
 from collections.abc import Sequence
@@ -9,6 +9,7 @@ import numpy as np
 import pandas as pd
 from omegaconf import OmegaConf
 
+from distopt.advice.throughput import bottlenecks, rates_of
 from distopt.cluster import predict
 from distopt.config import compose, validate
 from distopt.config import words as split
@@ -17,8 +18,6 @@ from distopt.files import formats
 from distopt.files.spreadsheet import read_csv
 from distopt.files.untrusted import BROKEN, reason
 from distopt.launchers.workload import cluster, workload
-from distopt.metrics.traffic import sent
-from distopt.runs.summary import twice
 from distopt.settings import TUNED
 from distopt.study.answers import SURE
 from distopt.study.conditions import Conditions, conditions
@@ -30,12 +29,9 @@ USUAL = ("synchronous", "averaging", "diloco", "downpour", "dynsgd", "adag", "ae
 BEST = 4  # of a study that are tried beside these
 UPDATES = 2000  # that are predicted; by then waiting and staleness are what they stay
 SLOW = 0.5  # of the samples per second of the quickest one
-WAITING = 0.5  # share of the workers' time that is worth a word
-BUSY = 0.9  # share of the server's time, or of its port's, likewise
 OTHER_MODEL = 4.0  # a workload of another model is as far away as one whose conditions differ by this factor
 PROBLEM = ("model", "dataset", "batch_size", "workers")  # a learning rate is tuned for these
 PORTABLE = ("optimizer", "optimizer.window", "topology", "compression")  # they follow the cluster more than the model
-PACKAGED = Path(__file__).with_name("measured")  # the tables of the study `full`
 
 COLUMNS = ["optimizer", "update_s", "samples_per_s", "staleness_mean", "bytes_per_s", "worker_wait", "server_busy"]
 COLUMNS += ["place", "why", "bounds"]
@@ -184,19 +180,8 @@ def _row(name: str, words: Sequence[str], folder: str | None) -> dict[str, Any]:
     experiment = outline(config)
     require_runnable(experiment)
     found = predict(cluster(experiment), workload(experiment), UPDATES)
-    time_s = max(found["time_s"], np.finfo(float).tiny)
-    told = {"clock": "virtual", "peering": experiment.peering.told if experiment.peering else None}
-    return {
-        "optimizer": name,
-        "update_s": time_s / max(found["updates"], 1),
-        "samples_per_s": found["samples"] / time_s,
-        "staleness_mean": found["staleness_mean"],
-        "bytes_per_s": float(sent(found, twice=twice(told, config))) / time_s,
-        "worker_wait": found["worker_wait"],
-        "server_busy": found["server_busy"],
-        "port_busy": found["port_busy"],
-        "bounds": experiment.optimizer.warnings(experiment.workers, experiment.window),
-    }
+    bounds = experiment.optimizer.warnings(experiment.workers, experiment.window)
+    return {"optimizer": name, **rates_of(experiment, found), "bounds": bounds}
 
 
 def _reasons(row: dict[str, Any], quickest: float) -> list[str]:
@@ -204,13 +189,7 @@ def _reasons(row: dict[str, Any], quickest: float) -> list[str]:
     found = ["exceeds a stability bound"] if row["bounds"] else []
     if row["samples_per_s"] == quickest > 0:
         found.append("highest throughput")
-    if row["worker_wait"] > WAITING:
-        found.append("workers wait most of the time")
-    if (row["server_busy"] or 0) > BUSY:
-        found.append("the server is saturated")
-    if (row["port_busy"] or 0) > BUSY:
-        found.append("the server's link is saturated")
-    return found
+    return found + bottlenecks(row)
 
 
 def read(folder: Path) -> Ranks:

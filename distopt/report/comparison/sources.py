@@ -88,8 +88,9 @@ def _finals(tunings: Sequence[TuningResult]) -> list[Path]:
 
 
 def _of_tuning(run: Run) -> bool:
-    """Return whether a tuning may have made a run: it names none, and never evaluates all held-out samples."""
-    ordinary = run.config.get("name") or (not run.config.get("held_out") and "validation" in [*run.columns["split"]])
+    """Return whether a tuning may have made a run: it names none, and uses half of the held-out samples or a hold."""
+    searched = run.config.get("held_out") or run.config["stop"].get("hold")
+    ordinary = run.config.get("name") or (not searched and "validation" in [*run.columns["split"]])
     return not ordinary and any((run.folder.parent / name).exists() for name in (record.NAME, record.JOURNAL))
 
 

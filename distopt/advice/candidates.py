@@ -1,0 +1,115 @@
+"""Settings with their updates to the target, re-timed for a network; and those worth a run on the user's cluster."""
+
+from collections.abc import Iterator, Sequence
+from contextlib import suppress
+from typing import NamedTuple
+
+import numpy as np
+
+from distopt.advice import extras
+from distopt.advice.question import Question
+from distopt.advice.timing import COMMITS, Accuracy, Build, Exchanges, Network, Timing
+from distopt.errors import ConfigError
+from distopt.tuning.contenders import Contender, as_point, as_words
+from distopt.tuning.refine import RATE
+from distopt.tuning.starts import WINDOW
+from distopt.tuning.tuned import Words
+
+GAIN = 1.1  # the predicted speed-up from which compression or overlap is worth a run
+CLOSE = 1.5  # ratio of re-timed times within which the second-best window is run too
+
+
+class Candidate(NamedTuple):
+    """A setting of a method, whatever the network."""
+
+    method: Contender
+    words: Words
+    updates: float  # to the target
+    exchanges: Exchanges
+
+    @classmethod
+    def of(cls, method: Contender, words: Words, updates: float, build: Build) -> "Candidate":
+        """Return a candidate; raises ConfigError if the cluster cannot run it."""
+        return cls(method, words, updates, Exchanges.of(method, words, build))
+
+    @property
+    def accuracy(self) -> Accuracy:
+        """How far re-timing can be trusted."""
+        return self.exchanges.timings[0].accuracy
+
+    @property
+    def window(self) -> int:
+        """Its local steps between two exchanges."""
+        return self.exchanges.timings[0].load.window
+
+    def retimed(self, seeds: Sequence[int], network: Network | None = None, commits: int = COMMITS) -> "Retimed":
+        """Return its time with the fastest way to exchange, as the median over seeds; None: the user's network."""
+        found = [
+            Retimed(float(np.median([each.seconds(self.updates, seed, commits) for seed in seeds])), self, each)
+            for each in self.exchanges.on(network)
+        ]
+        return min(found, key=lambda each: float(f"{each.seconds:.6g}"))
+
+
+class Retimed(NamedTuple):
+    """A candidate on one network."""
+
+    seconds: float
+    candidate: Candidate
+    timing: Timing
+
+    @property
+    def words(self) -> Words:
+        """Its overrides, with the collective."""
+        return *self.candidate.words, *self.candidate.exchanges.words(self.timing)
+
+
+def shortlist(question: Question, own: Sequence[Candidate], seeds: Sequence[int], build: Build) -> list[Retimed]:
+    """Return the settings of one method that may be its fastest on the user's cluster, the most promising first.
+
+    They are its best window, a close second, the window between these, and the best with compression and overlap. The
+    times of the latter assume that these cost no updates, which only a run can show.
+    """
+    best, *others = sorted((each.retimed(seeds) for each in own), key=lambda each: each.seconds)
+    found = [best, *(each for each in others[:1] if each.seconds <= CLOSE * best.seconds)]
+    variants = [each for parent in (best, *others[:1]) for each in _with_extras(question, parent, seeds, build)]
+    found += sorted((each for each in variants if GAIN * each.seconds <= best.seconds), key=lambda each: each.seconds)[
+        :3
+    ]
+    if others and WINDOW not in best.candidate.method.given:
+        with suppress(ConfigError):
+            found.append(_between(best.candidate, others[0].candidate, build).retimed(seeds))
+    return sorted(found, key=lambda each: each.seconds)
+
+
+def _between(one: Candidate, other: Candidate, build: Build) -> Candidate:
+    """Return the first candidate with the geometric means of both windows and learning rates."""
+    point, theirs = as_point(one.words), as_point(other.words)
+    point[WINDOW] = str(round((one.window * other.window) ** 0.5))
+    if RATE in point and RATE not in one.method.given:
+        point[RATE] = f"{(float(point[RATE]) * float(theirs[RATE])) ** 0.5:.3g}"
+    return Candidate.of(one.method, as_words(point), (one.updates * other.updates) ** 0.5, build)
+
+
+def _with_extras(question: Question, parent: Retimed, seeds: Sequence[int], build: Build) -> Iterator[Retimed]:
+    """Yield a setting with the best compression, and the better of these two with overlap, where each pays."""
+    method, window = parent.candidate.method, parent.candidate.window
+
+    def paying(base: Retimed, choices: Sequence[Words]) -> list[Retimed]:
+        found = []
+        for words in filter(None, choices):
+            with suppress(ConfigError):
+                changed = Candidate.of(method, (*base.candidate.words, *words), base.candidate.updates, build)
+                found.append(changed.retimed(seeds))
+        return sorted((each for each in found if GAIN * each.seconds <= base.seconds), key=lambda each: each.seconds)[
+            :1
+        ]
+
+    if parent.timing.steady(window)["utilisation"] * GAIN >= 1:
+        return
+    yield from (
+        compressed := paying(parent, extras.compressions(question, parent.candidate.exchanges.timings[0].experiment))
+    )
+    base = compressed[0] if compressed else parent
+    steps = base.timing.steady(window)["exchange_s"] / base.timing.model.step.seconds
+    yield from paying(base, [extras.overlap(question, parent.candidate.exchanges.timings[0].experiment, window, steps)])

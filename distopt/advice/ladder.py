@@ -1,0 +1,195 @@
+"""The search of a method at longer and longer windows, on an ideal cluster, so that it serves for every network."""
+
+import time
+from collections.abc import Sequence
+from typing import NamedTuple
+
+import numpy as np
+from omegaconf import OmegaConf
+from rich.console import Console
+
+from distopt.config.spaces import Choices, Space
+from distopt.training.plan.experiment import Experiment
+from distopt.tuning.contenders import Contender, as_point, as_words
+from distopt.tuning.goal import DEADLINE, GROWTH, Score
+from distopt.tuning.refine import FIRST, RATE, Point, refine
+from distopt.tuning.search import Search, Task
+from distopt.tuning.special import reduced
+from distopt.tuning.starts import STRIDE, WINDOW
+from distopt.tuning.tuned import Trial, Words, ranked
+
+FACTOR, LONGEST = 4, 2048  # between two windows, and their end if no budget of steps gives one
+FEWEST_ROUNDS = 3  # that the budget must hold; a window that needs no more is the last
+SAVING = 1.2  # a longer window is of use on some network only if it needs fewer exchanges, by this factor
+MISSES = 2  # windows that miss the target, after which a round-based method is given up
+
+
+class Rung(NamedTuple):
+    """What the search of one window found."""
+
+    window: int
+    trials: tuple[Trial, ...]
+    words: Words  # the best setting, also if it missed the target
+    scores: tuple[Score, ...]  # its runs, one of them on a seed that did not choose it; none if it missed
+    samples: int
+    whole: bool = True  # False: the time budget ended it
+
+    @property
+    def pruned(self) -> bool:
+        """Whether it missed because it would save no exchanges, and not because the budget ended."""
+        endings = {score.ending for trial in self.trials for score in trial.scores}
+        return "pruned" in endings and "scored" not in endings
+
+    @property
+    def updates(self) -> float:
+        """The updates to the target, as a geometric mean."""
+        return float(np.exp(np.mean(np.log([max(1.0, each.updates) for each in self.scores]))))
+
+
+def given_windows(method: Contender, experiment: Experiment) -> list[int]:
+    """Return the windows that the user has fixed or listed; none if they are left open."""
+    if WINDOW in as_point(method.words) or experiment.config["clients"]["epochs"]:
+        return [experiment.window]
+    if WINDOW not in method.given:
+        return []
+    if isinstance(asked := method.space[WINDOW], Choices):
+        return sorted(map(int, asked.values))
+    return sorted({*_powers(int(asked.low), asked.high), int(asked.high)})
+
+
+def windows(method: Contender, experiment: Experiment) -> list[int]:
+    """Return the windows to search, the shortest first."""
+    first = min(2, experiment.window)
+    ladder = _powers(first, max(first, min(LONGEST, experiment.budget.mean() / FEWEST_ROUNDS)))
+    valid = [each for each in ladder if method.accepts([f"{WINDOW}={each}"])]
+    return given_windows(method, experiment) or valid or [experiment.window]
+
+
+def _powers(first: int, most: float) -> list[int]:
+    return [first * FACTOR**i for i in range(32) if first * FACTOR**i <= most]
+
+
+def goes_on(rungs: Sequence[Rung], workers: int, *, in_rounds: bool) -> bool:
+    """Return whether a longer window may be of use. Asynchronous methods may need one to be stable."""
+    if any(rung.scores for rung in rungs):
+        return bool(rungs[-1].scores) and rungs[-1].updates > FEWEST_ROUNDS * (1 if in_rounds else workers)
+    return not in_rounds or len(rungs) < MISSES
+
+
+def evaluations(after: float) -> Words:
+    """Return the overrides that evaluate at geometrically spaced times."""
+    return f"evaluate.start={after:.2g}", f"evaluate.growth={GROWTH}"
+
+
+def climb(task: Task, window: int, below: Rung | None, until: float, console: Console) -> Rung:
+    """Search one window, from the best setting of the next shorter one.
+
+    Args:
+        task: the method on the ideal cluster.
+        window: to search.
+        below: what the shorter window gave; None: start from the defaults, with each inner optimizer.
+        until: the time, as of `time.time`, from which no further trial starts.
+        console: shows a line per trial.
+    """
+    method, step_s = task.contender, task.contender.config().cluster.step.seconds
+    limits = evaluations(step_s)
+    if below and below.scores:
+        taken = max(step_s, *(each.value for each in below.scores))
+        limits = *evaluations(taken / FACTOR), f"{DEADLINE}={taken * window / below.window / SAVING:.3g}"
+    search = Search(task._replace(contender=method._replace(words=(*method.words, *limits))), console)
+    length = {} if method.config().clients.epochs else {WINDOW: str(window)}
+    starts = [as_point(below.words)] if below else [*map(_defaults, (method, *method.variants))]
+    climber = _Climber(task, search, until)
+    for start in starts:
+        climber.descend(as_words({**start, **length}), FIRST if below and below.scores else STRIDE)
+    climber.vary()
+    seeds, samples = task.settings.seeds, search.tuned.samples
+    trials, whole = tuple(search.trials.values()), time.time() < until
+    for trial in search.finalists(trials)[:2]:  # the fastest rate may be so high that another seed diverges
+        (fresh,) = search.measure([(*trial.words, f"{DEADLINE}=null")], seeds, 1, "validation")
+        samples += fresh.scores[0].samples
+        if fresh.scores[0].ending == "scored":
+            scored = (each for each in trial.scores + fresh.scores if each.ending == "scored")
+            return Rung(window, trials, trial.words, tuple(scored), samples, whole)
+    return Rung(window, trials, climber.best, (), samples, whole)
+
+
+def rate_of(space: Space) -> Space:
+    """Return the learning rate of a space: that of the inner optimizer, or else the method's own."""
+    keys = [RATE] if RATE in space else [key for key in space if key.endswith("learning_rate")][:1]
+    return {key: space[key] for key in keys}
+
+
+def _searched(method: Contender, space: Space) -> Space:
+    """Return the learning rate unless the user has fixed it, and the spaces that were given."""
+    rate = {} if RATE in as_point(method.words) else rate_of(space)
+    return {**rate, **{key: each for key, each in space.items() if key in method.given and key != WINDOW}}
+
+
+def _defaults(method: Contender) -> Point:
+    """Return the default of each searched setting, moved into its range; of a list the first value."""
+    point, config = as_point(method.inner), method.config()
+    for key, dimension in _searched(method, method.space).items():
+        if isinstance(dimension, Choices):
+            point[key] = dimension.values[0]
+        else:
+            point[key] = dimension.word(
+                float(np.clip(OmegaConf.select(config, key) or 0, dimension.low, dimension.high))
+            )
+    return point
+
+
+class _Climber:
+    """Moves a search along one setting at a time, within the trials and the time that it may take."""
+
+    def __init__(self, task: Task, search: Search, until: float) -> None:
+        self._method, self._goal, self._most = task.contender, task.goal, task.settings.trials
+        self._search, self._until = search, until
+
+    @property
+    def best(self) -> Words:
+        return ranked(self._search.trials.values(), self._goal)[0].words
+
+    def descend(self, start: Words, stride: float, space: Space | None = None) -> None:
+        """Search a space from a setting, down to factors of two; by default the learning rate."""
+        method, search = self._method, self._search
+        if search.trials and time.time() >= self._until:
+            return
+        search.attempt([start], "start")
+        own = {start: search.trials[start]}
+
+        def best() -> Point:
+            return as_point(ranked(own.values(), self._goal)[0].words)
+
+        space = rate_of(_searched(method, method.space_of(start))) if space is None else space
+        for point in refine(best, space, lambda point: method.accepts(as_words(point)), FIRST, stride):
+            if len(own) >= self._most or time.time() >= self._until:
+                return
+            words = next((each for each in search.trials if _same(as_point(each), point)), as_words(point))
+            search.attempt([words], "refined")
+            own[words] = search.trials[words]
+
+    def vary(self) -> None:
+        """Try the other searched settings, and the method's special cases; after a gain, search the rate again."""
+        method, before = self._method, self.best
+        space = _searched(method, method.space_of(before))
+        self.descend(before, FIRST, {key: each for key, each in space.items() if key not in rate_of(space)})
+        simpler = [each for each in method.includes if not each.when and method.permits(each.set)]
+        for relation in simpler if self._most > 1 else ():
+            plain = tuple(
+                word for word in before if word.partition("=")[0] not in as_point(relation.set).keys() - space
+            )
+            for words in (plain, reduced(method, plain, relation)):
+                if method.accepts(words) and not any(
+                    method.config(*words) == method.config(*t) for t in self._search.trials
+                ):
+                    self.descend(words, FIRST, {})
+        if self.best != before:
+            self.descend(self.best, FIRST)
+
+
+def _same(one: Point, other: Point) -> bool:
+    """Return whether two settings differ only by the rounding of the learning rate."""
+    if {**one, RATE: ""} != {**other, RATE: ""}:
+        return False
+    return RATE not in one or bool(np.isclose(float(one[RATE]), float(other[RATE]), rtol=0.02, atol=0))

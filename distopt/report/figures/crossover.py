@@ -1,0 +1,55 @@
+"""The crossover chart of `distopt advise`: time to the target against bandwidth, a line per method."""
+
+from collections.abc import Sequence
+from typing import Any
+
+import numpy as np
+import pandas as pd
+from matplotlib.ticker import EngFormatter, NullFormatter
+
+from distopt.report.figures.literal import Figure
+from distopt.report.figures.style import add_caption, add_legend, color, log_values, marker, row_of
+
+TIME = "time_to_target_s"
+bits = EngFormatter(unit="bit/s")
+
+
+def looks(labels: Sequence[str]) -> dict[str, dict[str, Any]]:
+    """Return colour and marker by label; labels that begin with the same optimizer are its variants."""
+    names, found = [label.split()[0] for label in labels], {}
+    for i, (label, name) in enumerate(zip(labels, names, strict=True)):
+        variant = names[:i].count(name)
+        found[label] = {"color": color(name, variant, names.count(name)), "marker": marker(name, variant)}
+    return found
+
+
+def crossover_figure(
+    grid: pd.DataFrame, measured: pd.DataFrame, own: tuple[float, float], goal: str, caption: str
+) -> Figure:
+    """Draw re-timed lines at the user's latency, and the final runs at the user's bandwidth.
+
+    Args:
+        grid: the best time of each `optimizer` by `bytes_per_s` and `latency_s`, with its `accuracy`.
+        measured: the times of the final runs.
+        own: the user's bytes per second and latency; an unlimited bandwidth is drawn at the right end.
+        goal: in words.
+        caption: what was trained.
+    """
+    figure, (axes,) = row_of(1, 6.0, 3.6)
+    grid, entries = grid[grid["latency_s"] == own[1]], []
+    here = 8 * min(own[0], 3 * grid["bytes_per_s"].max())
+    for label, look in looks(sorted({*grid["optimizer"], *measured["optimizer"]})).items():
+        line, runs = grid[grid["optimizer"] == label], measured[measured["optimizer"] == label]
+        dashes = "-" if (line["accuracy"] == "exact").all() else "--"
+        entries += axes.plot(8 * line["bytes_per_s"], line[TIME], linestyle=dashes, label=label, markersize=2.5, **look)
+        axes.plot([here] * len(runs), runs[TIME], markersize=7, markeredgecolor="black", zorder=3, **look)
+    axes.axvline(here, color="0.2", linewidth=0.8, linestyle=":")
+    mark = "your cluster" + ", no limit" * bool(np.isinf(own[0]))
+    axes.annotate(mark, (here, 1.01), xycoords=axes.get_xaxis_transform(), ha="center", fontsize=7)
+    axes.set(xscale="log", xlabel=f"bandwidth of a link, at a latency of {1000 * own[1]:g} ms", ylabel=f"{goal} (s)")
+    axes.xaxis.set_major_formatter(EngFormatter(unit="bit/s"))
+    axes.xaxis.set_minor_formatter(NullFormatter())
+    log_values(axes)
+    add_legend(figure, entries)
+    add_caption(figure, [], f"{caption} · lines: re-timed, dashed if approximate · large markers: measured")
+    return figure

@@ -1,0 +1,34 @@
+"""The page of `distopt advise`, on which the reader chooses bandwidth and latency."""
+
+from collections.abc import Sequence
+
+import pandas as pd
+
+from distopt.report.figures.crossover import TIME, bits, looks
+from distopt.report.figures.style import css
+from distopt.report.page.template import filled
+from distopt.report.table import plain, records, with_interval
+
+
+def advice_page(
+    goal: str, about: str, rows: pd.DataFrame, grid: pd.DataFrame, own: tuple[float, float], notes: Sequence[str]
+) -> str:
+    """Return the page as HTML; the arguments are those of `crossover_figure`, with all rows of the answer."""
+    rates, latencies = (sorted({*grid[column]}) for column in ("bytes_per_s", "latency_s"))
+    drawn = sorted({*grid["optimizer"], *rows["optimizer"][rows["basis"] == "measured"]})
+    data = {
+        "goal": goal,
+        "grid": records(grid),
+        "own": plain(own[0]),
+        "colors": {label: css(look["color"]) for label, look in looks(drawn).items()},
+    }
+    values = {
+        "goal": goal,
+        "about": about,
+        "notes": notes,
+        "rows": [row | {"time": with_interval(TIME, row).removesuffix(" [–]")} for row in rows.to_dict("records")],
+        "rates": [(rate, bits(8 * rate), rate == min(own[0], rates[-1])) for rate in rates],
+        "latencies": [(each, f"{1000 * each:g} ms", each == own[1]) for each in latencies],
+        "data": data,
+    }
+    return filled("advice.html", values, ["advice.js"])

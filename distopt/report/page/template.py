@@ -1,0 +1,23 @@
+"""Pages that load nothing else: style, scripts and data are inside."""
+
+from collections.abc import Mapping, Sequence
+from pathlib import Path
+from typing import Any
+
+HERE = Path(__file__).parent
+
+
+def filled(template: str, values: Mapping[str, Any], scripts: Sequence[str]) -> str:
+    """Return a page as HTML. Values are escaped: in the text by the template, in the data as JSON without `<`."""
+    from jinja2 import Environment, FileSystemLoader, StrictUndefined
+    from markupsafe import Markup
+    from plotly.offline import get_plotlyjs
+
+    environment = Environment(
+        loader=FileSystemLoader(HERE), autoescape=True, undefined=StrictUndefined, trim_blocks=True, lstrip_blocks=True
+    )
+    environment.policies["json.dumps_kwargs"] = {"separators": (",", ":"), "allow_nan": False}
+    style, *code = (Markup((HERE / name).read_text(encoding="utf-8")) for name in ("page.css", *scripts))
+    return environment.get_template(template).render(
+        values, style=style, script=Markup().join(code), plotly=Markup(get_plotlyjs())
+    )

@@ -1,0 +1,32 @@
+"""Validate `distopt advise`: `python -m scripts.advice PART...` writes results/advice/PART.csv, row by row."""
+
+import argparse
+import tempfile
+from importlib import import_module
+from pathlib import Path
+
+import pandas as pd
+
+from distopt import process
+
+RESULTS = Path(__file__).parents[2] / "results" / "advice"
+PARTS = ("gpus", "retiming", "problems", "hosts")
+
+
+def main() -> None:
+    """Measure the chosen parts."""
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("parts", nargs="+", choices=PARTS, help="hosts needs root on Linux, and idle cores")
+    process.set_up()
+    RESULTS.mkdir(parents=True, exist_ok=True)
+    for part in parser.parse_args().parts:
+        rows = []
+        with tempfile.TemporaryDirectory() as folder:
+            for row in import_module(f"scripts.advice.{part}").rows(Path(folder)):
+                print(row, flush=True)
+                rows.append(row)
+                pd.DataFrame(rows).to_csv(RESULTS / f"{part}.csv", index=False, float_format="%.4g")
+
+
+if __name__ == "__main__":
+    main()

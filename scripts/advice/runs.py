@@ -1,0 +1,18 @@
+"""Runs of one setting until its target, as the validations make them."""
+
+from collections.abc import Sequence
+
+from rich.console import Console
+
+from distopt.advice import ladder
+from distopt.advice.plan import Plan
+from distopt.tuning.contenders import Contender
+from distopt.tuning.goal import Score
+from distopt.tuning.search import Search, Task
+
+
+def rerun(plan: Plan, setting: Sequence[str], seeds: range, after: float) -> tuple[Score, ...]:
+    """Return the scores of a setting that is pasted behind a question's overrides, evaluated from some time on."""
+    words = *plan.question.words, f"output={plan.folder}", *setting, *ladder.evaluations(after)
+    search = Search(Task(Contender("pasted", words, {}), plan.question.settings, plan.goal), Console(quiet=True))
+    return search.measure([()], seeds.start, len(seeds), "validation")[0].scores

@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from itertools import count
 
 from distopt.choices import packaged
+from distopt.metrics.convergence import curve
 from distopt.runs.results import Run
 from distopt.runs.unconverged import FEWEST, ended_early, still_improving
 from distopt.settings import flat
@@ -52,7 +53,11 @@ def _larger_budget(run: Run) -> dict[str, str]:
 def _factor(run: Run) -> int:
     """Return how many times as long the next run should be, rounded to one significant digit."""
     flops = (run.info.get("step_flops") or 1) * max(1, int(run.commits["steps"].sum()))
-    factor = max(LEAST, min(max(USUAL, UPDATES / run.summary["updates"]), CHEAP / flops))
+    needed = UPDATES / run.summary["updates"]
+    _, loss = curve(run.columns, "loss", "train", "updates")
+    if loss.size and 0 < loss[-1] < loss[0]:  # a method that gains much in few updates would overfit in so many
+        needed = min(needed, USUAL / math.log(loss[0] / loss[-1]))
+    factor = max(LEAST, min(max(USUAL, needed), CHEAP / flops))
     return int(round(factor, -math.floor(math.log10(factor))))
 
 

@@ -36,9 +36,9 @@ def test_the_printed_command_trains_a_default_run_out(table, accuracy, capsys):
 @pytest.mark.parametrize(
     ("budget", "larger"),
     [
-        ("steps=4", "steps=800"),
-        ("epochs=null stop.updates=8 stop.seconds=0.5", "epochs=null stop.updates=1600 stop.seconds=100"),
-        ("steps=4 name=a", "steps=800 name=a-longer-2"),
+        ("steps=4", "steps=40"),
+        ("epochs=null stop.updates=8 stop.seconds=0.5", "epochs=null stop.updates=80 stop.seconds=5"),
+        ("steps=4 name=a", "steps=40 name=a-longer-2"),
         ("steps=400", None),
         ("steps=400 stop.loss=200", None),
     ],

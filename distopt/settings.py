@@ -115,11 +115,17 @@ def require_choice(name: str, value: Any, choices: Mapping[str, T]) -> T:
     return choices[value]
 
 
+_LEAVES = {str, int, float, bool, list, type(None)}  # told apart much faster than by an abstract class
+
+
 def flat(plain: Mapping[str, Any], prefix: str = "") -> dict[str, Any]:
     """Return nested settings as one level with dotted keys."""
     found: dict[str, Any] = {}
     for key, value in plain.items():
-        found |= flat(value, f"{prefix}{key}.") if isinstance(value, Mapping) else {f"{prefix}{key}": value}
+        if type(value) in _LEAVES or not isinstance(value, Mapping):
+            found[f"{prefix}{key}"] = value
+        else:
+            found |= flat(value, f"{prefix}{key}.")
     return found
 
 

@@ -140,10 +140,12 @@ def _run_several(
 def _hints(run: "Run") -> list[str]:
     """Return what the summary of a single run would point out, beside its warnings."""
     from distopt.report.order import round_robin
+    from distopt.runs.results import read_columns
 
     if not run.summary["commits"]:
         return []
-    lost = "workers were lost; see events.parquet in its folder" if (run.events["kind"] == "lost").any() else None
+    kinds = read_columns(run.folder, "events", run.status)["kind"].tolist()
+    lost = "workers were lost; see events.parquet in its folder" if "lost" in kinds else None
     return [*filter(None, (round_robin(run), lost))]
 
 

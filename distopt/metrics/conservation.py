@@ -11,12 +11,13 @@ import numpy as np
 import pandas as pd
 
 from distopt.metrics import staleness
+from distopt.metrics.tables import Table
 
 PROBES = ("start_probe", "end_probe", "center_probe", "center_sampled")
 TOLERANCE = 1e-4  # relative to the size of the probed weights; rounding is about 1e-6
 
 
-def drift(commits: pd.DataFrame, *, pulls: bool = False) -> pd.Series:
+def drift(commits: Table, *, pulls: bool = False) -> pd.Series:
     """Return for each update the center's gain minus what its committers gave away, over the size of the weights.
 
         (θ̃ₜ − θ̃ₜ₋₁ − Σₖ (endᵏ − nextᵏ)) / ‖θ̃‖,      nextᵏ: where committer k opened its next window
@@ -28,7 +29,7 @@ def drift(commits: pd.DataFrame, *, pulls: bool = False) -> pd.Series:
         commits: in the order applied.
         pulls: workers may have started over from the center; updates right before such a restart are left out.
     """
-    if not set(PROBES) <= set(commits) or commits.empty:
+    if not set(PROBES) <= set(commits) or (commits := pd.DataFrame(commits)).empty:
         return pd.Series(dtype=float)
     own = commits.groupby("worker")
     following = own["start_probe"].shift(-1)
@@ -47,12 +48,12 @@ def drift(commits: pd.DataFrame, *, pulls: bool = False) -> pd.Series:
     return ((gained - given) / sizes.cummax()).dropna()
 
 
-def violations(commits: pd.DataFrame, *, pulls: bool = False) -> int:
+def violations(commits: Table, *, pulls: bool = False) -> int:
     """Return how many updates changed the conserved sum; 0 unless a launcher or a rule is wrong."""
-    return int((drift(commits, pulls=pulls).abs() > TOLERANCE).sum())
+    return int((np.abs(drift(commits, pulls=pulls).to_numpy()) > TOLERANCE).sum())
 
 
-def equilibrium(commits: pd.DataFrame) -> pd.Series:
+def equilibrium(commits: Table) -> pd.Series:
     """Return ‖U‖ / ‖E‖ of each commit: the mean local step of its window over the elastic difference of its exchange.
 
     With local SGD at the elastic learning rate this is ‖g‖ / (ρ ‖θᵏ − θ̃‖), g the window's mean gradient. Below 1 the
@@ -62,4 +63,4 @@ def equilibrium(commits: pd.DataFrame) -> pd.Series:
     if not {"moved_sampled", "exchange_sampled"} <= set(commits):
         return pd.Series(dtype=float)
     with np.errstate(divide="ignore", invalid="ignore"):
-        return commits["moved_sampled"] / commits["steps"] / commits["exchange_sampled"]
+        return pd.Series(commits["moved_sampled"] / commits["steps"] / commits["exchange_sampled"])

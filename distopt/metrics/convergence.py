@@ -4,16 +4,16 @@ All functions work on the frame `evals` (one row per evaluation of the center). 
 data, never a worker's own parameters on its own mini-batch.
 """
 
-from collections.abc import Mapping, Sequence
-from typing import Any, Literal, NamedTuple
+from collections.abc import Sequence
+from typing import Literal, NamedTuple
 
 import numpy as np
 import numpy.typing as npt
-import pandas as pd
 
 from distopt import compat
 from distopt.errors import ResultsError
 from distopt.metrics import traffic
+from distopt.metrics.tables import Table
 from distopt.records import Better
 
 Array = npt.NDArray[np.float64]
@@ -40,7 +40,7 @@ class Band(NamedTuple):
 
 @compat.old_arguments("commits_as_bytes")
 def curve(
-    evals: Mapping[str, Any] | pd.DataFrame,
+    evals: Table,
     metric: str = "accuracy",
     split: str = "validation",
     x: Axis = "time",
@@ -62,15 +62,13 @@ def curve(
     return Curve(_abscissa(evals, x, sent, train_samples)[kept], y[kept])
 
 
-def sent_by(
-    evals: Mapping[str, Any] | pd.DataFrame, commits: Mapping[str, Any] | pd.DataFrame, *, twice: bool = False
-) -> Array:
+def sent_by(evals: Table, commits: Table, *, twice: bool = False) -> Array:
     """Return for each evaluation the bytes of all commits applied until then; `twice`: see `traffic.sent`."""
     sent = np.append(0.0, traffic.sent(commits, twice=twice).cumsum())
     return sent[np.searchsorted(np.asarray(commits["update"]), np.asarray(evals["update"]), side="right")]
 
 
-def _abscissa(evals: Mapping[str, Any] | pd.DataFrame, x: Axis, sent: Array | None, train_samples: int | None) -> Array:
+def _abscissa(evals: Table, x: Axis, sent: Array | None, train_samples: int | None) -> Array:
     if x == "bytes":
         if sent is None:
             raise ResultsError("x=bytes: needs the commits of the run")
@@ -85,9 +83,9 @@ def _abscissa(evals: Mapping[str, Any] | pd.DataFrame, x: Axis, sent: Array | No
     return np.asarray(evals[columns[x]], np.float64)
 
 
-def lost(evals: pd.DataFrame) -> bool:
+def lost(evals: Table) -> bool:
     """Tell whether the loss of the center was finite before training, and is not at its end."""
-    losses, updates = evals["loss"].to_numpy(float), evals["update"].to_numpy()
+    losses, updates = np.asarray(evals["loss"], float), np.asarray(evals["update"])
     first, last = (np.isfinite(losses[updates == i]) for i in updates[[0, -1]])
     return bool((first & ~last).any())
 

@@ -1,14 +1,15 @@
 """Diagnostics of a run in numbers: gap, waste, and further columns of the optimizer's commits."""
 
 from collections.abc import Iterable
+from typing import Any
 
 import numpy as np
-import pandas as pd
 
 from distopt.metrics import conservation, staleness
+from distopt.metrics.tables import Table, flagged, successive
 
 
-def gap(commits: pd.DataFrame, parameters: int) -> pd.Series:
+def gap(commits: Table, parameters: int) -> Any:
     """Return the gap ‖θ̃_now − θ̃_pulled‖₂ / √d of each commit: the root mean square movement of a weight.
 
     Unit: that of the parameters. Unlike the distance, the gap can be compared between models of different size.
@@ -17,20 +18,20 @@ def gap(commits: pd.DataFrame, parameters: int) -> pd.Series:
     return commits["distance"] / np.sqrt(parameters)
 
 
-def relative_gap(commits: pd.DataFrame, evals: pd.DataFrame) -> pd.Series:
+def relative_gap(commits: Table, evals: Table) -> Any:
     """Return ‖θ̃_now − θ̃_pulled‖₂ / ‖θ̃_now‖₂ of each commit, dimensionless.
 
     The norm of the center is known at evaluations and interpolated linearly between them; NaN if it was not recorded.
     """
-    if "center_norm" not in evals or evals.empty:
-        return pd.Series(np.nan, index=commits.index)
-    known = evals.drop_duplicates("update")
-    norm = np.interp(commits["update"] - 1, known["update"], known["center_norm"])
+    if "center_norm" not in evals or not len(evals["update"]):
+        return commits["distance"] * np.nan
+    updates, rows = np.unique(np.asarray(evals["update"]), return_index=True)
+    norm = np.interp(commits["update"] - 1, updates, np.asarray(evals["center_norm"])[rows])
     with np.errstate(divide="ignore", invalid="ignore"):
         return commits["distance"] / norm
 
 
-def wasted(commits: pd.DataFrame) -> dict[str, float]:
+def wasted(commits: Table) -> dict[str, float]:
     """Return the wasted shares of all samples (without data: of local steps), in [0, 1]; NaN without samples.
 
     `dropped_share` is of commits that the server dropped (`accepted` is 0) or refused. `duplicated_share` is of commits
@@ -38,18 +39,18 @@ def wasted(commits: pd.DataFrame) -> dict[str, float]:
     worker and sequence number, which means that a launcher is wrong.
     """
     unit = "steps" if "steps" in commits and not commits["samples"].any() else "samples"
-    samples = commits[unit].to_numpy(np.float64)
+    samples = np.asarray(commits[unit], np.float64)
     if not samples.sum() > 0:
         return {"dropped_share": float("nan"), "duplicated_share": float("nan")}
-    dropped = ~commits.index.isin(staleness.applied(commits).index)
-    known = {"worker", "sequence"} <= set(commits)
-    again = commits.duplicated(["worker", "sequence"]).to_numpy() if known else np.zeros(len(commits), bool)
-    again = again | (np.asarray(commits.get("duplicate", 0)) == 1)
+    dropped, again = ~staleness.is_applied(commits), flagged(commits, "duplicate", False)
+    if {"worker", "sequence"} <= set(commits):
+        worker, sequence = np.asarray(commits["worker"]), np.asarray(commits["sequence"])
+        again[successive(sequence * (worker.max() + 1) + worker)[1]] = True
     shares = (float(samples[which].sum() / samples.sum()) for which in (dropped, again & ~dropped))
     return dict(zip(("dropped_share", "duplicated_share"), shares, strict=True))
 
 
-def describe(commits: pd.DataFrame, evals: pd.DataFrame, parameters: int | None) -> dict[str, float]:
+def describe(commits: Table, evals: Table, parameters: int | None) -> dict[str, float]:
     """Return the diagnostics for `summary.json`, without those that were not recorded.
 
     `gap_mean`, `gap_relative_mean`, shares of wasted work (see `wasted`), `progress_cosine_mean` over commits whose

@@ -9,11 +9,11 @@ from typing import Literal
 
 import numpy as np
 import numpy.typing as npt
-import pandas as pd
 
 from distopt import compat
 from distopt.metrics.convergence import Curve, area
 from distopt.metrics.statistics import ROUNDING, half_width
+from distopt.metrics.tables import Table
 from distopt.records import Better
 
 Array = npt.NDArray[np.float64]
@@ -101,7 +101,7 @@ def matrix(
 
 
 def hardware(
-    commits: pd.DataFrame, time_s: float, train_samples: int | None = None, *, served: bool = True
+    commits: Table, time_s: float, train_samples: int | None = None, *, served: bool = True
 ) -> dict[str, float]:
     """Return what the machines did in `time_s` seconds of training; NaN where it is unknown.
 
@@ -111,8 +111,8 @@ def hardware(
     two windows (transfer, queue, server, barrier), which add up to 1.
     """
     samples = float(commits["samples"].sum())
-    updates = float(commits["update"].max()) if len(commits) else 0.0
-    servers = commits["region"].nunique() if "region" in commits else 1
+    updates = float(commits["update"].max()) if len(commits["update"]) else 0.0
+    servers = len(np.unique(commits["region"])) if "region" in commits else 1
     busy, wait, serving = (_total(commits, name) for name in ("compute_s", "exchange_s", "server_s"))
     return {
         "samples_per_s": _ratio(samples, time_s),
@@ -124,8 +124,8 @@ def hardware(
     }
 
 
-def _total(commits: pd.DataFrame, column: str) -> float:
-    return float(commits[column].sum()) if column in commits and len(commits) else float("nan")
+def _total(commits: Table, column: str) -> float:
+    return float(np.nansum(commits[column])) if column in commits and len(commits["update"]) else float("nan")
 
 
 def _ratio(a: float, b: float) -> float:

@@ -5,26 +5,29 @@ resonate. On a quadratic, Downpour's stability limit at `ROUND_ROBIN` is still w
 """
 
 import numpy as np
-import pandas as pd
 
-from distopt.metrics.staleness import accepted
+from distopt.metrics.tables import Table, flagged, successive
 
 ROUND_ROBIN = 0.2  # `variation` up to which an order counts as nearly round robin
 FEWEST_WORKERS, FEWEST_ROUNDS = 3, 2
 
 
-def variation(commits: pd.DataFrame) -> float:
+def variation(commits: Table) -> float:
     """Return the coefficient of variation of the number of commits from one of a worker to its next; 0: round robin.
 
     It is taken while all workers are active: after each has committed, and until the first one stops. NaN if workers
     commit in synchronous rounds, and with too few workers or commits to tell.
     """
-    worker = commits["worker"].reset_index(drop=True)
-    workers = worker.nunique()
-    if workers < FEWEST_WORKERS or not accepted(commits)["staleness"].any():
+    worker = np.asarray(commits["worker"])
+    first, from_end = (np.unique(each, return_index=True)[1] for each in (worker, worker[::-1]))
+    workers = len(first)
+    if workers < FEWEST_WORKERS or not np.asarray(commits["staleness"])[flagged(commits, "accepted", True)].any():
         return float("nan")
-    if commits.groupby("update").size().median() >= workers:
+    if np.median(np.unique(commits["update"], return_counts=True)[1]) >= workers:
         return float("nan")
-    position = pd.Series(np.arange(len(worker))).groupby(worker)
-    gaps = position.diff().loc[position.first().max() : position.last().min()].dropna()
+    before, after = successive(worker)
+    gaps = np.zeros(len(worker))
+    gaps[after] = after - before
+    gaps = gaps[first.max() : len(worker) - from_end.max()]
+    gaps = gaps[gaps > 0]
     return float(gaps.std(ddof=0) / gaps.mean()) if len(gaps) >= FEWEST_ROUNDS * workers else float("nan")

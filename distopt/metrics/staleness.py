@@ -5,7 +5,10 @@ import numpy.typing as npt
 import pandas as pd
 
 from distopt import compat
+from distopt.metrics.tables import Table, flagged
 from distopt.records import RESTARTS
+
+RESTART = ("kind", "worker", "sequence", "update")  # the columns of events that tell of one
 
 
 def accepted(commits: pd.DataFrame) -> pd.DataFrame:
@@ -14,9 +17,13 @@ def accepted(commits: pd.DataFrame) -> pd.DataFrame:
 
 
 def applied(commits: pd.DataFrame) -> pd.DataFrame:
-    """Return the commits that changed the center: accepted, and not refused for their content."""
-    found = accepted(commits)
-    return found[found["refused"] != 1] if "refused" in found else found
+    """Return the commits that changed the center."""
+    return commits[is_applied(commits)]
+
+
+def is_applied(commits: Table) -> npt.NDArray[np.bool_]:
+    """Tell which commits changed the center: accepted, and not refused for their content."""
+    return flagged(commits, "accepted", True) & ~flagged(commits, "refused", False)
 
 
 def histogram(commits: pd.DataFrame) -> tuple[npt.NDArray[np.int64], npt.NDArray[np.float64]]:
@@ -26,12 +33,12 @@ def histogram(commits: pd.DataFrame) -> tuple[npt.NDArray[np.int64], npt.NDArray
     return np.arange(counts.size, dtype=np.int64), counts / max(1, counts.sum())
 
 
-def describe(values: pd.Series) -> dict[str, float]:
+def describe(values: npt.ArrayLike) -> dict[str, float]:
     """Return mean, std, q95 and max of staleness or distance; NaN for all without values.
 
     The standard deviation is that of the values themselves (with their number n, not n − 1); q95 is the 0.95 quantile.
     """
-    known = values.to_numpy(np.float64)
+    known = np.asarray(values, np.float64)
     known = known[np.isfinite(known)]
     if not known.size:
         return dict.fromkeys(("mean", "std", "q95", "max"), float("nan"))
@@ -43,9 +50,7 @@ def describe(values: pd.Series) -> dict[str, float]:
     }
 
 
-def contradictions(
-    commits: pd.DataFrame, events: pd.DataFrame | None = None, *, pulls: bool = False, fetch: int = 1
-) -> int:
+def contradictions(commits: Table, events: Table | None = None, *, pulls: bool = False, fetch: int = 1) -> int:
     """Return the number of commits whose staleness contradicts their order; 0 unless a launcher is wrong.
 
     A worker that pulls right after its own commit has τ = v - (update of its last commit with a reply), at any quorum
@@ -66,23 +71,33 @@ def contradictions(
         fetch: the server replies to every `fetch`-th commit of a worker.
     """
     if "region" in commits:
-        found = (_inside(own, events) for _, own in commits.groupby("region"))
+        told = None if events is None else pd.DataFrame(events)
+        found = (_inside(own, told) for _, own in pd.DataFrame(commits).groupby("region"))
         return sum(contradictions(*each, pulls=pulls, fetch=fetch) for each in found)
-    worker = commits["worker"]
     if "partner" in commits:
         return int((commits["staleness"] != _meetings(commits)).sum())
-    regular = commits.groupby("worker").cumcount() % fetch == fetch - 1
-    answered = commits["update"].where(regular | (commits.get("refused", 0) == 1))
-    pulled = answered.groupby(worker).ffill().groupby(worker).shift().fillna(0).to_numpy(np.int64)
-    again = None if events is None else events[events["kind"].isin(RESTARTS)]
-    if again is not None and len(again):
-        restarts = again.groupby(["worker", "sequence"])["update"].max()
-        before = pd.MultiIndex.from_arrays([worker, commits.groupby("worker").cumcount()])
-        pulled = np.maximum(pulled, restarts.reindex(before, fill_value=0).to_numpy(np.int64))
-        pulled = pd.Series(pulled, commits.index).groupby(worker).cummax().to_numpy()  # until the next reply
-    met = commits["update"] - commits.get("accepted", 1)
-    excess = commits["staleness"] - (met - pulled)
+    met = np.asarray(commits["update"]) - flagged(commits, "accepted", True)
+    excess = np.asarray(commits["staleness"]) - (met - _pulled(commits, events, fetch))
     return int((excess > 0).sum() if pulls else (excess != 0).sum())
+
+
+def _pulled(commits: Table, events: Table | None, fetch: int) -> npt.NDArray[np.int64]:
+    """Return for each commit the version that its worker had last got, with a reply or at a restart."""
+    restarts: dict[tuple[int, int], int] = {}
+    if events is not None:
+        for kind, worker, sequence, update in zip(*(events[name] for name in RESTART), strict=True):
+            if kind in RESTARTS:
+                restarts[worker, sequence] = max(update, restarts.get((worker, sequence), 0))
+    last: dict[int, tuple[int, int]] = {}  # by worker: its commits so far, and its version
+    columns, found = (commits["worker"], commits["update"], flagged(commits, "refused", False)), []
+    for worker, update, refused in zip(*(each.tolist() for each in columns), strict=True):
+        sequence, version = last.get(worker, (0, 0))
+        if restarts:
+            version = max(version, restarts.get((worker, sequence), 0))
+        found.append(version)
+        answered = refused or sequence % fetch == fetch - 1
+        last[worker] = sequence + 1, max(version, update) if answered else version
+    return np.array(found, np.int64)
 
 
 def _inside(commits: pd.DataFrame, events: pd.DataFrame | None) -> tuple[pd.DataFrame, pd.DataFrame | None]:
@@ -96,7 +111,7 @@ def _inside(commits: pd.DataFrame, events: pd.DataFrame | None) -> tuple[pd.Data
     return inside, told
 
 
-def _meetings(commits: pd.DataFrame) -> npt.NDArray[np.int64]:
+def _meetings(commits: Table) -> npt.NDArray[np.int64]:
     """Return for each commit how often others have met its worker since its last one."""
     met: dict[int, int] = {}
     found = []

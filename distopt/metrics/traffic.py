@@ -5,19 +5,18 @@ the seconds of its windows and between them a worker's time is known, and `hidde
 it computed. The bytes of an exchange count as spread evenly over it.
 """
 
-from collections.abc import Mapping
-from typing import Any
-
 import numpy as np
 import numpy.typing as npt
 import pandas as pd
 
+from distopt.metrics.tables import Table, successive
 from distopt.records import WIDE
 
+EXCHANGE = pd.Index(["begin", "seconds", "hidden_s", "bytes"])
 BURST = 1e-3  # of a local step: the least that an exchange takes here, where networks are ideal
 
 
-def sent(commits: Mapping[str, Any] | pd.DataFrame, *, twice: bool = False) -> npt.NDArray[np.float64]:
+def sent(commits: Table, *, twice: bool = False) -> npt.NDArray[np.float64]:
     """Return the bytes that each commit put on the lines, also on those between regions.
 
     Args:
@@ -28,24 +27,20 @@ def sent(commits: Mapping[str, Any] | pd.DataFrame, *, twice: bool = False) -> n
     return np.sum([np.asarray(commits[name], np.float64) for name in names if name in commits], axis=0)
 
 
-def exchanges(commits: pd.DataFrame, *, twice: bool = False) -> pd.DataFrame:
+def exchanges(commits: Table, *, twice: bool = False) -> pd.DataFrame:
     """Return the exchanges of workers whose end is known, that is all but each worker's last one.
 
     Columns: `begin`, seconds since the run's start; `seconds`; `hidden_s` of these; `bytes`, see `sent`. None of it is
     known of commits without times.
     """
     if not {"compute_s", "exchange_s"} <= set(commits):
-        return pd.DataFrame(dict.fromkeys(("begin", "seconds", "hidden_s", "bytes"), pd.Series(dtype=float)))
-    hidden = commits["hidden_s"] if "hidden_s" in commits else 0.0 * commits["exchange_s"]
-    ended = (commits["exchange_s"] + commits["compute_s"]).groupby(commits["worker"]).cumsum()
-    after = pd.DataFrame({"waited_s": commits["exchange_s"], "hidden_s": hidden}).groupby(commits["worker"]).shift(-1)
-    found = {
-        "begin": ended,
-        "seconds": after["waited_s"] + after["hidden_s"],
-        "hidden_s": after["hidden_s"],
-        "bytes": sent(commits, twice=twice),
-    }
-    return pd.DataFrame(found).dropna()
+        return pd.DataFrame(columns=EXCHANGE, dtype=float)
+    waited, worker = np.asarray(commits["exchange_s"], np.float64), np.asarray(commits["worker"])
+    hidden = np.asarray(commits["hidden_s"]) if "hidden_s" in commits else 0.0 * waited
+    ended = pd.Series(waited + np.asarray(commits["compute_s"])).groupby(worker).cumsum().to_numpy()  # compensated
+    rows, after = successive(worker)
+    found = np.stack([ended[rows], (waited + hidden)[after], hidden[after], sent(commits, twice=twice)[rows]], axis=1)
+    return pd.DataFrame(found[~np.isnan(found).any(axis=1)], columns=EXCHANGE)
 
 
 def hidden_share(found: pd.DataFrame) -> float:
@@ -54,14 +49,14 @@ def hidden_share(found: pd.DataFrame) -> float:
     return float(found["hidden_s"].sum()) / total if total > 0 else float("nan")
 
 
-def peak(commits: pd.DataFrame, found: pd.DataFrame) -> float:
+def peak(commits: Table, found: pd.DataFrame) -> float:
     """Return the most bytes that all lines together carried within the time of a mean local step, per second.
 
     Args:
         commits: of a run.
         found: their `exchanges`.
     """
-    width = float(commits["compute_s"].sum()) / float(commits["steps"].sum()) if len(found) else 0.0
+    width = float(np.nansum(commits["compute_s"])) / float(commits["steps"].sum()) if len(found) else 0.0
     if width <= 0:
         return float("nan")
     begin, seconds, size = (found[name].to_numpy(float) for name in ("begin", "seconds", "bytes"))

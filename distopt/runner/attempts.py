@@ -6,7 +6,7 @@ from collections.abc import Callable, Sequence
 from contextlib import suppress
 from itertools import count
 from pathlib import Path
-from typing import TYPE_CHECKING, NamedTuple
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from omegaconf import DictConfig
 from rich.console import Console
@@ -29,6 +29,7 @@ class Job(NamedTuple):
 
     label: str  # what sets it apart from the other runs of the sweep
     config: DictConfig
+    plain: dict[str, Any]  # the same, checked
     fingerprint: str
     family: str  # the fingerprint without seed and numbers
     programs: str  # what it compiles
@@ -47,7 +48,12 @@ class Job(NamedTuple):
         folder = Path(plain["output"]).absolute() / plain["name"] if plain["name"] else None
         after = tuple(Path(configuration.located(plain)[key]) for key in ("teacher", "init_from") if plain[key])
         code = provenance.code_of(plain)
-        return cls(label, config, *marks, code, str(plain["output"]), folder, after)
+        return cls(label, config, plain, *marks, code, str(plain["output"]), folder, after)
+
+    def continuing(self, folder: Path) -> "Job":
+        """Return the job that resumes an earlier attempt at this one."""
+        config = configuration.continuing(self.config, folder)
+        return self._replace(config=config, plain=configuration.validate(config))
 
     def history(self) -> History:
         """Return what there is of the run by now."""
@@ -107,7 +113,7 @@ def attempt(
         if not left:
             return Made([past for past in found if isinstance(past, Past)])
         begin()
-        configs = [job.config for job in left]
+        configs = [job.plain for job in left]
         made = instead(left) if instead else carry_out(configs, console, said, Interrupt(listens=True))
         runs = iter(made.runs)
         return made._replace(runs=[next(runs) if isinstance(each, Job) else each for each in found])
@@ -128,7 +134,7 @@ def _found(job: Job, console: Console, *, alone: bool) -> Past | Job:
     if cut is None:
         _make_way(job, history, console)
         return job
-    return job._replace(config=configuration.continuing(job.config, cut))
+    return job.continuing(cut)
 
 
 def _make_way(job: Job, history: History, console: Console) -> None:
@@ -143,7 +149,7 @@ def _make_way(job: Job, history: History, console: Console) -> None:
         console.print(told, markup=False, soft_wrap=True, highlight=False)
 
 
-def carry_out(configs: Sequence[DictConfig], console: Console, said: set[str] | None, interrupt: Interrupt) -> Made:
+def carry_out(configs: Sequence[dict[str, Any]], console: Console, said: set[str] | None, interrupt: Interrupt) -> Made:
     """Make runs together; every end but Ctrl-C is a result. If they cannot be made together, each is made alone."""
     started = time.monotonic()
     try:

@@ -24,7 +24,7 @@ def together(jobs: Mapping[int, Job]) -> list[list[int]]:
     """Group runs that differ only in seed and numbers, if their launcher trains several at once."""
     groups: dict[Hashable, list[int]] = {}
     for i, job in jobs.items():
-        alone = not runner.trains_together(job.config) or job.config.get("name") or job.config.get("resume")
+        alone = not runner.trains_together(job.plain) or job.plain.get("name") or job.plain.get("resume")
         groups.setdefault(i if alone else (job.family, job.output), []).append(i)
     return list(groups.values())
 

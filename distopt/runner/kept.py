@@ -25,7 +25,7 @@ from distopt.runs import code, trust
 from distopt.runs.provenance import code_of, peak_memory, provenance
 from distopt.runs.recorder import Recorder, make_folder
 from distopt.trackers import Tracking
-from distopt.training.evaluation.optimum import Known
+from distopt.training.evaluation.optimum import known
 from distopt.training.evaluation.saving import with_state
 from distopt.training.plan import origin, per_client
 from distopt.training.plan.experiment import Experiment
@@ -173,7 +173,7 @@ def _info(experiment: Experiment, clock: str) -> dict[str, Any]:
         "adapter": dict(experiment.model.notes),
         "detected": dict(data.detected) if data else {},
         "metrics": [metric._asdict() for metric in experiment.evaluated],
-        "optimum": Known(experiment).optimum.value if experiment.model.optimum else None,
+        "optimum": known(experiment).optimum.value if experiment.model.optimum else None,
         "shard_sizes": [len(shard) for shard in experiment.shards] if data else None,
         "local_steps": int(experiment.budget.sum()) if experiment.limited else None,
         "warnings": [],

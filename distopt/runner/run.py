@@ -5,7 +5,7 @@ from contextlib import ExitStack
 from typing import TYPE_CHECKING, Any
 
 import jax
-from omegaconf import DictConfig, OmegaConf
+from omegaconf import DictConfig
 from rich.console import Console
 
 from distopt import config as configuration
@@ -64,7 +64,7 @@ def run(
 
 @plugins.frozen()
 def run_together(
-    configs: Sequence[DictConfig],
+    configs: Sequence[DictConfig | dict[str, Any]],
     console: Console | None = None,
     watch: Watch | None = None,
     *,
@@ -74,11 +74,12 @@ def run_together(
     """Run experiments that differ only in seed and numbers; several need a launcher with `TOGETHER`. See `run`.
 
     Each leaves the same folder as if it had run alone; the seconds in `run.json` are its share of the whole. What
-    earlier runs have `said` in a sweep, of their data or as a warning, is not shown again.
+    earlier runs have `said` in a sweep, of their data or as a warning, is not shown again. Plain containers must be
+    what `validate` has returned.
     """
     watch = watch or Watch()
     console = console or Console(quiet=True)
-    plain = [configuration.located(configuration.validate(config)) for config in configs]
+    plain = [configuration.located(_checked(config)) for config in configs]
     interrupt = interrupt or Interrupt(listens=False)
     with devices.multiplying(plain[0]), ExitStack() as locks:
         cuts = [pick_up(each, locks) if each["resume"] else None for each in plain]
@@ -95,6 +96,10 @@ def run_together(
     if not interrupt.listens and any(outcome.reason == ABORTED for outcome in outcomes):
         raise KeyboardInterrupt
     return finished
+
+
+def _checked(config: Mapping[Any, Any]) -> Mapping[str, Any]:
+    return configuration.validate(config) if isinstance(config, DictConfig) else config
 
 
 def _prepare(
@@ -147,17 +152,16 @@ def trains_together(config: Mapping[str, Any]) -> bool:
     return launcher_of(config).TOGETHER and not wanted(config)
 
 
-def is_small(config: DictConfig) -> bool:
+def is_small(config: Mapping[str, Any]) -> bool:
     """Return whether a run is so small that it leaves cores idle, so that others can train beside it."""
-    alone = OmegaConf.merge(config, {"checkpoint": {"every": None, "seconds": None}})  # else there is room for one
-    assert isinstance(alone, DictConfig)
+    alone = {**_checked(config), "checkpoint": {"every": None, "seconds": None}}  # else there is room for one
     return launcher_of(config).TOGETHER and jax.default_backend() == "cpu" and room(alone) > 1
 
 
-def room(config: DictConfig) -> int:
+def room(config: Mapping[str, Any]) -> int:
     """Return how many runs like this one can train together; 1 if it cannot be made."""
     try:
-        return int(launcher_of(config).room(building.build(configuration.located(configuration.validate(config)))))
+        return int(launcher_of(config).room(building.build(configuration.located(_checked(config)))))
     except DistoptError:
         return 1
 

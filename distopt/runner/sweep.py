@@ -124,7 +124,7 @@ class Sweep:
         twins = twins_of({i: job for i, job in jobs.items() if i not in ends})
         pending = {i: self._resumed(jobs[i], history) for i in jobs if i not in ends and i not in twins}
         if self._wanted is None and not self._plugin:
-            many = len(pending) > FEW and runner.is_small(next(iter(pending.values())).config)
+            many = len(pending) > FEW and runner.is_small(next(iter(pending.values())).plain)
             self._processes = provenance.cores() if many else 1
         self._say(plan(len(jobs), [job.workload for job in pending.values()], history, self._at_once(pending)))
         try:
@@ -171,7 +171,7 @@ class Sweep:
                 self._say(f"{job.label}: {by_other_code(other)}")
             return job
         self._say(f"{job.label}: resumes in {folder.name}, where it was interrupted")
-        return job._replace(config=configuration.continuing(job.config, folder))
+        return job.continuing(folder)
 
     def _make(self, pending: Mapping[int, Job], history: History, elsewhere: list[int]) -> Iterator[tuple[int, End]]:
         """Make the pending runs and yield their ends; stop when one is interrupted.
@@ -218,7 +218,7 @@ class Sweep:
             self._progress(f"{which} of {len(pending)}{about}: {', '.join(pending[i].label for i in numbers)}")
 
         parallel = self._executor or self._processes > 1
-        beside = [group for group in groups if parallel and runner.is_virtual(pending[group[0]].config)]
+        beside = [group for group in groups if parallel and runner.is_virtual(pending[group[0]].plain)]
         for numbers, made in self._in_parallel(beside, pending) if beside else ():
             if not made.elsewhere:
                 announce(numbers)
@@ -240,7 +240,7 @@ class Sweep:
 
     def _at_once(self, jobs: Mapping[int, Job]) -> int:
         """Return how many of some runs are made side by side."""
-        virtual = sum(runner.is_virtual(job.config) for job in jobs.values())
+        virtual = sum(runner.is_virtual(job.plain) for job in jobs.values())
         return min(self._processes, virtual) if virtual and virtual == len(jobs) else 1
 
     def _portions(self, groups: list[list[int]], jobs: Mapping[int, Job]) -> list[list[int]]:
@@ -253,7 +253,7 @@ class Sweep:
         if self._together:
             most = min(most, self._together)
         if max(map(len, groups)) > 1:
-            most = min(most, runner.room(jobs[groups[0][0]].config))
+            most = min(most, runner.room(jobs[groups[0][0]].plain))
         sizes = [even(small if len(group) < MANY else len(group), most) for group in groups]
         return [
             group[first : first + size]

@@ -9,7 +9,6 @@ import tempfile
 import time
 from collections.abc import Mapping
 from contextlib import suppress
-from dataclasses import replace
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -19,6 +18,7 @@ import pyarrow.parquet as pq
 import yaml
 
 from distopt import plugins
+from distopt.compat.settings import completed
 from distopt.errors import ResultsError, listed, unwritten
 from distopt.files import formats
 from distopt.files.atomic import replacing, write_atomically
@@ -33,6 +33,7 @@ if TYPE_CHECKING:
 
 RESERVE, RESERVED = ".reserve", 2**18  # bytes reserved for the end of the run, in case the disk fills up
 _YAML: Any = getattr(yaml, "CSafeDumper", yaml.SafeDumper)
+TABLES = ("commits", "evals", "events")
 BEGUN = {"schema": formats.VERSIONS["run"], "status": "running", "reason": None}
 
 
@@ -206,17 +207,19 @@ class Recorder:
                     self.info |= {"status": "failed", "reason": unwritten(error)}
         self._write_info()
         from distopt.metrics import conservation, staleness
-        from distopt.runs import results, unconverged  # pandas imports slowly, and training need not wait for it
+        from distopt.runs import results, summary, unconverged  # pandas imports slowly, and training need not wait
 
-        run = results.load(self.folder)
-        restarted = bool(run.events["kind"].isin(RESTARTS).any())
+        info, config = json.loads(_json(self.info)), completed(read_mapping(self.folder / "config.yaml"))
+        commits, evals, events = (results.read_columns(self.folder, name, info["status"]) for name in TABLES)
+        run = results.Run(self.folder, config, info, evals, summary.summarize(commits, evals, info, config))
+        restarted = any(kind in RESTARTS for kind in events["kind"])
         status, reason = "failed", None
-        if wrong := staleness.contradictions(run.commits, run.events, pulls=pulls, fetch=fetch):
+        if wrong := staleness.contradictions(commits, events, pulls=pulls, fetch=fetch):
             reason = f"the staleness of {wrong} commits contradicts their order: the launcher is wrong"
-        elif wrong := conservation.violations(run.commits, pulls=pulls or restarted):
+        elif wrong := conservation.violations(commits, pulls=pulls or restarted):
             reason = f"{wrong} updates changed what elastic averaging conserves: a commit was lost, or applied twice"
         elif self.info["status"] in FINISHED:
-            status, reason = "diverged", _divergence(run, outcome.center or {}, evaluated)
+            status, reason = "diverged", _divergence(commits, evals, outcome.center or {}, evaluated)
         if reason:
             ended = {"status": status, "reason": reason}
             self.info |= ended
@@ -227,7 +230,7 @@ class Recorder:
             self._write_info()
         write_atomically(self.folder / "summary.json", json.dumps(run.summary, indent=2).encode())
         self._lock.release()
-        return replace(run)  # without the tables, which whoever needs them reads anew
+        return run
 
     def _save(self, center: Mapping[str, Any] | None) -> None:
         if center is None or center is self._saved:
@@ -240,15 +243,17 @@ class Recorder:
         write_atomically(self.folder / "run.json", _json(self.info))
 
 
-def _divergence(run: "Run", center: Mapping[str, Any], evaluated: str) -> str | None:
+def _divergence(
+    commits: Mapping[str, Any], evals: Mapping[str, Any], center: Mapping[str, Any], evaluated: str
+) -> str | None:
     """Return why a run has diverged although training went on to its end; None: it has not."""
     from distopt.metrics import convergence, staleness
 
     if spoilt := [name for name, array in center.items() if not np.isfinite(array).all()]:
         return f"the final {evaluated} is not finite in {listed(spoilt, 3)}"
-    if len(run.commits) and staleness.applied(run.commits).empty:
-        return f"all {len(run.commits)} commits were refused or dropped: nothing was applied"
-    if len(run.evals) and convergence.lost(run.evals):
+    if (count := len(commits["update"])) and not staleness.is_applied(commits).any():
+        return f"all {count} commits were refused or dropped: nothing was applied"
+    if len(evals["update"]) and convergence.lost(evals):
         return f"the loss of the final {evaluated} is not finite"
     return None
 

@@ -67,7 +67,7 @@ class Run:
     def sent(self) -> npt.NDArray[np.float64]:
         """The bytes that all workers have exchanged until each evaluation."""
         both = twice(self.info, self.config)
-        return convergence.sent_by(self.columns, _read_columns(self.folder, "commits", self.status), twice=both)
+        return convergence.sent_by(self.columns, read_columns(self.folder, "commits", self.status), twice=both)
 
     @property
     def evaluations(self) -> int:
@@ -176,11 +176,11 @@ def _load(folder: Path) -> Run:
     if info["status"] == "running" and not held(folder):
         info |= {"status": "interrupted", "reason": "its process is gone"}
     config = completed(_read_mapping(folder / "config.yaml", CONFIG, ("optimizer", "seed", "workers")))
-    evals = _read_columns(folder, "evals", str(info["status"]))
+    evals = read_columns(folder, "evals", str(info["status"]))
     if (folder / "summary.json").is_file():
         summary = _read_mapping(folder / "summary.json")
     else:
-        summary = summarize(_read_table(folder, "commits", str(info["status"])), pd.DataFrame(evals), info, config)
+        summary = summarize(read_columns(folder, "commits", str(info["status"])), evals, info, config)
     return Run(folder, config, info, evals, summary)
 
 
@@ -238,10 +238,11 @@ def _read_mapping(path: Path, rules: Rules | None = None, keys: Sequence[str] = 
 
 
 def _read_table(folder: Path, name: str, status: str) -> pd.DataFrame:
-    return pd.DataFrame(_read_columns(folder, name, status))
+    return pd.DataFrame(read_columns(folder, name, status))
 
 
-def _read_columns(folder: Path, name: str, status: str) -> Columns:
+def read_columns(folder: Path, name: str, status: str) -> Columns:
+    """Return a table of a run with a status; raises ResultsError if it is missing or damaged."""
     parquet = folder / f"{name}.parquet"
     try:
         table = read_table(folder / f"{name}.arrow")

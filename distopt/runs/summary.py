@@ -4,9 +4,10 @@ import math
 from collections.abc import Mapping
 from typing import Any
 
-import pandas as pd
+import numpy as np
 
 from distopt.metrics import convergence, diagnostics, efficiency, order, staleness, traffic
+from distopt.metrics.tables import Table, flagged
 from distopt.records import ACCURACY, CONSENSUS, LOSS, WIDE, Metric
 from distopt.settings import flat
 
@@ -33,7 +34,7 @@ def twice(info: Mapping[str, Any], config: Mapping[str, Any]) -> bool:
 
 
 def summarize(
-    commits: pd.DataFrame, evals: pd.DataFrame, info: Mapping[str, Any], config: Mapping[str, Any] | None = None
+    commits: Table, evals: Table, info: Mapping[str, Any], config: Mapping[str, Any] | None = None
 ) -> dict[str, Any]:
     """Return the content of `summary.json`: plain numbers, None where there is no finite value.
 
@@ -50,14 +51,15 @@ def summarize(
     `wide_down`: bytes between the servers of regions and the one above, where there are any. `order_cv`: see
     `metrics.order.variation`.
     """
+    commits, evals = ({name: np.asarray(table[name]) for name in table} for table in (commits, evals))
     time_s, train_samples = _train_time(commits, evals), info.get("train_samples")
     samples = int(commits["samples"].sum())
-    per_worker = commits.groupby("worker").size().reindex(range(info.get("workers", 0)), fill_value=0)
-    if per_worker.empty:
-        per_worker = commits.groupby("worker").size()
+    workers, count = info.get("workers", 0), len(commits["update"])
+    per_worker = np.bincount(commits["worker"].astype(np.int64), minlength=workers)
+    per_worker = per_worker[:workers] if workers else per_worker[per_worker > 0]
     values: dict[str, Any] = {
-        "updates": int(commits["update"].max()) if len(commits) else 0,
-        "commits": len(commits),
+        "updates": int(commits["update"].max()) if count else 0,
+        "commits": count,
         **_refused(commits),
         "samples": samples,
         "epochs": samples / train_samples if train_samples else None,
@@ -67,7 +69,7 @@ def summarize(
         "commits_per_worker_min": int(per_worker.min()) if len(per_worker) else 0,
         "commits_per_worker_max": int(per_worker.max()) if len(per_worker) else 0,
     }
-    values |= {name: int(commits[name].sum()) for name in WIDE if name in commits}
+    values |= {name: int(np.nansum(commits[name])) for name in WIDE if name in commits}
     values |= efficiency.hardware(commits, time_s, train_samples, served=not info.get("peering"))
     both = twice(info, config or {})
     values |= {"bytes_per_s_mean": float(traffic.sent(commits, twice=both).sum()) / time_s if time_s else None}
@@ -77,35 +79,40 @@ def summarize(
         "hidden_share": traffic.hidden_share(exchanges),
     }
     values |= _windows(commits)
-    applied = staleness.accepted(commits)
+    applied = flagged(commits, "accepted", True)
     for column, names in (("staleness", ("mean", "std", "q95", "max")), ("distance", ("mean", "q95", "max"))):
-        numbers = staleness.describe(applied[column])
+        numbers = staleness.describe(commits[column][applied])
         values |= {f"{column}_{name}": numbers[name] for name in names}
     values["order_cv"] = order.variation(commits)
     values |= diagnostics.describe(commits, evals, info.get("parameters"))
-    for split in sorted(evals["split"].unique()):
+    for split in sorted({*evals["split"]}):
         for metric in metrics(info):
-            y = evals.loc[evals["split"] == split, metric.name].to_numpy(float)
+            y = np.asarray(evals[metric.name][evals["split"] == split], float)
             values[f"{split}_{metric.name}_final"] = float(y[-1])
             values[f"{split}_{metric.name}_best"] = convergence.best(y, metric.better)
-    if CONSENSUS in evals and len(evals):
-        values[f"{CONSENSUS}_final"] = float(evals[CONSENSUS].iloc[-1])
+    if CONSENSUS in evals and len(evals[CONSENSUS]):
+        values[f"{CONSENSUS}_final"] = float(evals[CONSENSUS][-1])
     return {name: None if isinstance(v, float) and not math.isfinite(v) else v for name, v in values.items()}
 
 
-def _refused(commits: pd.DataFrame) -> dict[str, float]:
+def _refused(commits: Table) -> dict[str, float]:
     """Return how many commits were refused for their content, and their share, where some may be."""
     if "refused" not in commits:
         return {}
-    return {"refused": int(commits["refused"].sum()), "refused_share": float(commits["refused"].mean())}
+    return {"refused": int(np.nansum(commits["refused"])), "refused_share": _mean(commits["refused"])}
 
 
-def _windows(commits: pd.DataFrame) -> dict[str, float]:
+def _windows(commits: Table) -> dict[str, float]:
     """Return the mean local steps of a window, and the share of windows that a worker rule ended, if it may."""
-    shares = {"early_share": float(commits["early"].mean())} if "early" in commits else {}
-    return {"window_mean": float(commits["steps"].mean()), **shares}
+    shares = {"early_share": _mean(commits["early"])} if "early" in commits else {}
+    return {"window_mean": _mean(commits["steps"]), **shares}
 
 
-def _train_time(commits: pd.DataFrame, evals: pd.DataFrame) -> float:
+def _mean(values: Any) -> float:
+    known = values[~np.isnan(values)]
+    return float(known.mean()) if known.size else math.nan
+
+
+def _train_time(commits: Table, evals: Table) -> float:
     """Return the time of the last record: a launcher may learn of the end a moment later."""
-    return max((float(table["time_s"].iloc[-1]) for table in (commits, evals) if len(table)), default=0.0)
+    return max((float(table["time_s"][-1]) for table in (commits, evals) if len(table["time_s"])), default=0.0)

@@ -51,7 +51,11 @@ class Objective:
 
     def value(self, theta: Vector) -> float:
         """Return f(θ)."""
-        return float(self._mean(self._programs.value, theta))
+        if self._sparse is None:
+            return float(self._mean(self._programs.value, theta))
+        with jax.enable_x64(True):
+            totals, weights, penalty = fetched(self._programs.sparse_value(theta, *self._sparse))
+        return float(totals.sum() / weights.sum(dtype=np.float64) + penalty)
 
     def gradient(self, theta: Vector) -> Vector:
         """Return ∇f(θ), shape (d,)."""
@@ -71,7 +75,17 @@ class Objective:
         """The samples in portions: on the device if they are few, since every evaluation reads them all."""
         chunks, arrays = Chunks(self.samples, self.task.at_once), jax.tree.leaves(self.samples)
         few = all(isinstance(each, np.ndarray) for each in arrays) and sum(each.nbytes for each in arrays) <= RESIDENT
-        return jax.device_put([*chunks]) if few else chunks
+        with jax.enable_x64(True):
+            return jax.device_put([*chunks]) if few else chunks
+
+    @cached_property
+    def _sparse(self) -> tuple[Batch, Batch] | None:
+        """The many cheap portions of sparse samples on the device: all but the last stacked, and the last."""
+        if not (isinstance(self.samples[0], tuple) and isinstance(self._chunks, list) and self._chunks[1:]):
+            return None
+        *full, last = self._chunks
+        with jax.enable_x64(True):
+            return jax.device_put(jax.tree.map(lambda *leaves: np.stack(leaves), *full)), last
 
     def _mean(self, program: Any, *arguments: Vector) -> Any:
         """Return Σ over the samples / Σ weight + the same of the penalty."""
@@ -144,6 +158,7 @@ class _Programs(NamedTuple):
     value: tuple[Any, Any]
     gradient: tuple[Any, Any]
     curvature: tuple[Any, Any]
+    sparse_value: Callable[..., Any]  # both parts of `value` for all batches in one call
 
 
 @lru_cache(maxsize=16)
@@ -161,6 +176,10 @@ def _compiled(task: Task) -> _Programs:
     def of_penalty(theta: jax.Array) -> jax.Array:
         return task.penalty(tree(theta)) if task.penalty else jnp.zeros(())
 
+    def of_all(theta: jax.Array, full: Batch, last: Batch) -> tuple[jax.Array, ...]:
+        each = jax.lax.map(lambda batch: of_samples(theta, batch), full)
+        return *map(jnp.append, each, of_samples(theta, last)), of_penalty(theta)
+
     slope, pull = jax.grad(of_samples, has_aux=True), jax.grad(of_penalty)
 
     def bend(theta: jax.Array, p: jax.Array, batch: Batch) -> tuple[jax.Array, jax.Array]:
@@ -173,4 +192,17 @@ def _compiled(task: Task) -> _Programs:
     def both(samples: Callable[..., Any], penalty: Callable[..., Any]) -> tuple[Any, Any]:
         return jax.jit(samples), jax.jit(penalty)
 
-    return _Programs(flat.size, jax.jit(tree), both(of_samples, of_penalty), both(slope, pull), both(bend, tighten))
+    pairs = both(of_samples, of_penalty), both(slope, pull), both(bend, tighten)
+    return _Programs(flat.size, jax.jit(tree), *pairs, jax.jit(of_all, compiler_options=_fusing_gathers()))
+
+
+def _fusing_gathers() -> dict[str, Any] | None:
+    """Return the compiler option, if XLA has it, that keeps sums from YNNPACK, where no gather is fused into them."""
+    options = {"xla_cpu_experimental_ynn_fusion_type": ""}
+    if jax.default_backend() != "cpu":
+        return None
+    try:
+        jax.jit(jnp.negative, compiler_options=options).lower(0.0).compile()
+    except (RuntimeError, ValueError):
+        return None
+    return options

@@ -1,7 +1,7 @@
 """One search of one contender: its trials, the choice of a setting, and the runs that report it."""
 
 from collections.abc import Iterable, Sequence
-from functools import cached_property
+from functools import cache, cached_property
 from pathlib import Path
 
 import numpy as np
@@ -44,6 +44,7 @@ class Search:
         config = task.contender.config()
         self._seed, self._folder = config.seed + SEARCHES * task.search, Path(config.output)
         self._scorer = Scorer(task, console)
+        self._accepts = cache(task.contender.accepts)
 
     @cached_property
     def studies(self) -> list[Trials]:
@@ -146,7 +147,7 @@ class Search:
 
         space = {key: each for key, each in contender.space_of(start).items() if only in (None, key)}
         space = {key: each for key, each in space.items() if not _off(each, as_point(start)[key])}
-        points = refine(best, space, lambda point: contender.accepts(as_words(point)), finest, first)
+        points = refine(best, space, self._valid, finest, first)
         for words in map(as_words, points):
             if self._spent:
                 break
@@ -230,9 +231,12 @@ class Search:
                 continue
             value, tried = float(point[key]), [float(other[key]) for other in alike if other[key] != "null"]
             ends = [factor for factor, end in ((FIRST, max(tried)), (1 / FIRST, min(tried))) if value == end]
-            if any(neighbour(point, key, ordered, end, lambda p: contender.accepts(as_words(p))) for end in ends):
+            if any(neighbour(point, key, ordered, end, self._valid) for end in ends):
                 found.append(f"{key}={point[key]}")
         return tuple(found)
+
+    def _valid(self, point: Point) -> bool:
+        return self._accepts(as_words(point))
 
     def _seeds(self, first: int, count: int) -> range:
         return range(self._seed + first, self._seed + first + count)

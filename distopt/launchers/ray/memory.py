@@ -20,6 +20,7 @@ from distopt.runs.checkpoints import wanted
 from distopt.synchrony import Synchrony
 from distopt.training.checks.capacity import client_bytes
 from distopt.training.plan.experiment import Experiment
+from distopt.training.plan.program_cache import family, shared
 from distopt.training.plan.shapes import Shapes, replies, shapes
 from distopt.training.worker.devices import partition
 from distopt.trees import tree_bytes
@@ -49,8 +50,8 @@ def memory(experiment: Experiment, servers: int = 1, nodes: int = 1) -> Memory:
     server = {part: ceil(size / servers) for part, size in _server(experiment, layout, slots).items()}
     worker = _worker(experiment, layout, slots if nodes > 1 else 0)
     here = ceil(servers / nodes)
-    shared = worker["slots"] * here // servers  # lies in the slots of the servers on this node
-    hosted = ceil(workers / nodes) * (sum(worker.values()) - shared)
+    common = worker["slots"] * here // servers  # lies in the slots of the servers on this node
+    hosted = ceil(workers / nodes) * (sum(worker.values()) - common)
     return Memory({"server": server, "worker": worker}, here * sum(server.values()) + hosted + frozen)
 
 
@@ -88,8 +89,18 @@ def _server(experiment: Experiment, layout: Shapes, slots: int) -> dict[str, int
 
 def _state(experiment: Experiment, layout: Shapes) -> int:
     """Return the bytes of the state of the server rule."""
-    init, workers = experiment.optimizer.server.init, experiment.workers
-    return tree_bytes(jax.eval_shape(lambda params: init(params, workers), layout.params))
+    return tree_bytes(_states(experiment, layout)[0])
+
+
+def _states(experiment: Experiment, layout: Shapes) -> Any:
+    """Return the shapes of the states of server rule, inner optimizer and worker rule; a sweep traces them once."""
+    rules = experiment.optimizer
+
+    def initial(params: Any) -> tuple[Any, Any, Any]:
+        server = () if experiment.peering else rules.server.init(params, experiment.workers)
+        return server, experiment.local.init(params), rules.worker.init(params)
+
+    return shared(experiment, "states", lambda: jax.eval_shape(initial, layout.params), on=family(experiment))
 
 
 def _older(synchrony: Synchrony, workers: int) -> int:
@@ -109,14 +120,15 @@ def _worker(experiment: Experiment, layout: Shapes, slots: int) -> dict[str, int
         return experiment.devices * sum(part.bytes for part in parts)
 
     _, model = experiment.model.initial
+    _, local, own = _states(experiment, layout)
     each = held(params)
     # Who continues from the center reads it in its slot, and makes its commit where the window's parameters were.
     in_place = experiment.mode != "allreduce" and not (replies(experiment) or rule.pull or experiment.peering)
     return {
         "parameters": each if in_place else 2 * each,
         "gradients": each * {"local": 1, "gradients": experiment.window > 1}.get(rule.steps.takes, 2),
-        "local": held(jax.eval_shape(experiment.local.init, params)) + held(model),
-        "rule": held(jax.eval_shape(rule.init, params)),
+        "local": held(local) + held(model),
+        "rule": held(own),
         "commit": 0 if in_place and held(layout.message) == each else held(layout.message),
         "slots": slots,
     }

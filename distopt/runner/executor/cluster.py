@@ -19,6 +19,7 @@ from distopt.runner.executor.remote import Actor
 from distopt.runner.executor.scheduler import Lost
 from distopt.runner.resources import Resources
 from distopt.runner.run import is_virtual
+from distopt.training.worker.devices import wanted as devices_of
 
 NODE = "distopt.runner.executor.node:Node"
 KEY = "address"
@@ -44,7 +45,7 @@ def connected(
             raise ConfigError(f"{KEY}={address}: {what}; move it into a file")
     nodes.call(address, KEY)
     with nodes.joined(address, key=KEY) as ray:
-        devices = max((config["launcher"]["devices_per_worker"] for config in configs), default=1)
+        devices = max(map(devices_of, configs), default=1)
         yield Cluster(ray, resources, devices, console, turn)
 
 

@@ -45,7 +45,7 @@ class Orders:
 
     def of(self, jobs: Sequence[Job]) -> Order:
         """Return the order of some runs; raises DistoptError if their data or code cannot be read."""
-        first, *_ = configs = [configuration.located(configuration.validate(job.config)) for job in jobs]
+        first, *_ = configs = [configuration.located(job.plain) for job in jobs]
         paths = {key: value for key, value in flat(first).items() if key in FILES and value}
         if first["model"]["name"] == "hf" and hub.is_folder(first["model"]):
             paths["model.id"] = first["model"]["id"]

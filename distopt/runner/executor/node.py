@@ -91,10 +91,10 @@ class Node:
         runs = [run if isinstance(run, str | None) else Past(run.folder, run.status, "") for run in made.runs]
         return made._replace(runs=runs)
 
-    def _train(self, configs: Sequence[Mapping[str, Any]], data: Sequence[Any]) -> Made:
+    def _train(self, configs: Sequence[dict[str, Any]], data: Sequence[Any]) -> Made:
         self._data = {each: self._data[each] if each in self._data else ray.get(each) for each in data}
         with loading.given(*self._data.values()) if data else nullcontext():
-            return carry_out([*map(configuration.from_plain, configs)], Console(quiet=True), None, self._interrupt)
+            return carry_out(configs, Console(quiet=True), None, self._interrupt)
 
     def stop(self) -> None:
         """Let the runs save what there is and end."""

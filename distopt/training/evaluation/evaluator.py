@@ -1,6 +1,7 @@
 """Evaluation of the center, or of what the optimizer names instead, always outside the training clock."""
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
+from functools import partial
 from typing import Any
 
 import jax
@@ -8,21 +9,20 @@ import jax.numpy as jnp
 import numpy as np
 import optax
 
-from distopt.datasets.dataset import length, take, whole
 from distopt.records import AVERAGE, CONSENSUS
 from distopt.rules import Evaluated, Params
-from distopt.tasks import ModelState, Sums, Task
-from distopt.training.evaluation.optimum import Known
+from distopt.tasks import Batch, ModelState, Sums, Task
+from distopt.training.evaluation.optimum import known
 from distopt.training.evaluation.replicas import Replicas, consensus_distance, mean_replica
-from distopt.training.evaluation.spool import Spool
+from distopt.training.evaluation.splits import added_up, are_cheap, by_split, in_one_call, splits, subset
 from distopt.training.pipeline import statistics
 from distopt.training.plan import per_client
-from distopt.training.plan.experiment import RESIDENT, Experiment, Goal
+from distopt.training.plan.experiment import Experiment, Goal
+from distopt.training.plan.loading import derived
 from distopt.training.plan.program_cache import shared
-from distopt.trees import Chunks, repeated, tree_bytes
+from distopt.trees import fetched, repeated
 
 MEMBER = "member_"  # prefix of what is measured of each member of an ensemble
-Batch = tuple[Any, ...]
 
 
 class Evaluator:
@@ -60,28 +60,31 @@ class Evaluator:
         self._sums = shared(experiment, name, lambda: task.jit(measures), on=task)
         self._norm = shared(experiment, "norm", lambda: jax.jit(optax.tree.norm), on=task)
         self._penalty = self._penalize(experiment, task) if task.penalty else None
-        self._known = Known(experiment) if task.optimum else None
+        self._known = known(experiment) if task.optimum else None
         self._analytic = task.minimum is not None
         self._splits: dict[str, Iterable[Batch]] = {"train": ((),)}
         self._batches: Any = ()
+        self._whole: Callable[..., Any] | None = None
         self._clients: per_client.PerClient | None = None
         if data := experiment.dataset:
             plan = experiment.evaluations
 
             def evaluated(train: Batch, validation: Batch) -> tuple[Batch, Batch]:
-                some = _subset(train, plan.train if plan else experiment.config["evaluate"]["samples"])
-                return some, _subset(validation, plan.validation) if plan else validation
+                some = subset(train, plan.train if plan else experiment.config["evaluate"]["samples"])
+                return some, subset(validation, plan.validation) if plan else validation
 
-            chosen, held_out = evaluated(data.train, data.validation)
             if per_client.wanted(experiment.config, experiment.optimizer):
                 owners = per_client.owners(data, experiment.shards, experiment.config["dataset"]["partition"])
                 (train,), (validation,) = evaluated((owners["train"],), (owners["validation"],))
                 program = shared(experiment, "sums of clients", lambda: task.jit(per_client.add_up), on=task)
                 owners = {"train": train, "validation": validation}
                 self._clients = per_client.PerClient(task, program, experiment.clients, owners)
-            self._splits = {"train": _chunks(chosen, experiment, experiment.resident or tree_bytes(chosen) <= RESIDENT)}
-            if length(held_out):
-                self._splits["validation"] = _chunks(held_out, experiment, experiment.resident)
+            sizes = plan and (plan.train, plan.validation), experiment.config["evaluate"]["samples"]
+            key = "splits", sizes, task.at_once, experiment.resident, experiment.batch_size
+            self._splits = derived(data, key, lambda: splits(*evaluated(data.train, data.validation), experiment))
+            if are_cheap(self._splits, experiment):
+                parts = self._norm, self._penalty, self._sums
+                self._whole = shared(experiment, f"all {name}", lambda: jax.jit(partial(in_one_call, *parts)), on=task)
             self._batches = jax.device_put(statistics.batches(data, experiment.batch_size)) if refreshes else ()
         self._gossip = bool(experiment.optimizer.peers)
         each = self._gossip and experiment.config["evaluate"]["replicas"]
@@ -100,14 +103,14 @@ class Evaluator:
         replicas, params = params, mean_replica(params) if self._gossip else params
         apart = {CONSENSUS: float(consensus_distance(replicas, params))} if self._gossip else {}
         members = len(jax.tree.leaves(params)[0]) if self._ensemble else 1
-        norm = float(self._norm(params)) / members**0.5
         state = self._state(params, members) if given is None else self._with(given)
-        penalties = {"penalty": float(self._penalty(params))} if self._penalty else {}
+        norm, penalty, sums = self._computed(params, state)
+        penalties = {} if penalty is None else {"penalty": float(penalty)}
         away = self._away(params, members) if self._known else {}
         if self._averages:
             averaged = self._state(average, members) if given is None else state
         for split, data in self._splits.items():
-            measured, single = self._measured(params, state, data), {}
+            measured, single = self._metrics(sums[split]), {}
             if self._replicas:
                 single = self._replicas.columns(self._measured(replicas, states, data, self._replicas.sums))
             point = params["x"] if self._analytic else ()
@@ -131,7 +134,7 @@ class Evaluator:
                     **apart,
                     **away,
                     **{f"x{i}": float(x) for i, x in enumerate(point)},
-                    "center_norm": norm,
+                    "center_norm": float(norm) / members**0.5,
                     **penalties,
                 }
             )
@@ -176,12 +179,17 @@ class Evaluator:
         self, params: Params, state: ModelState, data: Iterable[Batch], program: Callable[..., Any] | None = None
     ) -> dict[str, Any]:
         """Return the metrics over all examples; of each member of an ensemble as arrays, with a prefix."""
-        program = program or self._sums
-        total: dict[str, Any] = {}
-        for batch in data:
-            found = program(params, state, batch)
-            double = jax.tree.map(lambda value: np.asarray(value, np.float64), found)
-            total = jax.tree.map(np.add, total, double) if total else double
+        return self._metrics(added_up((program or self._sums)(params, state, batch) for batch in data))
+
+    def _computed(self, params: Params, state: ModelState) -> tuple[Any, Any, dict[str, Any]]:
+        """Return the norm, the penalty if there is one, and the sums over each split."""
+        if self._whole:
+            norm, penalty, rows = fetched(self._whole(params, state, [*self._splits.values()]))
+            return norm, penalty, by_split(rows, self._splits)
+        sums = {name: added_up(map(partial(self._sums, params, state), data)) for name, data in self._splits.items()}
+        return self._norm(params), self._penalty(params) if self._penalty else None, sums
+
+    def _metrics(self, total: Mapping[str, Sums]) -> dict[str, Any]:
         metrics: dict[str, Any] = {}
         for prefix, sums in total.items():
             metrics |= {f"{prefix}{name}": value for name, value in self._task.measured(sums, np).items()}
@@ -194,21 +202,6 @@ class Evaluator:
             members = measured.pop(f"{MEMBER}{name}")
             best[name] = members.min() if better == "lower" else members.max()
         return best | measured | {f"best_member_{name}": value for name, value in best.items()}
-
-
-def _subset(samples: Batch, size: int) -> Batch:
-    """Return some samples, whatever the run's seed, so that every run on a data set is evaluated on the same ones."""
-    rows = np.sort(np.random.default_rng(0).permutation(length(samples))[:size])
-    chosen: Batch = take(samples, rows)
-    return chosen
-
-
-def _chunks(samples: Batch, experiment: Experiment, resident: bool) -> Iterable[Batch]:
-    """Return samples in the portions that are evaluated together: on the device, or read at each evaluation."""
-    task = experiment.model
-    if experiment.dataset and experiment.dataset.on_demand:
-        return Spool(samples, task.at_once, experiment.batch_size)
-    return jax.device_put([*Chunks(whole(samples), task.at_once)]) if resident else Chunks(samples, task.at_once)
 
 
 def _single(task: Task, params: Params, state: ModelState, batch: Batch) -> dict[str, Sums]:

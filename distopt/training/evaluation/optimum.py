@@ -17,6 +17,7 @@ from distopt.files.untrusted import BROKEN
 from distopt.rules import Params
 from distopt.tasks.optima import Objective, Optimum, vector
 from distopt.training.plan.experiment import Experiment
+from distopt.training.plan.loading import derived
 
 DECIDE = ("model", "label_smoothing")  # the settings that say what is minimized
 _found: dict[str, Optimum] = {}
@@ -47,6 +48,12 @@ class Known:
         theta = vector(params)
         away = self._objective.value(theta) - self.optimum.value
         return {"suboptimality": away, "distance_to_optimum": self.optimum.distance(theta)}
+
+
+def known(experiment: Experiment) -> Known:
+    """Return the `Known` of an experiment, which the runs of a sweep or tuning share."""
+    assert experiment.dataset is not None
+    return derived(experiment.dataset, ("optimum", experiment.model), lambda: Known(experiment))
 
 
 def _kept(mark: str) -> Any:

@@ -3,6 +3,7 @@
 import inspect
 import json
 from collections.abc import Callable, Hashable, Mapping
+from functools import lru_cache
 from typing import Any
 
 from distopt import local, models, optimizers, plugins
@@ -23,6 +24,7 @@ def once(make: Callable[..., Any], *arguments: Any) -> Any:
 
 
 _built: dict[Hashable, Any] = {}
+_signature = lru_cache(inspect.signature)
 
 
 def anew(make: Callable[..., Any], *arguments: Any) -> Any:
@@ -41,7 +43,8 @@ def rules_of(config: Mapping[str, Any]) -> dict[str, Any]:
     """
     named = ("optimizer", "compression", "fold", "attack", "fragments", "quorum", "diagnostics", "workers", "clients")
     found = {key: config.get(key) for key in named} | {"local": {"on_pull": config["local"].get("on_pull")}}
-    asked = "window" in inspect.signature(optimizers.factory(config["optimizer"]["name"])).parameters
-    if not (asked or (found["fragments"] or {}).get("overlap")):
+    factory = optimizers.factory(config["optimizer"]["name"])
+    signature = _signature if inspect.isfunction(factory) else inspect.signature  # others need not be hashable
+    if not ("window" in signature(factory).parameters or (found["fragments"] or {}).get("overlap")):
         found["optimizer"] = {**config["optimizer"], "window": 1}
     return found

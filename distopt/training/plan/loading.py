@@ -1,11 +1,11 @@
 """Loading the data of a run, and reusing them over the many short runs of a search."""
 
 import json
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Hashable, Iterator, Mapping
 from contextlib import contextmanager, suppress
 from contextvars import ContextVar
 from pathlib import Path
-from typing import Any
+from typing import Any, TypeVar
 
 from distopt import datasets
 from distopt.datasets import Dataset
@@ -19,8 +19,9 @@ from distopt.models import hf
 from distopt.models.adapter import Adapter
 from distopt.training.plan import preprocessing, weights
 
+T = TypeVar("T")
 Contents = Callable[[Mapping[str, Any]], Mapping[str, str]]
-_last: ContextVar[tuple[Contents, dict[str, Dataset | None]] | None] = ContextVar("last data set", default=None)
+_last: ContextVar[tuple[Contents, dict[Hashable, Any]] | None] = ContextVar("last data set", default=None)
 _given: ContextVar[Dataset | None] = ContextVar("data set of another machine", default=None)
 
 
@@ -60,15 +61,27 @@ def loaded(config: Mapping[str, Any]) -> Dataset | None:
     Raises:
         DataError: data that are missing or damaged.
     """
-    if data := _given.get():
-        return data
+    data = _given.get()
     if (kept := _last.get()) is None:
-        return _load(config)
+        return data or _load(config)
     contents, last = kept
-    if (key := identity(config, contents)) not in last:
+    if (key := id(data) if data else identity(config, contents)) not in last:
         last.clear()  # first, so that two data sets are never in memory together
-        last[key] = _load(config)
-    return last[key]
+        last[key] = data or _load(config)
+    found: Dataset | None = last[key]
+    return found
+
+
+def derived(data: Dataset, key: tuple[Hashable, ...], make: Callable[[], T]) -> T:
+    """Return what `make` computes of a data set's samples; it is kept by a key for as long as `reusing` keeps these."""
+    _, last = _last.get() or (None, {})
+    kept = next(iter(last.values()), None)
+    if kept is None or kept.train is not data.train or kept.validation is not data.validation:
+        return make()
+    if last.get(key[0], [None])[0] != key:  # one for each first part of the key
+        last[key[0]] = key, make()
+    found: T = last[key[0]][1]
+    return found
 
 
 def tokenizer(config: Mapping[str, Any]) -> Preprocessor | None:

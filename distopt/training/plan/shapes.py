@@ -8,7 +8,7 @@ from distopt.rules import Message, Params, Reply
 from distopt.synchrony import Synchrony
 from distopt.training.pipeline.trial import exchange
 from distopt.training.plan.experiment import Experiment
-from distopt.training.plan.program_cache import shared
+from distopt.training.plan.program_cache import family, shared
 from distopt.trees import tree_bytes
 
 
@@ -33,7 +33,10 @@ def replies(experiment: Experiment) -> bool:
 
 
 def _traced(experiment: Experiment) -> tuple[Shapes, bool]:
-    return shared(experiment, "shapes", lambda: _trace(experiment))
+    def of_family() -> tuple[Shapes, bool]:  # whose key takes longer to find
+        return shared(experiment, "shapes", lambda: _trace(experiment), on=family(experiment))
+
+    return shared(experiment, "shapes", of_family)
 
 
 def _trace(experiment: Experiment) -> tuple[Shapes, bool]:

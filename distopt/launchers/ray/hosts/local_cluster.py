@@ -24,6 +24,8 @@ from distopt.signals import STOP_SIGNALS
 SOCKET = "/ray/session_2026-01-01_00-00-00_000000_4194304/sockets/plasma_store.1"
 LONGEST_SOCKET = 107  # bytes of the name of a Unix socket
 FORCED = {"RAY_AUTH_MODE": "token", "RAY_ENABLE_WINDOWS_OR_OSX_CLUSTER": "0"}  # the second: loopback only
+#: Workers that Ray starts in advance are never used by actors.
+DEFAULTS = {"RAY_worker_niceness": "0", "RAY_enable_worker_prestart": "0", "RAY_prestart_worker_first_driver": "0"}
 
 _running: list[Any] = []
 
@@ -49,7 +51,7 @@ def started(cpus: int, memory: int | None = None, log: bool = False) -> Iterator
     options = {"num_cpus": cpus, "object_store_memory": memory, "log_to_driver": log, **_short_folder()}
     # JAX warns of forks, because it has threads. Ray starts another program in each at once.
     warnings.filterwarnings("ignore", r"os\.fork\(\) was called", RuntimeWarning)
-    with session.configured({"RAY_AUTH_TOKEN": secrets.token_hex(32), "RAY_worker_niceness": "0"}, FORCED) as ray:
+    with session.configured({"RAY_AUTH_TOKEN": secrets.token_hex(32), **DEFAULTS}, FORCED) as ray:
         try:
             _start(ray, options)
         except Exception as error:  # a node that does not come up in time raises a plain Exception

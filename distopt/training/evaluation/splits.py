@@ -1,0 +1,78 @@
+"""The samples that are evaluated, in batches, and the sums over these."""
+
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from functools import reduce
+from typing import Any
+
+import jax
+import jax.numpy as jnp
+import numpy as np
+
+from distopt.datasets.dataset import length, take, whole
+from distopt.rules import Params
+from distopt.tasks import Batch, ModelState
+from distopt.training.evaluation.spool import Spool
+from distopt.training.plan.experiment import RESIDENT, Experiment
+from distopt.training.plan.flops import forward_flops
+from distopt.trees import Chunks, tree_bytes
+
+FEW = 8  # batches of which one program is still compiled quickly
+CHEAP_FLOPS = 10**8  # of an evaluation up to which its calls from Python count
+
+
+def splits(train: Batch, validation: Batch, experiment: Experiment) -> dict[str, Iterable[Batch]]:
+    """Return the batches of each split that has samples."""
+    found = {"train": _chunks(train, experiment, experiment.resident or tree_bytes(train) <= RESIDENT)}
+    return found | ({"validation": _chunks(validation, experiment, experiment.resident)} if length(validation) else {})
+
+
+def subset(samples: Batch, size: int) -> Batch:
+    """Return some samples, whatever the run's seed, so that every run on a data set is evaluated on the same ones."""
+    rows = np.sort(np.random.default_rng(0).permutation(length(samples))[:size])
+    chosen: Batch = take(samples, rows)
+    return chosen
+
+
+def _chunks(samples: Batch, experiment: Experiment, resident: bool) -> Iterable[Batch]:
+    """Return samples in the portions that are evaluated together: on the device, or read at each evaluation."""
+    task = experiment.model
+    if experiment.dataset and experiment.dataset.on_demand:
+        return Spool(samples, task.at_once, experiment.batch_size)
+    return jax.device_put([*Chunks(whole(samples), task.at_once)]) if resident else Chunks(samples, task.at_once)
+
+
+def added_up(sums: Iterable[Any]) -> Any:
+    """Return the total of the sums over several batches, in float64."""
+    doubles = (jax.tree.map(lambda value: np.asarray(value, np.float64), each) for each in sums)
+    return reduce(lambda total, more: jax.tree.map(np.add, total, more), doubles)
+
+
+def are_cheap(found: Mapping[str, Iterable[Batch]], experiment: Experiment) -> bool:
+    """Return whether splits are better evaluated by `in_one_call`, into which frozen weights would be compiled."""
+    if experiment.model.frozen or not all(isinstance(each, list) for each in found.values()):
+        return False
+    sizes = [length(batch) for each in found.values() for batch in each]
+    return len(sizes) <= FEW and sum(sizes) * forward_flops(experiment) <= CHEAP_FLOPS
+
+
+def in_one_call(
+    norm: Callable[..., Any],
+    penalty: Callable[..., Any] | None,
+    sums: Callable[..., Any],
+    params: Params,
+    state: ModelState,
+    found: Sequence[Sequence[Batch]],
+) -> tuple[Any, Any, Any]:
+    """Return what three programs give; the sums have a row for each batch of all splits."""
+    rows = jax.lax.optimization_barrier([sums(params, state, batch) for each in found for batch in each])
+    return norm(params), penalty and penalty(params), jax.tree.map(lambda *leaves: jnp.stack(leaves), *rows)
+
+
+def by_split(rows: Any, found: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the total of each split's rows, as `added_up` would."""
+    leaves, structure = jax.tree.flatten(rows)
+    totals, end = {}, 0
+    for name, batches in found.items():
+        own = slice(end, end := end + len(batches))
+        totals[name] = structure.unflatten([reduce(np.add, leaf[own].astype(np.float64)) for leaf in leaves])
+    return totals

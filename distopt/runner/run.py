@@ -79,7 +79,7 @@ def run_together(
     """
     watch = watch or Watch()
     console = console or Console(quiet=True)
-    plain = [configuration.located(_checked(config)) for config in configs]
+    plain = [configuration.located(checked(config)) for config in configs]
     interrupt = interrupt or Interrupt(listens=False)
     with devices.multiplying(plain[0]), ExitStack() as locks:
         cuts = [pick_up(each, locks) if each["resume"] else None for each in plain]
@@ -98,7 +98,8 @@ def run_together(
     return finished
 
 
-def _checked(config: Mapping[Any, Any]) -> Mapping[str, Any]:
+def checked(config: Mapping[Any, Any]) -> Mapping[str, Any]:
+    """Validate a composed configuration; plain containers are checked already. Raises ConfigError."""
     return configuration.validate(config) if isinstance(config, DictConfig) else config
 
 
@@ -154,14 +155,14 @@ def trains_together(config: Mapping[str, Any]) -> bool:
 
 def is_small(config: Mapping[str, Any]) -> bool:
     """Return whether a run is so small that it leaves cores idle, so that others can train beside it."""
-    alone = {**_checked(config), "checkpoint": {"every": None, "seconds": None}}  # else there is room for one
+    alone = {**checked(config), "checkpoint": {"every": None, "seconds": None}}  # else there is room for one
     return launcher_of(config).TOGETHER and jax.default_backend() == "cpu" and room(alone) > 1
 
 
 def room(config: Mapping[str, Any]) -> int:
     """Return how many runs like this one can train together; 1 if it cannot be made."""
     try:
-        return int(launcher_of(config).room(building.build(configuration.located(_checked(config)))))
+        return int(launcher_of(config).room(building.build(configuration.located(checked(config)))))
     except DistoptError:
         return 1
 

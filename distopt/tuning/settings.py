@@ -1,5 +1,6 @@
 """What `distopt tune` is asked for, beside the settings of the runs."""
 
+import re
 from collections.abc import Sequence
 from typing import Any, NamedTuple
 
@@ -118,8 +119,15 @@ def _misspelt(key: str) -> bool:
     return "." not in key and key not in known and nearest(key, known) in CHECKS
 
 
+def _addressed(words: Sequence[str]) -> list[str]:
+    """Take `launcher.address` for `address` in simulation, so that a job script serves both launchers."""
+    simulated = [word for word in words if word.startswith("launcher=")][-1:] == ["launcher=sim"]
+    return [re.sub(r"^launcher\.address=", "address=", word) if simulated else word for word in words]
+
+
 def read_resources(words: Sequence[str]) -> tuple[Resources, list[str]]:
     """Return where the words of a sweep ask for its runs to be made, and the other words; raises ConfigError."""
+    words = _addressed(words)
     own = [word for word in words if word.partition("=")[0] in Resources._fields]
     found = read(own)[0].resources
     counted = any(word.startswith("processes=") for word in own)
@@ -132,6 +140,7 @@ def read(words: Sequence[str]) -> tuple[Settings, list[str]]:
     Raises:
         ConfigError: with every setting that has a wrong value, or a name that is not quite right.
     """
+    words = _addressed(words)
     own = [word for word in words if word.partition("=")[0] in CHECKS]
     others = [word for word in words if word not in own]
     if wrong := [key for word in others if _misspelt(key := word.partition("=")[0])]:

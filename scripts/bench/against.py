@@ -5,6 +5,7 @@ python -m scripts.bench.against CHECKOUT
 
 import argparse
 import os
+import statistics
 import subprocess
 import sys
 import tempfile
@@ -16,7 +17,7 @@ from pathlib import Path
 
 import psutil
 
-from scripts.bench.tools import TIMES, in_turns
+from scripts.bench.tools import TIMES
 from scripts.tools.processes import JOINED, node_environment
 
 HERE = Path(__file__).parents[2]
@@ -61,8 +62,9 @@ def main() -> None:
         ours, theirs = (partial(processor_time, COMMANDS[name].split(), each) for each in (HERE, args.checkout))
         for side in () if args.cached else (ours, theirs):
             side()
-        ratio, detail = in_turns(ours, theirs, 1, "s", args.times)
-        print(f"{name}: {ratio:.2f} ({detail})", flush=True)
+        pairs = [(ours(), theirs()) for _ in range(args.times)]
+        detail = ", ".join(f"{a:.1f} over {b:.1f} s" for a, b in pairs)
+        print(f"{name}: {statistics.median(a / b for a, b in pairs):.2f} ({detail})", flush=True)
 
 
 if __name__ == "__main__":

@@ -152,5 +152,5 @@ def test_what_is_no_study_is_refused_in_a_line(
 
 
 def test_every_key_of_a_study_is_explained() -> None:
-    page = (Path(__file__).parents[2] / "docs" / "tuning.md").read_text(encoding="utf-8")
+    page = (Path(__file__).parents[2] / "docs" / "reference" / "tuning.md").read_text(encoding="utf-8")
     assert [key for key in CHECKS if f"`{key}`" not in page] == []

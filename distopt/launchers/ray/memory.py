@@ -1,6 +1,6 @@
 """The arrays of a run on real workers, from shapes alone: a lower bound on its memory.
 
-`docs/simulation.md` explains the parts.
+`docs/reference/simulation.md` explains the parts.
 """
 
 import shutil

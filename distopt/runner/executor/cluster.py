@@ -3,7 +3,7 @@
 import threading
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from typing import Any
 
 from rich.console import Console
@@ -18,7 +18,7 @@ from distopt.runner.executor.inputs import Orders
 from distopt.runner.executor.remote import Actor
 from distopt.runner.executor.scheduler import Lost
 from distopt.runner.resources import Resources
-from distopt.runner.run import is_virtual
+from distopt.runner.run import checked, is_virtual
 from distopt.training.worker.devices import wanted as devices_of
 
 NODE = "distopt.runner.executor.node:Node"
@@ -36,16 +36,20 @@ def connected(
 ) -> Iterator["Cluster"]:
     """Join a cluster for the duration of a block; raises DistoptError if it cannot make runs like `configs`."""
     address = str(resources.address)
-    if not all(map(is_virtual, configs)):
+    valid = []
+    for config in configs:
+        with suppress(ConfigError):  # such a run fails by itself
+            valid.append(checked(config))
+    if not all(map(is_virtual, valid)):
         way = f"add launcher=sim, or give real workers launcher.address={address}"
         raise ConfigError(f"{KEY}={address}: is for simulated runs; {way}")
-    for name, each in plugins.held().items():
+    for name, each in (pair for config in valid for pair in plugins.bundles(config).items()):
         if each.problem:
             what = f"{plugins.short(name)} cannot be sent to other nodes ({each.problem})"
             raise ConfigError(f"{KEY}={address}: {what}; move it into a file")
     nodes.call(address, KEY)
     with nodes.joined(address, key=KEY) as ray:
-        devices = max(map(devices_of, configs), default=1)
+        devices = max(map(devices_of, valid), default=1)
         yield Cluster(ray, resources, devices, console, turn)
 
 

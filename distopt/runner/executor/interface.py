@@ -6,7 +6,7 @@ from concurrent.futures import FIRST_EXCEPTION, Future, ThreadPoolExecutor, wait
 from contextlib import ExitStack, contextmanager
 from contextvars import ContextVar, copy_context
 from functools import lru_cache
-from queue import SimpleQueue
+from queue import Empty, SimpleQueue
 from typing import Any, Self, TypeVar
 
 from rich.console import Console
@@ -22,6 +22,7 @@ from distopt.runner.run import is_virtual
 from distopt.training.plan.loading import reusing
 
 T = TypeVar("T")
+GROW_S = 2.0  # between two looks for nodes that have joined
 AHEAD = 2  # calls of `map` under way for each process, so that none waits while the driver chooses a trial
 
 current: ContextVar["Executor | None"] = ContextVar("the executor whose `map` calls this code", default=None)
@@ -79,7 +80,9 @@ class Executor(ExitStack):
         while left:
             try:
                 with self.waiting():
-                    future = ended.get()
+                    future = ended.get(timeout=GROW_S)
+            except Empty:
+                self._scheduler.grow()
             except KeyboardInterrupt:
                 if pressed:
                     raise

@@ -86,6 +86,11 @@ class Scheduler:
             self._adjust()
         return [task.result for task in tasks]
 
+    def grow(self) -> None:
+        """Start more processes if tasks wait and the backend has got more room."""
+        with self._changed:
+            self._adjust()
+
     def stop(self, error: Exception | None = None) -> None:
         """Stop the tasks under way. All others end as not started, or with an error."""
         with self._changed:

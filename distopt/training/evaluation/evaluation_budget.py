@@ -4,6 +4,7 @@ from distopt.datasets.dataset import length
 from distopt.training.plan import per_client
 from distopt.training.plan.experiment import Evaluations, Experiment
 from distopt.training.plan.flops import forward_flops, step_flops
+from distopt.training.plan.step_time import step_seconds
 
 LARGE = 10**8  # operations of one sample's forward pass from which a model's evaluations are bounded
 POINTS, SAMPLES = 4, 8  # points go first, down to this many; then validation samples, down to this many
@@ -48,7 +49,7 @@ def _steps(experiment: Experiment) -> float | None:
     if updates := config["stop"]["updates"]:
         limits.append(updates * experiment.quorum * experiment.window)
     if (seconds := config["stop"]["seconds"]) and config["launcher"]["name"] == "sim":
-        limits.append(experiment.workers * seconds / config["cluster"]["step"]["seconds"])
+        limits.append(experiment.workers * seconds / step_seconds(experiment))
     return min(limits, default=None)
 
 

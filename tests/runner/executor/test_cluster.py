@@ -137,6 +137,7 @@ def test_runs_resume_from_their_checkpoints_after_a_killed_driver_and_a_lost_nod
     ("words", "message"),
     [
         ("launcher=sim address=127.0.0.1:{port}", r"^address=127.0.0.1:\d+: nobody answers there"),
+        ("launcher=sim launcher.address=127.0.0.1:{port}", "nobody answers there"),
         ("launcher=sim address=head", "address=head must be auto, or the HOST:PORT"),
         ("address=auto", "is for simulated runs; add launcher=sim"),
         ("launcher=sim gpus_per_trial=1", "is for a Ray cluster; add address=auto"),

@@ -93,6 +93,7 @@ def run_together(
             watch.enter("evaluate")
             seconds = {phase: value / len(built) for phase, value in watch.seconds.items()}
             finished = [record.finish(outcome, seconds) for record, outcome in zip(records, outcomes, strict=True)]
+    garbage.look_if_grown(lambda: sum(each.nbytes for each in jax.live_arrays()))
     if not interrupt.listens and any(outcome.reason == ABORTED for outcome in outcomes):
         raise KeyboardInterrupt
     return finished

@@ -1,5 +1,6 @@
 """A sweep keeps what is finished, repeats what is not, and goes on after what fails."""
 
+import gc
 import io
 import json
 import signal
@@ -8,6 +9,7 @@ from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
 
+import jax
 import pytest
 from rich.console import Console
 
@@ -364,3 +366,15 @@ def test_students_of_a_teacher_that_fails_fail_with_a_line_and_others_go_on(tmp_
     assert [end.status for end in ends] == ["failed", "failed", "done"]
     assert "no run to learn from" in str(ends[0].reason)
     assert "exists; choose another name" in str(ends[1].reason)
+
+
+def test_the_replicas_of_a_finished_run_are_freed(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("distopt.garbage.GROWTH", 0)
+    monkeypatch.setattr("distopt.garbage._held", 0)
+    arrays: list[int] = []
+    gc.disable()
+    try:
+        sweep(tmp_path, "launcher.width=1", "seed=0,1,2", ended=lambda *_: arrays.append(len(jax.live_arrays())))
+    finally:
+        gc.enable()
+    assert arrays[2] <= arrays[1]

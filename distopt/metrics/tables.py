@@ -12,7 +12,7 @@ Table = Mapping[str, Any] | pd.DataFrame
 
 def flagged(table: Table, name: str, otherwise: bool) -> npt.NDArray[np.bool_]:
     """Return where a column of flags is set, or `otherwise` for every row if there is no such column."""
-    return np.asarray(table[name]) > 0 if name in table else np.full(len(table[next(iter(table))]), otherwise)
+    return np.asarray(table[name]) > 0 if name in table else np.full(len(table[str(next(iter(table)))]), otherwise)
 
 
 def successive(keys: Any) -> tuple[npt.NDArray[np.intp], npt.NDArray[np.intp]]:

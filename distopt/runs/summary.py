@@ -51,7 +51,7 @@ def summarize(
     `wide_down`: bytes between the servers of regions and the one above, where there are any. `order_cv`: see
     `metrics.order.variation`.
     """
-    commits, evals = ({name: np.asarray(table[name]) for name in table} for table in (commits, evals))
+    commits, evals = ({name: np.asarray(table[name]) for name in map(str, table)} for table in (commits, evals))
     time_s, train_samples = _train_time(commits, evals), info.get("train_samples")
     samples = int(commits["samples"].sum())
     workers, count = info.get("workers", 0), len(commits["update"])

@@ -53,7 +53,8 @@ class Orders:
         if first["teacher"] and (trusted := trusted or trust.is_own(Path(first["teacher"]))):
             with suppress(*BROKEN):  # the run says what is wrong with its teacher
                 code = plugins.bundles({"model": read_mapping(Path(first["teacher"], "config.yaml"))["model"]}) | code
-        return Order(configs, paths, code, [] if "dataset.file" in paths else [self._stored(first)], trusted)
+        readable = "dataset.file" in configuration.contents(first)  # if it is named and is not, the driver says why
+        return Order(configs, paths, code, [] if readable else [self._stored(first)], trusted)
 
     def _stored(self, config: Mapping[str, Any]) -> Any:
         key = loading.identity(config, configuration.contents)

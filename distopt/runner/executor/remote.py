@@ -57,7 +57,8 @@ class Actor:
         except KeyboardInterrupt:
             return Made([None] * len(jobs), signalled=True)
         except self._ray.exceptions.RayTaskError as error:
-            why = f"{unwritten(error.cause)} with XDG_CACHE_HOME" if isinstance(error, OSError) else reason(error.cause)
+            cause = error.cause
+            why = f"{unwritten(cause)} with XDG_CACHE_HOME" if isinstance(cause, OSError) else reason(cause)
             raise DistoptError(f"address: on the node {self._host}: {why}") from error
         except self._ray.exceptions.RayError:
             raise Lost(f"a process on the node {self._host} was lost") from None
@@ -91,7 +92,7 @@ class Actor:
             self._call("adopt", order.code, str(Path.cwd()))
             self._code = order.code
         changes: dict[str, Any] = {"trackers": [], "trust_code": order.trusted}
-        originals = {}
+        originals: dict[str, str] = {}
         for key, path in order.paths.items():
             if root := self._copy(path):
                 changes[key] = f"{root}/{mirrored(path)}"

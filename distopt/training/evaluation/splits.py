@@ -74,5 +74,6 @@ def by_split(rows: Any, found: Mapping[str, Any]) -> dict[str, Any]:
     totals, end = {}, 0
     for name, batches in found.items():
         own = slice(end, end := end + len(batches))
-        totals[name] = structure.unflatten([reduce(np.add, leaf[own].astype(np.float64)) for leaf in leaves])
+        added = [reduce(np.add, leaf[own].astype(np.float64)) for leaf in leaves]
+        totals[name] = jax.tree.unflatten(structure, added)
     return totals

@@ -26,7 +26,10 @@ def each(measure: Callable[[str, Path], Iterable[Measure]], names: Iterable[str]
 
 PARTS = {
     "peers": Part("Beside other libraries", each(compare.beside, compare.ROWS)),
-    "commands": Part("Whole commands", each(waiting.command, waiting.COMMANDS) | {"folders": waiting.many_folders}),
+    "commands": Part(
+        "Whole commands",
+        each(waiting.command, waiting.COMMANDS) | {"folders": waiting.many_folders, "nodes": waiting.two_nodes},
+    ),
     "sim": Part("Simulation", each(sim.throughput, sim.MODELS) | {"workers": sim.many_workers, "clients": sim.sampled}),
     "exchange": Part("Communication on Ray", {"local": exchange.on_one_node, "network": exchange.between_nodes}),
     "pytorch": Part("PyTorch models", each(converted.step, converted.MODELS) | {"augmented": augmented.augmented}),

@@ -8,8 +8,9 @@ from collections.abc import Iterator
 from functools import partial
 from pathlib import Path
 
+from scripts.bench import nodes
 from scripts.bench.tools import Measure, repeated
-from scripts.tools import folders
+from scripts.tools import folders, network
 
 RATES = ",".join(f"{0.001 * 1.2**i:.6f}" for i in range(20))
 COMMANDS = {  # with a description where the command is too long to show
@@ -42,6 +43,17 @@ def many_folders(data: Path) -> Iterator[Measure]:
     runs = len([*folder.rglob("run.json")])
     for name in ("compare", "report"):
         yield repeated(f"`distopt {name}` on {runs:,} runs", "s", partial(_seconds, data.parent, name, str(folder)))
+
+
+def two_nodes(data: Path) -> Iterator[Measure]:
+    """Measure a tuning on two network namespaces and on one, where these can be made."""
+    if why := network.unavailable():
+        print(f"no tuning on two nodes: {why}", file=sys.stderr)
+        return
+    nodes.seconds(1, *nodes.BRIEF)  # compiles
+    yield Measure(
+        "a tuning on two Ray nodes with one core each", "s", [nodes.seconds(2)], "one node", [nodes.seconds(1)]
+    )
 
 
 def _seconds(folder: Path, *words: str) -> float:

@@ -78,7 +78,7 @@ def test_a_worker_that_adopts_the_center_holds_parameters_a_gradient_and_its_loc
 @pytest.mark.thorough
 @pytest.mark.parametrize(("optimizer", "in_slot"), [("adag", 1), ("synchronous", 1), ("aeasgd", 0)])
 def test_the_compiled_window_takes_what_is_predicted(optimizer: str, in_slot: int) -> None:
-    wide = ["model=mlp", "model.hidden=[1024,1024]", "batch_size=1", f"optimizer={optimizer}"]
+    wide = ["model=mlp", "model.hidden=[1024,1024]", "batch_size=2", f"optimizer={optimizer}"]
     run = build(validate(compose(wide)))
     replica = Replica(run, brief=True)
     start, batches = replica.begin(), Itinerary(run, 0).next()

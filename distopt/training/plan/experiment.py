@@ -124,7 +124,8 @@ class Experiment(NamedTuple):
         longest = min(self.window, int(self.budget.max()))
         if self.portions or not self.resident:
             return longest if self.dataset and self.dataset.on_demand else self.window
-        if longest == 1 and self.optimizer.worker.steps.takes == "gradients" and self.parameters >= UNLOOPED:
+        single = longest == 1 and self.optimizer.worker.steps.takes == "gradients"
+        if single and self.batch_size > 1 and self.parameters >= UNLOOPED:  # one sample's is smaller in a loop
             return 1
         return max(ROWS, 4 ** (((longest - 1).bit_length() + 1) // 2))
 

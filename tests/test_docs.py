@@ -10,6 +10,7 @@ from pathlib import Path
 
 import pytest
 
+from distopt.advice.question import ask
 from distopt.choices import descriptions
 from distopt.cli import main
 from distopt.config import combine, validate
@@ -100,9 +101,11 @@ def test_commands_parse_and_compose(page, own, tmp_path, monkeypatch):
         args = parser.parse_intermixed_args(words[: words.index(">")] if ">" in words else words)
         if name == "tune":
             assert workloads(args.overrides)
-        elif name in ("run", "predict", "advise"):
+        elif name == "advise":
+            assert ask(args.overrides).methods
+        elif name in ("run", "predict"):
             overrides = [word for word in args.overrides if word.partition("=")[0] not in NO_OVERRIDES]
-            several = name == "advise" or "-m" in words
+            several = "-m" in words
             runs = combine(overrides, args.config_dir and own, multirun=several, launchers=name == "run")
             assert runs
             for run in runs if not args.config_dir else ():  # the reader's modules do not exist

@@ -17,9 +17,10 @@ from distopt.report.figures import plots
 from distopt.report.figures.crossover import crossover_figure
 from distopt.report.page.advice import advice_page
 from distopt.report.table import records
+from distopt.runs import results
 from distopt.tuning import record
 from distopt.tuning.audit import Finding, audit
-from distopt.tuning.contenders import Contender
+from distopt.tuning.contenders import Contender, last
 from distopt.tuning.goal import HOLD
 from distopt.tuning.journal import turn
 from distopt.tuning.outcome import TIME
@@ -99,14 +100,20 @@ def findings(found: Measured, rows: pd.DataFrame) -> list[Finding]:
 
 
 def confirmation(found: Measured, rows: pd.DataFrame) -> Words | None:
-    """Return the overrides of a run of the best setting, which stops when the target has held; None without one."""
+    """Return the overrides of the best setting's final run that is nearest to the median; None without one.
+
+    The default seed would flatter the setting, since the search has chosen it on that one.
+    """
     plan, label, seconds = found.plan, rows["optimizer"][0], rows[TIME][0]
     if label not in found.finals or not 0 < seconds < np.inf:
         return None
     method = next(each for each in plan.question.methods if each.label == label)
     stop = f"stop.metric={plan.goal.metric.name}", f"stop.target={plan.goal.target}", f"stop.hold={HOLD}"
     own = plan.question.own(method, *found.finals[label].chosen or ())
-    return *plan.question.words, *own, *stop, ladder.evaluations(seconds / ladder.FACTOR)[0]
+    typical = min(found.finals[label].final, key=lambda run: abs(run.value - seconds))
+    config = results.load(str(typical.folder)).config
+    same = f"evaluate.start={config['evaluate']['start']}", f"seed={config['seed']}"
+    return tuple(last([*plan.question.words, *own, *stop, *same]))
 
 
 def write(found: Measured, rows: pd.DataFrame, audited: list[Finding]) -> dict[str, Path]:

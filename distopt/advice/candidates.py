@@ -1,6 +1,6 @@
 """Settings with their updates to the target, re-timed for a network; and those worth a run on the user's cluster."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from contextlib import suppress
 from typing import NamedTuple
 
@@ -91,25 +91,26 @@ def _between(one: Candidate, other: Candidate, build: Build) -> Candidate:
     return Candidate.of(one.method, as_words(point), (one.updates * other.updates) ** 0.5, build)
 
 
-def _with_extras(question: Question, parent: Retimed, seeds: Sequence[int], build: Build) -> Iterator[Retimed]:
-    """Yield a setting with the best compression, and the better of these two with overlap, where each pays."""
+def _with_extras(question: Question, parent: Retimed, seeds: Sequence[int], build: Build) -> list[Retimed]:
+    """Return a setting with its best compression, and its best form with overlap, where each pays."""
     method, window = parent.candidate.method, parent.candidate.window
+    experiment = parent.candidate.exchanges.timings[0].experiment
 
-    def paying(base: Retimed, choices: Sequence[Words]) -> list[Retimed]:
-        found = []
-        for words in filter(None, choices):
-            with suppress(ConfigError):
-                changed = Candidate.of(method, (*base.candidate.words, *words), base.candidate.updates, build)
-                found.append(changed.retimed(seeds))
-        return sorted((each for each in found if GAIN * each.seconds <= base.seconds), key=lambda each: each.seconds)[
-            :1
-        ]
+    def paying(base: Retimed, words: Words) -> list[Retimed]:
+        try:
+            changed = Candidate.of(method, (*base.candidate.words, *words), base.candidate.updates, build).retimed(
+                seeds
+            )
+        except ConfigError:
+            return []
+        return [changed] if GAIN * changed.seconds <= base.seconds else []
+
+    def hiding(base: Retimed) -> list[Retimed]:
+        steps = base.timing.steady(window)["exchange_s"] / base.timing.model.step.seconds
+        return paying(base, words) if (words := extras.overlap(question, experiment, window, steps)) else []
 
     if parent.timing.steady(window)["utilisation"] * GAIN >= 1:
-        return
-    yield from (
-        compressed := paying(parent, extras.compressions(question, parent.candidate.exchanges.timings[0].experiment))
-    )
-    base = compressed[0] if compressed else parent
-    steps = base.timing.steady(window)["exchange_s"] / base.timing.model.step.seconds
-    yield from paying(base, [extras.overlap(question, parent.candidate.exchanges.timings[0].experiment, window, steps)])
+        return []
+    compressed = [each for words in extras.compressions(question, experiment) for each in paying(parent, words)]
+    overlapped = [each for base in (parent, *compressed) for each in hiding(base)]
+    return [min(own, key=lambda each: each.seconds) for own in (compressed, overlapped) if own]

@@ -21,6 +21,7 @@ from distopt.tuning.tuned import Trial, Words, ranked
 FACTOR, LONGEST = 4, 2048  # between two windows, and their end if no budget of steps gives one
 FEWEST_ROUNDS = 3  # that the budget must hold; a window that needs no more is the last
 SAVING = 1.2  # a longer window is of use on some network only if it needs fewer exchanges, by this factor
+PAYING = 1.6  # if it saves less than this factor, the next one hardly saves any, and costs the most to search
 MISSES = 2  # windows that miss the target, after which a round-based method is given up
 
 
@@ -33,6 +34,7 @@ class Rung(NamedTuple):
     scores: tuple[Score, ...]  # its runs, one of them on a seed that did not choose it; none if it missed
     samples: int
     whole: bool = True  # False: the time budget ended it
+    inner: str = ""  # the name of the inner optimizer that reached the target
 
     @property
     def pruned(self) -> bool:
@@ -71,9 +73,10 @@ def _powers(first: int, most: float) -> list[int]:
 
 def goes_on(rungs: Sequence[Rung], workers: int, *, in_rounds: bool) -> bool:
     """Return whether a longer window may be of use. Asynchronous methods may need one to be stable."""
-    if any(rung.scores for rung in rungs):
-        return bool(rungs[-1].scores) and rungs[-1].updates > FEWEST_ROUNDS * (1 if in_rounds else workers)
-    return not in_rounds or len(rungs) < MISSES
+    if not (reached := [rung.updates for rung in rungs if rung.scores]):
+        return not in_rounds or len(rungs) < MISSES
+    paid = len(reached) < 2 or PAYING * reached[-1] <= reached[-2]
+    return bool(rungs[-1].scores) and paid and reached[-1] > FEWEST_ROUNDS * (1 if in_rounds else workers)
 
 
 def evaluations(after: float) -> Words:
@@ -81,24 +84,26 @@ def evaluations(after: float) -> Words:
     return f"evaluate.start={after:.2g}", f"evaluate.growth={GROWTH}"
 
 
-def climb(task: Task, window: int, below: Rung | None, until: float, console: Console) -> Rung:
+def climb(task: Task, window: int, below: Rung | None, lead: Rung | None, until: float, console: Console) -> Rung:
     """Search one window, from the best setting of the next shorter one.
 
     Args:
         task: the method on the ideal cluster.
         window: to search.
         below: what the shorter window gave; None: start from the defaults, with each inner optimizer.
+        lead: the first window of another method, whose learning rate replaces the default of its inner optimizer.
         until: the time, as of `time.time`, from which no further trial starts.
         console: shows a line per trial.
     """
     method, step_s = task.contender, task.contender.config().cluster.step.seconds
-    limits = evaluations(step_s)
+    lead = lead if lead and lead.scores else None
+    limits = evaluations(max(step_s, lead.scores[0].value / (2 * FACTOR)) if lead else step_s)
     if below and below.scores:
         taken = max(step_s, *(each.value for each in below.scores))
         limits = *evaluations(taken / FACTOR), f"{DEADLINE}={taken * window / below.window / SAVING:.3g}"
     search = Search(task._replace(contender=method._replace(words=(*method.words, *limits))), console)
     length = {} if method.config().clients.epochs else {WINDOW: str(window)}
-    starts = [as_point(below.words)] if below else [*map(_defaults, (method, *method.variants))]
+    starts = [as_point(below.words)] if below else [_defaults(each, lead) for each in (method, *method.variants)]
     climber = _Climber(task, search, until)
     for start in starts:
         climber.descend(as_words({**start, **length}), FIRST if below and below.scores else STRIDE)
@@ -110,7 +115,9 @@ def climb(task: Task, window: int, below: Rung | None, until: float, console: Co
         samples += fresh.scores[0].samples
         if fresh.scores[0].ending == "scored":
             scored = (each for each in trial.scores + fresh.scores if each.ending == "scored")
-            return Rung(window, trials, trial.words, tuple(scored), samples, whole)
+            return Rung(
+                window, trials, trial.words, tuple(scored), samples, whole, method.config(*trial.words).local.name
+            )
     return Rung(window, trials, climber.best, (), samples, whole)
 
 
@@ -126,7 +133,7 @@ def _searched(method: Contender, space: Space) -> Space:
     return {**rate, **{key: each for key, each in space.items() if key in method.given and key != WINDOW}}
 
 
-def _defaults(method: Contender) -> Point:
+def _defaults(method: Contender, lead: Rung | None) -> Point:
     """Return the default of each searched setting, moved into its range; of a list the first value."""
     point, config = as_point(method.inner), method.config()
     for key, dimension in _searched(method, method.space).items():
@@ -136,6 +143,8 @@ def _defaults(method: Contender) -> Point:
             point[key] = dimension.word(
                 float(np.clip(OmegaConf.select(config, key) or 0, dimension.low, dimension.high))
             )
+    if lead and lead.inner == config.local.name and RATE in point and RATE not in method.given:
+        point[RATE] = as_point(lead.words).get(RATE, point[RATE])
     return point
 
 
@@ -175,14 +184,13 @@ class _Climber:
         space = _searched(method, method.space_of(before))
         self.descend(before, FIRST, {key: each for key, each in space.items() if key not in rate_of(space)})
         simpler = [each for each in method.includes if not each.when and method.permits(each.set)]
+        tried = [method.config(*words) for words in self._search.trials] if simpler else []
         for relation in simpler if self._most > 1 else ():
             plain = tuple(
                 word for word in before if word.partition("=")[0] not in as_point(relation.set).keys() - space
             )
             for words in (plain, reduced(method, plain, relation)):
-                if method.accepts(words) and not any(
-                    method.config(*words) == method.config(*t) for t in self._search.trials
-                ):
+                if method.accepts(words) and method.config(*words) not in tried:
                     self.descend(words, FIRST, {})
         if self.best != before:
             self.descend(self.best, FIRST)

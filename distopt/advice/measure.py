@@ -73,6 +73,8 @@ def search(plan: Plan, executor: Executor, until: float = np.inf) -> tuple[Ladde
     """Return the rungs of every method, and whether time sufficed. All methods take a window before any the next."""
     found: dict[str, list[Rung]] = {label: [] for label in plan.ideal}
 
+    first = next(iter(found))
+
     def late() -> bool:
         return time.time() >= until and any(found.values())
 
@@ -80,13 +82,16 @@ def search(plan: Plan, executor: Executor, until: float = np.inf) -> tuple[Ladde
         if late():
             return
         own, task = found[label], Task(plan.ideal[label], plan.question.settings, plan.goal)
-        rung = ladder.climb(task, plan.windows[label][len(own)], own[-1] if own else None, until, _Failures())
+        below, lead = own[-1] if own else None, next(iter(found[first]), None)
+        rung = ladder.climb(task, plan.windows[label][len(own)], below, lead, until, _Failures())
         own.append(rung)
         done = sum(map(len, found.values()))
         left = sum(len(plan.windows[each]) - len(found[each]) for each in found if _goes_on(plan, each, found[each]))
         result = f"{rung.updates:,.0f} updates" if rung.scores else _missed(rung)
         _say(console, f"[{done}/{done + left}] {label}, window {rung.window}: {result} ({len(rung.trials)} trials)")
 
+    executor.map(climb, [(first,)])
+    executor.map(climb, [(label,) for label in found if label != first])
     while (due := [(label,) for label in found if _goes_on(plan, label, found[label])]) and not late():
         executor.map(climb, due)
     return found, not due and all(rung.whole for own in found.values() for rung in own)

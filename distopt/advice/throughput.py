@@ -86,16 +86,20 @@ def _by_window(question: Question, method: Contender, build: Build) -> dict[int,
         return [Option((*words, *ways.words(each)), each, each.steady(window, steps)) for each in ways.on()]
 
     def improved(window: int, option: Option, choices: Sequence[Words], requantize: bool = False) -> Option:
-        """Return the option with the best compression if that pays, and then with overlap if that pays."""
-        kept: Words = ()
+        """Return the option with compression, overlap or both, as far as each pays."""
+        found: dict[Words, list[Option]] = {(): [option]}
         for words in choices:
             with suppress(ConfigError):
-                if (better := _paying(option, options(window, words, requantize))) is not option:
-                    option, kept = better, words
-        steps = option.predicted["exchange_s"] / option.timing.model.step.seconds
-        with suppress(ConfigError):
-            if (hidden := extras.overlap(question, experiment, window, steps)) and overlaps(kept):
-                return _paying(option, options(window, (*kept, *hidden), requantize and bool(kept)))
+                found[words] = options(window, words, requantize)
+        option = _paying(option, [each for own in found.values() for each in own])
+        for words, own in found.items():
+            steps = min((each.predicted["exchange_s"] / each.timing.model.step.seconds for each in own), default=0)
+            if (
+                GAIN * option.utilisation < 1
+                and (hidden := extras.overlap(question, experiment, window, steps))
+                and overlaps(words)
+            ):
+                option = _paying(option, options(window, (*words, *hidden), requantize and bool(words)))
         return option
 
     experiment, found = exchanges(()).timings[0].experiment, {}

@@ -139,7 +139,7 @@ def _predicted(args: argparse.Namespace, question: "Question", build: "Build") -
         say(render(frame.drop(columns="windows").join(pd.DataFrame(best)), "csv"), end="")
         return 0
     shares = _utilisation(rows)
-    title = "Predicted utilisation: the share of its time in which a worker computes, with the fastest collective."
+    title = "Predicted utilisation: the share of its time in which a worker computes."
     headers = {name: f"window\n{name.removesuffix('_share')}" for name in shares.columns[1:]}
     say(titled(args.format, [title], shares, headers, WIDTH))
     notes = ["* Only its time is modelled: distopt cannot train with a quantized all-reduce.", ""]
@@ -233,7 +233,18 @@ def _measured(args: argparse.Namespace, question: "Question") -> int:
         )
         say(_settings(args, rows), end="")
     lines = [f"warning: {finding}" for finding in findings]
-    _after(args, lines + (["Confirm the best setting:", _command(args, "run", confirming)] if confirming else []))
+    _after(
+        args,
+        lines
+        + (
+            [
+                "Repeat a typical run of the best setting; another seed confirms it independently:",
+                _command(args, "run", confirming),
+            ]
+            if confirming
+            else []
+        ),
+    )
     _after(args, [f"{name}: {path}" for name, path in reversed(answer.write(found, rows, findings).items())])
     return int(not reached.any())
 

@@ -19,10 +19,10 @@ from scripts.advice.runs import rerun
 
 COMMON = "launcher=sim epochs=null steps=null"
 PROBLEMS = {
-    "words": "experiment=study/words workers=8 cluster=stragglers stop.seconds=5 metric=suboptimality target=0.02",
+    "matrix": "dataset=matrix model=factorisation workers=4 cluster=stragglers stop.seconds=5 metric=rmse target=0.03",
     "mnist": "dataset=mnist model=logistic evaluate.samples=100 workers=4 cluster=wan stop.seconds=8 target=0.91",
     "quadratics": "experiment=study/functions workers=8 cluster=ethernet_1g cluster.proxy_for=1e5 stop.seconds=5 "
-    "metric=suboptimality target=0.05",
+    "metric=suboptimality target=0.01",
 }
 SEEDS = range(1000, 1015)
 

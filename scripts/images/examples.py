@@ -8,7 +8,7 @@ from typing import NamedTuple
 
 from scripts.tools import browser, manual
 
-TRAINING = ("run", "tune")
+TRAINING = ("run", "tune", "advise")
 
 
 class Example(NamedTuple):
@@ -46,6 +46,7 @@ EXAMPLES = {
     "neighbours": Example("decentralized", "results/ring", "results/ring/plots/convergence_time.png"),
     "regions": Example("decentralized", "results/regions", "results/regions/plots/links.png"),
     "exchanges": Example("compression", "results/overlap", "results/overlap/plots/exchanges.png"),
+    "crossover": Example("tutorials/choose", "wan cluster.network.collective=ring steps", "advice/crossover.png"),
     "new_optimizer": Example("tutorials/new-optimizer", "tune", "tuning/plots/scaling.png"),
 }
 

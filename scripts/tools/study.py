@@ -9,7 +9,7 @@ from distopt.study.carry_out import Result, carry_out
 from distopt.study.file import read
 from distopt.study.plan import Study
 
-NAME = "full"
+NAME = "scripts/regret.yaml"
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:

@@ -94,13 +94,15 @@ def test_the_tutorial_ends_with_a_run_that_confirms_its_advice(command, tmp_path
     text = TUTORIAL.read_text(encoding="utf-8").replace("\\\n", "")
     predict, measure, _ = (shlex.split(line) for line in re.findall(r"^distopt (advise .*)", text, re.MULTILINE))
     assert "Predicted utilisation" in command(*predict)[1]
-    code, out, _ = command(*measure, "model.hidden=[32]", "optimizer.window=8", "steps=200", "target=0.9", *PLAIN)
+    code, out, _ = command(
+        *measure, "model.hidden=[32]", "optimizer.window=8", "steps=200", "target=0.9", "final_seeds=3", *PLAIN
+    )
     assert code == 0
     best = json.loads(Path("advice/advice.json").read_text())["rows"][0]
     pasted = shlex.split(re.findall(r"distopt (run .*)", out)[0])
     assert {*best["setting"].split()} <= {*pasted}
     (seconds,) = re.findall(r"held since (\S+) s", "".join(command(*pasted)[1:]))
-    assert best["time_to_target_s_low"] / 1.25 <= float(seconds) <= 1.25 * best["time_to_target_s_high"]
+    assert float(seconds) == pytest.approx(best["time_to_target_s"], rel=1e-3)
     assert Path("advice/crossover.png").read_bytes().startswith(b"\x89PNG")
     assert command("report", "advice")[0] == 0
 

@@ -6,8 +6,7 @@ from pathlib import Path
 from distopt.errors import ResultsError
 from distopt.report.comparison.compare import Comparison
 from distopt.report.page.content import content
-
-HERE = Path(__file__).parent
+from distopt.report.page.template import filled
 
 
 def write(found: Comparison, problems: Sequence[str], output: Path) -> Path:
@@ -30,21 +29,5 @@ def write(found: Comparison, problems: Sequence[str], output: Path) -> Path:
 
 
 def render(found: Comparison, problems: Sequence[str], folder: Path) -> str:
-    """Return the page as HTML that loads nothing else: style, scripts and data are inside.
-
-    All content of runs is escaped, in the text by the template and in the data as JSON without `<`.
-    """
-    from jinja2 import Environment, FileSystemLoader, StrictUndefined
-    from markupsafe import Markup
-    from plotly.offline import get_plotlyjs
-
-    environment = Environment(
-        loader=FileSystemLoader(HERE), autoescape=True, undefined=StrictUndefined, trim_blocks=True, lstrip_blocks=True
-    )
-    environment.policies["json.dumps_kwargs"] = {"separators": (",", ":"), "allow_nan": False}
-    style, charts, script = (
-        Markup((HERE / name).read_text(encoding="utf-8")) for name in ("page.css", "charts.js", "page.js")
-    )
-    return environment.get_template("page.html").render(
-        content(found, problems, folder), style=style, script=charts + script, plotly=Markup(get_plotlyjs())
-    )
+    """Return the page as HTML."""
+    return filled("page.html", content(found, problems, folder), ["charts.js", "page.js"])

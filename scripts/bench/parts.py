@@ -6,7 +6,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from scripts.bench import augmented, converted, exchange, memory, readers, sim, waiting
-from scripts.bench.peers import compare
+from scripts.bench.peers import compare, work
 from scripts.bench.tools import Measure
 
 Rows = dict[str, Callable[[Path], Iterable[Measure]]]  # each gets a file of images, in a folder that it may use
@@ -25,7 +25,7 @@ def each(measure: Callable[[str, Path], Iterable[Measure]], names: Iterable[str]
 
 
 PARTS = {
-    "peers": Part("Beside other libraries", each(compare.beside, compare.ROWS)),
+    "peers": Part("Beside other libraries", each(compare.beside, work.ROWS)),
     "commands": Part(
         "Whole commands",
         each(waiting.command, waiting.COMMANDS) | {"folders": waiting.many_folders, "nodes": waiting.two_nodes},

@@ -20,7 +20,7 @@ FEATURES = 32  # that fill the vector registers of XLA's fastest kernel with AVX
 
 def lanes() -> int:
     """Return the number of features that fill this processor's vector registers."""
-    from numpy._core._multiarray_umath import __cpu_features__
+    from numpy._core._multiarray_umath import __cpu_features__  # type: ignore[import-not-found]
 
     return FEATURES if __cpu_features__.get("AVX512F") else FEATURES // 2
 

@@ -24,7 +24,7 @@ from distopt.signals import STOP_SIGNALS
 SOCKET = "/ray/session_2026-01-01_00-00-00_000000_4194304/sockets/plasma_store.1"
 LONGEST_SOCKET = 107  # bytes of the name of a Unix socket
 FORCED = {"RAY_AUTH_MODE": "token", "RAY_ENABLE_WINDOWS_OR_OSX_CLUSTER": "0"}  # the second: loopback only
-#: Workers that Ray starts in advance are never used by actors.
+#: Ray would start workers in advance, some of which no actor ever uses.
 DEFAULTS = {"RAY_worker_niceness": "0", "RAY_enable_worker_prestart": "0", "RAY_prestart_worker_first_driver": "0"}
 
 _running: list[Any] = []

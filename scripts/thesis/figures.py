@@ -83,7 +83,7 @@ def _cluster() -> Figure:
     left.legend(loc="upper left")
     shares = fit.histogram(model)
     right.plot(np.arange(len(shares)) + 0.5, shares.cumsum(), color="0.2", label="simulated")
-    right.plot(published.QUANTILES, published.LEVELS, "o", color="0.2", mfc="white", label="published, read by eye")
+    right.plot(published.QUANTILES, published.LEVELS, "o", color="0.2", mfc="white", label="published, from figure 4.2")
     right.set(xlim=(0, 45), xlabel="updates between a worker's commits", ylabel="cumulative share of commits")
     right.legend(loc="lower right")
     return figure
@@ -147,5 +147,5 @@ def _scaling(store: Store) -> Figure:
         ax.set_xticks([], minor=True)
         _error_axis(ax, "validation error", [0.01, 0.02, 0.05, 0.1, 0.2, 0.5, 1])
     figure.suptitle(f"A narrower network than the thesis's (784-128-256-128-10), window {WORST[1]}, one seed")
-    figure.legend(*axes[0].get_legend_handles_labels(), loc="outside lower center", ncols=4)
+    figure.legend(*axes[0].get_legend_handles_labels(), loc="outside lower center", ncols=4, handlelength=4)
     return figure

@@ -26,7 +26,7 @@ UNTESTED = (
         "D6",
         "Near their best settings, AGN is more accurate than AEASGD and DynSGD",
         "Figure 3.5, 20 workers: 98.49, 98.36 and 97.57 % with windows 15, 30 and 10.",
-        note="These three runs are not in the plan. The cell (20, 20) is the nearest.",
+        note="No run has this setting; the cell (20, 20) is the nearest.",
     ),
     Claim(
         "D11",
@@ -44,7 +44,7 @@ UNTESTED = (
         "D18",
         "ADAG's scale factors start low and rise to 1",
         "Figures 4.3 and 4.5: 20 workers, window 15, three values of γ.",
-        note="These three runs are not in the plan; `experiment=thesis/adag` makes them.",
+        note="`experiment=thesis/adag` makes the three runs that would test it.",
     ),
 )
 

@@ -79,12 +79,8 @@ bench: $(EXTRAS)  ## speed and memory, also beside other libraries if they can b
 thesis: $(READY)  ## the thesis at full size: makes the runs that results/thesis lacks (all: 6 hours on two cores); resumable
 	$(BIN)/python -m scripts.thesis
 
-# Exit code 1 of a study: an optimizer has no setting that works, which its page says.
-study: $(READY)  ## 13 optimizers tuned on 9 workloads, and the others screened: about 10 hours on two cores; resumable
-	for name in full screening; do \
-	  $(BIN)/distopt study $$name processes=2 output=results/study/$$name --any-code || [ $$? = 1 ] || exit; \
-	done
-	cd results/study/full && cp findings.csv races.csv ranking.csv workloads.csv study.format.json ../../../distopt/study/measured
+study: $(READY)  ## eight optimizers over exchange time / step time: makes the searches that results/study lacks; resumable
+	$(BIN)/python -m scripts.study --processes 2
 
 clean:
 	rm -rf $(VENV) build dist *.egg-info

@@ -17,6 +17,7 @@ from distopt.runner.display import Terminal
 from distopt.runner.executor.interface import Executor
 from distopt.tuning.search import Search, Task
 from distopt.tuning.settings import FINALISTS
+from distopt.tuning.starts import WINDOW
 from distopt.tuning.tuned import Tuned, Words, ranked
 
 SEARCHING = 0.7  # of a time budget; the rest is for the finalists
@@ -104,7 +105,7 @@ def _missed(rung: Rung) -> str:
 
 
 def _goes_on(plan: Plan, label: str, rungs: Sequence[Rung]) -> bool:
-    listed = ladder.WINDOW in plan.ideal[label].given
+    listed = WINDOW in plan.ideal[label].given
     useful = listed or ladder.goes_on(rungs, plan.experiment.workers, in_rounds=plan.timings[label].accuracy == "exact")
     return len(rungs) < len(plan.windows[label]) and useful
 

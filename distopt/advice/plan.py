@@ -119,7 +119,7 @@ def proxy(question: Question, experiment: Experiment) -> Words:
     name, data = question.methods[0].config().model.name, experiment.dataset
     if name == "hf" or name not in descriptions("model"):
         name = "gpt" if data and data.kind == "tokens" else "mlp"
-    dropped = ("model", "init_from", "teacher", "launcher", "cluster.step.accelerator", "cluster.step.mfu")
+    dropped: Words = ("model", "init_from", "teacher", "launcher", "cluster.step.accelerator", "cluster.step.mfu")
     dropped += ("epochs", "steps", "tokens", "batch_size", "micro_batch_size", "dataset.context")
     kept = [word for word in question.words if not word.lstrip("+").startswith(dropped)]
     large = f"cluster.proxy_for={round(experiment.parameters * proxy_scale(experiment))}"

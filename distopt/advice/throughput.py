@@ -8,7 +8,7 @@ from typing import Any, NamedTuple
 import numpy as np
 
 from distopt.advice import extras
-from distopt.advice.ladder import WINDOW, given_windows
+from distopt.advice.ladder import given_windows
 from distopt.advice.question import Question
 from distopt.advice.timing import Build, Exchanges, Timing
 from distopt.config import validate
@@ -18,7 +18,9 @@ from distopt.metrics.traffic import sent
 from distopt.runs.summary import twice
 from distopt.training.checks.runnable import require_runnable
 from distopt.training.plan.experiment import Experiment
+from distopt.trees import tree_bytes
 from distopt.tuning.contenders import Contender, as_point
+from distopt.tuning.starts import WINDOW
 from distopt.tuning.tuned import Words
 
 WINDOWS = (1, 8, 32, 128, 512)
@@ -137,6 +139,7 @@ def _row(question: Question, method: Contender, found: Mapping[int, Options]) ->
     option = next(each for each in found[window] if each.utilisation >= ENOUGH * most)
     experiment = option.timing.experiment
     needed = footprint.on_ray(experiment, None, 0, option.timing.model.servers).totals
+    frozen = tree_bytes(converted.frozen) if (converted := experiment.model.converted) else 0
     rates = rates_of(experiment, option.predicted)
     bounds = experiment.optimizer.warnings(experiment.workers, window)
     served = experiment.mode not in ("allreduce", "gossip")
@@ -146,7 +149,7 @@ def _row(question: Question, method: Contender, found: Mapping[int, Options]) ->
         "utilisation": option.utilisation,
         "setting": setting(window, option),
         **rates,
-        "memory_worker": needed["worker"],
+        "memory_worker": needed["worker"] + frozen,
         "memory_server": needed["server"] if served else None,
         "why": "; ".join(bottlenecks(rates)) or "no bottleneck predicted",
         "bounds": "; ".join(bounds),

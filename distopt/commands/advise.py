@@ -104,6 +104,7 @@ def _outlined(question: "Question", build: "Build") -> tuple["Question", "Experi
     from distopt.config import validate
     from distopt.launchers import step_time
     from distopt.schema.cluster import HERE
+    from distopt.training.plan.step_time import step_seconds
 
     while True:
         try:
@@ -114,7 +115,7 @@ def _outlined(question: "Question", build: "Build") -> tuple["Question", "Experi
     for warning in step_time.warnings(experiment, question.words):
         say(f"warning: {warning}", file=sys.stderr)
     if experiment.config["cluster"]["step"]["accelerator"] == HERE:
-        seconds = f"{step_time.KEY}={step_time.step_seconds(experiment):.3g}"
+        seconds = f"{step_time.KEY}={step_seconds(experiment):.3g}"
         question = question.changed("cluster.step.accelerator=null", seconds)
     return question, experiment
 

@@ -25,6 +25,7 @@ from distopt.training.plan.experiment import Experiment
 from distopt.training.plan.flops import step_bytes, step_flops
 from distopt.training.plan.program_cache import family
 from distopt.training.plan.shapes import shapes
+from distopt.training.plan.step_time import step_seconds
 from distopt.training.worker import devices
 from distopt.training.worker.worker_programs import Replica
 from distopt.trees import tree_bytes
@@ -46,7 +47,7 @@ def check(experiment: Experiment) -> list[str]:
     if experiment.config["cluster"]["step"]["accelerator"] == HERE:
         raise ConfigError(
             f"cluster.step.accelerator={HERE}: a timed step differs each time, and so would the run; set "
-            f"cluster.step.seconds={step_time.step_seconds(experiment):.3g}, which it took just now"
+            f"cluster.step.seconds={step_seconds(experiment):.3g}, which it took just now"
         )
     schedule(cluster(experiment), workload(experiment))
     devices.claim(experiment)

@@ -1,0 +1,138 @@
+"""The study's chart and page, from the summaries of its searches."""
+
+import json
+from collections.abc import Iterator, Mapping, Sequence
+from itertools import product
+from pathlib import Path
+from typing import Any
+
+import numpy as np
+import pandas as pd
+from matplotlib.ticker import FormatStrFormatter
+
+from distopt.report.figures.crossover import looks
+from distopt.report.figures.literal import Figure
+from distopt.report.figures.style import PAGE, add_legend, log_values, styled
+from distopt.report.table import render
+from scripts.study.searches import CLUSTERS, METHODS, RATIOS, REPETITIONS, STEP_S, WORKERS, WORKLOADS
+
+Summaries = Sequence[Mapping[str, Any]]
+NAMES = {
+    "mnist": "non-IID MNIST",
+    "austen": "GPT on Austen",
+    "homogeneous": "equal workers",
+    "stragglers": "stragglers",
+}
+SHOWN = (0.1, 3, 30)  # the ratios in the tables
+INTRODUCTION = """\
+# Which optimizer is fastest as communication gets slower?
+
+![Time to the target over exchange time / step time](crossover.png)
+
+The study applies [the method of `distopt advise`](../../docs/reference/advice.md#method) to fixed workloads, in
+simulation (`make study`). *Exchange time* is what one worker needs to send the model and receive it. Links have no
+latency, and a parameter server has one link like a worker's; methods with a barrier use all-reduce. With stragglers,
+one window in twenty takes five times as long. All times are in units of one local step.
+
+A line is a method at its best window, without compression or overlap, re-timed, as the median of independent searches.
+Dashed lines are asynchronous methods, whose re-timing is approximate and which are drawn with windows of 8 or more.
+SGP is evaluated at the mean of its replicas. A method may take the setting of a special case: DiLoCo that of local SGD
+(`averaging`), ADAG and FedBuff that of AGN. The *finalists* were run at two ratios on three fresh seeds, with any
+window, and with compression and overlap where these paid.
+
+On slow links, the budget of steps also limits the windows of AGN and ADAG. Equal asynchronous workers commit in bursts,
+so a saturated server can be faster with stragglers.
+"""
+
+
+def panels(folder: Path) -> dict[str, Summaries]:
+    """Return the finished searches by the title of their workload."""
+    every = [json.loads(path.read_text(encoding="utf-8")) for path in sorted(folder.glob("searches/*.json"))]
+    return {
+        f"{NAMES[name]}, {workers} workers": [
+            each for each in every if (each["workload"], each["workers"]) == (name, workers)
+        ]
+        for name, workers in product(WORKLOADS, WORKERS)
+    }
+
+
+def _lines(own: Summaries, cluster: str, method: str) -> list[Mapping[str, Any]]:
+    return [line for each in own for line in each["lines"] if (line["cluster"], line["optimizer"]) == (cluster, method)]
+
+
+def steps(own: Summaries, cluster: str, method: str) -> np.ndarray:
+    """Return the times to the target in steps, by search and ratio; infinite where a search missed it."""
+    found = [line["times"] for line in _lines(own, cluster, method)]
+    return np.array(found + [[np.inf] * len(RATIOS)] * (len(own) - len(found))) / STEP_S
+
+
+def chart(done: Mapping[str, Summaries]) -> Figure:
+    """Draw a row per workload and a column per cluster."""
+    figure = Figure(figsize=(PAGE, 0.8 + 2.4 * len(done)), layout="constrained")
+    grid, entries = figure.subplots(len(done), len(CLUSTERS), sharex=True, sharey="row", squeeze=False), {}
+    for axes, ((title, own), cluster) in zip(grid.ravel(), product(done.items(), CLUSTERS), strict=True):
+        for method, look in looks(METHODS).items():
+            dashes = "-" if all(line["exact"] for line in _lines(own, cluster, method)) else "--"
+            median = np.median(steps(own, cluster, method), axis=0)
+            (entries[method],) = axes.plot(RATIOS, median, linestyle=dashes, label=method, markersize=3, **look)
+        axes.set(xscale="log", xlabel="exchange time / step time", ylabel="time to the target / step time")
+        axes.set_title(f"{title}, {NAMES[cluster]}", loc="left")
+        axes.xaxis.set_major_formatter(FormatStrFormatter("%g"))
+        log_values(axes)
+        axes.label_outer()
+    add_legend(figure, [*entries.values()])
+    return figure
+
+
+def _section(title: str, own: Summaries) -> Iterator[str]:
+    yield f"## {title}\n"
+    if not own:
+        yield "Not measured.\n"
+        return
+    yield (
+        f"`{WORKLOADS[own[0]['workload']]}`: {own[0]['parameters']:,} parameters, "
+        f"{len(own)} of {REPETITIONS} searches. "
+        "Re-timed times, with their range over several searches; ∞: the target is missed within the budget.\n"
+    )
+    rows = pd.DataFrame({"optimizer": METHODS})
+    for cluster, ratio in product(CLUSTERS, SHOWN):
+        times, name = (
+            np.array([steps(own, cluster, m)[:, RATIOS.index(ratio)] for m in METHODS]),
+            f"{NAMES[cluster]}, ratio {ratio}",
+        )
+        rows[name] = np.median(times, axis=1)
+        if len(own) > 1:
+            rows[f"{name}_low"], rows[f"{name}_high"] = times.min(axis=1), times.max(axis=1)
+    yield render(rows, "markdown")
+    finalists = [
+        {"workers": NAMES[row["cluster"]], "ratio": str(row["ratio"]), "search": each["search"] + 1}
+        | {"time": float(row["time_to_target_s"]) / STEP_S, "finalist": row["setting"]}
+        for each in own
+        for row in each["finalists"]
+    ]
+    yield render(pd.DataFrame(finalists).sort_values(["ratio", "search", "time"]), "markdown")
+
+
+def text(folder: Path) -> str:
+    """Return the page."""
+    parts = [INTRODUCTION, *(part for title, own in panels(folder).items() for part in _section(title, own))]
+    if (path := folder / "larger.json").exists():
+        rows = pd.DataFrame(json.loads(path.read_text(encoding="utf-8")))
+        times = {
+            "time": rows["time_to_target_s"].astype(float) / STEP_S,
+            "with the larger model": rows["larger_s"] / STEP_S,
+        }
+        parts += [
+            f"## A larger model\n\nThe finalists of the first search at ratio {rows['ratio'][0]}, on a model with "
+            f"{rows['parameters'][0]:,} parameters, with the same target and a new search of the learning rate.\n",
+            render(rows[["optimizer"]].assign(**times), "markdown"),
+        ]
+    return "\n".join(parts)
+
+
+def write(folder: Path) -> Path:
+    """Write chart and page; return the page."""
+    with styled():
+        chart({title: own for title, own in panels(folder).items() if own}).savefig(folder / "crossover.png", dpi=160)
+    (path := folder / "study.md").write_text(text(folder), encoding="utf-8")
+    return path

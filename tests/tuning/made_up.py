@@ -13,7 +13,7 @@ WORDS = ("local.learning_rate=1",)
 
 def score(value, last=0.9, **more):
     ending = "scored" if math.isfinite(value) else "missed" if value > 0 else "failed"
-    return Score(value, ending, last, last, 0.1, 100, 100.0, 50.0)._replace(**more)
+    return Score(value, ending, last, last, 0.1, 100, 100.0, 50.0, updates=20.0)._replace(**more)
 
 
 def search(label, *values, number=0, **more):

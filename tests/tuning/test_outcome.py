@@ -20,7 +20,7 @@ def run(*accuracies, finished=True, reason=None):
     """Evaluated after 1, 2, ... seconds."""
     columns = {"time_s": np.arange(1.0, len(accuracies) + 1), "split": np.array(["validation"] * len(accuracies))}
     return SimpleNamespace(
-        columns=columns | {"accuracy": np.array(accuracies, float)},
+        columns=columns | {"accuracy": np.array(accuracies, float), "update": np.arange(len(accuracies))},
         finished=finished,
         info={"reason": reason, "workers": 2},
         summary={"samples": 100, "time_s": 2.0, "commits": 6},

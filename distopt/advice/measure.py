@@ -129,7 +129,8 @@ def confirm(plan: Plan, ladders: Ladders, executor: Executor, until: float = np.
     seeds, candidates = final_seeds(plan), candidates_of(plan, ladders)
     lists = {label: shortlist(plan.question, own, seeds, plan.build) for label, own in candidates.items()}
     order = sorted(lists, key=lambda label: lists[label][0].seconds)
-    trained = [label for label in order if all(each.accuracy == "unknown" for each in candidates[label])]
+    fastest = {label: min(own, key=lambda each: each.retimed(seeds).seconds) for label, own in candidates.items()}
+    trained = [label for label in order if fastest[label].accuracy == "unknown"]
     due, finals = [*dict.fromkeys([*order[:FINALISTS], *trained])], dict[str, Tuned]()
 
     def run(label: str, console: Console) -> None:

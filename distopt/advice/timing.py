@@ -63,7 +63,11 @@ class Timing(NamedTuple):
             return "unknown" if load.peering.meetings else "exact"
         if synchrony.barrier(load.workers):
             return "exact"
-        plain = synchrony.quorum == 1 and synchrony.direct and not (synchrony.overlap or synchrony.grace)
+        plain = (
+            synchrony.quorum == synchrony.period == 1
+            and synchrony.direct
+            and not (synchrony.overlap or synchrony.grace)
+        )
         return "approximate" if plain and load.window >= LONG else "unknown"
 
     def with_links(self, **settings: Any) -> "Timing":

@@ -35,7 +35,8 @@ latency, and a parameter server has one link like a worker's; methods with a bar
 one window in twenty takes five times as long. All times are in units of one local step.
 
 A line is a method at its best window, without compression or overlap, re-timed, as the median of independent searches.
-Dashed lines are asynchronous methods, whose re-timing is approximate and which are drawn with windows of 8 or more.
+Dashed lines are asynchronous methods, whose re-timing is approximate and which are drawn with windows of 8 or more,
+FedBuff only with a buffer of 1.
 SGP is evaluated at the mean of its replicas. A method may take the setting of a special case: DiLoCo that of local SGD
 (`averaging`), ADAG and FedBuff that of AGN. The *finalists* were run at two ratios on three fresh seeds, with any
 window, and with compression and overlap where these paid.

@@ -73,6 +73,7 @@ def test_the_cost_is_told_without_a_run(command, tmp_path):
         ("optimizer=fedavg workers=4 clients.share=0.5", "exact"),
         ("optimizer=agn optimizer.window=8", "approximate"),
         ("optimizer=agn", "unknown"),
+        ("optimizer=fedbuff optimizer.window=8", "unknown"),
         ("optimizer=diloco workers=4 quorum.size=3", "unknown"),
         ("optimizer=averaging cluster.failures.mean_time_s=1", "unknown"),
     ],

@@ -152,7 +152,7 @@ def test_a_mistake_of_ours_costs_one_run(
     run = runner.run_together
 
     def fails_once(configs: Any, *arguments: Any, **options: Any) -> Any:
-        if configs[0].batch_size == 2:
+        if configs[0]["batch_size"] == 2:
             raise ZeroDivisionError("a mistake")
         return run(configs, *arguments, **options)
 

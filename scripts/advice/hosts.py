@@ -20,10 +20,9 @@ from distopt.runs import results
 from scripts.tools.network import Network
 from scripts.tools.processes import EXECUTABLE, Launched
 
-# Each worker has its own classes, so local SGD needs more steps; large batches make a step outweigh Ray's overhead.
-PROBLEM = "workers=2 model.hidden=[128,128] batch_size=4096 dataset.partition=dirichlet dataset.alpha=0.05 steps=256"
-PROBLEM += " evaluate.samples=100 local=adam"
-METHODS = {"synchronous": 1, "averaging": 16}  # with their windows
+# Local SGD needs fewer exchanges here, but more steps. Large batches make a step outweigh Ray's overhead.
+PROBLEM = "workers=2 model.hidden=[128,128] batch_size=4096 steps=192 evaluate.samples=100 local=adam"
+METHODS = {"synchronous": 1, "averaging": 48}  # with their windows
 PLAIN = "compression=none fragments.overlap=0 cluster.network.collective=server metric=loss target=0.25 final_seeds=3"
 CLEAR = 1.5
 

@@ -15,6 +15,7 @@ from distopt.launchers.step_time import assumptions
 from distopt.metrics.statistics import UNKNOWN
 from distopt.report.figures import plots
 from distopt.report.figures.crossover import crossover_figure
+from distopt.report.figures.options import current
 from distopt.report.page.advice import advice_page
 from distopt.report.table import records
 from distopt.runs import results
@@ -132,8 +133,8 @@ def write(found: Measured, rows: pd.DataFrame, audited: list[Finding]) -> dict[s
     write_atomically(files["data"], json.dumps(stored, indent=1).encode())
     about = " ".join(word for word in plan.question.words if word != "launcher=sim")
     write_atomically(files["report"], advice_page(plan.goal.words, about, rows, grid, network, notes).encode())
-    for stale in folder.glob("crossover.*"):
-        stale.unlink()
+    for format in current().formats:  # the chart of an earlier question
+        (folder / f"crossover.{format}").unlink(missing_ok=True)
     if len(grid):
         large = plan.experiment.config["cluster"]["proxy_for"]
         caption = f"{plan.experiment.clients} workers · {timing.model.step.seconds:.3g} s per step"

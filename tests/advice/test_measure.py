@@ -52,7 +52,10 @@ def test_a_time_budget_gives_a_partial_answer_that_resumes(command, tmp_path):
 
 def test_a_target_that_nobody_reaches_reports_the_best_value(command, tmp_path):
     words = "optimizer=sync", "optimizer.window=2", "local.learning_rate=0.001", "target=1e-9", f"output={tmp_path}"
+    for name in ("crossover.png", "crossover.py"):
+        (tmp_path / name).touch()
     code, out, _ = command("advise", *BOWL, *words)
+    assert [path.name for path in tmp_path.glob("crossover.*")] == ["crossover.py"], "only an outdated chart goes"
     best = min(run.evals["loss"].min() for run in load_all([tmp_path])[0])
     assert code == 1
     assert f"nobody reached the target: the best loss was {best:.4g}" in out

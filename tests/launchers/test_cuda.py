@@ -135,6 +135,25 @@ def test_the_local_steps_of_models(there, words, operation):
     assert "lapack" not in text
 
 
+MODULE = """
+from torch import nn
+
+
+def net():
+    attention = nn.TransformerEncoderLayer(9, 1, 4, batch_first=True)
+    features = nn.Conv2d(1, 2, 3), nn.BatchNorm2d(2), nn.MaxPool2d(2), nn.Flatten(2)
+    return nn.Sequential(*features, attention, nn.Flatten(), nn.Linear(18, 10))
+"""
+
+
+def test_the_local_steps_of_a_pytorch_model(there, tmp_path):
+    pytest.importorskip("torch")
+    (tmp_path / "net.py").write_text(MODULE)
+    text = there(of_window, f"model={tmp_path}/net.py:net")
+    assert "stablehlo.convolution" in text, "a CPU multiplies slices instead"
+    assert "optimization_barrier" not in text
+
+
 def of_rules(group, beside):
     from distopt.choices import descriptions
     from distopt.training.pipeline.trial import exchange
@@ -168,3 +187,27 @@ def test_the_collectives_of_workers(there):
     text = there(of_all_reduce)
     assert "all_reduce" in text
     assert "all_gather" in text
+
+
+def of_clients():
+    from distopt.launchers.ray.modes.allreduce import programs
+    from distopt.launchers.ray.modes.gossip.client import _mixing
+    from distopt.launchers.ray.modes.shards.client import _norm
+    from distopt.training.plan.shapes import shapes
+
+    run, gossip = (built(f"model=logistic workers=2 optimizer={name}") for name in ("diloco", "sgp"))
+    rules, who, message = run.optimizer, np.arange(2), shapes(gossip).message
+
+    def exchange(center, commit):
+        known = center, rules.server.init(center, 2), commit
+        update = programs.apply_summed(rules, programs.gathered_leaves(commit, every=False), *known, who, who + 1)
+        return update, programs.own_commit(rules, *known), programs.own_norm(*known), _norm(commit)
+
+    mixing, weights = _mixing(gossip.optimizer.peers, shapes(gossip)), np.full(2, 0.5, np.float32)
+    return for_cuda(exchange, *shapes(run)[:2]), for_cuda(lambda own: mixing(own, [own], weights), message)
+
+
+def test_what_ray_workers_compute_without_a_single_server(there):
+    for text in there(of_clients):
+        assert "stablehlo.reduce" in text or "stablehlo.dot_general" in text
+        assert "custom_call" not in text

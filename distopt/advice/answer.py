@@ -16,7 +16,7 @@ from distopt.metrics.statistics import UNKNOWN
 from distopt.report.figures import plots
 from distopt.report.figures.crossover import crossover_figure
 from distopt.report.figures.options import current
-from distopt.report.page.advice import advice_page
+from distopt.report.page.advice import ADVICE_PAGE, advice_page
 from distopt.report.table import records
 from distopt.runs import results
 from distopt.tuning import record
@@ -129,7 +129,7 @@ def write(found: Measured, rows: pd.DataFrame, audited: list[Finding]) -> dict[s
     ]
     stored = {"format": FORMAT, "overrides": plan.question.words, "goal": plan.goal.words, "notes": notes}
     stored |= {"rows": records(rows), "updates": searched, "networks": records(grid)}
-    files = {"data": folder / "advice.json", "report": folder / "advice.html"}
+    files = {"data": folder / "advice.json", "report": folder / ADVICE_PAGE}
     write_atomically(files["data"], json.dumps(stored, indent=1).encode())
     about = " ".join(word for word in plan.question.words if word != "launcher=sim")
     write_atomically(files["report"], advice_page(plan.goal.words, about, rows, grid, network, notes).encode())

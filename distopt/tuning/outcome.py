@@ -168,7 +168,7 @@ def verdict(
         whose = listed(dict.fromkeys(each.optimizer or "the goal" for each in against))
         return None, f"{leads}, but the findings on {whose} undermine that"
     if searches < FEWEST_UNITS:
-        return None, f"{leads}; set searches={FEWEST_UNITS} to test that"
+        return None, f"{leads}; tune with searches={FEWEST_UNITS} to test that"
     if len(first) > 1:
         return None, f"{leads}, but is not clearly ahead of {listed(first[1:])}"
     return first[0], f"winner: {first[0]}"

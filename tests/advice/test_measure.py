@@ -113,7 +113,10 @@ def test_the_tutorial_ends_with_a_run_that_confirms_its_advice(command, tmp_path
     if (path := executable()) is None:
         pytest.skip("no browser")
     with launched(path) as browser:
-        page, wrong = show(browser, Path("advice/advice.html"))
+        page, wrong = show(browser, Path("advice/report.html"))
+        link = page.get_by_role("link", name="Other networks").get_attribute("href")
+        assert wrong == []
+        page, wrong = show(browser, Path("advice", link))
         times = [float(page.locator("#other td").nth(1).inner_text())]
         for name in ("#latency", "#bandwidth"):
             page.select_option(name, index=0)

@@ -96,7 +96,7 @@ def test_a_search_is_one_pair_however_many_seeds_it_has(found):
 def test_one_search_is_a_screening():
     found = judge([result(name, WAN, {"agn": (10,), "adag": (2,)}) for name in "abc"])
     assert found.verdicts == {
-        "wan": "no winner: adag leads in a screening with one search; set searches=3 to test that"
+        "wan": "no winner: adag leads in a screening with one search; tune with searches=3 to test that"
     }
     assert found.tiers["slowdown_low"].isna().all()
     assert "screening" in map_figure(found.tiers).axes[0].get_xticklabels()[0].get_text()

@@ -9,6 +9,8 @@ from distopt.report.figures.style import css
 from distopt.report.page.template import filled
 from distopt.report.table import plain, records, with_interval
 
+ADVICE_PAGE = "advice.html"  # beside the runs
+
 
 def advice_page(
     goal: str, about: str, rows: pd.DataFrame, grid: pd.DataFrame, own: tuple[float, float], notes: Sequence[str]

@@ -15,8 +15,9 @@ from distopt.report.comparison.samples import told
 from distopt.report.figures.curves import x_label
 from distopt.report.figures.style import appearance, css
 from distopt.report.page import columns
+from distopt.report.page.advice import ADVICE_PAGE
 from distopt.report.page.answers import answers
-from distopt.report.page.details import details, files
+from distopt.report.page.details import address, details, files
 from distopt.report.page.series import Curves
 from distopt.report.page.tuned import pictures, tuned_answers
 from distopt.report.table import plain, text
@@ -44,10 +45,12 @@ def content(found: Comparison, problems: Sequence[str], folder: Path) -> dict[st
         "common": common,
         "runs": [each | files(run, folder) for each, run in zip(own, runs, strict=True)],
     }
+    advice = sorted({run.folder.resolve().parent / ADVICE_PAGE for run in runs})
     return {
         "title": _title([name for group in found.groups for name in group.optimizers]),
         "facts": _facts(runs, sum(len(group.labels) for group in found.groups)),
         "groups": groups,
+        "advice": [(page.parent.name, address(page, folder)) for page in advice if page.is_file()],
         "problems": list(problems),
         "common": common,
         "data": data,

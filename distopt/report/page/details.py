@@ -34,14 +34,15 @@ def details(runs: Sequence[Run]) -> Details:
     return Details(common, own)
 
 
-def files(run: Run, folder: Path) -> dict[str, Any]:
-    """Return a run's name, its files, and its folder's address relative to `folder`.
+def address(path: Path, folder: Path) -> str:
+    """Return a link from `folder`. It is quoted, and begins with `./` so that a browser always reads it as a path."""
+    return f"./{quote(Path(os.path.relpath(path.resolve(), folder.resolve())).as_posix())}"
 
-    The address is quoted, and begins with `./` so that a browser always reads it as a path.
-    """
-    address = Path(os.path.relpath(run.folder.resolve(), folder.resolve())).as_posix()
+
+def files(run: Run, folder: Path) -> dict[str, Any]:
+    """Return a run's name, its files, and its folder's address relative to `folder`."""
     names = sorted(path.name for path in run.folder.iterdir() if path.is_file())
-    return {"name": run.folder.name, "folder": f"./{quote(address)}/", "files": names}
+    return {"name": run.folder.name, "folder": f"{address(run.folder, folder)}/", "files": names}
 
 
 def _shared(every: Sequence[Values]) -> Values:

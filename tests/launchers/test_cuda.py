@@ -209,5 +209,5 @@ def of_clients():
 
 def test_what_ray_workers_compute_without_a_single_server(there):
     for text in there(of_clients):
-        assert "stablehlo.reduce" in text or "stablehlo.dot_general" in text
+        assert "stablehlo.multiply" in text
         assert "custom_call" not in text

@@ -18,10 +18,11 @@ from distopt.tuning.tuned import SEARCHES
 METHODS = ("synchronous", "averaging", "diloco", "scaffold", "sgp", "agn", "adag", "fedbuff")
 WORKLOADS = {
     "mnist": "experiment=study/mnist steps=2000 held_out=validation target=0.92",
+    # With tied embeddings, so narrow a model stays at the unigram's loss for 100 steps. A bigram model has 3.58 bits.
     "austen": "experiment=study/text dataset=austen dataset.validation_fraction=0.002 local=adamw tokens=null "
-    "steps=2000 target=3.2",
+    "model.tied=false steps=2000 target=3.4",
 }
-LARGER = {"mnist": "model.hidden=[260]", "austen": "model.width=80 model.layers=2"}  # eight times the parameters
+LARGER = "model.hidden=[260]"  # eight times the parameters of the first workload
 WORKERS, REPETITIONS = (8, 32), 3
 CLUSTERS = ("homogeneous", "stragglers")
 RATIOS = (0.01, 0.03, 0.1, 0.3, 1, 3, 10, 30, 100)  # the time to send the model and receive it, in steps
@@ -84,7 +85,7 @@ def larger(summary: Mapping[str, Any], folder: Path) -> list[dict[str, Any]]:
         fixed = {"compression": "none", "fragments.overlap": "0"} | as_point(row["setting"].split())
         fixed = {"local.on_pull": "keep"} | fixed  # naming the inner optimizer's group keeps it from being searched
         setting = " ".join(f"{key}={value}" for key, value in fixed.items() if key != "local.learning_rate")
-        words = f"{summary['overrides']} {LARGER[summary['workload']]} {setting}"
+        words = f"{summary['overrides']} {LARGER} {setting}"
         found = measure.measure(planned(words, *CONFIRMED[-1], folder), Terminal())
         time_s = float(np.round(answer.table(found)["time_to_target_s"][0], 3))
         rows.append({**row, "parameters": found.plan.experiment.parameters, "larger_s": time_s})

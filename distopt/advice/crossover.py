@@ -47,14 +47,22 @@ def fastest(own: Sequence[Candidate], networks: Sequence[Network], seeds: Sequen
 def grid(
     question: Question, timing: Timing, candidates: Mapping[str, Sequence[Candidate]], seeds: range
 ) -> pd.DataFrame:
-    """Return `COLUMNS` for every method that can be re-timed, with the seed whose workers have the median speed."""
-    typical = sorted(seeds, key=lambda seed: timing.seconds(COMMITS, seed, COMMITS))[(len(seeds) - 1) // 2]
+    """Return `COLUMNS` for every method that can be re-timed."""
     rows = []
-    for latency_s in sorted({*LATENCIES, own_network(timing).latency_s}):
-        networks = [Network(rate, latency_s) for rate in reversed(bandwidths(timing))]
-        for label, every in candidates.items():
-            if own := [each for each in every if each.accuracy != "unknown"]:
-                for network, best in zip(networks, fastest(own, networks, [typical], COMMITS), strict=True):
-                    setting = " ".join(question.own(best.candidate.method, *best.words))
-                    rows.append((label, *network, best.seconds, best.candidate.accuracy, setting))
+    for label, every in candidates.items():
+        if not (own := [each for each in every if each.accuracy != "unknown"]):
+            continue
+        typical = _median_seeds(own, seeds)
+        for latency_s in sorted({*LATENCIES, own_network(timing).latency_s}):
+            networks = [Network(rate, latency_s) for rate in reversed(bandwidths(timing))]
+            for network, best in zip(networks, fastest(own, networks, typical, COMMITS), strict=True):
+                setting = " ".join(question.own(best.candidate.method, *best.words))
+                rows.append((label, *network, best.seconds, best.candidate.accuracy, setting))
     return pd.DataFrame(rows, columns=COLUMNS)
+
+
+def _median_seeds(own: Sequence[Candidate], seeds: Sequence[int]) -> list[int]:
+    """Return the one or two seeds that give a method's median time on the user's network; all would take too long."""
+    best = min((each.retimed(seeds, commits=COMMITS) for each in own), key=lambda each: each.seconds)
+    order = sorted(seeds, key=lambda seed: best.timing.seconds(best.candidate.updates, seed, COMMITS))
+    return order[(len(order) - 1) // 2 : len(order) // 2 + 1]

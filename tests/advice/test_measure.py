@@ -7,6 +7,8 @@ from pathlib import Path
 
 import pytest
 
+from distopt.advice import crossover
+from distopt.advice.candidates import Candidate
 from distopt.advice.plan import plan
 from distopt.advice.question import ask
 from distopt.advice.timing import Timing
@@ -37,6 +39,18 @@ def test_train_once_and_answer_for_every_network(command, tmp_path):
     assert command(*words, "cluster=stragglers")[0] == 0
     added, _ = load_all([path.parent for path in {*tmp_path.glob("*/run.json")} - before])
     assert {run.config["cluster"]["name"] for run in added} == {"stragglers"}
+
+
+def test_the_chart_has_the_tables_times_on_a_cluster_of_unequal_workers():
+    planned, seeds = plan(ask([*BOWL, "workers=4", "optimizer=averaging,agn", "cluster=wan", "target=0.5"])), range(6)
+    candidates = {
+        each.label: [Candidate.of(each, ("optimizer.window=8",), 3, planned.build)] for each in planned.question.methods
+    }
+    timing = planned.timings["averaging"]
+    grid = crossover.grid(planned.question, timing, candidates, seeds)
+    drawn = grid.set_index(["optimizer", "bytes_per_s", "latency_s"])["time_to_target_s"]
+    for label, (each,) in candidates.items():
+        assert drawn[label, *crossover.own_network(timing)] == pytest.approx(each.retimed(seeds).seconds)
 
 
 def test_a_time_budget_gives_a_partial_answer_that_resumes(command, tmp_path):

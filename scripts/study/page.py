@@ -39,8 +39,8 @@ Dashed lines are asynchronous methods, whose re-timing is approximate and which 
 FedBuff only with a buffer of 1.
 SGP is evaluated at the mean of its replicas. A method may take the setting of a special case: DiLoCo that of local SGD
 (`averaging`), ADAG and FedBuff that of AGN. The *finalists* were run at two ratios on three fresh seeds, with any
-window, and with compression and overlap where these paid. A seed also draws the non-IID shards, and a finalist can be
-several times slower than its line if its learning rate does not suit them.
+window, and with compression and overlap where these paid. A seed also draws the non-IID shards, and one setting's
+time can vary fivefold between seeds. So a finalist may be far from its line, and small differences mean nothing.
 
 AGN and ADAG divide a commit by the window, so with long windows they exhaust the budget of steps. FedBuff can keep the
 server learning rate of a shorter window. Equal asynchronous workers commit in bursts, so a saturated server can be

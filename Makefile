@@ -76,7 +76,7 @@ bench: $(EXTRAS)  ## speed and memory, also beside other libraries if they can b
 	-$(MAKE) $(PEERS)/.ready
 	$(BIN)/python -m scripts.bench --publish
 
-thesis: $(READY)  ## the thesis at full size: makes the runs that results/thesis lacks (all: 6 hours on two cores); resumable
+thesis: $(READY)  ## the thesis at full size: makes the runs that results/thesis lacks (all: 7 hours on two cores); resumable
 	$(BIN)/python -m scripts.thesis
 
 study: $(READY)  ## eight optimizers over exchange time / step time: makes the searches that results/study lacks; resumable

@@ -1,26 +1,27 @@
-"""The search of a method at longer and longer windows, on an ideal cluster, so that it serves for every network."""
+"""The search of a method window by window, on an ideal cluster, so that it serves for every network."""
 
 import time
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from typing import NamedTuple
 
 import numpy as np
 from omegaconf import OmegaConf
 from rich.console import Console
 
-from distopt.config.spaces import Choices, Space
+from distopt.advice.timing import Timing
+from distopt.config.spaces import Choices, Inclusion, Space
 from distopt.training.plan.experiment import Experiment
 from distopt.tuning.contenders import Contender, as_point, as_words
 from distopt.tuning.goal import DEADLINE, GROWTH, Score
 from distopt.tuning.refine import FIRST, RATE, Point, refine
 from distopt.tuning.search import Search, Task
-from distopt.tuning.special import reduced
+from distopt.tuning.special import adopted, reduced
 from distopt.tuning.starts import STRIDE, WINDOW
 from distopt.tuning.tuned import Trial, Words, ranked
 
 FACTOR, LONGEST = 4, 2048  # between two windows, and their end if no budget of steps gives one
 FEWEST_ROUNDS = 3  # that the budget must hold; a window that needs no more is the last
-SAVING = 1.2  # a longer window is of use on some network only if it needs fewer exchanges, by this factor
+SAVING = 1.2  # a window is of use on some network only if it needs fewer exchanges or steps, by this factor
 PAYING = 1.6  # if it saves less than this factor, the next one hardly saves any, and costs the most to search
 MISSES = 2  # windows that miss the target, after which a round-based method is given up
 
@@ -38,7 +39,7 @@ class Rung(NamedTuple):
 
     @property
     def pruned(self) -> bool:
-        """Whether it missed because it would save no exchanges, and not because the budget ended."""
+        """Whether it missed because another window is better on every network, and not because the budget ended."""
         endings = {score.ending for trial in self.trials for score in trial.scores}
         return "pruned" in endings and "scored" not in endings
 
@@ -46,6 +47,14 @@ class Rung(NamedTuple):
     def updates(self) -> float:
         """The updates to the target, as a geometric mean."""
         return float(np.exp(np.mean(np.log([max(1.0, each.updates) for each in self.scores]))))
+
+
+class Known(NamedTuple):
+    """What earlier searches tell that of a window."""
+
+    own: Sequence[Rung]  # the method's other windows
+    lead: Rung | None  # the first of all rungs, whose learning rate replaces the default of its inner optimizer
+    simpler: Sequence[tuple[Inclusion, Words]]  # the best settings of candidates that are special cases, at this window
 
 
 def given_windows(method: Contender, experiment: Experiment) -> list[int]:
@@ -60,11 +69,28 @@ def given_windows(method: Contender, experiment: Experiment) -> list[int]:
 
 
 def windows(method: Contender, experiment: Experiment) -> list[int]:
-    """Return the windows to search, the shortest first."""
+    """Return the windows to search, in their order: the shortest first.
+
+    A method without rounds begins with a window of at least the number of workers. Staleness may make shorter ones
+    unstable, so their results say nothing about it, whereas its time prunes their trials.
+    """
     first = min(2, experiment.window)
     ladder = _powers(first, max(first, min(LONGEST, experiment.budget.mean() / FEWEST_ROUNDS)))
     valid = [each for each in ladder if method.accepts([f"{WINDOW}={each}"])]
-    return given_windows(method, experiment) or valid or [experiment.window]
+    found = given_windows(method, experiment) or valid or [experiment.window]
+    least = 1 if Timing.of(experiment).accuracy == "exact" else experiment.workers
+    stable = next((each for each in found if each >= least), found[-1])
+    return sorted(found, key=stable.__ne__)
+
+
+def by_window(rungs: Iterable[Rung]) -> list[Rung]:
+    """Return rungs with the shortest window first."""
+    return sorted(rungs, key=lambda rung: rung.window)
+
+
+def simplifications(method: Contender) -> list[Inclusion]:
+    """Return the special cases that hold at every window, and that the user's settings permit."""
+    return [each for each in method.includes if not each.when and method.permits(each.set)]
 
 
 def _powers(first: int, most: float) -> list[int]:
@@ -84,27 +110,37 @@ def evaluations(after: float) -> Words:
     return f"evaluate.start={after:.2g}", f"evaluate.growth={GROWTH}"
 
 
-def climb(task: Task, window: int, below: Rung | None, lead: Rung | None, until: float, console: Console) -> Rung:
-    """Search one window, from the best setting of the next shorter one.
+def _limits(window: int, neighbours: Sequence[Rung], lead: Rung | None, step_s: float) -> Words:
+    """Return a trial's evaluations, and the deadline after which a neighbouring window is better on every network."""
+    taken = {rung.window: max(step_s, *(each.value for each in rung.scores)) for rung in neighbours if rung.scores}
+    if not taken:
+        return evaluations(max(step_s, lead.scores[0].value / (2 * FACTOR)) if lead else step_s)
+    deadline = min(seconds * max(window, other) / other for other, seconds in taken.items()) / SAVING
+    return *evaluations(min(taken.values()) / FACTOR), f"{DEADLINE}={deadline:.3g}"
+
+
+def climb(task: Task, window: int, known: Known, until: float, console: Console) -> Rung:
+    """Search one window, from the best setting of the next shorter one, or from the defaults of each inner optimizer.
 
     Args:
         task: the method on the ideal cluster.
         window: to search.
-        below: what the shorter window gave; None: start from the defaults, with each inner optimizer.
-        lead: the first window of another method, whose learning rate replaces the default of its inner optimizer.
+        known: from earlier searches.
         until: the time, as of `time.time`, from which no further trial starts.
         console: shows a line per trial.
     """
     method, step_s = task.contender, task.contender.config().cluster.step.seconds
-    lead = lead if lead and lead.scores else None
-    limits = evaluations(max(step_s, lead.scores[0].value / (2 * FACTOR)) if lead else step_s)
-    if below and below.scores:
-        taken = max(step_s, *(each.value for each in below.scores))
-        limits = *evaluations(taken / FACTOR), f"{DEADLINE}={taken * window / below.window / SAVING:.3g}"
+    lead = known.lead if known.lead and known.lead.scores else None
+    shorter = by_window(rung for rung in known.own if rung.window < window)[-1:]
+    below = next(iter(shorter), None)
+    limits = _limits(window, [*shorter, *(rung for rung in known.own if rung.window > window)], lead, step_s)
     search = Search(task._replace(contender=method._replace(words=(*method.words, *limits))), console)
     length = {} if method.config().clients.epochs else {WINDOW: str(window)}
     starts = [as_point(below.words)] if below else [_defaults(each, lead) for each in (method, *method.variants)]
     climber = _Climber(task, search, until)
+    for relation, theirs in known.simpler:  # first, so that their time prunes the other trials
+        if method.accepts(words := reduced(method, as_words(adopted({**starts[0], **length}, theirs)), relation)):
+            climber.descend(words, FIRST, {})
     for start in starts:
         climber.descend(as_words({**start, **length}), FIRST if below and below.scores else STRIDE)
     climber.vary()
@@ -183,7 +219,7 @@ class _Climber:
         method, before = self._method, self.best
         space = _searched(method, method.space_of(before))
         self.descend(before, FIRST, {key: each for key, each in space.items() if key not in rate_of(space)})
-        simpler = [each for each in method.includes if not each.when and method.permits(each.set)]
+        simpler = simplifications(method)
         tried = [method.config(*words) for words in self._search.trials] if simpler else []
         for relation in simpler if self._most > 1 else ():
             plain = tuple(

@@ -3,6 +3,7 @@
 import time
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
+from itertools import product
 from typing import Any, NamedTuple
 
 import numpy as np
@@ -10,13 +11,15 @@ from rich.console import Console
 
 from distopt.advice import ladder
 from distopt.advice.candidates import Candidate, Retimed, shortlist
-from distopt.advice.ladder import Rung
+from distopt.advice.ladder import Known, Rung
 from distopt.advice.plan import Plan
+from distopt.config.spaces import Inclusion
 from distopt.errors import ConfigError
 from distopt.runner.display import Terminal
 from distopt.runner.executor.interface import Executor
 from distopt.tuning.search import Search, Task
 from distopt.tuning.settings import FINALISTS
+from distopt.tuning.special import is_included
 from distopt.tuning.starts import WINDOW
 from distopt.tuning.tuned import Tuned, Words, ranked
 
@@ -73,41 +76,61 @@ class _Failures(Terminal):
 def search(plan: Plan, executor: Executor, until: float = np.inf) -> tuple[Ladders, bool]:
     """Return the rungs of every method, and whether time sufficed. All methods take a window before any the next."""
     found: dict[str, list[Rung]] = {label: [] for label in plan.ideal}
-
-    first = next(iter(found))
+    simpler = {label: _simpler(plan, label) for label in found}
+    first = min(found, key=lambda label: bool(simpler[label]))
 
     def late() -> bool:
         return time.time() >= until and any(found.values())
 
-    def climb(label: str, console: Console) -> None:
+    def known(label: str) -> tuple[int, Known]:
+        window = plan.windows[label][len(found[label])]
+        theirs = [(relation, rung) for relation, other in simpler[label] for rung in found[other]]
+        settings = [(relation, rung.words) for relation, rung in theirs if rung.window == window and rung.scores]
+        return window, Known(tuple(found[label]), next(iter(found[first]), None), settings)
+
+    def climb(label: str, window: int, given: Known, console: Console) -> None:
         if late():
             return
-        own, task = found[label], Task(plan.ideal[label], plan.question.settings, plan.goal)
-        below, lead = own[-1] if own else None, next(iter(found[first]), None)
-        rung = ladder.climb(task, plan.windows[label][len(own)], below, lead, until, _Failures())
-        own.append(rung)
+        task = Task(plan.ideal[label], plan.question.settings, plan.goal)
+        found[label].append(rung := ladder.climb(task, window, given, until, _Failures()))
         done = sum(map(len, found.values()))
         left = sum(len(plan.windows[each]) - len(found[each]) for each in found if _goes_on(plan, each, found[each]))
         result = f"{rung.updates:,.0f} updates" if rung.scores else _missed(rung)
         _say(console, f"[{done}/{done + left}] {label}, window {rung.window}: {result} ({len(rung.trials)} trials)")
 
-    executor.map(climb, [(first,)])
-    executor.map(climb, [(label,) for label in found if label != first])
-    while (due := [(label,) for label in found if _goes_on(plan, label, found[label])]) and not late():
-        executor.map(climb, due)
-    return found, not due and all(rung.whole for own in found.values() for rung in own)
+    def advance(labels: Sequence[str]) -> None:
+        for general in (False, True):  # a method waits for the candidates that are its special cases
+            executor.map(climb, [(label, *known(label)) for label in labels if bool(simpler[label]) == general])
+
+    advance([first])
+    advance([label for label in found if label != first])
+    while (due := [label for label in found if _goes_on(plan, label, found[label])]) and not late():
+        advance(due)
+    ladders = {label: ladder.by_window(own) for label, own in found.items()}
+    return ladders, not due and all(rung.whole for own in found.values() for rung in own)
+
+
+def _simpler(plan: Plan, label: str) -> list[tuple[Inclusion, str]]:
+    """Return the labels of the candidates that are special cases of one, each after its relation."""
+    pairs = product(ladder.simplifications(plan.ideal[label]), plan.ideal)
+    return [
+        (relation, other) for relation, other in pairs if is_included(plan.ideal[label], relation, plan.ideal[other])
+    ]
 
 
 def _missed(rung: Rung) -> str:
     if all(score.ending == "failed" for trial in rung.trials for score in trial.scores):
         return "every run failed or diverged"
-    return "saves no exchanges" if rung.pruned else "misses the target"
+    return "no gain over another window" if rung.pruned else "misses the target"
 
 
 def _goes_on(plan: Plan, label: str, rungs: Sequence[Rung]) -> bool:
-    listed = WINDOW in plan.ideal[label].given
-    useful = listed or ladder.goes_on(rungs, plan.experiment.workers, in_rounds=plan.timings[label].accuracy == "exact")
-    return len(rungs) < len(plan.windows[label]) and useful
+    if not (left := plan.windows[label][len(rungs) :]):
+        return False
+    if WINDOW in plan.ideal[label].given or left[0] < plan.windows[label][0]:
+        return True
+    in_rounds = plan.timings[label].accuracy == "exact"
+    return ladder.goes_on(ladder.by_window(rungs), plan.experiment.workers, in_rounds=in_rounds)
 
 
 def candidates_of(plan: Plan, ladders: Ladders) -> dict[str, list[Candidate]]:

@@ -25,7 +25,7 @@ PACKAGES = ("distopt", "jax", "jaxlib", "flax", "optax", "equinox", "numpy", "ra
 NUMERICAL = ("distopt", "jax", "jaxlib", "flax", "optax", "numpy")  # a new version may change the last bits
 #: parts of the package that start runs, watch them or read their results, and compute nothing that is recorded
 READERS = {"commands", "conf", "config", "metrics", "report", "runner", "study", "testing", "trackers", "tuning"}
-READERS |= {"trained"}
+READERS |= {"advice", "trained"}
 READERS |= {"__main__.py", "choices.py", "cli.py", "provenance.py", "results.py"}
 MOST = 1000  # sources of another package that are read
 

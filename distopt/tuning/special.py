@@ -31,13 +31,25 @@ def special_cases(
             continue
         point = dict(own)
         for other, words in _lent(contender, relation, contenders, found, goal):
-            point = {key: value for key, value in own.items() if not key.startswith("local")} | {
-                key: value for key, value in as_point(words).items() if key.startswith("local") or key in own
-            }
+            point = adopted(own, words)
             included[other.label] = words
         if contender.accepts(words := reduced(contender, as_words(point), relation)):
             tried[relation.other] = words
     return tried, included
+
+
+def adopted(own: Mapping[str, str], words: Words) -> dict[str, str]:
+    """Return a setting with another method's inner optimizer, and its values of the keys that both have."""
+    return {key: value for key, value in own.items() if not key.startswith("local")} | {
+        key: value for key, value in as_point(words).items() if key.startswith("local") or key in own
+    }
+
+
+def is_included(contender: Contender, relation: Inclusion, other: Contender) -> bool:
+    """Return whether another contender is the included method, under the same conditions."""
+    theirs = {word for word in other.words if not word.startswith("optimizer=")} - {*relation.when}
+    ours = {word for word in contender.words if not word.startswith("optimizer")} - {*relation.when}
+    return other.config().optimizer.name == relation.other and ours <= theirs <= {*contender.words}
 
 
 def reduced(contender: Contender, words: Words, relation: Inclusion) -> Words:
@@ -52,9 +64,7 @@ def _lent(
 ) -> Iterator[tuple[Contender, Words]]:
     """Yield the contender that is the included method under the same conditions, if any, with its best setting."""
     for other in contenders:
-        theirs = {word for word in other.words if not word.startswith("optimizer=")} - {*relation.when}
-        ours = {word for word in contender.words if not word.startswith("optimizer")} - {*relation.when}
-        if other.config().optimizer.name != relation.other or not ours <= theirs <= {*contender.words}:
+        if not is_included(contender, relation, other):
             continue
         order = ranked(found[other.label].trials, goal)
         if trial := next((each for each in order if other.has(each.words, relation.when)), None):

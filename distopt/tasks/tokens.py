@@ -57,7 +57,8 @@ def finish(sums: Mapping[str, tuple[Any, Any]], xp: Any) -> dict[str, Any]:
     total, weight = sums["loss"]
     loss = total / weight
     bits = loss / math.log(2)
-    return {"bits_per_byte": bits, "bits_per_token": bits, "loss": loss, "perplexity": xp.exp(loss)}
+    with np.errstate(over="ignore"):  # the perplexity of a diverging run overflows while its loss is finite
+        return {"bits_per_byte": bits, "bits_per_token": bits, "loss": loss, "perplexity": xp.exp(loss)}
 
 
 def write(

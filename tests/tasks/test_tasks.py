@@ -48,6 +48,11 @@ def test_tokens_are_measured_as_by_numpy() -> None:
         assert float(told["perplexity"]) == pytest.approx(math.exp(nll / 12), rel=1e-5)
 
 
+def test_a_diverging_run_has_an_infinite_perplexity_without_a_warning():
+    told = tokens.finish({"loss": (1000.0, 1.0)}, np)
+    assert (told["loss"], told["perplexity"]) == (1000, math.inf)
+
+
 def test_predictions_of_documents_count_by_their_weights() -> None:
     logits, blocks = RNG.normal(size=(3, 4, 9)), RNG.integers(9, size=(3, 5), dtype=np.uint8)
     weights = np.array([[1, 0, 1, 1], [1, 1, 1, 1], [0, 1, 0, 1]], np.uint8)

@@ -34,13 +34,18 @@ simulation (`make study`). *Exchange time* is what one worker needs to send the 
 latency, and a parameter server has one link like a worker's; methods with a barrier use all-reduce. With stragglers,
 one window in twenty takes five times as long. All times are in units of one local step.
 
-A line is a method at its best window, without compression or overlap, re-timed, as the median of independent searches.
-Dashed lines are asynchronous methods, whose re-timing is approximate and which are drawn with windows of 8 or more,
-FedBuff only with a buffer of 1.
-SGP is evaluated at the mean of its replicas. A method may take the setting of a special case: DiLoCo that of local SGD
-(`averaging`), ADAG and FedBuff that of AGN. The *finalists* were run at two ratios on three fresh seeds, with any
-window, and with compression and overlap where these paid. A seed also draws the non-IID shards, and one setting's
-time can vary fivefold between seeds. So a finalist may be far from its line, and small differences mean nothing.
+A *search* tunes the learning rate of every method at several windows, with its own seeds. *Re-timing* then computes how
+long the updates to the target take on each network. A line is a method at its best window, without compression or
+overlap, as the median of the searches. SGP is evaluated at the mean of its replicas. A method may take the setting of a
+special case, and their lines then coincide: DiLoCo that of local SGD (`averaging`), ADAG and FedBuff that of AGN.
+
+Dashed lines are asynchronous methods. Their re-timing is approximate, and needs a window of 8 or more, and for FedBuff
+a buffer of 1. A search that chose no such setting is left out of that line.
+
+The *finalists* are the most promising methods of a search. They ran at two ratios on three fresh seeds, with any
+window, and with compression and overlap where these paid; [the searches' files](searches) have their settings. A seed
+also draws the non-IID shards, and one setting's time can vary fivefold between seeds. So a finalist may be far from its
+line, and small differences mean nothing.
 
 AGN and ADAG divide a commit by the window, so with long windows they exhaust the budget of steps. FedBuff can keep the
 server learning rate of a shorter window. Equal asynchronous workers commit in bursts, so a saturated server can be
@@ -64,9 +69,13 @@ def _lines(own: Summaries, cluster: str, method: str) -> list[Mapping[str, Any]]
 
 
 def steps(own: Summaries, cluster: str, method: str) -> np.ndarray:
-    """Return the times to the target in steps, by search and ratio; infinite where a search missed it."""
+    """Return the times to the target in steps, by search and ratio; infinite where a search missed it.
+
+    A search that reached it only with settings that cannot be re-timed is left out. If all did, the times are NaN.
+    """
     found = [line["times"] for line in _lines(own, cluster, method)]
-    return np.array(found + [[np.inf] * len(RATIOS)] * (len(own) - len(found))) / STEP_S
+    missed = sum(not any(rung["updates"] for rung in each["windows"] if rung["optimizer"] == method) for each in own)
+    return np.array(found + [[np.inf] * len(RATIOS)] * missed or [[np.nan] * len(RATIOS)]) / STEP_S
 
 
 def chart(done: Mapping[str, Summaries]) -> Figure:
@@ -99,21 +108,25 @@ def _section(title: str, own: Summaries) -> Iterator[str]:
     )
     rows = pd.DataFrame({"optimizer": METHODS})
     for cluster, ratio in product(CLUSTERS, SHOWN):
-        times, name = (
-            np.array([steps(own, cluster, m)[:, RATIOS.index(ratio)] for m in METHODS]),
-            f"{NAMES[cluster]}, ratio {ratio}",
-        )
-        rows[name] = np.median(times, axis=1)
+        times = pd.DataFrame([steps(own, cluster, method)[:, RATIOS.index(ratio)] for method in METHODS])
+        rows[name := f"{NAMES[cluster]}, ratio {ratio}"] = times.median(axis=1)
         if len(own) > 1:
             rows[f"{name}_low"], rows[f"{name}_high"] = times.min(axis=1), times.max(axis=1)
     yield render(rows, "markdown")
-    finalists = [
-        {"workers": NAMES[row["cluster"]], "ratio": str(row["ratio"]), "search": each["search"] + 1}
-        | {"time": float(row["time_to_target_s"]) / STEP_S, "finalist": row["setting"]}
+    yield "The finalists' measured times:\n"
+    yield render(_finalists(own), "markdown")
+
+
+def _finalists(own: Summaries) -> pd.DataFrame:
+    """Return a row per cluster and method, with a column for each search."""
+    rows = pd.DataFrame(
+        {"cluster": f"{NAMES[row['cluster']]}, ratio {row['ratio']}", "optimizer": row["optimizer"]}
+        | {"search": f"search {each['search'] + 1}", "time": float(row["time_to_target_s"]) / STEP_S}
         for each in own
         for row in each["finalists"]
-    ]
-    yield render(pd.DataFrame(finalists).sort_values(["ratio", "search", "time"]), "markdown")
+    )
+    times = rows.pivot(index=["cluster", "optimizer"], columns="search", values="time")
+    return times.assign(median=times.median(axis=1)).sort_values(["cluster", "median"])[times.columns].reset_index()
 
 
 def text(folder: Path) -> str:

@@ -12,3 +12,12 @@ def test_the_searches_are_of_todays_workloads():
     made = [each for own in page.panels(RESULTS / "study").values() for each in own]
     assert made
     assert all(each["overrides"].startswith(searches.WORKLOADS[each["workload"]]) for each in made)
+
+
+def test_a_setting_that_cannot_be_retimed_is_no_miss():
+    def search(updates, *lines):
+        return {"windows": [{"optimizer": "fedbuff", "updates": updates}], "lines": lines}
+
+    line = {"cluster": "stragglers", "optimizer": "fedbuff", "times": [searches.STEP_S] * len(searches.RATIOS)}
+    found = page.steps([search(50, line), search(50), search(None)], "stragglers", "fedbuff")
+    assert found[:, 0].tolist() == [1, float("inf")]

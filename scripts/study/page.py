@@ -43,7 +43,7 @@ Dashed lines are asynchronous methods. Their re-timing is approximate, and needs
 a buffer of 1. A search that chose no such setting is left out of that line.
 
 The *finalists* are the most promising methods of a search. They ran at two ratios on three fresh seeds, with any
-window, and with compression and overlap where these paid; [the searches' files](searches) have their settings. A seed
+window, and with compression and overlap where these paid; `results/study/searches` has their settings. A seed
 also draws the non-IID shards, and one setting's time can vary fivefold between seeds. So a finalist may be far from its
 line, and small differences mean nothing.
 
@@ -108,7 +108,7 @@ def _section(title: str, own: Summaries) -> Iterator[str]:
     )
     rows = pd.DataFrame({"optimizer": METHODS})
     for cluster, ratio in product(CLUSTERS, SHOWN):
-        times = pd.DataFrame([steps(own, cluster, method)[:, RATIOS.index(ratio)] for method in METHODS])
+        times = pd.DataFrame([pd.Series(steps(own, cluster, method)[:, RATIOS.index(ratio)]) for method in METHODS])
         rows[name := f"{NAMES[cluster]}, ratio {ratio}"] = times.median(axis=1)
         if len(own) > 1:
             rows[f"{name}_low"], rows[f"{name}_high"] = times.min(axis=1), times.max(axis=1)

@@ -83,10 +83,10 @@ def shortlist(question: Question, own: Sequence[Candidate], seeds: Sequence[int]
 
 
 def _between(one: Candidate, other: Candidate, build: Build) -> Candidate:
-    """Return the first candidate with the geometric means of both windows and learning rates."""
+    """Return the first candidate with the geometric mean of both windows, and of rates of the same inner optimizer."""
     point, theirs = as_point(one.words), as_point(other.words)
     point[WINDOW] = str(round((one.window * other.window) ** 0.5))
-    if RATE in point and RATE not in one.method.given:
+    if RATE in point and RATE not in one.method.given and point.get("local") == theirs.get("local"):
         point[RATE] = f"{(float(point[RATE]) * float(theirs[RATE])) ** 0.5:.3g}"
     return Candidate.of(one.method, as_words(point), (one.updates * other.updates) ** 0.5, build)
 

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from distopt.advice import crossover
-from distopt.advice.candidates import Candidate
+from distopt.advice.candidates import Candidate, shortlist
 from distopt.advice.plan import plan
 from distopt.advice.question import ask
 from distopt.advice.timing import Timing
@@ -51,6 +51,14 @@ def test_the_chart_has_the_tables_times_on_a_cluster_of_unequal_workers():
     drawn = grid.set_index(["optimizer", "bytes_per_s", "latency_s"])["time_to_target_s"]
     for label, (each,) in candidates.items():
         assert drawn[label, *crossover.own_network(timing)] == pytest.approx(each.retimed(seeds).seconds)
+
+
+def test_the_rates_of_different_inner_optimizers_are_not_averaged():
+    planned = plan(ask([*BOWL, *PLAIN, "optimizer=averaging", "target=0.5"]))
+    settings = "optimizer.window=2 local.learning_rate=1.6", "optimizer.window=8 local=adam local.learning_rate=0.064"
+    own = [Candidate.of(planned.question.methods[0], tuple(each.split()), 3, planned.build) for each in settings]
+    listed = [each.candidate.words for each in shortlist(planned.question, own, range(1), planned.build)]
+    assert ("optimizer.window=4", "local.learning_rate=1.6") in listed
 
 
 def test_a_time_budget_gives_a_partial_answer_that_resumes(command, tmp_path):

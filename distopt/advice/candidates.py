@@ -9,9 +9,11 @@ import numpy as np
 from distopt.advice import extras
 from distopt.advice.question import Question
 from distopt.advice.timing import COMMITS, Accuracy, Build, Exchanges, Network, Timing
+from distopt.config.spaces import Inclusion
 from distopt.errors import ConfigError
 from distopt.tuning.contenders import Contender, as_point, as_words
 from distopt.tuning.refine import RATE
+from distopt.tuning.special import adopted, reduced
 from distopt.tuning.starts import WINDOW
 from distopt.tuning.tuned import Words
 
@@ -80,6 +82,23 @@ def shortlist(question: Question, own: Sequence[Candidate], seeds: Sequence[int]
         with suppress(ConfigError):
             found.append(_between(best.candidate, others[0].candidate, build).retimed(seeds))
     return sorted(found, key=lambda each: each.seconds)
+
+
+def with_special_case(
+    listed: list[Retimed], relation: Inclusion, simpler: Candidate, seeds: Sequence[int], build: Build
+) -> list[Retimed]:
+    """Return a shortlist that also has the setting of a simpler method, with that one's compression and overlap."""
+    method, theirs = listed[0].candidate.method, as_point(simpler.words)
+    own = {key: value for key, value in as_point(listed[0].words).items() if key.startswith("optimizer.")}
+    shared = {key: value for key, value in theirs.items() if not key.startswith("optimizer.")}
+    try:
+        words = reduced(method, as_words(adopted(own, simpler.words) | shared), relation)
+        added = Candidate.of(method, words, simpler.updates, build).retimed(seeds)
+    except ConfigError:
+        return listed
+    if as_point(added.words) in (as_point(each.words) for each in listed):
+        return listed
+    return sorted([*listed, added], key=lambda each: each.seconds)
 
 
 def _between(one: Candidate, other: Candidate, build: Build) -> Candidate:

@@ -15,7 +15,7 @@ from distopt.tuning.contenders import Contender, as_point, as_words
 from distopt.tuning.goal import DEADLINE, GROWTH, Score
 from distopt.tuning.refine import FIRST, RATE, Point, refine
 from distopt.tuning.search import Search, Task
-from distopt.tuning.special import adopted, reduced
+from distopt.tuning.special import adopted, reduced, simplifications
 from distopt.tuning.starts import STRIDE, WINDOW
 from distopt.tuning.tuned import Trial, Words, ranked
 
@@ -86,11 +86,6 @@ def windows(method: Contender, experiment: Experiment) -> list[int]:
 def by_window(rungs: Iterable[Rung]) -> list[Rung]:
     """Return rungs with the shortest window first."""
     return sorted(rungs, key=lambda rung: rung.window)
-
-
-def simplifications(method: Contender) -> list[Inclusion]:
-    """Return the special cases that hold at every window, and that the user's settings permit."""
-    return [each for each in method.includes if not each.when and method.permits(each.set)]
 
 
 def _powers(first: int, most: float) -> list[int]:

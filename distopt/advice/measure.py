@@ -10,7 +10,7 @@ import numpy as np
 from rich.console import Console
 
 from distopt.advice import ladder
-from distopt.advice.candidates import Candidate, Retimed, shortlist
+from distopt.advice.candidates import Candidate, Retimed, shortlist, with_special_case
 from distopt.advice.ladder import Known, Rung
 from distopt.advice.plan import Plan
 from distopt.config.spaces import Inclusion
@@ -19,7 +19,7 @@ from distopt.runner.display import Terminal
 from distopt.runner.executor.interface import Executor
 from distopt.tuning.search import Search, Task
 from distopt.tuning.settings import FINALISTS
-from distopt.tuning.special import is_included
+from distopt.tuning.special import is_included, simplifications
 from distopt.tuning.starts import WINDOW
 from distopt.tuning.tuned import Tuned, Words, ranked
 
@@ -99,8 +99,8 @@ def search(plan: Plan, executor: Executor, until: float = np.inf) -> tuple[Ladde
         _say(console, f"[{done}/{done + left}] {label}, window {rung.window}: {result} ({len(rung.trials)} trials)")
 
     def advance(labels: Sequence[str]) -> None:
-        for general in (False, True):  # a method waits for the candidates that are its special cases
-            executor.map(climb, [(label, *known(label)) for label in labels if bool(simpler[label]) == general])
+        for stage in _stages(plan, labels):
+            executor.map(climb, [(label, *known(label)) for label in stage])
 
     advance([first])
     advance([label for label in found if label != first])
@@ -112,10 +112,16 @@ def search(plan: Plan, executor: Executor, until: float = np.inf) -> tuple[Ladde
 
 def _simpler(plan: Plan, label: str) -> list[tuple[Inclusion, str]]:
     """Return the labels of the candidates that are special cases of one, each after its relation."""
-    pairs = product(ladder.simplifications(plan.ideal[label]), plan.ideal)
+    pairs = product(simplifications(plan.ideal[label]), plan.ideal)
     return [
         (relation, other) for relation, other in pairs if is_included(plan.ideal[label], relation, plan.ideal[other])
     ]
+
+
+def _stages(plan: Plan, labels: Sequence[str]) -> tuple[list[str], list[str]]:
+    """Return methods in two groups, so that each waits for the candidates that are its special cases."""
+    general = [label for label in labels if _simpler(plan, label)]
+    return [label for label in labels if label not in general], general
 
 
 def _missed(rung: Rung) -> str:
@@ -155,16 +161,26 @@ def confirm(plan: Plan, ladders: Ladders, executor: Executor, until: float = np.
     fastest = {label: min(own, key=lambda each: each.retimed(seeds).seconds) for label, own in candidates.items()}
     trained = [label for label in order if fastest[label].accuracy == "unknown"]
     due, finals = [*dict.fromkeys([*order[:FINALISTS], *trained])], dict[str, Tuned]()
+    chosen = {label: listed[0].candidate for label, listed in lists.items()}
 
-    def run(label: str, console: Console) -> None:
+    def heat(label: str) -> list[Retimed]:
+        listed = lists[label]
+        for relation, other in _simpler(plan, label):
+            if other in chosen:
+                listed = with_special_case(listed, relation, chosen[other], seeds, plan.build)
+        return listed
+
+    def run(label: str, listed: Sequence[Retimed], console: Console) -> None:
         if time.time() >= until and finals:
             return
-        finals[label] = tuned = _final(_task(plan, lists[label]), [each.words for each in lists[label]], until)
-        candidates[label], seconds = _updated(candidates[label], lists[label], tuned), plan.goal.value(tuned.final)
+        finals[label] = tuned = _final(_task(plan, listed), [each.words for each in listed], until)
+        chosen[label] = next(each.candidate for each in listed if each.words == tuned.chosen)
+        candidates[label], seconds = _updated(candidates[label], chosen[label], tuned), plan.goal.value(tuned.final)
         _say(console, f"{label} on your cluster: " + (f"{seconds:.3g} s" if seconds < np.inf else "misses the target"))
 
     while due and not (finals and time.time() >= until):
-        executor.map(run, [(label,) for label in due])
+        for stage in _stages(plan, due):
+            executor.map(run, [(label, heat(label)) for label in stage])
         best = min(plan.goal.value(each.final) for each in finals.values())
         due = [label for label in order if label not in finals and lists[label][0].seconds < best][:1]
     return Measured(plan, ladders, candidates, dict(sorted(finals.items())), time.time() < until)
@@ -192,9 +208,8 @@ def _final(task: Task, listed: Sequence[Words], until: float) -> Tuned:
     return search.tuned._replace(chosen=chosen, final=final.scores)
 
 
-def _updated(own: Sequence[Candidate], listed: Sequence[Retimed], tuned: Tuned) -> list[Candidate]:
+def _updated(own: Sequence[Candidate], chosen: Candidate, tuned: Tuned) -> list[Candidate]:
     """Return a method's candidates with the updates of its final runs, which have more seeds than the search."""
-    chosen = next(each.candidate for each in listed if each.words == tuned.chosen)
     updates = float(np.median([max(1, each.updates) if each.ending == "scored" else np.inf for each in tuned.final]))
     others = [each for each in own if each.words != chosen.words]
     return [*others, chosen._replace(updates=updates)] if updates < np.inf else others

@@ -38,6 +38,11 @@ def special_cases(
     return tried, included
 
 
+def simplifications(method: Contender) -> list[Inclusion]:
+    """Return the special cases that hold at every window, and that the user's settings permit."""
+    return [each for each in method.includes if not each.when and method.permits(each.set)]
+
+
 def adopted(own: Mapping[str, str], words: Words) -> dict[str, str]:
     """Return a setting with another method's inner optimizer, and its values of the keys that both have."""
     return {key: value for key, value in own.items() if not key.startswith("local")} | {

@@ -7,7 +7,7 @@ orders of magnitude, up for rules that average a window and down for those that 
 from distopt.config.spaces import Range
 from distopt.tuning.contenders import Contender, as_point, as_words
 from distopt.tuning.refine import RATE
-from distopt.tuning.special import reduced
+from distopt.tuning.special import reduced, simplifications
 from distopt.tuning.tuned import Words
 
 WINDOW = "optimizer.window"
@@ -25,8 +25,7 @@ def start(contender: Contender, defaults: Words) -> Words:
 
 def simplified(contender: Contender, words: Words) -> Words | None:
     """Return a second start for many workers, whose other defaults may not suit: the first special case, if any."""
-    free = (each for each in contender.includes if not each.when and contender.permits(each.set))
-    found = (reduced(contender, words, relation) for relation in free if _growth(contender) > 1)
+    found = (reduced(contender, words, relation) for relation in simplifications(contender) if _growth(contender) > 1)
     return next(filter(contender.accepts, found), None)
 
 

@@ -41,3 +41,15 @@ def test_a_method_is_no_slower_than_a_candidate_that_is_its_special_case(tmp_pat
     (general,), (special,) = found["fedbuff"], found["agn"]
     assert {*special.words, "optimizer.buffer=1", "optimizer.learning_rate=0.125"} <= {*general.trials[0].words}
     assert general.updates <= 1.1 * special.updates, "the two are evaluated at different times"
+
+
+def test_a_finalist_tries_the_choice_of_its_special_case(tmp_path):
+    words = "optimizer=fedbuff,agn", "workers=2", "optimizer.window=8", "steps=200", "final_seeds=1", "compression=none"
+    planned = plan(ask([*BOWL, *words, "trials=2", f"output={tmp_path}"]))
+    with measure.executor_of(planned, Terminal()) as executor:
+        (rung,) = measure.search(planned, executor)[0]["agn"]
+        lucky = rung._replace(words=("optimizer.window=8", "local=adam", "local.learning_rate=1e-6"))
+        finals = measure.confirm(planned, {"fedbuff": [lucky], "agn": [rung]}, executor).finals
+    reduction = "optimizer.buffer=1", "optimizer.exponent=0", "optimizer.learning_rate=0.125"
+    assert {*finals["fedbuff"].chosen} == {*finals["agn"].chosen, *reduction}
+    assert [run.ending for run in finals["fedbuff"].final] == ["scored"]

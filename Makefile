@@ -79,7 +79,7 @@ bench: $(EXTRAS)  ## speed and memory, also beside other libraries if they can b
 thesis: $(READY)  ## the thesis at full size: makes the runs that results/thesis lacks (all: 7 hours on two cores); resumable
 	$(BIN)/python -m scripts.thesis
 
-study: $(READY)  ## eight optimizers over exchange time / step time: makes the searches that results/study lacks; resumable
+study: $(READY)  ## eight optimizers over exchange time / step time: makes the searches that results/study lacks; all take 3 to 4 hours, resumable
 	$(BIN)/python -m scripts.study --processes 2
 
 clean:

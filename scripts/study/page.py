@@ -50,6 +50,10 @@ line, and small differences mean nothing.
 AGN and ADAG divide a commit by the window, so with long windows they exhaust the budget of steps. FedBuff can keep the
 server learning rate of a shorter window. Equal asynchronous workers commit in bursts, so a saturated server can be
 faster with stragglers.
+
+The language model reaches its target in a few hundred steps. At ratio 30 these are four rounds of local SGD, so times
+differ by whole rounds, and searches often agree exactly. DiLoCo's outer momentum gains nothing on its lines here, which
+says little about a training of hundreds of rounds.
 """
 
 

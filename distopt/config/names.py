@@ -92,6 +92,8 @@ def _no_choice(key: str, name: str, offered: Mapping[str, Sequence[str]]) -> str
     if group in (*code_choices.MARKS, "model") and os.path.isfile(f"{name}.py"):
         meant = [f"{group}={name}.py"]
     told = unknown(f"{key}={name}", name, names, hint_at=meant[0] if len(meant) == 1 else suggest(group, name, names))
+    if group == "dataset" and os.path.exists(name):
+        return f"{told}; for your own data, give its format and its path, as in dataset=csv dataset.file=PATH"
     return told + f"; or your own, as {group}=./FILE.py:NAME" * (group in code_choices.MARKS)
 
 

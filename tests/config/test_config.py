@@ -118,6 +118,13 @@ def test_a_choice_of_another_group_is_told(name: str) -> None:
         check_overrides([f"optimizer={name}"])
 
 
+def test_a_path_in_place_of_a_reader_is_told(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    (tmp_path / "rows.csv").touch()
+    with pytest.raises(ConfigError, match=r"its format and its path, as in dataset=csv dataset\.file=PATH"):
+        check_overrides(["dataset=./rows.csv"])
+
+
 def test_names_inside_a_sweep_are_looked_at() -> None:
     with pytest.raises(ConfigError, match="agnn"):
         check_overrides(["optimizer=adag,agnn", "workers=1,2"])

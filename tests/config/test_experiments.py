@@ -28,7 +28,8 @@ def smallest(name: str) -> list[str]:
     if "context" in data:  # a text
         return [f"experiment={name}", "tokens=20000", "evaluate.points=1"]
     if name.startswith("study/"):  # their models need their data
-        return [f"experiment={name}", "steps=10", "evaluate.points=1"]
+        installed = ["dataset.name=fashion_mnist"] if data.name == "mnist" else []  # the same shapes, and no download
+        return [f"experiment={name}", *installed, "steps=10", "evaluate.points=1"]
     if name == "mcmahan":  # it sets the layers of its model
         return [f"experiment={name}", "dataset=digits", *TINY]
     if name.startswith("distillation"):

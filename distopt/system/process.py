@@ -10,7 +10,7 @@ from distopt.system.files import programs
 
 MOST_BYTES = 2**30  # of an array whose memory is kept
 OLD_BYTES = 2**25  # the same with glibc before 2.35, which refuses more and would stay at 128 KiB
-MMAP_THRESHOLD, TRIM_THRESHOLD = -3, -1  # glibc's names are M_MMAP_THRESHOLD and M_TRIM_THRESHOLD
+MMAP_THRESHOLD, TRIM_THRESHOLD, ARENA_MAX = -3, -1, -8  # glibc's names begin with M_
 LIMITS = (MMAP_THRESHOLD, OLD_BYTES), (MMAP_THRESHOLD, MOST_BYTES), (TRIM_THRESHOLD, MOST_BYTES)
 FRUGAL = (MMAP_THRESHOLD, 2**20), (TRIM_THRESHOLD, 2**22)
 KEPT_UP_TO = 2**26
@@ -51,8 +51,13 @@ def keep_memory() -> None:
     Without this glibc hands the memory of large arrays back to the system, and gets new memory for the next ones page
     by page. That takes longer than an update, which only reads and writes such arrays. Other C libraries stay as they
     are.
+
+    All threads share the main arena, since no other one holds a block above 64 MiB, such as the temporary arrays of an
+    update. A user whose threads wait for its lock can ask for more arenas with `MALLOC_ARENA_MAX`.
     """
     _limit(LIMITS)
+    if not os.environ.get("MALLOC_ARENA_MAX"):
+        _limit(((ARENA_MAX, 1),))
 
 
 def expect_model(size: int) -> None:

@@ -1,5 +1,6 @@
 """Exchanges without a server: in rounds with all neighbours, or with one of them at a time."""
 
+import math
 from collections.abc import Callable
 from typing import Any, NamedTuple
 
@@ -27,7 +28,8 @@ from distopt.rules import (
 )
 from distopt.trees import norms, repeated
 
-UNROLLED = 9  # messages up to which their sum is written out
+UNROLLED = 16  # messages that one pass over a sum adds to it
+GATHERED = 2**18  # most numbers of an array that are gathered for all workers at once
 
 
 class Mail(NamedTuple):
@@ -42,17 +44,45 @@ def weighted(messages: Message, weights: jax.Array) -> Reply:
     Messages of weight 0 at the end change no bit of it, however many there are. So the first two are added before the
     loop: a compiler may round a sum of two products otherwise than a product that is added to a sum.
     """
+    return jax.tree.map(lambda leaf: _sum_weighted_rows(leaf.__getitem__, weights), messages)
 
-    def total(leaf: jax.Array) -> jax.Array:
-        def more(i: Any, found: jax.Array) -> jax.Array:
-            return found + (weights[i] * leaf[i]).astype(leaf.dtype)
 
-        found = (weights[0] * leaf[0]).astype(leaf.dtype)
-        if leaf.shape[0] > 1:
-            found = more(1, found)
-        return jax.lax.fori_loop(2, leaf.shape[0], more, found, unroll=leaf.shape[0] <= UNROLLED)
+def _sum_weighted_rows(read_row: Callable[[Any], jax.Array], weights: jax.Array) -> jax.Array:
+    """Return Σᵢ wᵢ `read_row(i)`, rounded as `weighted` describes."""
 
-    return jax.tree.map(total, messages)
+    def weigh_row(i: Any) -> jax.Array:
+        row = read_row(i)
+        return (weights[i] * row).astype(row.dtype)
+
+    if len(weights) == 1:
+        return weigh_row(0)
+    first_two = weigh_row(0) + weigh_row(1)
+    return jax.lax.fori_loop(2, len(weights), lambda i, total: total + weigh_row(i), first_two, unroll=UNROLLED)
+
+
+def _mix_rows(
+    mix: Callable[[Message, jax.Array], Reply], messages: Message, rows: jax.Array, weights: jax.Array
+) -> Reply:
+    """Return the replies of q workers, each of which hears D rows of the messages; `rows` has the shape (q, D).
+
+    Gathering the rows takes workers × neighbours × parameters of memory, so weighted sums read them where they are.
+    XLA on a CPU would still gather them for a batch of workers, which only pays for small arrays.
+    """
+    if mix is not weighted:
+        return jax.vmap(mix)(jax.tree.map(lambda leaf: leaf[rows], messages), weights)
+
+    def mix_leaf(leaf: jax.Array) -> jax.Array:
+        def mix_for_worker(link: tuple[jax.Array, jax.Array]) -> jax.Array:
+            heard, shares = link
+            return _sum_weighted_rows(lambda i: leaf[heard[i]], shares)
+
+        if jax.default_backend() != "cpu":
+            return jax.vmap(mix_for_worker)((rows, weights))
+        if rows.size * math.prod(leaf.shape[1:]) <= GATHERED:
+            return jax.vmap(weighted)(leaf[rows], weights)
+        return jax.lax.map(mix_for_worker, (rows, weights))
+
+    return jax.tree.map(mix_leaf, messages)
 
 
 def in_rounds(
@@ -87,15 +117,16 @@ def in_rounds(
     def update(commits: Commits, state: State, center: Params) -> Update:
         own, links = commits.message, commits.links or _alone(commits.worker)
         if lag:
-            late = jax.tree.map(lambda sent: sent[0][links.sources[:, 1:]], state.sent)
-            heard = jax.tree.map(lambda m, others: jnp.concatenate([m[:, None], others], axis=1), own, late)
+            q = len(commits.worker)
+            messages = jax.tree.map(lambda m, sent: jnp.concatenate([m, sent[0]]), own, state.sent)
+            rows = jnp.column_stack([jnp.arange(q), q + links.sources[:, 1:]])
             new = jax.tree.map(lambda m, sent: jnp.zeros_like(sent[0]).at[commits.worker].set(m), own, state.sent)
             state = Mail(jax.tree.map(lambda sent, one: jnp.concatenate([sent[1:], one[None]]), state.sent, new))
         else:
-            places = jnp.searchsorted(commits.worker, links.sources)
-            heard = jax.tree.map(lambda m: m[places], own)
+            messages, rows = own, jnp.searchsorted(commits.worker, links.sources)
+        replies = _mix_rows(mix, messages, rows, links.weights)
         sizes = norms(jax.vmap(lambda m: decode(m, center))(own) if decode else own)
-        return Update(center, state, jax.vmap(mix)(heard, links.weights), norm=sizes)
+        return Update(center, state, replies, norm=sizes)
 
     peers = Rounds(mix, lag, whole, needs, decode, push_sum)
     return DistributedOptimizer(worker, ServerRule(init, update), BARRIER, peers=peers, **others)

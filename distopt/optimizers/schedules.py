@@ -7,6 +7,7 @@
 | `cosine` | r + (1 − r) (1 + cos π (s − W) / (T − W)) / 2 |
 | `wsd` | 1 until s = T − D, then 1 − (1 − r) (s − T + D) / D |
 | `inverse_sqrt` | √(W / max(s, W)) |
+| `inverse_time` | 1 / (1 + c k) after k = max(0, s − W − H) / P periods; with `staircase`, ⌊k⌋ |
 | `step` | γ^m after m milestones |
 
 In the warm-up f is (s + p) / W where p is what one step adds to s, so that no step has the rate 0. After T it stays as
@@ -14,6 +15,8 @@ it is at T.
 
 Sources: cosine: I. Loshchilov, F. Hutter, "SGDR", 2017 (arXiv:1608.03983). wsd: S. Hu et al., "MiniCPM", 2024
 (arXiv:2404.06395). inverse_sqrt: A. Vaswani et al., "Attention Is All You Need", 2017 (arXiv:1706.03762).
+inverse_time, with c = `rate`, H = `hold` and P = `period`: X. Li et al., "On the Convergence of FedAvg on Non-IID
+Data", 2020 (arXiv:1907.02189).
 """
 
 from collections.abc import Callable, Mapping
@@ -26,7 +29,7 @@ from distopt import plugins
 from distopt.errors import ConfigError
 from distopt.plugins.parts import COMMON, build_part, is_own
 from distopt.schema.choices import descriptions, packaged
-from distopt.settings import Check, list_of, number, one_of, or_null, problem
+from distopt.settings import FLAG, Check, list_of, number, one_of, or_null, problem
 
 CLOCKS = ("steps", "share", "samples", "updates")
 """What s counts: a worker's own steps; the share of its own budget that it has used; the samples in all commits that
@@ -59,7 +62,13 @@ _RULES: dict[str, Check] = {
     "final": number(0, 1),
     "milestones": list_of(number(0, above=True), "a list of different numbers > 0,", different=True, least=1),
     "factor": number(0, 1, above=True, below=True),
+    "period": number(0, above=True),
+    "rate": number(0, above=True),
+    "hold": _DURATION,
+    "staircase": FLAG,
 }
+DURATIONS = ("warmup", "hold", "decay", "period")  # settings that are in units of the clock, or shares of the length
+ROUNDING = 1 + 2**-21  # lifts a quotient of float32 that should be a whole number, and is some bits below it
 
 
 def build(settings: Mapping[str, Any]) -> Schedule | None:
@@ -86,9 +95,7 @@ def build(settings: Mapping[str, Any]) -> Schedule | None:
         raise ConfigError(problems)
     if name == "constant":
         return None
-    lasting = [("schedule.warmup", float(given["warmup"]))]
-    if name == "wsd":
-        lasting.append(("schedule.decay", float(given["decay"])))
+    lasting = [(f"schedule.{key}", float(given[key])) for key in DURATIONS if key in given]
     lasting += [(f"schedule.milestones={each:g}", float(each)) for each in given.get("milestones", ())]
     return Schedule(given["clock"], given["length"], tuple(lasting), _factor(name, given))
 
@@ -127,6 +134,7 @@ def unfit(schedule: Schedule, clock: str, length: float, budget: float) -> list[
     if clock == "share" and (long := [f"{key}" for key, value in schedule.durations if value >= 1]):
         return [f"{long[0]}: the clock share ends at 1; give a number below 1"]
     spans = [(key, value if value >= 1 else value * length) for key, value in schedule.durations]
+    spans = [(key, span) for key, span in spans if key != "schedule.period"]  # a slow decay need not finish a period
     apart = [span for key, span in spans if "milestones" in key]
     together = sum(span for key, span in spans if "milestones" not in key)
     if together > length or any(span >= length for span in apart):
@@ -155,6 +163,11 @@ def _factor(name: str, given: Mapping[str, Any]) -> Callable[[Clock], jax.Array]
             after = 1 - (1 - final) * jnp.clip((s - length + d) / d, 0, 1)
         elif name == "inverse_sqrt":
             after = jnp.sqrt(w / jnp.maximum(s, w))
+        elif name == "inverse_time":
+            periods = jnp.maximum(s - w - _span(given["hold"], clock), 0) / _span(given["period"], clock)
+            if given["staircase"]:
+                periods = jnp.floor(periods * ROUNDING)
+            after = 1 / (1 + given["rate"] * periods)
         elif name == "step":
             passed = [jnp.float32(s >= _span(each, clock)) for each in given["milestones"]]
             after = given["factor"] ** sum(passed)

@@ -10,6 +10,7 @@ from typing import Any
 from distopt.datasets.dataset import Dataset
 from distopt.datasets.held_out import divided
 from distopt.datasets.inherited import SOURCE, Source, matched
+from distopt.datasets.normalization import normalize_images
 from distopt.datasets.pretrained import Preprocessor, reading_with
 from distopt.datasets.settings import LOADERS, check_settings
 from distopt.errors import DataError
@@ -49,6 +50,8 @@ def load(
         data = data._replace(warnings=(*data.warnings, words))
     if data and settings.get("guessed"):
         data = data._replace(warnings=(*data.warnings, _describe_fallback(settings, pretrained=tokenizer is not None)))
+    if data and "normalize" in settings:
+        data = normalize_images(data, settings["normalize"], source)
     if data and settings.get("whiten") is not None:
         from distopt.datasets.whitening import whitened
 

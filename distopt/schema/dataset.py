@@ -7,7 +7,8 @@ from distopt.settings import FLAG, NAMED, TEXT, WORD, Check, list_of, number, on
 
 each = dict.fromkeys
 TABLES, DELIMITED = ("csv", "parquet"), ("csv", "ratings")
-IMAGES = ("npz", "digits", "mnist", "fashion_mnist", "cifar10")
+BUILTIN_IMAGES = ("digits", "mnist", "fashion_mnist", "cifar10")
+IMAGES = ("npz", *BUILTIN_IMAGES)
 SCHEMES = {
     "iid": "shuffled, then cut into equal parts",
     "label": "sorted by label or key, then cut into equal parts: each worker sees few classes",
@@ -34,6 +35,16 @@ def _of_functions(item: Check, words: str) -> Check:
     return or_null(list_of(one, f"a list with {words}, or lists of them, for each function", least=1))
 
 
+def _is_normalization(value: Any) -> bool:
+    if not isinstance(value, list) or len(value) != 2:
+        return isinstance(value, bool)
+    checks = number(), number(0, above=True)
+    return all(
+        check.accepts(part) or list_of(check, "", least=1).accepts(part)
+        for check, part in zip(checks, value, strict=True)
+    )
+
+
 _NEVER = "\"'\r\n.\0"  # as separators
 _ARRAY = TEXT._replace(words="the name of an array")
 _COLUMN = Check("the name of a column", lambda v: TEXT.accepts(v) or whole().accepts(v))  # a name may be a number
@@ -49,6 +60,12 @@ SETTINGS = {
     "dataset.partition": Setting(TRAINING, one_of(*SCHEMES)),
     "dataset.alpha": Setting(TRAINING, number(0, above=True)._replace(words="a number above 0")),
     "dataset.whiten": Setting(PROBLEM, or_null(number(0, above=True)), by_choice=each(IMAGES)),
+    "dataset.normalize": Setting(
+        PROBLEM,
+        Check("true, false, or [mean, std] with std > 0, each a number or a list by channel", _is_normalization),
+        absent=False,
+        by_choice=each(BUILTIN_IMAGES, False),
+    ),
     "dataset.resident": Setting(
         NOTHING,
         one_of("auto", True, False)._replace(words="auto, true or false"),

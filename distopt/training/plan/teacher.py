@@ -159,7 +159,7 @@ def _check_terms(teacher: Teacher, info: Mapping[str, Any], data: Dataset, setti
             f"teacher={teacher.folder}: learnt on another file than dataset.file={file}, with scales or classes of its "
             "own; give a teacher that learnt on this one"
         )
-    for key in ("whiten", "standardize", *(CHOSEN if data.relative else ())):
+    for key in ("whiten", "normalize", "standardize", *(CHOSEN if data.relative else ())):
         its, mine = (_value(each, key) for each in (teacher.config["dataset"], settings))
         if its != mine:
             raise ConfigError(
@@ -179,6 +179,8 @@ def _order(teacher: Teacher, data: Dataset) -> tuple[int, ...]:
 
 def _value(settings: Mapping[str, Any], key: str) -> Any:
     """Return a setting of data, in words where another one takes its place."""
+    if key == "normalize":  # only the built-in images have it
+        return settings.get(key, False)
     instead = VALIDATING if key == "validation_fraction" else ()
     return next((f"none with {other}" for other in instead if settings.get(other)), settings.get(key))
 

@@ -98,6 +98,11 @@ def _has_clock_of_worker(settings: Settings) -> bool:
     return unequal and settings.get("schedule.clock") in ("steps", "share")
 
 
+def _has_attackers_with_shards(settings: Settings) -> bool:
+    attacked = settings.get("attack.name", "none") != "none" and bool(settings.get("attack.attackers"))
+    return attacked and settings.get("dataset.partition", "shared") not in ("shared", "key")
+
+
 SWITCHES = {
     "legacy_kernels": Switch(_has_large_kernels, True),
     "clients.legacy": Switch(_has_unequal_clients, True),
@@ -143,7 +148,20 @@ ACCELERATOR_STEP = Correction(
     lambda settings: settings.get("cluster.step.accelerator") is not None,
     "a step on an accelerator has the 16-bit peak in any precision, and counts recomputed activations",
 )
-CORRECTIONS = (PARAMETER_LAYOUT, CLIENT_CLOCK, SCHEDULE_FREE, OWN_MODELS, OWN_LOSSES, RECORDS, IMAGES, ACCELERATOR_STEP)
+HONEST_SHARDS = Correction(
+    "0.5", _has_attackers_with_shards, "attackers get shards of the partition, which honest workers then lack"
+)
+CORRECTIONS = (
+    PARAMETER_LAYOUT,
+    CLIENT_CLOCK,
+    SCHEDULE_FREE,
+    OWN_MODELS,
+    OWN_LOSSES,
+    RECORDS,
+    IMAGES,
+    ACCELERATOR_STEP,
+    HONEST_SHARDS,
+)
 
 
 def read_release(stored: Mapping[str, Any]) -> str:

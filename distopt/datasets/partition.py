@@ -62,6 +62,12 @@ def partition(
     return [np.concatenate([parts[a], parts[b]]) for a, b in rng.permutation(2 * workers).reshape(workers, 2)]
 
 
+def draw_shards(samples: int, size: int, count: int, seed: int) -> list[np.ndarray]:
+    """Return `count` shards of `size` different samples each, drawn independently from all samples."""
+    rng = np.random.default_rng([STREAM, seed, 1])
+    return [rng.choice(samples, size, replace=False).astype(np.int32) for _ in range(count)]
+
+
 def users(keys: np.ndarray | None) -> np.ndarray:
     """Return the different keys of the training samples, ordered; raises DataError if these have none."""
     if keys is None:

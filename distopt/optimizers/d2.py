@@ -7,8 +7,9 @@ The mean of all workers moves by the mean of their u alone, and with a constant 
 ends at the optimum of the mean loss, where each c is the negative of its worker's u. Where W averages over everybody,
 it is `averaging`.
 
-W must be symmetric, the same in each round, and its smallest eigenvalue above −1/3: a ring of even length is on that
-bound, and where it is passed c grows. `exact_diffusion` takes other graphs.
+W must be symmetric, the same in each round, and its smallest eigenvalue at least −1/3, or c grows. A ring of even
+length is on that bound, and runs with a warning: one oscillation of c is then damped only by the curvature of the loss.
+`exact_diffusion` takes other graphs.
 
 A worker that is done takes its c along. The c of the others then sum to −c of that worker, and their mean moves by this
 share in each round as well; where corrections have settled, −c is the update that the worker made last.
@@ -44,5 +45,6 @@ def _adopt(reply: Reply, window: Window, c: State) -> tuple[Params, State]:
 
 def d2() -> DistributedOptimizer:
     """Build D²."""
-    rules = in_rounds(WorkerRule(commit_corrected, _adopt, zeros, sends="parameters"), needs=graphs.above_a_third)
+    worker = WorkerRule(commit_corrected, _adopt, zeros, sends="parameters")
+    rules = in_rounds(worker, needs=graphs.above_a_third, doubts=graphs.warn_at_a_third)
     return rules._replace(after_loss=UNBALANCED)

@@ -315,6 +315,7 @@ class Rounds(NamedTuple):
     needs: Needs = any_graph
     decode: Callable[[Message, Params], Any] | None = None  # message, like θ → what it encodes, whose norm is recorded
     push_sum: bool = False  # messages are mass: what is sent leaves its worker, also while nothing arrives yet
+    doubts: Needs = any_graph  # like `needs`, but its words are a warning, and the run goes ahead
 
 
 class Meetings(NamedTuple):

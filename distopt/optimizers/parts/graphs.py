@@ -6,7 +6,8 @@ import numpy as np
 
 from distopt.topologies import Topology
 
-BOUND = -1 / 3  # λ_min must be above
+BOUND = -1 / 3  # λ_min must not be below
+ROUNDING = 1e-6  # of an eigenvalue
 
 
 def averaging(topology: Topology, present: Sequence[int]) -> str | None:
@@ -39,12 +40,22 @@ def constant(topology: Topology, present: Sequence[int]) -> str | None:
 
 
 def above_a_third(topology: Topology, present: Sequence[int]) -> str | None:
-    """Need a constant symmetric W with λ_min > −1/3."""
+    """Need a constant symmetric W with λ_min ≥ −1/3."""
     if words := constant(topology, present):
         return words.replace("topology=ring", "topology=path, or optimizer=exact_diffusion")
-    if (least := topology.least_eigenvalue(0, present)) > BOUND + 1e-9:
+    if (least := topology.least_eigenvalue(0, present)) > BOUND - ROUNDING:
         return None
     return (
-        f"the smallest eigenvalue of the mixing matrix is {least:.3f} and must be above -1/3, or the correction "
+        f"the smallest eigenvalue of the mixing matrix is {least:.3f} and must be at least -1/3, or the correction "
         "grows; set optimizer=exact_diffusion, or topology=path"
+    )
+
+
+def warn_at_a_third(topology: Topology, present: Sequence[int]) -> str | None:
+    """Return a warning if λ_min = −1/3, as on a ring of even length; None if it is larger."""
+    if topology.least_eigenvalue(0, present) > BOUND + ROUNDING:
+        return None
+    return (
+        "the smallest eigenvalue of the mixing matrix is -1/3, the bound of stability: only the curvature of the loss "
+        "damps the correction; if it oscillates, set optimizer=exact_diffusion, or topology=path"
     )

@@ -25,6 +25,7 @@ from distopt.rules import (
     Update,
     Window,
     WorkerRule,
+    any_graph,
 )
 from distopt.trees import norms, repeated
 
@@ -93,6 +94,7 @@ def in_rounds(
     needs: Needs = graphs.averaging,
     decode: Callable[[Message, Params], Any] | None = None,
     push_sum: bool = False,
+    doubts: Needs = any_graph,
     **others: Any,
 ) -> DistributedOptimizer:
     """Return the optimizer whose workers hear their neighbours in rounds.
@@ -105,6 +107,7 @@ def in_rounds(
         needs: what it lacks of a graph.
         decode: from an encoded message, and the shapes of parameters, to what its norm is taken of.
         push_sum: messages are mass, see `Rounds`.
+        doubts: what it warns of in a graph that it accepts.
         others: further fields of `DistributedOptimizer`.
     """
 
@@ -128,7 +131,7 @@ def in_rounds(
         sizes = norms(jax.vmap(lambda m: decode(m, center))(own) if decode else own)
         return Update(center, state, replies, norm=sizes)
 
-    peers = Rounds(mix, lag, whole, needs, decode, push_sum)
+    peers = Rounds(mix, lag, whole, needs, decode, push_sum, doubts)
     return DistributedOptimizer(worker, ServerRule(init, update), BARRIER, peers=peers, **others)
 
 

@@ -4,11 +4,13 @@ import numpy as np
 
 from distopt.compat import corrections
 from distopt.optimizers.parts.federated import unweighable, weighted
-from distopt.rules import Judged, WhenFree
+from distopt.optimizers.robust import attackers
+from distopt.rules import Judged, Rounds, WhenFree
 from distopt.training.checks.properties import sends_codes
 from distopt.training.evaluation import evaluation_budget
 from distopt.training.pipeline.stages import unwrapped
 from distopt.training.plan import per_client
+from distopt.training.plan.budget import list_own_shards
 from distopt.training.plan.experiment import Experiment
 
 LEAST_MASS = 0.05
@@ -39,6 +41,7 @@ def warnings_of(experiment: Experiment) -> list[str]:
     words += _uncovered(experiment) + _noisy(experiment) + _unforeseen(experiment) + _unsent(experiment)
     words += _weights(experiment) + _unowned(experiment) + evaluation_budget.warnings(experiment)
     words += _departed(experiment) + _converted(experiment)
+    words += _warn_of_graph(experiment) + _warn_of_lost_classes(experiment)
     for correction in corrections.list_missing(experiment.config):
         words.append(f"release={experiment.config['release']}: {correction.former}; {correction.release} corrects that")
     if experiment.config["refit_preprocessing"] and not experiment.config["init_from"]:
@@ -76,6 +79,35 @@ def _departed(experiment: Experiment) -> list[str]:
     return []
 
 
+def _warn_of_graph(experiment: Experiment) -> list[str]:
+    """Return the optimizer's own warning about its graph."""
+    peering, peers = experiment.peering, experiment.optimizer.peers
+    if peering is None or not isinstance(peers, Rounds):
+        return []
+    doubt = peers.doubts(peering.topology, range(experiment.workers))
+    name = experiment.config["optimizer"]["name"]
+    return [f"topology={peering.topology.name} optimizer={name}: {doubt}"] if doubt else []
+
+
+def _warn_of_lost_classes(experiment: Experiment) -> list[str]:
+    """Return a warning if attackers are users who keep their own samples, and no honest user has some class."""
+    config, data = experiment.config, experiment.dataset
+    if data is None or data.kind != "classes" or config["dataset"].get("partition") != "key":
+        return []
+    attacking = attackers(config["attack"], experiment.clients)
+    honest = [shard for client, shard in enumerate(experiment.shards) if client not in attacking]
+    if not attacking or not honest:
+        return []
+    labels = data.train[1][:]
+    lost = np.setdiff1d(labels, labels[np.concatenate(honest)])
+    if not len(lost):
+        return []
+    return [
+        f"dataset.partition=key: attackers hold all samples of {len(lost)} of the {data.classes} classes, which no "
+        "aggregation rule can then learn; choose other attack.attackers, or set dataset.partition=label"
+    ]
+
+
 def _converted(experiment: Experiment) -> list[str]:
     """Return a warning for each way in which a converted module differs from PyTorch in this run."""
     config, size = experiment.config, experiment.config["micro_batch_size"] or experiment.batch_size
@@ -105,7 +137,8 @@ def _unowned(experiment: Experiment) -> list[str]:
     data, config = experiment.dataset, experiment.config
     if data is None or not per_client.wanted(config, experiment.optimizer):
         return []
-    owner = per_client.owners(data, experiment.shards, config["dataset"]["partition"])["validation"]
+    shards = list_own_shards(config, experiment.shards)
+    owner = per_client.owners(data, shards, config["dataset"]["partition"])["validation"]
     if not len(owner) or (owner >= 0).any():
         return []
     return ["no held-out sample has the key of a client, so clients have metrics on the training split alone"]

@@ -25,6 +25,7 @@ from distopt.training.evaluation.splits import (
 from distopt.training.evaluation.whole_split import SecondPass, list_user_metrics, plan_second_pass
 from distopt.training.pipeline import statistics
 from distopt.training.plan import per_client
+from distopt.training.plan.budget import list_own_shards
 from distopt.training.plan.experiment import Experiment, Goal
 from distopt.training.plan.loading import derived
 from distopt.training.plan.program_cache import shared
@@ -79,7 +80,8 @@ class Evaluator:
             plan = experiment.evaluations
             evaluated = partial(select_evaluated, experiment)
             if per_client.wanted(experiment.config, experiment.optimizer):
-                owners = per_client.owners(data, experiment.shards, experiment.config["dataset"]["partition"])
+                shards = list_own_shards(experiment.config, experiment.shards)
+                owners = per_client.owners(data, shards, experiment.config["dataset"]["partition"])
                 (train,), (validation,) = evaluated((owners["train"],), (owners["validation"],))
                 program = shared(experiment, "sums of clients", lambda: task.jit(per_client.add_up), on=task)
                 owners = {"train": train, "validation": validation}

@@ -5,12 +5,15 @@ from typing import Any
 
 import numpy as np
 
+from distopt.compat.corrections import HONEST_SHARDS
 from distopt.datasets import Dataset
-from distopt.datasets.partition import partition, users
+from distopt.datasets.partition import draw_shards, partition, users
 from distopt.datasets.sampler import steps_for
 from distopt.errors import ConfigError
+from distopt.optimizers.robust import attackers
 from distopt.rules import DistributedOptimizer
 from distopt.schema.choices import packaged
+from distopt.settings import flat
 
 UNLIMITED = 2**31 - 1  # local steps of a worker that no budget limits
 
@@ -37,6 +40,9 @@ def divide(
 ) -> tuple[list[np.ndarray], np.ndarray]:
     """Deal the training samples to the workers and turn the budget into local steps.
 
+    The honest workers share all samples, as in published benchmarks of robust aggregation. Each attacker gets a random
+    shard of their mean size. Attackers take their part of the epochs, so that their number does not change the steps.
+
     With a number of `samples`, as in a prediction, the shards are even and have only their lengths.
 
     Returns:
@@ -47,14 +53,37 @@ def divide(
     """
     settings, total = config["dataset"], samples or (data.size if data else 0)
     shared = settings.get("partition") == "shared"  # every worker holds all samples, and takes its part of the budget
+    borrowers = list_borrowers(config, workers)
+    honest = workers - len(borrowers)
     if data is None or samples:
-        small, rest = (total, 0) if shared else divmod(total, workers)
+        small, rest = (total, 0) if shared else divmod(total, honest)
         longer = np.broadcast_to(np.int32(0), small + 1)
-        shards = [longer] * rest + [longer[:small]] * (workers - rest)
+        shards = [longer] * rest + [longer[:small]] * (honest - rest)
+        borrowed = [longer[:small]] * len(borrowers)
     else:
-        shards = partition(total, data.keys, workers, settings["partition"], settings.get("alpha", 1.0), config["seed"])
-    sizes = [-(-total // workers)] * workers if shared else [len(shard) for shard in shards]
+        shards = partition(total, data.keys, honest, settings["partition"], settings.get("alpha", 1.0), config["seed"])
+        borrowed = draw_shards(total, total // honest, len(borrowers), config["seed"])
+    for worker, shard in zip(borrowers, borrowed, strict=True):
+        shards.insert(worker, shard)
+    sizes = [-(-total // workers)] * workers if shared else [-(-len(shard) * honest // workers) for shard in shards]
     return shards, steps_of(config, data.shape[0] if data and data.kind == "tokens" else None, sizes)
+
+
+def list_borrowers(config: Mapping[str, Any], workers: int) -> tuple[int, ...]:
+    """Return the attackers that get no part of the partition, and borrow samples of the honest workers; ordered.
+
+    There are none where each worker is a user with samples of its own, or where nobody is honest.
+    """
+    if not (HONEST_SHARDS.is_in(config["release"]) and HONEST_SHARDS.concerns(flat(config))):
+        return ()
+    attacking = attackers(config["attack"], workers)
+    return attacking if len(attacking) < workers else ()
+
+
+def list_own_shards(config: Mapping[str, Any], shards: list[np.ndarray]) -> list[np.ndarray]:
+    """Return the shards without borrowed samples, so that no sample is in two of them."""
+    borrowers = list_borrowers(config, len(shards))
+    return [shard[:0] if worker in borrowers else shard for worker, shard in enumerate(shards)]
 
 
 def steps_of(config: Mapping[str, Any], tokens: int | None, sizes: list[int]) -> np.ndarray:

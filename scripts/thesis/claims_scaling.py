@@ -1,10 +1,10 @@
 """The abstract's claims of robustness, for which the thesis has no table: more workers at a fixed window."""
 
 from scripts.thesis.figures import NAMES
-from scripts.thesis.store import Store
 from scripts.thesis.studies import GAMMAS, SCALING, WORST
 from scripts.thesis.table import scaling, seeds
 from scripts.thesis.verdicts import Check, Claim, percent
+from scripts.tools.store import Store
 
 
 def judge(store: Store) -> list[Claim]:

@@ -2,10 +2,9 @@
 
 import numpy as np
 
-from scripts.thesis.store import Store
 from scripts.thesis.studies import GAMMAS, SPIKE
-from scripts.thesis.summaries import Summary
 from scripts.thesis.verdicts import Check, Claim, percent
+from scripts.tools.store import Store, Summary
 
 TRAINS, FAILS = 0.95, 0.75  # validation accuracy; the published runs end at 98 % or below 40 %
 PEAK = 0.25  # a rise of the loss that counts; the published peak reaches 1.6

@@ -3,8 +3,8 @@
 import numpy as np
 
 from scripts.thesis import analytic
-from scripts.thesis.store import Store
 from scripts.thesis.verdicts import Check, Claim
+from scripts.tools.store import Store
 
 STEPS = 40_000  # local steps after which the thesis reports the equilibrium
 

@@ -13,9 +13,9 @@ from matplotlib.ticker import NullFormatter, PercentFormatter, ScalarFormatter
 
 from distopt.report.figures.style import PAGE, STYLE, color, marker
 from scripts.thesis import fit, published, table
-from scripts.thesis.store import Store
 from scripts.thesis.studies import CROWDED, GAMMAS, SCALING, SPIKE, WORST
 from scripts.thesis.summaries import BLOCK, as_curve
+from scripts.tools.store import Store
 
 NAMES = {"agn": "AGN", "aeasgd": "AEASGD", "adag": "ADAG", "downpour": "Downpour", "dynsgd": "DynSGD"}
 DASHES = dict(zip((None, *GAMMAS), ("-", "-", "--", ":"), strict=True))  # by γ

@@ -10,9 +10,9 @@ import numpy as np
 import pandas as pd
 
 from scripts.thesis import claims_scaling, claims_short, claims_table, claims_toy, figures, fit, published, table
-from scripts.thesis.store import Store
 from scripts.thesis.studies import CROWDED, GAMMAS, NOISE, SCALING, WORST
 from scripts.thesis.verdicts import Claim, Verdict
+from scripts.tools.store import Store
 
 LAST = 0.1  # the share of a training curve that counts as its end
 UNTESTED = (

@@ -2,7 +2,8 @@
 
 from collections.abc import Mapping, Sequence
 from itertools import product
-from typing import NamedTuple
+
+from scripts.tools.store import Planned
 
 #: seconds of one core for a local step of the thesis's network, and for a commit of it
 STEP_S, COMMIT_S = 0.065, 0.06
@@ -40,18 +41,6 @@ VARIANTS = {
     "α = 0.5": ("optimizer.elastic_learning_rate=0.1",),
     "α = 0.5, disjoint shards": ("optimizer.elastic_learning_rate=0.1", "dataset.partition=iid"),
 }
-
-
-class Planned(NamedTuple):
-    """One run: its study, the labels by which claims pick it, and its expected seconds on one core."""
-
-    study: str
-    labels: Mapping[str, object]
-    overrides: tuple[str, ...]
-    seconds: float
-
-    def __str__(self) -> str:
-        return f"{self.study}: {', '.join(f'{key} {value}' for key, value in self.labels.items())}"
 
 
 def _network(

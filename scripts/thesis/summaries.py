@@ -9,8 +9,8 @@ from numpy.typing import ArrayLike, NDArray
 from distopt.metrics.convergence import Curve, curve
 from distopt.runs.results import Run
 from scripts.thesis.published import LEVELS
+from scripts.tools.store import Summary
 
-Summary = dict[str, Any]
 BIN_S = 5.0  # the thesis averages the workers' batch accuracies over five seconds, every second
 EARLY, BLOCK = 400, 10  # the workers' loss is kept for so many updates, in means of so many
 MINIMUM = (1.0, 3.0)  # of Booth's function

@@ -5,9 +5,9 @@ import pandas as pd
 
 from distopt.metrics.efficiency import temporal_efficiency
 from scripts.thesis import fit, published
-from scripts.thesis.store import Store
 from scripts.thesis.studies import WINDOWS, WORKERS, WORST
-from scripts.thesis.summaries import Summary, as_curve
+from scripts.thesis.summaries import as_curve
+from scripts.tools.store import Store, Summary
 
 CELLS = pd.MultiIndex.from_product([WORKERS, WINDOWS], names=["workers", "window"])
 MEASURED = ("validation", "train", "workers_train", "time_s")

@@ -10,11 +10,12 @@ import pytest
 from distopt.cluster import Cluster, Workload
 from distopt.cluster.laws import Law
 from scripts.thesis import claims_scaling, claims_short, claims_table, fit, published, table
-from scripts.thesis.__main__ import carry_out, cost
-from scripts.thesis.store import Store
-from scripts.thesis.studies import PLAN, Planned
+from scripts.thesis.__main__ import SUITE
+from scripts.thesis.studies import PLAN
 from scripts.thesis.summaries import workers_accuracy
 from scripts.thesis.verdicts import Check, Claim, Verdict
+from scripts.tools.plan import cost
+from scripts.tools.store import Planned, Store
 
 RESULTS = Path(__file__).parents[2] / "results" / "thesis"
 REPRODUCED, NOT_REPRODUCED, CONTRADICTED, INCONCLUSIVE, NOT_TESTED = Verdict
@@ -47,12 +48,12 @@ def test_the_page_follows_from_the_committed_summaries():
 @pytest.mark.thorough
 def test_runs_with_a_summary_are_not_repeated_without_their_folders(tmp_path):
     plan = [run for run in PLAN if run.study == "direction"][:2]
-    assert carry_out(plan[:1], Store(plan, tmp_path / "kept"), tmp_path / "first", 1) == []
+    assert SUITE.make(plan[:1], Store(plan, tmp_path / "kept"), tmp_path / "first", 1) == []
     store = Store(plan, tmp_path / "kept")
     assert store.missing == plan[1:]
     assert store.complete("direction") == []
-    assert "1 runs to make" in cost(store.missing, 1)
-    assert carry_out(store.missing, store, tmp_path / "second", 1) == []
+    assert "1 runs to make" in cost(store.missing, plan, 1)
+    assert SUITE.make(store.missing, store, tmp_path / "second", 1) == []
     assert len(list((tmp_path / "second").glob("*/run.json"))) == 1
     one, ten = Store(plan, tmp_path / "kept").complete("direction")
     assert one["length"] == pytest.approx(0.001 * np.hypot(124, 128), rel=1e-4)  # Booth's gradient at (−5, −5)

@@ -1,19 +1,38 @@
 """The committed summaries: one file of JSON Lines per study, one line per run."""
 
 import json
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
+
+from omegaconf import DictConfig
 
 from distopt.config import compose, fingerprint, validate
 from distopt.system.files.atomic import write_atomically
-from scripts.thesis.studies import Planned
-from scripts.thesis.summaries import Summary
+
+Summary = dict[str, Any]
+
+
+class Planned(NamedTuple):
+    """One run: its study, the labels by which claims pick it, and its expected seconds on one core."""
+
+    study: str
+    labels: Mapping[str, object]
+    overrides: tuple[str, ...]
+    seconds: float
+    config_dir: str | None = None  # with its experiment file, unless that is packaged
+
+    def __str__(self) -> str:
+        return f"{self.study}: {', '.join(f'{key} {value}' for key, value in self.labels.items())}"
+
+    def compose(self) -> DictConfig:
+        """Return its configuration."""
+        return compose(self.overrides, self.config_dir)
 
 
 def identity(run: Planned) -> str:
     """Return the fingerprint of a planned run's configuration."""
-    return fingerprint(validate(compose(run.overrides)))
+    return fingerprint(validate(run.compose()))
 
 
 class Store:

@@ -1,0 +1,2 @@
+# PyTorch's CNN for MNIST
+name: ./reproductions/networks.py:build_cnn

@@ -1,0 +1,6 @@
+# cosine decay, but the first step of each window has the full learning rate
+name: ./reproductions/mixture.py:build_schedule
+clock: null
+length: null
+window: ${optimizer.window}
+final: 0.005

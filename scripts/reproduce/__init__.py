@@ -1,0 +1,1 @@
+"""Published results of other authors, and ours beside them."""

@@ -121,11 +121,14 @@ def main(args: argparse.Namespace) -> int:
 
 
 def _text(found: "Comparison", args: argparse.Namespace) -> str:
+    from distopt.report.comparison.presets import warn_of_group
     from distopt.report.comparison.samples import told
     from distopt.report.comparison.untuned import untuned
     from distopt.report.labels import own_labels
     from distopt.report.table import WIDTH, render
 
+    for warning in dict.fromkeys(filter(None, map(warn_of_group, found.groups))):
+        say(f"warning: {warning}", file=sys.stderr)
     rows = found.rows if args.table == "configurations" else getattr(found, args.table)
     if args.table == "sensitivity" and rows.empty:
         remedy = "sweep one, as in `distopt run -m local.learning_rate=0.001,0.01`"

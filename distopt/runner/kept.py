@@ -29,6 +29,7 @@ from distopt.system.files.lock import Lock
 from distopt.system.files.untrusted import reason
 from distopt.training.evaluation.optimum import known
 from distopt.training.evaluation.saving import with_state
+from distopt.training.pipeline.stages import can_weigh
 from distopt.training.plan import per_client
 from distopt.training.plan.experiment import Experiment
 from distopt.training.plan.flops import step_flops
@@ -183,6 +184,7 @@ def _info(experiment: Experiment, clock: str) -> dict[str, Any]:
         "workers": experiment.workers,
         "clients": experiment.clients,
         "attackers": [*attackers(experiment.config["attack"], experiment.clients)],
+        "weighable": can_weigh(experiment.config),
         "parameters": experiment.parameters,
         "converted": experiment.model.converted is not None,
         "evaluated": experiment.optimizer.evaluated_words,

@@ -39,6 +39,24 @@ def packaged(name: str) -> Mapping[str, Any]:
 
 
 @cache
+def read_presets(optimizer: str) -> Mapping[str, Any]:
+    """Return the choices of groups, and the settings of `clients`, that a packaged optimizer has without overrides."""
+    import yaml
+
+    presets: dict[str, Any] = {}
+    for name in ("config", f"optimizer/{optimizer}"):
+        loaded = yaml.safe_load(resources.files("distopt.conf").joinpath(f"{name}.yaml").read_text(encoding="utf-8"))
+        parts = [loaded]
+        for entry in loaded.get("defaults", ()):
+            if isinstance(entry, dict):  # as in `override /local@_global_.local: sgd`
+                presets |= {key.rpartition("@_global_.")[2]: value for key, value in entry.items()}
+            elif entry != "_self_":
+                parts.append(packaged(f"optimizer/{entry}"))
+        presets |= {f"clients.{key}": value for part in parts for key, value in part.get("clients", {}).items()}
+    return presets
+
+
+@cache
 def aliases(group: str) -> Mapping[str, tuple[str, ...]]:
     """Return the other names of each packaged choice, which its file lists in a line `# @alias NAME, NAME`."""
     folder = resources.files("distopt.conf").joinpath(group)

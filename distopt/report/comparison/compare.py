@@ -15,6 +15,7 @@ from distopt.records import Metric
 from distopt.report.comparison import reference as references
 from distopt.report.comparison.grid import cells, profiles, sensitivity
 from distopt.report.comparison.grouping import Configuration, Group, group
+from distopt.report.comparison.presets import warn_of_group
 from distopt.report.comparison.rows import SUMMED, Measured, against, measure, row, seed_means
 from distopt.report.comparison.samples import LeftOut
 from distopt.report.comparison.sources import Source, Sources, gather
@@ -133,7 +134,10 @@ def compare(
     """
     _check(reference, target, metric, split)
     found = gather(runs, trials=trials).whole()
-    return compare_runs(found, reference=reference, target=target, metric=metric, split=split).rows
+    comparison = compare_runs(found, reference=reference, target=target, metric=metric, split=split)
+    for warning in dict.fromkeys(filter(None, map(warn_of_group, comparison.groups))):
+        warnings.warn(warning, stacklevel=2)
+    return comparison.rows
 
 
 def compare_runs(

@@ -10,6 +10,7 @@ from distopt.metrics.statistics import FEWEST
 from distopt.records import ACCURACY, Metric
 from distopt.report.comparison.grid import workload
 from distopt.report.comparison.grouping import Configuration, Group
+from distopt.report.comparison.presets import warn_of_group
 from distopt.report.comparison.rows import against, measure
 from distopt.report.comparison.untuned import untuned
 from distopt.report.page.race import Heat, first_by_workers, heats
@@ -20,6 +21,7 @@ from distopt.runs.results import Run
 SHOWN = 8  # lines of evidence
 FIRST, MARGIN = "Which optimizer reaches the target first?", "By how much, and is it significant?"
 FAILED, TUNED = "What failed?", "Were the optimizers tuned well?"
+EQUAL = "Do the runs differ only in their optimizer?"
 ALONE = "Undetermined: no two optimizers ran on the same setting."
 
 
@@ -43,6 +45,7 @@ def answers(group: Group, rows: Sequence[Mapping[str, Any]], metric: Metric, spl
     if found[0].contested and not won:
         first, evidence = "Undetermined: the tuning's audit names no winner.", [f"Leading: {first}", *evidence]
     warning = "the audit has findings" if findings else untuned(group)
+    confounded = warn_of_group(group)
     return [
         Answer(FIRST, first, evidence),
         Answer(MARGIN, *_margin(found, metric, split)),
@@ -50,6 +53,7 @@ def answers(group: Group, rows: Sequence[Mapping[str, Any]], metric: Metric, spl
         Answer(last, *_final(group, rows, metric, split)),
         Answer(FAILED, *failures(group.runs)),
         *([Answer(TUNED, f"{warning[:1].upper()}{warning[1:]}.", findings)] if warning else []),
+        *([Answer(EQUAL, f"No: {confounded}", [])] if confounded else []),
     ]
 
 

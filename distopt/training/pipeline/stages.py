@@ -15,6 +15,7 @@ import optax
 
 from distopt import optimizers, plugins
 from distopt.optimizers import local
+from distopt.optimizers.parts.federated import unweighable
 from distopt.rules import DistributedOptimizer, Statistic
 from distopt.rules.layout import NO_LAYOUT, Layout
 from distopt.settings import ARGUMENTS, changed
@@ -38,6 +39,11 @@ def unwrapped(config: Mapping[str, Any], layout: Layout = NO_LAYOUT) -> Distribu
     """Return the rules of the group `optimizer`, without what other groups put around them."""
     own = {key: config[key] for key in ("optimizer", "local", "workers", "release")}
     return exchanging(own | {"compression": {"name": "none"}}, layout=layout)[1]
+
+
+def can_weigh(config: Mapping[str, Any]) -> bool:
+    """Return whether the optimizer of a configuration accepts `clients.weighting=samples`."""
+    return unweighable(unwrapped(config)) is None
 
 
 class Source(NamedTuple):

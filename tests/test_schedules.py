@@ -4,6 +4,7 @@ import math
 import re
 from typing import Any
 
+import jax
 import numpy as np
 import pytest
 
@@ -17,6 +18,7 @@ COMMON = {"clock": None, "length": None}
 COSINE = {"name": "cosine", **COMMON, "warmup": 10, "final": 0.1}
 WSD = {"name": "wsd", **COMMON, "warmup": 0.1, "decay": 20, "final": 0.2}
 STEP = {"name": "step", **COMMON, "warmup": 0.0, "milestones": [0.5, 75], "factor": 0.1}
+INVERSE = {"name": "inverse_time", **COMMON, "warmup": 0, "hold": 0, "period": 0.1, "rate": 1.0, "staircase": False}
 
 
 def factors(settings: dict[str, Any], clocks: np.ndarray) -> list[float]:
@@ -45,6 +47,10 @@ def test_every_schedule_builds_as_shipped() -> None:
             lambda s: (s + 1) / 10 if s < 10 else math.sqrt(10 / min(s, T)),
         ),
         (STEP, lambda s: 0.1 ** (int(s >= 50) + int(s >= 75))),
+        (INVERSE, lambda s: 1 / (1 + min(s, T) / 10)),
+        (INVERSE | {"period": 0.07, "rate": 0.5, "staircase": True}, lambda s: 1 / (1 + 0.5 * (min(s, T) // 7))),
+        (INVERSE | {"hold": 10, "staircase": True}, lambda s: 1 / max(1, min(s, T) // 10)),
+        (INVERSE | {"warmup": 10}, lambda s: (s + 1) / 10 if s < 10 else 10 / min(s, T)),
     ],
     ids=lambda value: value["name"] if isinstance(value, dict) else "",
 )
@@ -56,6 +62,19 @@ def test_factors(settings: dict[str, Any], expected: Any) -> None:
     assert len(set(found[T:])) == 1  # held after the end
     if settings["warmup"]:
         np.testing.assert_allclose(found[:10], np.arange(1, 11) / 10, rtol=1e-6)
+
+
+def test_stairs_of_inverse_time_are_exact_when_compiled() -> None:
+    for period in (7, 41, 47, 50, 61):
+        schedule = schedules.build(INVERSE | {"period": period, "staircase": True})
+        steps = np.arange(50_000, dtype=np.float32)
+        found = jax.jit(schedule.factor)(Clock(steps, np.float32(1), np.float32(len(steps))))
+        np.testing.assert_allclose(found, 1 / (1 + steps // period), rtol=1e-6)
+
+
+def test_a_period_may_outlast_the_schedule_and_a_hold_may_not() -> None:
+    assert schedules.unfit(schedules.build(INVERSE | {"period": 10 * T}), "steps", T, T) == []
+    assert "schedule.hold 101" in schedules.unfit(schedules.build(INVERSE | {"hold": T + 1}), "steps", T, T)[0]
 
 
 def test_a_schedule_may_be_nothing_but_its_warm_up() -> None:

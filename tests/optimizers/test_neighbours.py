@@ -21,6 +21,8 @@ from distopt.optimizers.noloco import noloco
 from distopt.optimizers.sgp import sgp
 from distopt.rules import DistributedOptimizer, Meetings
 from distopt.topologies import Topology, from_edges
+from distopt.training import building
+from distopt.training.checks.warnings import warnings_of
 from tests.marks import quick, slow
 from tests.optimizers.peers import drawn, graph, rounds, steps, still
 from tests.small import blobs, experiment
@@ -314,7 +316,6 @@ def met(order: str, share: float, **values: float) -> tuple[float, float]:
 @pytest.mark.parametrize(
     ("name", "topology", "workers", "told"),
     [
-        ("d2", {"name": "ring"}, 4, "the smallest eigenvalue of the mixing matrix is -0.333 and must be above -1/3"),
         ("d2", {"name": "hypercube"}, 8, "eigenvalue of the mixing matrix is -0.500 .*optimizer=exact_diffusion"),
         ("d2", {"name": "one_peer"}, 8, "the same graph in each round"),
         ("d2", {"name": "exponential"}, 8, "an undirected graph"),
@@ -334,6 +335,7 @@ def test_a_graph_that_does_not_suit_the_method_is_refused(
 @pytest.mark.parametrize(
     ("name", "topology", "workers"),
     [
+        ("d2", "ring", 4),
         ("d2", "ring", 5),
         ("d2", "path", 8),
         ("exact_diffusion", "hypercube", 8),
@@ -389,3 +391,10 @@ def configured(name: str, topology: dict[str, Any], workers: int) -> dict[str, A
 
     rest = {"compression": {"name": "none"}, "seed": 0, "on_bad_commit": "stop"}
     return {"optimizer": from_yaml(name), "topology": topology, "workers": workers, **rest}
+
+
+@pytest.mark.parametrize(("workers", "warned"), [(4, True), (32, True), (5, False), (2, False)])
+def test_d2_warns_on_even_rings(workers: int, warned: bool) -> None:
+    overrides = ["optimizer=d2", "topology=ring", f"workers={workers}", "launcher=sim", "model=logistic"]
+    warnings = warnings_of(building.build(validate(compose(overrides))))
+    assert any("eigenvalue of the mixing matrix is -1/3" in warning for warning in warnings) == warned

@@ -9,7 +9,7 @@ PEERS := build/peers
 # Old libraries call what their own, newer dependencies have deprecated.
 OLD_WARNINGS := -W ignore::DeprecationWarning
 
-.PHONY: run test test-thorough test-all test-lowest fuzz chaos plots lint docs images bench thesis study clean
+.PHONY: run test test-thorough test-all test-lowest fuzz chaos plots lint docs images bench thesis reproduce study clean
 
 $(READY): pyproject.toml constraints.txt
 	$(PYTHON) -m venv $(VENV)
@@ -78,6 +78,9 @@ bench: $(EXTRAS)  ## speed and memory, also beside other libraries if they can b
 
 thesis: $(READY)  ## the thesis at full size: makes the runs that results/thesis lacks (all: 7 hours on two cores); resumable
 	$(BIN)/python -m scripts.thesis
+
+reproduce: $(EXTRAS)  ## published results of others: makes the runs that results/reproductions lacks (all: half an hour on two cores); resumable
+	$(BIN)/python -m scripts.reproduce
 
 study: $(READY)  ## eight optimizers over exchange time / step time: makes the searches that results/study lacks; all take 3 to 4 hours, resumable
 	$(BIN)/python -m scripts.study --processes 2

@@ -17,6 +17,7 @@ from distopt.rules.modes import ModeName
 from distopt.schema.choices import aliases, descriptions
 from distopt.settings import flat
 from distopt.training.checks.support import CONFLICTS, FEATURES, REFUSED
+from scripts import evidence
 
 ROOT = Path(__file__).parents[1]
 FOLDER = ROOT / "docs" / "reference"
@@ -99,16 +100,28 @@ def _optimizers() -> Iterator[str]:
         "downhill. Override a setting as in `optimizer.window=20`. Search spaces are those of\n"
         "[`distopt tune`](../tuning.md#search-spaces)."
     )
+    yield (
+        "The last column is the strongest evidence that a method is the published one. Tests of *its equations* find\n"
+        "mistakes in the code, but not a misreading of the paper. A *published result* may also have been missed:\n"
+        f"[the reproductions]({evidence.PAGE}) show both values. Each section names the known\n"
+        "differences from the paper and the authors' code, and [a table](#compression-and-aggregation) those of\n"
+        "compressors and aggregation rules."
+    )
     rows = [
-        f"| [`{name}`](#{name}) | {_escaped(words)} | {', '.join(aliases('optimizer')[name])} |"
+        f"| [`{name}`](#{name}) | {_escaped(words)} | {', '.join(aliases('optimizer')[name])} "
+        f"| {evidence.find_level(name)} |"
         for name, words in descriptions("optimizer").items()
     ]
-    yield "\n".join(["| `optimizer=` | method | aliases |", "|---|---|---|", *rows])
+    yield "\n".join(["| `optimizer=` | method | aliases | checked against |", "|---|---|---|---|", *rows])
     for name in descriptions("optimizer"):
         yield f"## {name}"
         title, *settings = _settings(f"optimizer/{name}")
         _, *equations = _markdown(ast.get_docstring(ast.parse(_source(f"distopt.optimizers.{name}"))))
-        yield from (title, *equations, *settings)
+        yield from (title, *equations, evidence.describe_evidence(name), *settings)
+    yield "## Compression and aggregation"
+    yield "Compressors and aggregation rules that are not listed here were checked against their equations only."
+    rows = [f"| `{setting}` | {check} | {differences} |" for setting, check, differences in evidence.PARTS]
+    yield "\n".join(["| setting | checked against | differences from the authors' code |", "|---|---|---|", *rows])
 
 
 def _configuration() -> Iterator[str]:

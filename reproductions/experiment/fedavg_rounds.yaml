@@ -2,7 +2,7 @@
 # rounds of FedAvg to 97 % on MNIST, as in an independent replication of McMahan et al. 2017
 #   distopt run --config-dir reproductions experiment=fedavg_rounds
 # @published
-# title: Rounds of FedAvg to 97 % on MNIST
+# title: Rounds of FedAvg on MNIST
 # source: >-
 #   A. Bie, "Federated averaging", 2024, a replication of McMahan et al. 2017: table 2 of `fed_avg.pdf` in
 #   [alexbie98/fedavg](https://github.com/alexbie98/fedavg/tree/4b6c7e9).

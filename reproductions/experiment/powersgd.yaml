@@ -12,7 +12,10 @@
 # differences: >-
 #   The scripts put 136 and 32 beside the ranks 2 and 7. They do not name the ranks of 244 and 72, which are inferred.
 #   The paper's table was not available to read. This checks the size of a commit, and not the training.
-# seconds: 10
+# misses: >-
+#   The pairing of 32 with rank 7 was our misreading. The authors' own rule, r (a + b) numbers for a matrix of a × b,
+#   also gives 42 there. The same list has sign compression, whose ratio is 32.
+# seconds: 18
 # metric: compression
 # cells:
 #   - {name: rank 1, overrides: [compression.rank=1], results: [{name: compression ratio, at: 0, value: 244, tolerance: 1}]}

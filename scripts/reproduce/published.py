@@ -50,6 +50,7 @@ class Reproduction(NamedTuple):
     seconds: float  # of one run on one core
     cells: tuple[Cell, ...]
     differences: str = ""
+    misses: str = ""  # what is known of their cause; written after the runs
     seeds: tuple[int, ...] = (0,)  # one: there is no noise
 
     def plan(self) -> list[Planned]:

@@ -1,0 +1,65 @@
+"""The optimizer reference says what every optimizer was checked against, and each such check exists."""
+
+import ast
+import json
+import re
+from pathlib import Path
+
+import pytest
+
+from distopt.config import compose
+from distopt.schema.choices import descriptions
+from scripts import evidence, flower
+from scripts.reproduce.published import CONFIG_DIR, REPRODUCTIONS
+from tests.clients import test_flower
+from tests.optimizers import test_conformance
+
+ROOT = Path(__file__).parents[2]
+
+
+def test_every_optimizer_has_evidence_and_nothing_else_has():
+    assert [name for name in descriptions("optimizer") if evidence.find_level(name) is None] == []
+    named = {name for entry in evidence.EVIDENCE for name in entry.optimizers}
+    named |= {name for tests in evidence.EQUATIONS.values() for names in tests.values() for name in names.split()}
+    assert named == set(descriptions("optimizer"))
+
+
+@pytest.mark.parametrize(
+    ("name", "level"),
+    [("fedavg", evidence.PUBLISHED), ("fedprox", evidence.IMPLEMENTATION), ("gem", evidence.EQUATIONS_ONLY)],
+)
+def test_the_strongest_evidence_counts(name, level):
+    assert evidence.describe_evidence(name).startswith(f"**Checked against {level}.**")
+
+
+@pytest.mark.parametrize("file", evidence.EQUATIONS)
+def test_the_tests_of_equations_exist_and_use_their_optimizers(file):
+    tree = ast.parse((ROOT / file).read_text("utf-8"))
+    functions = {node.name: node for node in tree.body if isinstance(node, ast.FunctionDef)}
+    for test, names in evidence.EQUATIONS[file].items():
+        used = {node.id for node in ast.walk(functions[test]) if isinstance(node, ast.Name)}
+        parts = [functions[test], *(functions[helper] for helper in used & functions.keys())]
+        code = "\n".join(ast.unparse(node) for part in parts for node in (*part.decorator_list, *part.body))
+        assert [name for name in names.split() if not re.search(rf"\b{name}\b", code, re.IGNORECASE)] == [], test
+
+
+def read_optimizers(source):
+    """Return the optimizers that a source of evidence has really run."""
+    if source == "tests/clients/test_flower.py":
+        return {re.search(r"optimizer=(\w+)", test_flower.OURS[strategy])[1] for strategy in flower.STRATEGIES}
+    if source == "tests/optimizers/test_conformance.py":
+        return {test_conformance.NAMES.get(case["optimizer"], case["optimizer"]) for case in test_conformance.CASES}
+    stored = "thesis/runs/table" if source == "thesis" else f"reproductions/runs/{source}"
+    summaries = [json.loads(line) for line in (ROOT / "results" / f"{stored}.jsonl").read_text("utf-8").splitlines()]
+    if source == "thesis":
+        return {summary["optimizer"] for summary in summaries}
+    assert len(summaries) == len(REPRODUCTIONS[source].plan())
+    commands = {summary["cell"]: summary["command"].split() for summary in summaries}
+    return {compose(command, str(ROOT / CONFIG_DIR)).optimizer.name for command in commands.values()}
+
+
+@pytest.mark.parametrize(
+    "entry", [entry for entry in evidence.EVIDENCE if entry.source], ids=lambda entry: entry.source
+)
+def test_results_and_implementations_cover_the_optimizers_that_cite_them(entry):
+    assert set(entry.optimizers) == read_optimizers(entry.source)

@@ -1,18 +1,23 @@
-# Everything sets itself up in .venv; plain Python (3.11 to 3.13) with venv and pip is enough.
+# Everything sets itself up in .venv; plain Python (3.11 to 3.14) with venv and pip is enough.
 PYTHON ?= python3
 VENV := .venv
 BIN := $(VENV)/bin
 READY := $(VENV)/.ready
 EXTRAS := $(VENV)/.extras
 LOWEST := build/lowest
+NEWEST := build/newest
 PEERS := build/peers
+SAME_PYTHON = $(if $(filter file,$(origin PYTHON)),true,test "$$($(PYTHON) -V)" = "$$($(BIN)/python -V)")
+MAIN_JOB := workers=4 local.learning_rate=0.02
 # Old libraries call what their own, newer dependencies have deprecated.
 OLD_WARNINGS := -W ignore::DeprecationWarning
 
-.PHONY: run test test-thorough test-all test-lowest fuzz chaos plots lint docs images bench thesis reproduce study clean
+.PHONY: run test test-thorough test-all test-lowest run-newest fuzz chaos plots lint docs images bench thesis reproduce study clean
 
+# An existing environment stays, unless it is broken, its Python does not suit, or PYTHON= names another one.
 $(READY): pyproject.toml constraints.txt
-	$(PYTHON) -m venv $(VENV)
+	{ $(BIN)/python scripts/check_python.py && $(BIN)/python -m pip --version && $(SAME_PYTHON); } > /dev/null 2>&1 \
+	  || { $(PYTHON) scripts/check_python.py && $(PYTHON) -m venv --clear $(VENV); }
 	$(BIN)/python -m pip install --quiet --upgrade pip
 	$(BIN)/python -m pip install --quiet --constraint constraints.txt --editable '.[dev]'
 	touch $(READY)
@@ -28,7 +33,7 @@ $(PEERS)/.ready: scripts/bench/peers/requirements.txt
 	touch $@
 
 run: $(READY)  ## the main job: ADAG on the digits with 4 workers on real processes, at a tuned learning rate
-	$(BIN)/distopt run workers=4 local.learning_rate=0.02
+	$(BIN)/distopt run $(MAIN_JOB)
 
 test: $(READY)  ## the quick tests: every launcher, real Ray, a browser
 	$(BIN)/python -m pytest -n 2 --dist loadgroup -m "not slow and not thorough" --ignore tests/pytorch
@@ -45,6 +50,14 @@ test-lowest: $(READY)  ## the quick and tracker tests with every dependency at i
 	$(LOWEST)/bin/python -m pip install --quiet --constraint $(LOWEST)/bounds.txt --editable '.[dev]'
 	$(LOWEST)/bin/python -m pytest $(OLD_WARNINGS) -n 2 --dist loadgroup -m "not slow and not thorough"
 	$(LOWEST)/bin/python -m pytest $(OLD_WARNINGS) tests/runner/trackers
+
+run-newest:  ## the main job with the newest release of every dependency; name the newest Python, as in PYTHON=python3.14
+	@$(PYTHON) scripts/check_python.py
+	$(PYTHON) -m venv --clear $(NEWEST)
+	$(NEWEST)/bin/python -m pip install --quiet .
+	$(NEWEST)/bin/distopt doctor
+	$(NEWEST)/bin/distopt run --info defaults > /dev/null
+	$(NEWEST)/bin/distopt run $(MAIN_JOB) output=$(NEWEST)/results
 
 fuzz: $(READY)  ## damaged files and strange settings, as many as there are in half an hour
 	DISTOPT_FUZZ=many $(BIN)/python -m pytest tests/fuzz

@@ -149,6 +149,8 @@ def _inform(arguments: list[str]) -> int:
     """Let Hydra answer options that start no run, such as `--info`."""
     if several := [argument for argument in arguments if argument in ("-m", "--multirun")]:
         raise ConfigError(f"{several[0]}: Hydra shows one configuration; leave it out and give every key one value")
+    from unittest.mock import patch
+
     import hydra
 
     from distopt.config import own_files
@@ -158,8 +160,13 @@ def _inform(arguments: list[str]) -> int:
         options = " ".join(argument for argument in arguments if argument.startswith("-"))
         raise SystemExit(f"distopt: {options}: starts no run; see `distopt run --help`")
 
+    add_argument = argparse.ArgumentParser.add_argument
+
+    def add_with_text(parser: argparse.ArgumentParser, *flags: str, help: object = "", **options: Any) -> Any:
+        return add_argument(parser, *flags, help=str(help), **options)  # Python 3.14 refuses Hydra's lazy help
+
     sys.argv = ["distopt run", *arguments]
-    with own_files.registered():
+    with own_files.registered(), patch.object(argparse.ArgumentParser, "add_argument", add_with_text):
         refuse()
     return 0
 

@@ -1,0 +1,50 @@
+"""`make` refuses a Python that does not suit, and recovers from an environment that one has left."""
+
+import shutil
+import subprocess
+from pathlib import Path
+
+import pytest
+
+from scripts.check_python import find_problem
+
+ROOT = Path(__file__).parents[2]
+#: a stand-in for an interpreter, which notes what it installs, and copies itself into an environment
+PYTHON = """#!/bin/sh
+case "$*" in
+  -V) echo {version} ;;
+  *check_python.py) test {version} != old ;;
+  *venv*) rm -rf .venv; mkdir -p .venv/bin; cp "$0" .venv/bin/python ;;
+  *--editable*) echo {version} > installed ;;
+esac
+"""
+
+
+@pytest.mark.parametrize(("minor", "suits"), [(10, False), (11, True), (14, True), (15, False)])
+def test_the_bounds_are_those_of_the_project(minor, suits):
+    assert (find_problem((3, minor), (ROOT / "pyproject.toml").read_text()) == "") == suits
+
+
+@pytest.mark.parametrize(
+    ("existing", "default", "named", "used"),
+    [
+        ("old", "old", "new", "new"),
+        ("old", "new", None, "new"),
+        ("other", "old", "new", "new"),
+        ("other", "new", None, "other"),
+        ("other", "old", None, "other"),
+        ("other", "new", "old", None),
+    ],
+)
+def test_an_environment_is_replaced_only_if_its_python_is_wrong(tmp_path, existing, default, named, used):
+    for name in ("Makefile", "pyproject.toml", "constraints.txt"):
+        shutil.copy(ROOT / name, tmp_path)
+    (tmp_path / ".venv" / "bin").mkdir(parents=True)
+    for name, version in {".venv/bin/python": existing, "python3": default, "named": named}.items():
+        (tmp_path / name).write_text(PYTHON.format(version=version))
+        (tmp_path / name).chmod(0o755)
+    command = [shutil.which("make"), ".venv/.ready", *(["PYTHON=./named"] if named else [])]
+    ended = subprocess.run(command, cwd=tmp_path, env={"PATH": f"{tmp_path}:/usr/bin:/bin"}, capture_output=True)
+    assert (ended.returncode == 0) == (used is not None), ended.stderr
+    assert [file.read_text().strip() for file in tmp_path.glob("installed")] == ([used] if used else [])
+    assert (tmp_path / ".venv" / "bin" / "python").read_text() == PYTHON.format(version=used or existing)

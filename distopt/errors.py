@@ -1,6 +1,12 @@
 """Errors a user can cause; one or two lines name the key, the value and the way out."""
 
+import re
 from collections.abc import Iterable, Sequence
+
+#: in the messages of XLA, CUDA's libraries, Python and Ray, and of the checks before a run
+LACK_OF_MEMORY = re.compile(
+    r"RESOURCE_EXHAUSTED|(?i:out.of.memory)|ALLOC_FAILED|MemoryError|of GPU memory|(B|bytes) are (free|left)"
+)
 
 
 class DistoptError(Exception):
@@ -33,6 +39,11 @@ def listed(names: Iterable[str], most: int = 20) -> str:
 def unwritten(error: OSError) -> str:
     """Return what could not be written or read, why, and the way out: a disk is full, read-only or denies access."""
     return f"{error.filename or 'output'}: {error.strerror or error}; make room or choose another place"
+
+
+def is_lack_of_memory(reason: str) -> bool:
+    """Return whether the reason why a run failed, which may come from another process, is a lack of memory."""
+    return LACK_OF_MEMORY.search(reason) is not None
 
 
 def out_of_memory(error: BaseException) -> str | None:

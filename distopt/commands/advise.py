@@ -75,6 +75,7 @@ def main(args: argparse.Namespace) -> int:
     from distopt.system import process
 
     process.set_up()
+    from distopt.runner.placement import place_driver
     from distopt.search.advice import plan
     from distopt.search.advice.question import ask
     from distopt.training.building import outline
@@ -88,7 +89,10 @@ def main(args: argparse.Namespace) -> int:
             raise ConfigError(f"--study={args.study} takes no target, --parameters or --samples; leave one out")
         return _from_study(args)
     build = partial(outline, samples=args.samples, parameters=args.parameters)
-    question, experiment = _outlined(ask(args.overrides, args.config_dir), build)
+    question = ask(args.overrides, args.config_dir)
+    if target:
+        place_driver(question.settings.resources, [question.methods[0].config()])
+    question, experiment = _outlined(question, build)
     if not target:
         return _predicted(args, question, build)
     stand_in = "--parameters and --samples describe nothing to train" if args.parameters or args.samples else None

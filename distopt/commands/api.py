@@ -15,6 +15,7 @@ from distopt.errors import ConfigError, listed
 from distopt.runner import run as runner
 from distopt.runner.display import Terminal
 from distopt.runs import commands, results
+from distopt.system import gpus
 from distopt.trained.run import TrainedRun
 
 if TYPE_CHECKING:
@@ -42,6 +43,7 @@ class Runs(list[TrainedRun]):
         return f"<{len(self)} run{'s' * (len(self) != 1)} of {listed(names, 5)}, in {listed(folders, 1)}>"
 
 
+@gpus.withheld()
 @plugins.frozen()
 def run(parts: Sequence[Any], folder: Folder) -> TrainedRun:
     """See `distopt.run`."""
@@ -56,6 +58,7 @@ def run(parts: Sequence[Any], folder: Folder) -> TrainedRun:
     return TrainedRun.of(finished, trust_code=True)
 
 
+@gpus.withheld()
 @plugins.frozen()
 def sweep(parts: Sequence[Any], folder: Folder, progress: bool) -> Runs:
     """See `distopt.sweep`."""
@@ -76,10 +79,11 @@ def sweep(parts: Sequence[Any], folder: Folder, progress: bool) -> Runs:
     if not any(end.folder for end in ends):
         raise ConfigError([*dict.fromkeys(str(end.reason) for end in ends)])
     if failed := [f"{end.label} ({end.reason})" for end in ends if end.status == "failed"]:
-        warnings.warn(f"{len(failed)} of {len(ends)} runs failed: {listed(failed, 3)}", stacklevel=4)
+        warnings.warn(f"{len(failed)} of {len(ends)} runs failed: {listed(failed, 3)}", stacklevel=5)
     return Runs(TrainedRun.of(results.load(end.folder), not end.before) for end in ends if end.folder)
 
 
+@gpus.withheld()
 @plugins.frozen()
 def tune(parts: Sequence[Any], folder: Folder, progress: bool) -> "TuningResult":
     """See `distopt.tune`."""

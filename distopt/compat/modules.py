@@ -33,6 +33,7 @@ MOVES = (
     ("distopt.datasets.objects", "distopt.system", "randomness"),
 )
 NEW_PATHS = {f"{old}.{name}": f"{new}.{name}" for old, new, names in MOVES for name in names.split()}
+NEW_PATHS["distopt.adapters.cpu"] = "distopt.system.gpus"
 
 
 def translate_path(module: str) -> str:

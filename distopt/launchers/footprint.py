@@ -1,16 +1,17 @@
-"""The peak memory of a run on CPUs: its arrays, plus activations, data and the runtimes of its processes."""
+"""The peak memory of a run: its arrays, plus activations, data and the runtimes of its processes."""
 
 import math
 
 from distopt.datasets import Dataset
 from distopt.datasets.dataset import in_memory
-from distopt.launchers.ray.memory import Memory, memory
+from distopt.launchers.ray.memory import Memory, count_device_bytes, memory
 from distopt.runs.checkpoints import wanted
 from distopt.runs.provenance import cores
 from distopt.system.process import KEPT_UP_TO
 from distopt.training.plan.experiment import Experiment
 from distopt.training.plan.flops import step_bytes
 from distopt.training.plan.shapes import shapes
+from distopt.training.worker.devices import is_sharded
 from distopt.trees import tree_bytes
 
 # Proportional set sizes with a tiny model, on Linux; `python -m scripts.bench --only estimates` checks the sums.
@@ -56,6 +57,16 @@ def simulated(experiment: Experiment, data: Dataset | None, activations: int) ->
     windows += computing * (params + worker["gradients"]) * (params <= KEPT_UP_TO)  # freed, but kept by each thread
     frozen = tree_bytes(converted.frozen) if (converted := experiment.model.converted) else 0
     return SIMULATOR + 2 * _data_bytes(data) + frozen + server.get("center", params) + held + own + windows
+
+
+def simulated_on_gpu(experiment: Experiment, devices: int = 1) -> int:
+    """Return what each GPU of a simulation holds at least, without activations, if some divide its workers."""
+    workers = count_device_bytes(experiment, math.ceil(experiment.workers / devices), replicas=1)
+    if is_sharded(experiment.config):  # the server is on the host
+        return workers
+    server = memory(experiment).parts.get("server", {})
+    center = tree_bytes(shapes(experiment).params)
+    return workers + (center + sum(server.get(part, 0) for part in ("rule", "pulled"))) // devices
 
 
 def _data_bytes(data: Dataset | None) -> int:

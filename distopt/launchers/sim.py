@@ -19,6 +19,7 @@ from distopt.records import Interrupted, Launch, News, Outcome, Training, Watch
 from distopt.rules.windows import Judged, plan_of
 from distopt.runs.checkpoints import wanted
 from distopt.schema.cluster import HERE
+from distopt.system import gpus
 from distopt.training.building import taught
 from distopt.training.checks import capacity
 from distopt.training.checks.warnings import uneven
@@ -56,9 +57,8 @@ def check(experiment: Experiment) -> list[str]:
             "debugged; unset JAX_DISABLE_JIT and JAX_DEBUG_NANS, or start a new run with debug=true"
         )
     schedule(cluster(experiment), workload(experiment))
-    devices.claim(experiment)
-    if jax.default_backend() == "cpu":
-        capacity.require(experiment, footprint.simulated(experiment, None, 0) - footprint.SIMULATOR)
+    if not gpus.are_left_to_others():  # who check their own devices when they get the run
+        _require_room(experiment)
     words, why = devices.warnings(experiment) + step_time.assumptions(experiment), unsupported(experiment)
     words += [] if uneven(experiment) else uneven(paced(experiment))  # known here, as the cluster decides the speeds
     rules = experiment.optimizer
@@ -78,6 +78,15 @@ def check(experiment: Experiment) -> list[str]:
         few = f"is more than {experiment.workers} workers need when each device has equally many; set {used}"
         words.append(f"launcher.devices={asked} {few if _vectorizable(experiment) else told}")
     return words
+
+
+def _require_room(experiment: Experiment) -> None:
+    """Raise ConfigError if this process lacks the devices or the memory for a run."""
+    devices.claim(experiment)
+    if jax.default_backend() == "cpu":
+        capacity.require(experiment, footprint.simulated(experiment, None, 0) - footprint.SIMULATOR)
+    else:
+        capacity.require_on_device(experiment, footprint.simulated_on_gpu(experiment, spread(experiment)))
 
 
 def _vectorizable(experiment: Experiment) -> bool:
@@ -210,7 +219,7 @@ def width(experiments: Sequence[Experiment]) -> int:
     if jax.default_backend() == "cpu":
         fits = CACHE_BYTES // max(1, replica_bytes(experiments[0]))
     else:
-        limit = (jax.local_devices()[0].memory_stats() or {}).get("bytes_limit", 2 * GPU_BYTES)
+        limit = capacity.read_device_limit() or 2 * GPU_BYTES
         fits = min(GPU_BYTES, limit // 2) // (replica_bytes(experiments[0]) + step_bytes(experiments[0]) or 1)
     fits = max(1, fits)
     rows = math.ceil(experiments[0].workers * len(experiments) / spread(experiments[0]))

@@ -28,7 +28,7 @@ CHECKS: dict[str, Check] = {
 class Resources(NamedTuple):
     """Processes of this machine, or a Ray cluster."""
 
-    processes: int | None = None  # that train at the same time; None: as many as suit the runs, or the cluster
+    processes: int | None = None  # that train at the same time; None: as many as suit the GPUs, runs or cluster
     address: str | None = None  # of the cluster
     cpus_per_trial: int | None = None  # None: one
     gpus_per_trial: float | None = None  # None: one for each device of a run, if the cluster has GPUs

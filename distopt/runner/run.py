@@ -18,7 +18,7 @@ from distopt.runner.display import Display
 from distopt.runner.kept import Records
 from distopt.runner.resume import Cut, earlier_attempt, extend, kept_code, pick_up, require_same_inputs
 from distopt.runs.checkpoints import wanted
-from distopt.system import garbage
+from distopt.system import garbage, gpus
 from distopt.system.signals import Interrupt
 from distopt.training import building
 from distopt.training.checks import contract, probes
@@ -60,8 +60,10 @@ def run(
     composed = config if isinstance(config, DictConfig) else configuration.from_plain(config)
     if composed.get("seeds") is not None:
         raise ConfigError(f"seeds={composed.seeds} are several runs: use `distopt run`, or `distopt.sweep` in Python")
-    with plugins.frozen(kept_code(composed, console or Console(quiet=True))):
-        if folder := earlier_attempt(configuration.validate(composed), console or Console(quiet=True)):
+    with gpus.withheld(), plugins.frozen(kept_code(composed, console or Console(quiet=True))):
+        plain = configuration.validate(composed)
+        _take_devices(plain)  # before the search for an earlier attempt, which may compute
+        if folder := earlier_attempt(plain, console or Console(quiet=True)):
             composed = configuration.continuing(composed, folder)
         (finished,) = run_together([composed], console, watch, interrupt=Interrupt(listens=signals))
     return finished
@@ -85,10 +87,13 @@ def run_together(
     watch = watch or Watch()
     console = console or Console(quiet=True)
     plain = [adopt_stored_run(configuration.located(checked(config))) for config in configs]
+    _take_devices(plain[0])
     interrupt = interrupt or Interrupt(listens=False)
-    with devices.multiplying(plain[0]), ExitStack() as locks:
+    with devices.multiplying(plain[0]), devices.defaulting(plain[0]), ExitStack() as locks:
         cuts = [pick_up(each, locks) if each["resume"] else None for each in plain]
         built, records = _prepare(plain, cuts, console, set() if said is None else said)
+        if (converted := built[0].model.converted) and devices.is_sharded(plain[0]):
+            locks.callback(converted.move_frozen, None)  # the next run may have other devices
         with interrupt:
             for record in records:
                 record.open(locks)
@@ -104,6 +109,13 @@ def run_together(
     return finished
 
 
+def _take_devices(config: Mapping[str, Any]) -> None:
+    """Get the GPUs if a run trains in this process, and as many parts of the CPU as it has devices."""
+    if is_virtual(config):
+        gpus.take()
+    devices.ask(config)
+
+
 def checked(config: Mapping[Any, Any]) -> Mapping[str, Any]:
     """Validate a composed configuration; plain containers are checked already. Raises ConfigError."""
     return configuration.validate(config) if isinstance(config, DictConfig) else config
@@ -113,7 +125,6 @@ def _prepare(
     plain: Sequence[Mapping[str, Any]], cuts: Sequence[Cut | None], console: Console, said: set[str]
 ) -> tuple[list[Experiment], list[Records]]:
     """Build and check experiments, and show their warnings; nothing is written yet."""
-    devices.ask(plain[0])
     first = building.build(plain[0])
     if refresh_model(first.config, first.dataset):
         first = building.build(plain[0], first.dataset)

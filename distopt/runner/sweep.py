@@ -7,7 +7,7 @@ from contextlib import nullcontext
 from functools import lru_cache, partial
 from math import gcd
 from pathlib import Path
-from typing import TYPE_CHECKING, NamedTuple
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from omegaconf import DictConfig
 from rich.console import Console
@@ -19,6 +19,7 @@ from distopt import plugins
 from distopt.errors import DistoptError
 from distopt.launchers import reuse
 from distopt.records import FINISHED
+from distopt.runner import placement
 from distopt.runner import run as runner
 from distopt.runner.attempts import Job, Made, attempt
 from distopt.runner.contents import describe_difference
@@ -29,6 +30,7 @@ from distopt.runner.grouping import MANY, alike, even, in_turn, together, twins_
 from distopt.runner.resources import Resources
 from distopt.runner.resume import explain_new_run
 from distopt.runs import commands, provenance
+from distopt.system import gpus
 from distopt.system.terminal import printable
 from distopt.training.plan.loading import reusing
 
@@ -77,8 +79,8 @@ class Sweep:
             console: where plan, progress and failures are printed; None: nowhere.
             ended: called with every end as soon as it is known, and with the results of a run that was just made.
             processes: number of processes that make runs in virtual time side by side; 1: this process makes all runs.
-                It always makes those on the wall clock. None: one for each core if there are more than `FEW` small
-                runs to make, else 1.
+                It always makes those on the wall clock. None: one for each GPU; without any, one for each core if
+                there are more than `FEW` small runs to make, else 1.
             together: most runs that train together; None: as many as can.
             plugin: makes runs elsewhere, one job each, in place of this machine's processes.
             executor: makes the runs in virtual time; `processes` is then the number among which they are divided.
@@ -102,6 +104,8 @@ class Sweep:
                 jobs[i] = Job.of(label, config)
             except DistoptError as error:
                 ends[i] = self._tell(End(label, "failed", str(error)))
+        if not (self._executor or self._plugin):
+            self._place([job.plain for job in jobs.values() if runner.is_virtual(job.plain)])
         with reuse.across_runs(), reusing(configuration.contents), self._line if self._redraws else nullcontext():
             for numbers in in_turn(jobs):
                 if not self._interrupted:
@@ -110,6 +114,14 @@ class Sweep:
                     for i, end in self._carry_out(turn).items():
                         ends[i] = end
         return [end or End(label, NOT_STARTED) for end, (label, _) in zip(ends, configs, strict=True)]
+
+    def _place(self, simulated: Sequence[Mapping[str, Any]]) -> None:
+        """Choose a process for each GPU, or give the GPUs to this one, before anything is computed."""
+        if self._wanted is None and gpus.list_visible():
+            self._wanted = self._processes = min(placement.count_processes(None, simulated), len(simulated)) or 1
+        placement.place_driver(Resources(self._wanted), simulated)
+        if self._processes == 1 and len(simulated) > 1 and (use := placement.describe_use(1, simulated)):
+            self._say(use)
 
     def _carry_out(self, jobs: Mapping[int, Job]) -> dict[int, End]:
         """Make runs that wait for no other of them, and return the ends of those that began."""
@@ -236,8 +248,8 @@ class Sweep:
             yield numbers, made
 
     def _in_parallel(self, groups: Sequence[list[int]], jobs: Mapping[int, Job]) -> Iterator[tuple[list[int], Made]]:
-        own = Resources(min(self._processes, len(groups)))
-        with nullcontext(self._executor) if self._executor else Executor(own, self._console) as executor:
+        own, configs = Resources(min(self._processes, len(groups))), [jobs[group[0]].plain for group in groups]
+        with nullcontext(self._executor) if self._executor else Executor(own, self._console, configs) as executor:
             for index, made in executor.make([[jobs[i] for i in group] for group in groups]):
                 yield groups[index], made
 

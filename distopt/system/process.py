@@ -3,9 +3,10 @@
 import ctypes
 import os
 import select
+from collections.abc import Mapping
 from contextlib import suppress
 
-from distopt.system import garbage
+from distopt.system import garbage, gpus
 from distopt.system.files import programs
 
 MOST_BYTES = 2**30  # of an array whose memory is kept
@@ -18,12 +19,24 @@ KEPT_UP_TO = 2**26
 _limited = False  # whether distopt owns this process, and has set its limits
 
 
-def set_up() -> None:
-    """Let this process start fast, and keep the programs that it compiles and the memory that it frees."""
+def set_up(variables: Mapping[str, str] | None = None) -> None:
+    """Let this process start fast, and keep the programs that it compiles and the memory that it frees.
+
+    Args:
+        variables: with which a driver has given it its devices; None: it is a driver, see `distopt.system.gpus`.
+    """
+    os.environ.update(variables or {})
     garbage.look_rarely()
     programs.keep()
-    share_gpus()
     keep_memory()
+    gpus.allocate_on_demand()
+    if variables is None:
+        gpus.withhold()
+
+
+def is_own() -> bool:
+    """Return whether this is a process of distopt, and not the user's program."""
+    return _limited
 
 
 def mute_unread_output() -> None:
@@ -36,13 +49,6 @@ def mute_unread_output() -> None:
             nowhere = os.open(os.devnull, os.O_WRONLY)
             os.dup2(nowhere, number)
             os.close(nowhere)
-
-
-def share_gpus() -> None:
-    """Let JAX take a GPU's memory as it needs it, for other processes may use the same one; up to 90 %, not to 75 %."""
-    os.environ.setdefault("XLA_PYTHON_CLIENT_PREALLOCATE", "false")
-    if not os.environ.get("XLA_PYTHON_CLIENT_MEM_FRACTION"):  # JAX refuses to start if both names have a value
-        os.environ.setdefault("XLA_CLIENT_MEM_FRACTION", "0.9")
 
 
 def keep_memory() -> None:

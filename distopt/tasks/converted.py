@@ -71,6 +71,12 @@ class Converted:
         """The frozen arrays, once for all workers and runs of this process."""
         return jax.device_put(dict(self.frozen), may_alias=True)
 
+    def move_frozen(self, place: Callable[[Arrays], dict[str, jax.Array]] | None) -> None:
+        """Drop `on_device`, and replace it by what a function makes of the host's arrays, such as their shards."""
+        vars(self).pop("on_device", None)
+        if place is not None:
+            vars(self)["on_device"] = place(dict(self.frozen))
+
     @cached_property
     def digest(self) -> str:
         """A hash of the frozen arrays."""

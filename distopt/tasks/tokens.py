@@ -9,6 +9,7 @@ import jax
 import jax.numpy as jnp
 import numpy as np
 import optax
+from jax.extend.backend import get_default_device
 
 from distopt.records import BYTES, LOSS, Metric
 from distopt.rules import Params
@@ -74,7 +75,8 @@ def write(
     """
     outputs, _ = jax.eval_shape(lambda: forward(params, state, (jnp.zeros((1, context + 1), jnp.uint8),), None))
     each = 2 * context * sum(leaf.size for leaf in jax.tree.leaves(params))  # every byte reads the whole context
-    length = min(WRITTEN, WRITING_FLOPS // max(1, each)) if jax.default_backend() == "cpu" else WRITTEN
+    on_cpu = get_default_device().platform == "cpu"
+    length = min(WRITTEN, WRITING_FLOPS // max(1, each)) if on_cpu else WRITTEN
     if outputs.shape[-1] != BYTES or length < FEWEST:
         return None
     text = _writer(forward, context, length)(params, state, key)

@@ -3,6 +3,7 @@
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
+import jax
 import jax.numpy as jnp
 
 from distopt import datasets, optimizers
@@ -173,7 +174,8 @@ def taught(experiments: Sequence[Experiment]) -> list[Experiment]:
     """
     data, config = experiments[0].dataset, experiments[0].config
     if data and data.teacher:
-        data = teacher.hear(data, float(config["distillation"]["temperature"]))
+        with jax.default_device(jax.local_devices()[0]):  # also where a sharded student makes the host the default
+            data = teacher.hear(data, float(config["distillation"]["temperature"]))
         return [experiment._replace(dataset=data) for experiment in experiments]
     return list(experiments)
 

@@ -1,8 +1,6 @@
 """An export, evaluated on raw samples by PyTorch or transformers alone, has the score of its run."""
 
 import json
-import subprocess
-import sys
 from pathlib import Path
 
 import huggingface_hub
@@ -147,19 +145,6 @@ def test_last_channels_are_moved_if_they_are_known_or_convolved(make, channels, 
     assert laid_out(make, torch.ones(4, 8, 8, 3), 4, "classes", None, channels)[1:] == (layout, [])
 
 
-DRIVER = """
-from jax._src import xla_bridge
-from distopt.adapters import cpu
-from distopt.config import compose, validate
-from distopt.training import building
-from distopt.training.checks import probes
-from distopt.training.checks import shape_check
-
-cpu.may_use_gpu = lambda: True
-experiment = building.build(validate(compose(["model=lit.py", "launcher=ray", "workers=2"])))
-shape_check.check(experiment)
-print(*probes.warnings(experiment), xla_bridge.backends_are_initialized(), sep="\\n")
-"""
 LIGHTNING = """
 import torch
 
@@ -171,14 +156,11 @@ class Lit(torch.nn.Sequential):
 """
 
 
-def test_beside_a_gpu_the_driver_checks_a_module_without_starting_a_backend():
+def test_the_driver_of_real_workers_probes_a_module():
     Path("lit.py").write_text(LIGHTNING)
-    found = subprocess.run([sys.executable, "-c", DRIVER], capture_output=True, text=True, check=False)
-    assert found.returncode == 0, found.stderr
-    ignored, mixed, started = found.stdout.splitlines()
+    ignored, mixed = probes.warnings(build(validate(compose(["model=lit.py", "launcher=ray", "workers=2"]))))
     assert "ignores its training_step" in ignored
     assert "depends on the other samples" in mixed
-    assert started == "False"
 
 
 def llama(folder):

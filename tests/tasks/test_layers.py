@@ -7,7 +7,7 @@ import numpy as np
 import pytest
 
 import distopt
-from distopt.adapters import HASTY, cpu
+from distopt.adapters import HASTY
 from distopt.adapters.linen import linen_task
 from distopt.config import compose, validate
 from distopt.errors import ConfigError
@@ -111,7 +111,7 @@ def build_with(overrides):
 
 def test_a_driver_on_a_cpu_and_a_worker_on_a_gpu_read_one_layout(monkeypatch):
     experiment = build_with("model=resnet local=muon")
-    monkeypatch.setattr(cpu, "is_default", lambda: False)
+    monkeypatch.setattr(jax, "default_backend", lambda: "gpu")
     assert trace_layout(experiment.model, [array[:2] for array in experiment.dataset.train]) == experiment.layout
 
 

@@ -9,8 +9,8 @@ import pytest
 from distopt.config import compose, validate
 from distopt.errors import ConfigError
 from distopt.launchers.inprocess.vectorized.run import unsupported
-from distopt.launchers.ray.hosts.host import environment
 from distopt.launchers.ray.hosts.layout import layout
+from distopt.system.gpus import build_environment
 from distopt.training.plan.experiment import Experiment
 from distopt.training.worker import devices
 from distopt.training.worker.devices import partition, split
@@ -104,8 +104,8 @@ def test_settings_out_of_range_are_refused(override: str, words: str) -> None:
 def test_an_actor_hosts_one_worker_and_has_its_devices() -> None:
     planned = layout(over(2, "none", workers=3), 8, None)
     assert (planned.hosted, planned.gpus) == ([[0], [1], [2]], 0)
-    assert environment(1, 0, 2)["JAX_NUM_CPU_DEVICES"] == "2"
-    assert not {"JAX_NUM_CPU_DEVICES"} & (environment(1, 2, 2) | environment(1, 0)).keys()
+    assert build_environment(1, 0, 2)["JAX_NUM_CPU_DEVICES"] == "2"
+    assert not {"JAX_NUM_CPU_DEVICES"} & (build_environment(1, 2, 2) | build_environment(1, 0)).keys()
 
 
 @pytest.mark.parametrize(

@@ -8,7 +8,8 @@ from typing import Any, NamedTuple
 import jax
 import numpy as np
 
-from distopt.adapters import aten, cpu
+from distopt.adapters import aten
+from distopt.system import gpus
 from distopt.system.files.untrusted import reason
 from distopt.tasks.converted import Arrays
 
@@ -45,16 +46,15 @@ class Program:
     def at(self, *points: Point) -> Iterator[Result]:
         """Return the results, with the buffers that the graph updates; raises ValueError if it cannot be run.
 
-        They are computed on demand, to save memory; beside a GPU all at once, so that one process compiles once.
+        They are computed on demand, to save memory.
         """
-        results = map(self._result, points)
-        return iter(cpu.on_cpu(list, results)) if cpu.may_use_gpu() else results
+        return map(self._result, points)
 
     def _result(self, point: Point) -> Result:
         others = {**self.arrays, **point.params}
         given = {name: others.pop(name) for name in self.trained}, others, point.x, point.direction(self.shape)
         try:
-            with jax.default_matmul_precision("highest"):
+            with jax.default_device(gpus.find_host()), jax.default_matmul_precision("highest"):
                 return Result(*jax.device_get(self._compiled(*jax.device_put(given, may_alias=True))))
         except (TypeError, ValueError, IndexError, NotImplementedError) as error:
             told = f"its conversion cannot be run ({reason(error)}); replace the layer that does this"

@@ -13,7 +13,6 @@ import jax
 import jax.numpy as jnp
 import numpy as np
 
-from distopt.adapters import cpu
 from distopt.adapters.aten import singular
 
 Sizes = Sequence[int]
@@ -80,7 +79,7 @@ def _convolution(
         edges = [d * (k - 1) - p for k, d, p in zip(kernel, dilation, padding, strict=True)]
         pads = [(edge, edge + extra) for edge, extra in zip(edges, more, strict=True)]
         y = jax.lax.conv_general_dilated(x, weight, [1] * len(kernel), pads, stride, dilation, None, groups)
-    elif groups == 1 and math.prod(kernel) <= SLICED and cpu.is_default():
+    elif groups == 1 and math.prod(kernel) <= SLICED and jax.default_backend() == "cpu":
         padded = jnp.pad(jnp.moveaxis(x, 1, -1), [(0, 0), *pads, (0, 0)])
         patches = jnp.concatenate([*_shifts(padded, 1, kernel, stride, dilation)], -1)
         y = jnp.moveaxis(patches @ jnp.moveaxis(weight, (0, 1), (-1, -2)).reshape(-1, len(weight)), -1, 1)

@@ -84,7 +84,7 @@ def train(
     changes nothing that follows.
     """
     watch.enter("compile")
-    judge = Judge(experiment, Evaluator(experiment, replica.model_state), watch)
+    judge = Judge(experiment, Evaluator(experiment, replica.model_state), watch, replica.devices)
     now, taken, cadence = 0.0, 0, experiment.cadence()
     if start := experiment.start:
         now, taken, judge.evaluated = start.time_s, start.numbers["taken"], start.numbers["evaluated"]
@@ -167,10 +167,10 @@ def returned(
 class Judge:
     """Evaluates the engine's result off the clock, and says when a stop criterion is met."""
 
-    def __init__(self, experiment: Experiment, evaluate: Evaluator, watch: Watch) -> None:
+    def __init__(self, experiment: Experiment, evaluate: Evaluator, watch: Watch, placed: devices.Devices) -> None:
         self.reason: str | None = None
         self._stop, self.targets = experiment.config["stop"], Targets(experiment)
-        self._evaluate = evaluate
+        self._evaluate, self._devices = evaluate, placed
         self._watch = watch
         self.evaluated = -1  # the last update with an evaluation
 
@@ -179,7 +179,8 @@ class Judge:
         if self.evaluated == engine.version:
             return []
         phase = self._watch.enter("compile" if self.evaluated < 0 else "evaluate")  # the first one is hardly more
-        rows = self._evaluate(engine.result, update=engine.version, time_s=time_s, samples=engine.samples)
+        result = self._devices.place_evaluated(engine.result)
+        rows = self._evaluate(result, update=engine.version, time_s=time_s, samples=engine.samples)
         self.evaluated = engine.version
         self.reason = self.reason or self.targets.ends(rows)
         self._watch.enter(phase)

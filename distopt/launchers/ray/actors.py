@@ -7,12 +7,13 @@ from distopt import plugins
 from distopt.datasets.encoding import Encoding
 from distopt.launchers.ray.control.client import Client
 from distopt.launchers.ray.control.mode import ServerSpec
-from distopt.launchers.ray.hosts.host import EvaluatorHost, Host, WorkerHost, environment, packed
+from distopt.launchers.ray.hosts.host import EvaluatorHost, Host, WorkerHost, packed
 from distopt.launchers.ray.hosts.idle import Idle
 from distopt.launchers.ray.hosts.layout import Layout
 from distopt.launchers.ray.hosts.nodes import on_node
 from distopt.rules import modes
 from distopt.runs.provenance import cores
+from distopt.system.gpus import build_environment
 from distopt.training.plan.experiment import Experiment
 from distopt.trees import LARGE, tree_bytes
 
@@ -112,7 +113,7 @@ class Actors:
         options = {"max_concurrency": 4} | NO_RETRIES | options
         idle = cores() // 2 if self._layout.gpus else 0  # for actors that have none of their own, beside GPUs
         precision = self._experiment.config["matmul_precision"]
-        variables = environment(cpus or idle or threads, gpus, devices)
+        variables = build_environment(cpus or idle or threads, gpus, devices)
         variables |= {"JAX_DEFAULT_MATMUL_PRECISION": precision} if precision else {}
         key = host, place, options["max_concurrency"], *variables.items()
         given = packed(self._ray, *arguments, code=self._code)

@@ -141,7 +141,9 @@ class Driver:
         """Let the actors compile, and connect them; return a reference to the initial center."""
         experiment, servers = self._experiment, self._mode.actors
         preparing = call_all(servers, "prepare", shapes(experiment), local_state.layout(experiment))
-        paths = self._wait([*preparing, *call_all(self._workers, "prepare", servers, self._epoch)])[: len(servers)]
+        compiling = call_all(self._workers, "prepare", servers, self._epoch)
+        paths = self._wait(preparing, "the servers to compile")
+        self._wait(compiling, "a silent worker to compile", self._workers)
         center = self._workers[0].call.remote("initial")
         if plan_of(experiment.optimizer.worker.steps.until):
             speeds = self.checkpoint.numbers["speeds"] if self.checkpoint else self._speeds()
@@ -158,7 +160,7 @@ class Driver:
     def _speeds(self) -> tuple[float, ...]:
         """Let all workers compute at the same time, and return how fast each is relative to the fastest one."""
         step_s: dict[int, float] = {}
-        for group in self._wait(call_all(self._workers, "pace"), "the workers' speeds"):
+        for group in self._wait(call_all(self._workers, "pace"), "the workers' speeds", self._workers):
             step_s |= group
         least = min(step_s.values())
         return tuple(least / step_s[worker] for worker in sorted(step_s))

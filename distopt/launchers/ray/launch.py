@@ -22,11 +22,12 @@ from distopt.launchers.ray.hosts import local_cluster, nodes, session
 from distopt.launchers.ray.hosts.calls import Lost, Stopped
 from distopt.launchers.ray.hosts.idle import Idle
 from distopt.launchers.ray.hosts.layout import layout, without_gpus
-from distopt.launchers.ray.memory import memory, require_scratch
+from distopt.launchers.ray.memory import count_device_bytes, memory, require_scratch
 from distopt.plugins import parts
 from distopt.records import FINISHED, Interrupted, Launch, News, Outcome, Watch
 from distopt.rules import modes
 from distopt.runs.provenance import cores
+from distopt.system import gpus
 from distopt.training.checks import capacity
 from distopt.training.plan.experiment import Experiment
 from distopt.training.worker import devices
@@ -78,11 +79,21 @@ def check(experiment: Experiment) -> list[str]:
         return words
     if may_have_gpus:  # workers and their activations are there; the server stays on the host
         capacity.require(experiment, memory(experiment).totals.get("server", 0), steps=0)
+        _require_gpu_memory(experiment)
     else:
         capacity.require(experiment, memory(experiment).node, min(experiment.workers, cores()))
         words = _crowded(experiment) + words
     require_scratch(experiment)
     return words
+
+
+def _require_gpu_memory(experiment: Experiment) -> None:
+    """Raise ConfigError if the fullest actor fits on no GPU of this machine. Each also checks the one that it gets."""
+    visible = gpus.list_visible()
+    if sizes := [gpu.memory_bytes for gpu in visible if gpu.memory_bytes]:
+        planned = layout(experiment, cores(), len(visible))
+        needed = count_device_bytes(experiment, max(map(len, planned.hosted)))
+        capacity.require_on_device(experiment, needed, int(max(sizes) * min(1, planned.gpus)))
 
 
 def _require_sendable(experiment: Experiment) -> None:

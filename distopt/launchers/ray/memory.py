@@ -55,6 +55,22 @@ def memory(experiment: Experiment, servers: int = 1, nodes: int = 1) -> Memory:
     return Memory({"server": server, "worker": worker}, here * sum(server.values()) + hosted + frozen)
 
 
+def count_device_bytes(experiment: Experiment, hosted: int, replicas: int | None = None) -> int:
+    """Return what each GPU of a process holds at least, without activations. It computes one window at a time.
+
+    Args:
+        experiment: the run.
+        hosted: workers of the process.
+        replicas: those of them that hold parameters of their own at a time; None: all.
+    """
+    worker = _worker(experiment, shapes(experiment), 0)
+    held = hosted * (worker["local"] + worker["rule"]) + (replicas or hosted) * worker["parameters"]
+    frozen = dict(converted.frozen) if (converted := experiment.model.converted) else {}
+    shards = partition(frozen, experiment.devices, experiment.sharding, experiment.layout)
+    data = tree_bytes(experiment.dataset.train) if experiment.dataset and experiment.resident else 0
+    return (held + worker["gradients"]) // experiment.devices + sum(shard.bytes for shard in shards) + data
+
+
 def require_scratch(experiment: Experiment) -> None:
     """Raise ConfigError if the snapshots that wait for the end of training cannot fit into scratch files."""
     if wanted(experiment.config) or experiment.goals or not experiment.expected_updates:

@@ -15,6 +15,7 @@ import numpy as np
 from distopt.datasets import Dataset
 from distopt.launchers.ray.control.client import Client, Ended, PendingReply
 from distopt.launchers.ray.control.membership import Place, Start
+from distopt.launchers.ray.memory import count_device_bytes
 from distopt.launchers.ray.transport.channel import Endpoint
 from distopt.rules import Params
 from distopt.rules.windows import WhenFree
@@ -22,6 +23,7 @@ from distopt.runs.provenance import peak_memory
 from distopt.system import process
 from distopt.tasks.converted import Converted
 from distopt.training import building
+from distopt.training.checks import capacity
 from distopt.training.evaluation.evaluator import Evaluator
 from distopt.training.plan.flops import product_rate
 from distopt.training.plan.shapes import shapes, traffic
@@ -51,23 +53,37 @@ class WorkerGroup:
         converted: Converted | None = None,
     ) -> None:
         group = client.rendezvous(server, config, workers) if workers else None  # before JAX is used
-        (self._experiment,) = building.taught([building.build(config, data, weights, converted)])
-        self._rule = self._experiment.optimizer.worker
         self._workers = workers
         self._positions: dict[int, Position] = {}  # of workers that wait; a variable would keep an old one alive
         self._failed = threading.Event()
+        self._preparing: asyncio.Future[None] | None = None
         self._training: asyncio.Future[list[Any]] | None = None
-
-        devices.claim(self._experiment)
-        self._replica = Replica(self._experiment, brief=True)
-        self.client = client(self._experiment, self._replica, workers, group)
-        self._traffic = traffic(shapes(self._experiment), self._experiment.optimizer.synchrony)
         self._evaluator: Evaluator | None = None
-        if not workers:
+        # Whatever compiles has a thread, since that may take minutes, in which the actor must answer pings.
+        builder = ThreadPoolExecutor(1, thread_name_prefix="builder")
+        self._built = builder.submit(self._build, client, group, config, data, weights, converted)
+        builder.shutdown(wait=False)
+
+    def _build(self, client: type[Client], group: Any, config: Mapping[str, Any], *inputs: Any) -> None:
+        devices.choose_default(config)
+        experiment = building.build(config, *inputs)
+        devices.claim(experiment)
+        if self._workers:
+            capacity.require_on_device(experiment, count_device_bytes(experiment, len(self._workers)))
+        (self._experiment,) = building.taught([experiment])
+        self._rule = self._experiment.optimizer.worker
+        self._replica = Replica(self._experiment, brief=True)
+        self.client = client(self._experiment, self._replica, self._workers, group)
+        self._traffic = traffic(shapes(self._experiment), self._experiment.optimizer.synchrony)
+        if not self._workers:
             self._replica.release()
 
-    def prepare(self, servers: Sequence[Any], epoch: int = 0, incarnation: int = 0) -> None:
+    async def prepare(self, servers: Sequence[Any], epoch: int = 0, incarnation: int = 0) -> None:
         """Connect to the servers, and compile every program, so that no window has to."""
+        await asyncio.to_thread(self._prepare, servers, epoch, incarnation)
+
+    def _prepare(self, servers: Sequence[Any], epoch: int, incarnation: int) -> None:
+        self._built.result()
         self._sender = (incarnation, epoch)
         self._replica.warm_up()
         self.client.connect(servers, incarnation, epoch)
@@ -108,8 +124,10 @@ class WorkerGroup:
 
     async def replace(self, servers: Sequence[Any], epoch: int, incarnation: int, speeds: tuple[float, ...]) -> None:
         """Prepare and train in place of a lost actor; messages travel by value, as slots can no longer be opened."""
+        if self._preparing is None:
+            self._preparing = asyncio.ensure_future(self.prepare(servers, epoch, incarnation))
+        await asyncio.shield(self._preparing)
         if self._training is None:
-            self.prepare(servers, epoch, incarnation)
             self.attach((), speeds)
         await self.train()
 
@@ -233,11 +251,13 @@ class WorkerGroup:
         return await asyncio.get_running_loop().run_in_executor(None, self._evaluate, snapshot, *parts)
 
     def _evaluate(self, snapshot: tuple[dict[str, Any], Params], *parts: tuple[Any, Params]) -> list[dict[str, Any]]:
+        self._built.result()
         self._evaluator = self._evaluator or Evaluator(self._experiment, self._replica.model_state)
         head, center = snapshot
         if parts:
             center = join([center, *(part for _, part in parts)], shapes(self._experiment).params)
-        return self._evaluator(jax.device_put(center), **head)
+        placed = jax.device_put(self._replica.devices.place_evaluated(center))
+        return self._replica.devices.serialize(self._evaluator)(placed, **head)
 
     def describe(self) -> dict[str, Any]:
         """Return where and on what this actor runs."""

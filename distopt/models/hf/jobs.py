@@ -67,11 +67,12 @@ def run(job: str, settings: Mapping[str, Any], folder: Path, arguments: Mapping[
 
 def serve() -> None:
     """Do the job on the standard input. Ctrl-C also reaches the parent, which reports it."""
-    import os
     import signal
 
+    from distopt.system import gpus
+
     signal.signal(signal.SIGINT, signal.SIG_DFL)
-    os.environ["JAX_PLATFORMS"] = "cpu"
+    gpus.withhold()
     from distopt.models.hf import library
 
     library.main(sys.stdin.read())

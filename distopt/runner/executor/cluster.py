@@ -1,5 +1,6 @@
 """A Ray cluster as the place of simulated runs: its checks, its room, and the start of actors."""
 
+import sys
 import threading
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -8,18 +9,19 @@ from typing import Any
 
 from rich.console import Console
 
-from distopt import plugins
+from distopt import models, plugins
 from distopt.errors import ConfigError, DistoptError
 from distopt.launchers.ray.hosts import nodes
-from distopt.launchers.ray.hosts.host import TrialHost, environment, packed
+from distopt.launchers.ray.hosts.host import TrialHost, packed
 from distopt.launchers.ray.hosts.layout import gpu_places, nvidia_gpus, without_gpus
 from distopt.runner.executor.inputs import Orders
 from distopt.runner.executor.remote import Actor
 from distopt.runner.executor.scheduler import Lost
+from distopt.runner.placement import count_devices
 from distopt.runner.resources import Resources
 from distopt.runner.run import checked, is_virtual
 from distopt.system.files.untrusted import reason
-from distopt.training.worker.devices import wanted as devices_of
+from distopt.system.gpus import build_environment
 
 NODE = "distopt.runner.executor.node:Node"
 KEY = "address"
@@ -49,8 +51,15 @@ def connected(
             raise ConfigError(f"{KEY}={address}: {what}; move it into a file")
     nodes.call(address, KEY)
     with nodes.joined(address, key=KEY) as ray:
-        devices = max(map(devices_of, valid), default=1)
-        yield Cluster(ray, resources, devices, console, turn)
+        yield Cluster(ray, resources, count_devices(valid), console, turn, list_converters(valid))
+
+
+def list_converters(configs: Sequence[Mapping[str, Any]]) -> tuple[str, ...]:
+    """Return the packages with which each node converts the models of some runs, once the driver has read them."""
+    names = {config["model"]["name"] for config in configs}
+    if "hf" in names:
+        return "torch", "transformers", "peft", "tokenizers"
+    return ("torch",) if "torch" in sys.modules and any(map(models.is_foreign, names)) else ()
 
 
 class Cluster:
@@ -58,10 +67,18 @@ class Cluster:
 
     retries = 2  # most losses are those of nodes, for which no task is to blame
 
-    def __init__(self, ray: Any, resources: Resources, devices: int, console: Console, turn: threading.Lock) -> None:
-        """Check the nodes for runs with so many devices, and say what will be used; raises DistoptError."""
+    def __init__(
+        self,
+        ray: Any,
+        resources: Resources,
+        devices: int,
+        console: Console,
+        turn: threading.Lock,
+        packages: tuple[str, ...] = (),
+    ) -> None:
+        """Check the nodes for runs with some devices and packages, and say what will be used; raises DistoptError."""
         self._ray, self._resources, self._devices, self._console = ray, resources, devices, console
-        self._orders, self._turn = Orders(ray), turn
+        self._orders, self._turn, self._packages = Orders(ray), turn, packages
         self._cpus, self._gpus = resources.cpus_per_trial or 1, self._gpus_per_trial()
         self._listed, self._room = 0.0, dict[str, int]()
         self._failures, self._quiet = 0, False
@@ -70,7 +87,7 @@ class Cluster:
         if not (room := self._nodes()):
             way = "lower cpus_per_trial or gpus_per_trial, or add a node; see `ray status`"
             raise ConfigError(f"{KEY}={resources.address}: no node has the {each} of a trial; {way}")
-        nodes.require_same_versions(ray, room, self._answers, KEY)
+        nodes.require_same_versions(ray, room, self._answers, KEY, self._packages)
         self._sending = {node: threading.Lock() for node in room}  # of the nodes that are checked
         limit = f" (processes={resources.processes})" * (self.slots() < sum(room.values()))
         where = f"{len(room)} node{'s' * (len(room) > 1)}"
@@ -120,7 +137,7 @@ class Cluster:
             DistoptError: so did many before it, no node is left, or a new node has other versions.
         """
         del index
-        ray, variables = self._ray, environment(self._cpus, self._gpus, self._devices)
+        ray, variables = self._ray, build_environment(self._cpus, self._gpus, self._devices)
         options = {"num_cpus": self._cpus, "num_gpus": self._gpus, "scheduling_strategy": "SPREAD"}
         handle = self._host.options(**options).remote(variables, NODE, packed(ray))
         try:
@@ -139,7 +156,7 @@ class Cluster:
         self._failures, self._quiet = 0, True
         if node not in self._sending:
             with self._turn:
-                nodes.require_same_versions(ray, [node], self._answers, KEY)
+                nodes.require_same_versions(ray, [node], self._answers, KEY, self._packages)
         return Actor(ray, handle, host, self._orders, self._turn, self._sending.setdefault(node, threading.Lock()))
 
     def _placed(self, answer: Any, wanted: Callable[[], bool]) -> bool:

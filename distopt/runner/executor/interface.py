@@ -17,6 +17,7 @@ from distopt.runner.attempts import Job, Made
 from distopt.runner.executor.local import Machine
 from distopt.runner.executor.scheduler import Backend, Scheduler
 from distopt.runner.finished import History
+from distopt.runner.placement import count_devices, count_processes, describe_use
 from distopt.runner.resources import Resources
 from distopt.runner.run import is_virtual
 from distopt.training.plan.loading import reusing
@@ -54,8 +55,13 @@ class Executor(ExitStack):
 
                 cluster = connected(self._resources, self._configs, self._console, self._turn)
                 self._backend = stack.enter_context(cluster)
+            elif all(map(is_virtual, self._configs)):
+                processes = count_processes(self._resources.processes, self._configs)
+                self._backend = Machine(processes, count_devices(self._configs))
+                if use := describe_use(self._resources.processes, self._configs):
+                    self._console.print(use, markup=False, highlight=False)
             else:  # runs on the wall clock would disturb each other
-                self._backend = Machine((self._resources.processes or 1) if all(map(is_virtual, self._configs)) else 1)
+                self._backend = Machine(1)
             self._scheduler = Scheduler(self._backend, self._console)
             stack.callback(self._scheduler.close)
             self.push(stack.pop_all())

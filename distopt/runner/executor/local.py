@@ -9,16 +9,14 @@ from concurrent.futures import ProcessPoolExecutor
 from concurrent.futures.process import BrokenProcessPool
 from contextlib import ExitStack
 
-import jax
 from rich.console import Console
 
 from distopt import plugins
 from distopt.config.identity import contents
-from distopt.launchers.ray.hosts.versions import has_cuda
 from distopt.runner.attempts import Job, Made, attempt
 from distopt.runner.executor.scheduler import Lost
 from distopt.runs.provenance import cores
-from distopt.system import process
+from distopt.system import gpus, process
 from distopt.system.files.bundle import Bundle
 from distopt.system.signals import as_keyboard_interrupt
 from distopt.training.plan.loading import reusing
@@ -28,12 +26,12 @@ _FOR_LIFE = ExitStack()  # of a child
 
 
 class Machine:
-    """A `Backend` of a fixed number of processes."""
+    """A `Backend` of a fixed number of processes, for runs that need some devices each."""
 
     retries = 0
 
-    def __init__(self, processes: int) -> None:
-        self._processes = processes
+    def __init__(self, processes: int, devices: int = 1) -> None:
+        self._processes, self._devices = processes, devices
 
     def slots(self) -> int:
         """Return the number of processes."""
@@ -42,19 +40,8 @@ class Machine:
     def start(self, index: int, wanted: Callable[[], bool]) -> "Child":
         """Return a process, which starts with its first task."""
         del wanted
-        gpus = jax.local_device_count() if has_cuda() and jax.default_backend() == "gpu" else 0
-        return Child(environment(index, self._processes, gpus))
-
-
-def environment(index: int, processes: int, gpus: int) -> dict[str, str]:
-    """Return the variables of a process. Runs use the first GPUs that they see, so each sees its own first."""
-    variables = {"PJRT_NPROC": str(max(1, cores() // processes))}  # more threads would only compete
-    if gpus:
-        visible = os.environ.get("CUDA_VISIBLE_DEVICES")
-        names = visible.split(",")[:gpus] if visible else [*map(str, range(gpus))]
-        first = index * max(1, gpus // processes) % gpus
-        variables["CUDA_VISIBLE_DEVICES"] = ",".join(names[first:] + names[:first])
-    return variables
+        visible = gpus.list_visible()
+        return Child(gpus.build_trial_environment(index, self._processes, cores(), visible, self._devices))
 
 
 class Child:
@@ -94,8 +81,7 @@ class Child:
 
 def _set_up(variables: Mapping[str, str]) -> None:
     signal.signal(signal.SIGINT, signal.SIG_IGN)  # while it has no task, its parent decides
-    os.environ.update(variables)
-    process.set_up()
+    process.set_up(variables)
     _FOR_LIFE.enter_context(reusing(contents))
     threading.Thread(target=_end_with_parent, daemon=True).start()
 

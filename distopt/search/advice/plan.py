@@ -12,6 +12,7 @@ from distopt.errors import ConfigError
 from distopt.launchers import footprint
 from distopt.report.tuning.goal import Goal
 from distopt.runner.sweep import duration
+from distopt.schema.cluster import ACCELERATORS
 from distopt.schema.overrides import NO_OVERRIDES, Overrides
 from distopt.search.advice import ladder
 from distopt.search.advice.question import Question
@@ -19,6 +20,7 @@ from distopt.search.advice.timing import Build, Exchanges, Timing
 from distopt.search.tuning.contenders import Contender
 from distopt.search.tuning.settings import FINALISTS
 from distopt.search.tuning.workload import Entrants, build_workload
+from distopt.system import gpus
 from distopt.system.files import memory
 from distopt.system.files.untrusted import in_words
 from distopt.training import building
@@ -63,7 +65,7 @@ class Plan(NamedTuple):
         runs = (searched + 1) * min(RUNS, settings.trials + 1) * settings.seeds
         runs += min(FINALISTS, len(self.windows)) * (HEATS + settings.final_seeds) + settings.final_seeds
         told = f"cost: about {runs} runs, for {len(self.windows)} methods at {searched} windows in all, and one worker"
-        if (steps := count_steps(self.experiment)) is not None:
+        if (steps := count_steps(self.experiment)) is not None and not gpus.are_left_to_others():
             seconds = runs * (OVERHEAD_S + steps * timed_step(self.experiment))
             told += f"; about {duration(seconds)} in one process if every run takes its {steps:,} steps"
         limit = f"minutes={minutes:g} limits it" if (minutes := self.question.minutes) else "minutes=N sets a limit"
@@ -126,9 +128,14 @@ def count_steps(experiment: Experiment) -> int | None:
 
 def too_large(experiment: Experiment, minutes: float | None) -> str | None:
     """Return why this machine cannot search on a model, of which an outline is given; None if it can."""
-    if (needed := footprint.simulated(experiment, None, 0)) > (free := memory.free()):
+    if sizes := [gpu.memory_bytes for gpu in gpus.list_visible() if gpu.memory_bytes]:
+        if (needed := footprint.simulated_on_gpu(experiment)) > max(sizes):
+            return f"a simulation needs {in_words(needed)} of GPU memory, and a process has {in_words(max(sizes))}"
+    elif (needed := footprint.simulated(experiment, None, 0)) > (free := memory.free()):
         return f"a simulation needs {in_words(needed)} of memory, and {in_words(free)} are free"
-    seconds = (count_steps(experiment) or 0) * step_flops(experiment) / product_rate()
+    # A driver that leaves the GPUs to other processes cannot time them, and assumes the fastest kind.
+    rate = 1e12 * max(ACCELERATORS.values()).half if gpus.are_left_to_others() else product_rate()
+    seconds = (count_steps(experiment) or 0) * step_flops(experiment) / rate
     if seconds > max(LONGEST_S, 60 * (minutes or 0)):
         return f"one run of this budget takes {duration(seconds)} or more (a larger minutes=N allows that)"
     return None

@@ -19,6 +19,7 @@ from distopt.report.tuning.record import Record
 from distopt.report.tuning.tuned import Tuned, by_label
 from distopt.runner.estimate import duration
 from distopt.runner.finished import History
+from distopt.runner.placement import count_processes
 from distopt.runs.identity import LOADED
 from distopt.runs.provenance import code_of
 from distopt.schema.overrides import Overrides
@@ -215,6 +216,7 @@ def cost(study: Study) -> str:
     words = f"{count} optimizer{'s' if count > 1 else ''} on {', '.join(names)}: about {needed:,} runs"
     if history.mean is None:
         return f"{words}; the first ones will tell how long they take"
-    processes = study.settings(next(iter(names))).processes
-    whole = duration(history.mean * needed / (processes or 1))
-    return f"{words}, about {whole} for all{'' if processes else ', one at a time'}; its folder has {history.made:,}"
+    settings = study.settings(next(iter(names)))
+    is_unknown = settings.address is not None and settings.processes is None
+    whole = duration(history.mean * needed / (1 if is_unknown else count_processes(settings.processes, ())))
+    return f"{words}, about {whole} for all{', one at a time' if is_unknown else ''}; its folder has {history.made:,}"

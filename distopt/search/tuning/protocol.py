@@ -18,6 +18,7 @@ from distopt.report.tuning.goal import Goal
 from distopt.report.tuning.names import resolved
 from distopt.report.tuning.tuned import Tuned
 from distopt.runner.executor.interface import Executor
+from distopt.runner.placement import place_driver
 from distopt.runner.run import check
 from distopt.schema.overrides import Overrides
 from distopt.search.tuning.contenders import Contender
@@ -53,8 +54,9 @@ def goal_of(contenders: Sequence[Contender], settings: Settings) -> Goal:
     """
     _reference_first(contenders, settings)
     data: Dataset | str | None = "load"
-    for contender in contenders:
-        config = configuration.validate(contender.config({"held_out": None}))
+    configs = [configuration.validate(contender.config({"held_out": None})) for contender in contenders]
+    place_driver(settings.resources, configs)
+    for config in configs:
         devices.ask(config)
         built = building.build(config, data)
         check([built])

@@ -1,13 +1,15 @@
 """From the settings that a search asks for to their runs and scores."""
 
+import gc
 from collections.abc import Sequence
 from pathlib import Path
 from typing import NamedTuple
 
 import numpy as np
+from omegaconf import DictConfig
 from rich.console import Console
 
-from distopt.errors import DistoptError
+from distopt.errors import DistoptError, is_lack_of_memory
 from distopt.report.tuning.goal import Goal, Score
 from distopt.runner.executor.interface import Interrupted, current
 from distopt.runner.executor.scheduler import KILLED
@@ -17,6 +19,7 @@ from distopt.runs.results import Run
 from distopt.schema.overrides import Overrides
 from distopt.search.tuning.contenders import Contender
 from distopt.search.tuning.settings import Settings
+from distopt.system import gpus
 
 
 class Task(NamedTuple):
@@ -41,7 +44,7 @@ class Scorer:
 
         Raises:
             Interrupted: by a stop signal.
-            DistoptError: a run was killed, which says nothing about its setting.
+            DistoptError: a run was killed or ran out of memory twice, which says nothing about its setting.
         """
         contender, budget = self._task.contender, self._task.goal.budget
         common = {"held_out": part if goal.split == "validation" and not goal.whole else None}
@@ -49,23 +52,44 @@ class Scorer:
         configs = [(f"{contender.label} {overrides}", contender.config(overrides)) for overrides in every]
         if not configs:
             return [() for _ in asked]
-        ends = self._sweep(len(configs)).run(configs)
-        if any(end.status in ("interrupted", NOT_STARTED) for end in ends):
-            raise Interrupted
-        if killed := next((end for end in ends if end.reason == KILLED), None):
-            raise DistoptError(f"{killed.label}: {KILLED}; repeat the command to resume")
+        ends = self._make(configs)
+        for index, end in enumerate(ends):
+            if _lacked_memory(end):
+                ends[index] = self._repeat_alone(configs[index])
         for reason in dict.fromkeys(end.reason for end in ends if end.status == "failed"):
             self._print(f"{contender.label}: a run failed: {reason}", "red")
         runs = (self._fresh.pop(end.folder, None) or results.load(end.folder) if end.folder else None for end in ends)
         scores = [goal.score(run) for run in runs]
         return [tuple(scores[i : i + len(seeds)]) for i in range(0, len(scores), len(seeds))]
 
+    def _make(self, configs: Sequence[tuple[str, DictConfig]]) -> list[End]:
+        ends = self._sweep(len(configs)).run(configs)
+        if any(end.status in ("interrupted", NOT_STARTED) for end in ends):
+            raise Interrupted
+        if killed := next((end for end in ends if end.reason == KILLED), None):
+            raise DistoptError(f"{killed.label}: {KILLED}; repeat the command to resume")
+        return ends
+
+    def _repeat_alone(self, config: tuple[str, DictConfig]) -> End:
+        """Repeat a run that lacked memory, which other runs or programs may have held."""
+        self._print(f"warning: {config[0]}: ran out of memory, and is repeated", "yellow")
+        gc.collect()  # the arrays of the failed run
+        (end,) = self._make([config])
+        if _lacked_memory(end):
+            remedy = "a lack of memory is no score: make room, or narrow the search, and repeat the command"
+            raise DistoptError(f"{end.label}: {end.reason}\n{remedy}")
+        return end
+
     def _sweep(self, runs: int) -> Sweep:
-        """Return what makes some runs. A search that has this machine to itself makes a few here, with all cores."""
+        """Return what makes some runs. A search that has this machine to itself makes a few here, with all cores.
+
+        Not so beside GPUs, which belong to the executor's processes.
+        """
         if (executor := current.get()) is None:
             return self._here
-        processes = executor.slots if runs > FEW and not executor.concurrent else 1
-        if executor.remote or executor.concurrent or processes > 1:
+        beside_gpus = gpus.are_left_to_others()
+        processes = executor.slots if (runs > FEW or beside_gpus) and not executor.concurrent else 1
+        if executor.remote or executor.concurrent or processes > 1 or beside_gpus:
             return Sweep(None, self._keep, processes=processes, executor=executor)
         return self._here
 
@@ -85,3 +109,7 @@ class Scorer:
 
     def _print(self, line: str, style: str | None = None) -> None:
         self._console.print(line, style=style, markup=False, soft_wrap=True, highlight=False)
+
+
+def _lacked_memory(end: End) -> bool:
+    return end.status == "failed" and is_lack_of_memory(end.reason or "")

@@ -39,7 +39,7 @@ class Settings(NamedTuple):
     reference: str | None = None  # the contender that targets refer to; null: the first one
     sampler: str | None = None  # null: coordinate, unless there is a pruner or the journal has an earlier search
     pruner: str | None = None  # halving: only the best third of the trials goes on, twice
-    processes: int | None = 1  # this and the last three: see `Resources`
+    processes: int | None = None  # this and the last three: see `Resources`
     searches: int = 1  # independent repetitions of the whole search, each with its own seeds
     sampler_seed: int = 0  # of the first of them
     restarts: int = 1  # of the coordinate search, from other sampled trials than the best
@@ -127,8 +127,6 @@ def read_settings(overrides: Overrides) -> tuple[Settings, Overrides]:
     problems = [told for key, value in given.items() if (told := problem(key, value, CHECKS[key]))]
     if problems:
         raise ConfigError(problems)
-    if given.get("address"):
-        given.setdefault("processes", None)
     settings = Settings(**given)
     settings.resources.check()
     if settings.pruner and settings.sampler not in (None, QUASI_RANDOM):

@@ -6,6 +6,7 @@ import re
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager, suppress
 from functools import cache
+from http import HTTPStatus
 from pathlib import Path
 from typing import Any
 
@@ -95,6 +96,9 @@ def _downloaded(name: str, revision: str | None, file: str) -> Path | None:
     except Exception as error:  # the hub's HTTP client has errors of its own
         if isinstance(error, OSError) and error.errno and error.filename:
             raise ConfigError(f"{given}: {unwritten(error)} with HF_HOME") from None
+        if isinstance(error, errors.HfHubHTTPError) and error.response.status_code == HTTPStatus.UNAUTHORIZED:
+            remedy = "run `hf auth login`, and renew or unset HF_TOKEN"
+            raise ConfigError(f"{given}: the hub refuses the token, which may have expired; {remedy}") from None
         why = "HF_HUB_OFFLINE is set" if constants.HF_HUB_OFFLINE else reason(error.__cause__ or error)
         told = f"{file} is not cached, and {constants.ENDPOINT} does not serve it ({why})"
         raise ConfigError(f"{given}: {told}; check the name and the connection, {local}") from None

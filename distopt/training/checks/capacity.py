@@ -1,4 +1,4 @@
-"""Refuses a model that cannot fit into this machine's memory, before training."""
+"""Refuses a model that cannot fit into the memory of this machine or of a GPU, before training."""
 
 import jax
 
@@ -52,9 +52,45 @@ def require(experiment: Experiment, needed: int, steps: int = 1) -> None:
             f"{in_words(samples)} of memory, and {in_words(free - needed)} are left; take a shorter window or a "
             "smaller batch_size"
         )
-    if steps and step_flops(experiment) >= COSTLY and needed + (activations := steps * step_bytes(experiment)) > free:
+    if steps:
+        _require_activations(experiment, steps, free - needed, "memory")
+
+
+def require_on_device(experiment: Experiment, needed: int, limit: int | None = None) -> None:
+    """Raise ConfigError unless some arrays fit on a GPU; nothing is checked on a device that tells no limit.
+
+    Args:
+        experiment: the run.
+        needed: the bytes on each GPU.
+        limit: the bytes that a GPU of another process has; None: ask this process's, and count activations too.
+    """
+    config, is_here = experiment.config, limit is None
+    limit = read_device_limit() if limit is None else limit
+    if limit is None:
+        return
+    if needed > limit:
+        lora = "model.lora.rank=8, " if config["model"]["name"] == "hf" and not config["model"]["lora"]["rank"] else ""
+        sharded = f"launcher.devices_per_worker={2 * experiment.devices}"
+        sharded += " model.sharding=fsdp" if experiment.sharding == "none" else ""
+        raise ConfigError(
+            f"workers={experiment.workers}: with {experiment.parameters:,} trained parameters the run needs at least "
+            f"{in_words(needed)} of GPU memory, and a process has {in_words(limit)}; take fewer workers, {lora}or "
+            f"more GPUs, as with {sharded}"
+        )
+    if is_here and experiment.devices == 1:  # `step_bytes` is of one device
+        _require_activations(experiment, 1, limit - needed, "GPU memory")
+
+
+def read_device_limit() -> int | None:
+    """Return the bytes that this process may use on its first device; None on a CPU."""
+    return (jax.local_devices()[0].memory_stats() or {}).get("bytes_limit")
+
+
+def _require_activations(experiment: Experiment, steps: int, left: int, kind: str) -> None:
+    config = experiment.config
+    if step_flops(experiment) >= COSTLY and (activations := steps * step_bytes(experiment)) > left:
         key = "micro_batch_size" if config["micro_batch_size"] else "batch_size"
         raise ConfigError(
-            f"{key}={config[key]}: gradients and activations need {in_words(activations)} of memory, and "
-            f"{in_words(free - needed)} are left; set a smaller micro_batch_size, or shorter samples"
+            f"{key}={config[key]}: gradients and activations need {in_words(activations)} of {kind}, and "
+            f"{in_words(left)} are left; set a smaller micro_batch_size, or shorter samples"
         )

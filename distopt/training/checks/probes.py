@@ -10,7 +10,7 @@ import jax
 import numpy as np
 
 from distopt import models, plugins
-from distopt.adapters import HASTY, cpu, layouts
+from distopt.adapters import HASTY, layouts
 from distopt.models.adapter import DEFAULT, Adapter
 from distopt.system.files import memory
 from distopt.system.files.untrusted import BROKEN, reason
@@ -119,7 +119,7 @@ def _probed(experiment: Experiment) -> list[str]:
     batches = [jax.tree.map(lambda leaf, some=some: leaf[some], data.train[:2]) for some in rows]
     given = config, origin.sizes_of(config, data, model.converted), model.converted, experiment.weights, *batches
     try:
-        return cpu.on_cpu(findings, *given) if config["launcher"]["name"] == "ray" else findings(*given)
+        return findings(*given)
     except Exception as error:  # code of others may fail in any way
         return [f"cannot be evaluated on {SAMPLES} samples ({reason(error)}); let it take batches of any size"]
 

@@ -1,6 +1,5 @@
 """Warnings of a user's metrics: a guessed direction that decides something, or values that are approximate."""
 
-from distopt.adapters import cpu
 from distopt.datasets.dataset import length
 from distopt.tasks.metric_names import describe_guess
 from distopt.training.evaluation import whole_split
@@ -40,9 +39,6 @@ def _warn_of_approximations(experiment: Experiment) -> list[str]:
         approximations.append("single samples in the values of each client")
     if not approximations:
         return []
-    if experiment.config["launcher"]["name"] == "ray" and cpu.may_use_gpu():  # a trial would take the workers' memory
-        names = whole_split.list_user_metrics(experiment)
-    else:
-        names = whole_split.find_batch_dependent(experiment)
+    names = whole_split.find_batch_dependent(experiment)
     averaged_over = ", and over ".join(approximations)
     return [f"the metric {name} may not be a mean, but is averaged over {averaged_over}; {REMEDY}" for name in names]

@@ -101,15 +101,20 @@ def count_product(equation: Any) -> int:
     return 0
 
 
-@cache
 def product_rate(precision: str = "float32") -> float:
     """Return the operations per second of this process in products of matrices, measured once.
 
     On GPUs products of float32 use TF32 unless `jax_default_matmul_precision` says otherwise, as those of a model do.
     """
-    size = SIZE if jax.default_backend() == "cpu" else LARGE
+    return _measure_products(jax.local_devices()[0], precision)
+
+
+@cache
+def _measure_products(device: Any, precision: str) -> float:
+    size = SIZE if device.platform == "cpu" else LARGE
     some = np.random.default_rng(0).standard_normal((SIZE, SIZE), np.float32)  # made here: nothing to compile
-    a = jnp.asarray(np.resize(some, (size, size)), jnp.bfloat16 if precision == "bf16" else jnp.float32)
+    dtype = jnp.bfloat16 if precision == "bf16" else jnp.float32
+    a = jax.device_put(np.resize(some.astype(dtype), (size, size)), device)
     product = jax.jit(lambda a: a @ a)
     product(a).block_until_ready()
     seconds = []

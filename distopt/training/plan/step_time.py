@@ -11,6 +11,7 @@ import optax
 from distopt.compat.corrections import ACCELERATOR_STEP
 from distopt.errors import ConfigError
 from distopt.schema.cluster import ACCELERATORS, HERE
+from distopt.system import gpus
 from distopt.system.files import memory
 from distopt.training.plan.experiment import Experiment
 from distopt.training.plan.flops import forward_flops, gradient, step_flops
@@ -35,6 +36,7 @@ def step_seconds(experiment: Experiment) -> float:
     if (name := step["accelerator"]) is None:
         return float(step["seconds"])
     if name == HERE:
+        gpus.take()  # a step is timed where it would be trained
         return proxy_scale(experiment) * timed_step(experiment) / experiment.devices
     if not (flops := model_flops(experiment)):
         raise ConfigError(

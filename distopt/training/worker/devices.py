@@ -6,10 +6,14 @@ that they need, and a mean or a norm is that of the whole batch and the whole gr
 
 Which axis is split is a function of an array's shape, and of the parameter that its name ends in. So a parameter's
 gradient, its moments and its part of a commit are split as the parameter is.
+
+What must be in one piece, such as the initial parameters and a simulated server, lies in the host's memory.
 """
 
+import threading
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager, suppress
+from functools import partial
 from typing import Any, NamedTuple
 
 import jax
@@ -21,7 +25,7 @@ from distopt.errors import ConfigError, listed
 from distopt.models.pipeline import STACK, bubble, micro_batches
 from distopt.rules import Params
 from distopt.rules.layout import NO_LAYOUT, Layout
-from distopt.system import process
+from distopt.system import gpus
 from distopt.tasks import Batch, ModelState, Task
 from distopt.tasks.accumulation import value_and_grad
 from distopt.training.plan.experiment import Experiment
@@ -160,7 +164,7 @@ def wanted(config: Mapping[str, Any]) -> int:
 
 def ask(config: Mapping[str, Any]) -> None:
     """Ask JAX for as many parts of the CPU as a run has devices; it no longer hears that once it has computed."""
-    process.share_gpus()
+    gpus.allocate_on_demand()
     with suppress(RuntimeError):
         if wanted(config) > max(1, jax.config.jax_num_cpu_devices):  # type: ignore[attr-defined]
             jax.config.update("jax_num_cpu_devices", wanted(config))
@@ -175,6 +179,28 @@ def multiplying(config: Mapping[str, Any]) -> Iterator[None]:
         yield
     finally:
         jax.config.update("jax_default_matmul_precision", before)
+
+
+def is_sharded(config: Mapping[str, Any]) -> bool:
+    """Return whether a replica is split over devices, and so may be too large for one."""
+    return config["launcher"].get("devices_per_worker", 1) > 1 and config["model"].get("sharding", "none") != "none"
+
+
+def choose_default(config: Mapping[str, Any]) -> None:
+    """Let all threads make arrays on the host for a sharded run, unless they are placed; else on the first device."""
+    jax.config.update("jax_default_device", gpus.find_host() if is_sharded(config) else None)
+
+
+@contextmanager
+def defaulting(config: Mapping[str, Any]) -> Iterator[None]:
+    """Apply `choose_default` during a block."""
+    before = jax.config.values["jax_default_device"]
+    if is_sharded(config):
+        choose_default(config)
+    try:
+        yield
+    finally:
+        jax.config.update("jax_default_device", before)
 
 
 _reported = 0  # the peak of this process's device when its last run ended
@@ -214,13 +240,35 @@ class Devices:
         if self._count > 1 or experiment.together:
             self._mesh = mesh_of(self._count)
         self._near = jax.default_backend() == "cpu"  # programs then read the host's arrays where they are
-        self._copy = jax.jit(self.pinned(lambda tree: jax.tree.map(jnp.copy, tree)))
+        self._turn = threading.Lock()
+        self._copy = self.serialize(jax.jit(self.pinned(lambda tree: jax.tree.map(jnp.copy, tree))))
+
+    def serialize(self, function: Callable[..., Any]) -> Callable[..., Any]:
+        """Return a function that waits for the calls of other threads, such as an evaluation's beside training.
+
+        Collectives deadlock if the devices get the programs of two threads in different orders.
+        """
+        if self._count == 1:
+            return function
+
+        def call_alone(*arguments: Any, **options: Any) -> Any:
+            with self._turn:
+                return function(*arguments, **options)
+
+        return call_alone
 
     def place(self, tree: Any) -> Any:
         """Return arrays on the devices, each split as its shape says."""
         if self._mesh is None:
             return tree if self._near else jax.device_put(tree)
         return jax.device_put(tree, jax.tree.map_with_path(self._of, tree))
+
+    def place_evaluated(self, tree: Any) -> Any:
+        """Return what is to be evaluated, split if the replica is. No pipeline evaluates, so it has no stages."""
+        if self._count == 1 or self._sharding == "none":
+            return tree
+        sharding = "fsdp" if self._sharding == "pipeline" else self._sharding
+        return jax.device_put(tree, jax.tree.map_with_path(partial(self._of, sharding=sharding), tree))
 
     def spread(self, tree: Any) -> Any:
         """Return arrays with a whole copy on every device."""
@@ -252,6 +300,7 @@ class Devices:
 
         return lambda *arguments: jax.tree.map_with_path(pin, function(*arguments))
 
-    def _of(self, path: Any, leaf: Any) -> NamedSharding:
+    def _of(self, path: Any, leaf: Any, sharding: str | None = None) -> NamedSharding:
         assert self._mesh is not None
-        return along(self._mesh, split(np.shape(leaf), self._count, self._sharding, name_of(path), self._layout))
+        axis = split(np.shape(leaf), self._count, sharding or self._sharding, name_of(path), self._layout)
+        return along(self._mesh, axis)

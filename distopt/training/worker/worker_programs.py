@@ -21,7 +21,7 @@ from distopt.training.plan.program_cache import family, program, quick, shared, 
 from distopt.training.plan.shapes import shapes
 from distopt.training.plan.weights import applied
 from distopt.training.worker.batches import Batches, Itinerary
-from distopt.training.worker.devices import Devices
+from distopt.training.worker.devices import Devices, is_sharded
 from distopt.training.worker.worker import Flight, Kept, Position, Progress, Resident, Worker
 from distopt.trees import LARGE, owned, tree_bytes
 
@@ -41,23 +41,26 @@ class Replica:
         self._held, self.model_state, self.step_key = beginning(experiment)
         self._remember(self._held)
         self.devices = Devices(experiment)
+        if (converted := experiment.model.converted) and is_sharded(experiment.config):
+            converted.move_frozen(self.devices.place)  # also for evaluations
         self.step_key = self.devices.spread(self.step_key)
-        pinned = self.devices.pinned
+        pinned, alone = self.devices.pinned, self.devices.serialize
         brief = brief and self._forgets()
         window, arrival = ("brief window", "brief arrival") if brief else ("window", "arrival")
         looping = partial(program, experiment, options=without_copies())
         # The local state is donated, because it is never needed again. The parameters are not: `adopt` may read them.
-        self.advance = looping(window, lambda it: pinned(Worker(it, brief).window), donate=1)
+        self._window = looping(window, lambda it: pinned(Worker(it, brief).window), donate=1)
+        self.advance = alone(self._window)
         # Windows that may be cut off after any step have their own programs in every launcher: steps then give the same
         # bits, taken one by one or all at once.
-        self._depart = program(experiment, "departure", lambda it: pinned(Worker(it).depart), donate=1)
-        self._steps = looping("steps", lambda it: pinned(Worker(it).steps), donate=0)
+        self._depart = alone(program(experiment, "departure", lambda it: pinned(Worker(it).depart), donate=1))
+        self._steps = alone(looping("steps", lambda it: pinned(Worker(it).steps), donate=0))
         # Not of use for anything that comes out, so the sums are not donated.
-        self._arrive = program(experiment, arrival, lambda it: pinned(_arrival(Worker(it, brief))), donate=0)
-        self.adopt = self._adoption()
-        self._commit = program(experiment, "commit", lambda it: pinned(Worker(it).commit))
-        self._catch = program(experiment, "catch", lambda it: pinned(Worker(it).catch))
-        self._positions = shared(experiment, "positions", lambda: jax.jit(worker.positions))
+        self._arrive = alone(program(experiment, arrival, lambda it: pinned(_arrival(Worker(it, brief))), donate=0))
+        self.adopt = alone(self._adoption())
+        self._commit = alone(program(experiment, "commit", lambda it: pinned(Worker(it).commit)))
+        self._catch = alone(program(experiment, "catch", lambda it: pinned(Worker(it).catch)))
+        self._positions = alone(shared(experiment, "positions", lambda: jax.jit(worker.positions)))
 
     @property
     def params(self) -> Params:
@@ -135,7 +138,7 @@ class Replica:
 
     def traced(self) -> Any:
         """Return the program of a window, traced for its shapes; `fly` cannot be, as it has compiler options."""
-        advance: Any = self.advance
+        advance: Any = self._window
         position = jax.eval_shape(self.begin, shapes(self.experiment).params)
         batches = Itinerary(self.experiment, 0).next()
         return advance.func.trace(*advance.args, *position, batches, self.step_key, self.data)

@@ -10,15 +10,15 @@ import distopt
 from distopt.errors import ConfigError
 from distopt.launchers.ray import launch
 from distopt.launchers.ray.hosts import layout as module
-from distopt.launchers.ray.hosts.host import environment
 from distopt.launchers.ray.hosts.layout import Layout, layout, unlike, unused
+from distopt.system.gpus import build_environment
 from distopt.training.worker import devices
 from scripts.tools.processes import ACCESS, Cluster, Launched
 from tests.small import experiment
 
 
 def planned(monkeypatch: pytest.MonkeyPatch, workers: int, cpus: float, gpus: float, **settings: Any) -> Layout:
-    monkeypatch.setattr(module, "has_cuda", lambda: True)  # as if JAX could use GPUs
+    monkeypatch.setattr("distopt.system.gpus.PLUGINS", ("jax",))  # as if JAX could use GPUs
     made = experiment("downpour", workers=workers)
     launcher = {**made.config["launcher"], **settings}
     return layout(made._replace(config={**made.config, "launcher": launcher}), cpus, gpus)
@@ -50,7 +50,7 @@ def test_more_than_one_gpu_is_a_whole_number_of_them(monkeypatch: pytest.MonkeyP
 
 
 def test_actors_that_share_a_gpu_are_limited_to_their_shares() -> None:
-    shared, whole, none = (environment(1, gpus) for gpus in (0.25, 1, 0))
+    shared, whole, none = (build_environment(1, gpus) for gpus in (0.25, 1, 0))
     assert (shared["JAX_PLATFORMS"], whole["JAX_PLATFORMS"], none["JAX_PLATFORMS"]) == ("cuda,cpu", "cuda,cpu", "cpu")
     assert 4 * float(shared["XLA_CLIENT_MEM_FRACTION"]) <= 0.9
     assert shared["XLA_PYTHON_CLIENT_MEM_FRACTION"] == "", "a value beside the new name keeps JAX from starting"
@@ -110,7 +110,7 @@ def test_only_gpus_of_nvidia_count_as_unused(kind, count):
 
 
 def test_the_server_must_fit_on_the_host_also_with_cuda(monkeypatch):
-    monkeypatch.setattr(module, "has_cuda", lambda: True)
+    monkeypatch.setattr("distopt.system.gpus.PLUGINS", ("jax",))
     monkeypatch.setattr("distopt.system.files.memory.free", lambda: 10)
     with pytest.raises(ConfigError, match="of memory"):
         launch.check(experiment("downpour", workers=2))

@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 
 from distopt.runner.attempts import Job, Made
-from distopt.runner.executor.local import environment, work
+from distopt.runner.executor.local import work
 from tests.runner.test_sweep import sweep
 
 
@@ -94,12 +94,3 @@ def kill_afterwards(jobs: Sequence[Job]) -> None:
     """Die before the results are told."""
     work(jobs)
     kill(jobs)
-
-
-@pytest.mark.parametrize(
-    ("visible", "processes", "first"), [(None, 2, "0 2"), (None, 6, "0 1 2 3 0 1"), ("7,5,GPU-a,1", 3, "7 5 GPU-a")]
-)
-def test_processes_take_turns_at_the_gpus(monkeypatch: pytest.MonkeyPatch, visible, processes, first) -> None:
-    monkeypatch.setenv("CUDA_VISIBLE_DEVICES", visible or "")
-    seen = [environment(i, processes, 4)["CUDA_VISIBLE_DEVICES"].split(",") for i in range(processes)]
-    assert [each[0] for each in seen] == first.split()

@@ -5,7 +5,7 @@ from collections.abc import Sequence
 from typing import Any
 
 from distopt.errors import DistoptError
-from distopt.launchers.ray.hosts.liveness import cause
+from distopt.launchers.ray.hosts.liveness import PING_S, cause
 from distopt.records import Interrupted
 
 POLL_S = 0.2
@@ -36,14 +36,16 @@ class Calls:
     def __init__(self, ray: Any, timeout: float, interrupted: Interrupted) -> None:
         self._ray, self._timeout, self._interrupted = ray, timeout, interrupted
 
-    def wait(self, refs: Any, what: str = "the actors to start") -> Any:
+    def wait(self, refs: Any, what: str = "the actors to start", busy: Sequence[Any] = ()) -> Any:
         """Wait for results before training begins, at most `launcher.timeout` seconds or until an interrupt.
+
+        The seconds count from when the `busy` actors, which compute the results, last all answered a ping.
 
         Raises:
             DistoptError: an actor failed, or did not answer in time.
             Stopped: the user interrupted.
         """
-        waited = 0.0
+        waited, pings = 0.0, list[Any]()
         many = refs if isinstance(refs, list) else [refs]
         from ray.exceptions import RayError
 
@@ -58,6 +60,10 @@ class Calls:
             waited += POLL_S
             if self._interrupted():
                 raise Stopped("interrupted")
+            if busy and not pings and waited > min(PING_S, self._timeout / 2):
+                pings = call_all(busy, "ping")
+            if pings and not self._ray.wait(pings, num_returns=len(pings), timeout=0)[1]:
+                waited, pings = 0.0, []
             if waited > self._timeout:
                 raise DistoptError(f"launcher.timeout={self._timeout}: gave up waiting for {what}; see `ray status`")
 

@@ -34,8 +34,8 @@ class Host:
             packed: the arguments for that, see `packed`. Ray leaves references in lists alone, and to unpack the
                 arguments may import JAX.
         """
-        os.environ.update(environment)
-        process.set_up()
+        os.environ["RAY_WARN_BLOCKING_GET_INSIDE_ASYNC"] = "0"  # an actor gets its arguments before it serves calls
+        process.set_up(environment)
         self._guest = _made(target, packed)
         self._entrance: Any = None
 
@@ -120,24 +120,3 @@ class EvaluatorHost(Host):
 
 class TrialHost(Host):
     """Hosts whole simulated runs of a sweep or tuning."""
-
-
-def environment(cpus: float, gpus: float, devices: int = 1) -> dict[str, str]:
-    """Return the environment variables of an actor: JAX's platform and threads, and the parts of its CPU.
-
-    Of a GPU that several actors share, each takes at most 90 % of its share; the rest is for what CUDA keeps for each
-    process. JAX refuses to start if the older name of that limit has a value too. Beside a GPU JAX has all cores, as it
-    only compiles with them.
-    """
-    threads = str(max(1, int(cpus)))
-    variables = {"PJRT_NPROC": str(os.cpu_count()) if gpus else threads}
-    variables["JAX_PLATFORMS"] = "cuda,cpu" if gpus else "cpu"  # callbacks, such as `jax.debug.print`, need the CPU
-    variables |= {"RAY_WARN_BLOCKING_GET_INSIDE_ASYNC": "0"}  # an actor gets its arguments before it serves calls
-    variables |= dict.fromkeys(("OMP_NUM_THREADS", "OPENBLAS_NUM_THREADS", "MKL_NUM_THREADS"), threads)
-    if gpus:  # as in the driver's process
-        variables["XLA_PYTHON_CLIENT_PREALLOCATE"] = os.environ.get("XLA_PYTHON_CLIENT_PREALLOCATE", "false")
-    if 0 < gpus < 1:
-        variables |= {"XLA_CLIENT_MEM_FRACTION": f"{0.9 * gpus:.3f}", "XLA_PYTHON_CLIENT_MEM_FRACTION": ""}
-    if devices > 1 and not gpus:
-        variables["JAX_NUM_CPU_DEVICES"] = str(devices)
-    return variables

@@ -1,14 +1,13 @@
 """Which workers share an actor, and what each actor needs."""
 
 import math
-import os
 import re
 from collections.abc import Mapping, Sequence
 from itertools import pairwise
 from typing import Any, NamedTuple
 
 from distopt.errors import ConfigError, listed
-from distopt.launchers.ray.hosts.versions import has_cuda
+from distopt.system.gpus import explain_disabled, explain_unusable
 from distopt.training.checks.support import spelled
 from distopt.training.plan.experiment import Experiment
 
@@ -63,6 +62,8 @@ def layout(experiment: Experiment, cpus: float, gpus: float | None, lacking: Seq
             else f"set launcher.workers_per_actor={math.ceil(n / max(places, 1))} or more, or lower "
             "launcher.cpus_per_actor or launcher.gpus_per_actor"
         )
+        if alone and per_actor and actors <= cpus / settings["cpus_per_actor"]:
+            ways += ", or train on CPUs with launcher.gpus_per_actor=0"
         raise ConfigError(f"launcher: {n} workers in {actors} actors need {need}, there are {have}: {ways}")
     ends = [min(n, i * each if each else math.ceil(i * n / actors)) for i in range(actors + 1)]
     spare = bool(per_actor and gpus) and gpu_places(gpus or 0, per_actor) > actors
@@ -95,13 +96,9 @@ def unused(planned: Layout, settings: Mapping[str, Any], gpus: float, lacking: S
 
 def without_gpus(lacking: Sequence[str] | None = None) -> str | None:
     """Return why JAX computes on no GPU, and the way out; None if it may. See `layout` for the argument."""
-    if lacking or (lacking is None and not has_cuda()):
-        which = f"JAX on {listed(lacking)}" if lacking else "this JAX"
-        return f"{which} has no CUDA support; install distopt[cuda12] or [cuda13]"
-    wanted = os.environ.get("JAX_PLATFORMS", "")
-    if wanted and not {"cuda", "gpu"} & {*wanted.split(",")}:
-        return f"JAX_PLATFORMS={wanted} keeps it off the GPUs; unset it"
-    return None
+    if lacking:
+        return f"JAX on {listed(lacking)} has no CUDA support; install distopt[cuda12] or [cuda13]"
+    return explain_unusable() if lacking is None else explain_disabled()
 
 
 def gpu_places(gpus: float, per_actor: float) -> int:

@@ -23,10 +23,11 @@ import numpy as np
 
 from distopt.errors import DistoptError
 from distopt.launchers.ray.hosts import local_cluster, nodes
-from distopt.launchers.ray.hosts.host import Host, environment, packed
+from distopt.launchers.ray.hosts.host import Host, packed
 from distopt.launchers.ray.hosts.liveness import cause
 from distopt.launchers.ray.transport.collective import AXIS, Group, place
 from distopt.runs.provenance import cores
+from distopt.system.gpus import build_environment
 
 Step = list[tuple[int, int]]  # who sends to whom at once
 PATTERNS = ("send", "broadcast", "reduce", "gather", "all-reduce")
@@ -129,7 +130,7 @@ def _member(ray: Any, node: Mapping[str, Any]) -> Any:
 
     there = NodeAffinitySchedulingStrategy(node["NodeID"], soft=False)
     options = {"num_cpus": 0, "max_restarts": 0, "scheduling_strategy": there}
-    return ray.remote(Host).options(**options).remote(environment(1, 0), f"{__name__}:Member", packed(ray))
+    return ray.remote(Host).options(**options).remote(build_environment(1, 0), f"{__name__}:Member", packed(ray))
 
 
 def _measured(ray: Any, members: list[Any], host: str) -> dict[str, list[tuple[int, float]]]:

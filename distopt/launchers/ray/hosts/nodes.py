@@ -10,6 +10,7 @@ from typing import Any
 
 from distopt.errors import ConfigError, DistoptError, listed
 from distopt.launchers.ray.hosts import session, versions
+from distopt.system.gpus import PLUGINS
 
 KEY = "launcher.address"
 Wait = Callable[[list[Any], str], Any]  # returns the values of references; the text says what they are
@@ -118,31 +119,33 @@ def _refusal(ray: Any, error: BaseException) -> str:
 def lacking_cuda(ray: Any, wait: Wait) -> list[str]:
     """Return the addresses of the nodes with GPUs whose JAX cannot use them."""
     alive = [node for node in ray.nodes() if node["Alive"] and node["Resources"].get("GPU")]
-    answers = _ask(ray, versions.has_cuda, [node["NodeID"] for node in alive])
+    answers = _ask(ray, versions.has_any, [node["NodeID"] for node in alive], PLUGINS)
     found = wait([*answers.values()], "an answer of the nodes with GPUs")
     return [node["NodeManagerAddress"] for node, able in zip(alive, found, strict=True) if not able]
 
 
-def require_same_versions(ray: Any, nodes: Collection[str], wait: Wait, key: str = KEY) -> None:
-    """Raise DistoptError if nodes have other versions of what computes a run than this process has."""
+def require_same_versions(
+    ray: Any, nodes: Collection[str], wait: Wait, key: str = KEY, more: tuple[str, ...] = ()
+) -> None:
+    """Raise DistoptError if nodes have other versions than this process of what computes a run, or of `more`."""
     if not nodes:
         return
-    answers = _ask(ray, versions.installed, nodes)
-    here, there = versions.installed(), wait([*answers.values()], f"an answer of {len(nodes)} nodes")
+    answers = _ask(ray, versions.installed, nodes, more)
+    here, there = versions.installed(more), wait([*answers.values()], f"an answer of {len(nodes)} nodes")
     address = {node["NodeID"]: node["NodeManagerAddress"] for node in ray.nodes()}
     others = [(address[node], versions.difference(here, found)) for node, found in zip(answers, there, strict=True)]
     if told := [f"the node {host} has {other}" for host, other in others if other]:
         raise DistoptError(f"{key}: {listed(told, 3)}; install the same versions on every node")
 
 
-def _ask(ray: Any, function: Callable[[], Any], nodes: Iterable[str]) -> dict[str, Any]:
+def _ask(ray: Any, function: Callable[..., Any], nodes: Iterable[str], *arguments: Any) -> dict[str, Any]:
     """Call a function of `versions` on nodes, whatever distopt they have; return the references by node."""
     from ray import cloudpickle
 
     cloudpickle.register_pickle_by_value(versions)
     try:
         ask = ray.remote(function)
-        return {node: ask.options(num_cpus=0, scheduling_strategy=on_node(node)).remote() for node in nodes}
+        return {node: ask.options(num_cpus=0, scheduling_strategy=on_node(node)).remote(*arguments) for node in nodes}
     finally:
         cloudpickle.unregister_pickle_by_value(versions)
 

@@ -6,8 +6,10 @@
 from collections.abc import Mapping
 
 
-def installed() -> dict[str, str]:
+def installed(more: tuple[str, ...] = ()) -> dict[str, str]:
     """Return the versions of what computes a run on this node, and a hash of distopt's code; what is missing is `none`.
+
+    Of `more` packages the build does not count, such as PyTorch's for CPUs.
 
     All it needs is imported inside, because nothing else of this module is sent along.
     """
@@ -18,9 +20,9 @@ def installed() -> dict[str, str]:
     from pathlib import Path
 
     found = {"Python": f"{sys.version_info[0]}.{sys.version_info[1]}"}
-    for package in ("distopt", "jax", "jaxlib", "flax", "optax", "numpy"):
+    for package in ("distopt", "jax", "jaxlib", "flax", "optax", "numpy", *more):
         try:
-            found[package] = version(package)
+            found[package] = version(package).partition("+")[0] if package in more else version(package)
         except PackageNotFoundError:
             found[package] = "none"
     digest, spec = hashlib.sha256(), find_spec("distopt")
@@ -30,11 +32,11 @@ def installed() -> dict[str, str]:
     return found | {"distopt's code": digest.hexdigest()[:8] if spec else "none"}
 
 
-def has_cuda() -> bool:
-    """Return whether JAX's CUDA plugin is installed on this node."""
+def has_any(modules: tuple[str, ...]) -> bool:
+    """Return whether one of some modules is installed on this node."""
     from importlib.util import find_spec
 
-    return any(map(find_spec, ("jax_cuda12_plugin", "jax_cuda13_plugin")))
+    return any(map(find_spec, modules))
 
 
 def difference(here: Mapping[str, str], there: Mapping[str, str]) -> str | None:

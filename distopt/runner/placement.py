@@ -1,0 +1,44 @@
+"""Whether the driver of many runs makes them itself, or starts a process for each GPU."""
+
+from collections.abc import Mapping, Sequence
+from typing import Any
+
+from distopt.runner.resources import Resources
+from distopt.runner.run import is_virtual
+from distopt.system import gpus, process
+from distopt.training.worker import devices
+
+Configs = Sequence[Mapping[str, Any]]
+
+
+def count_devices(configs: Configs) -> int:
+    """Return the devices that a process needs to make any of some runs."""
+    return max(map(devices.wanted, configs), default=1)
+
+
+def count_processes(asked: int | None, configs: Configs) -> int:
+    """Return how many processes of this machine make simulated runs: as asked, or one for each GPU.
+
+    The user's own program gets none that it has not asked for, since each would import its script again.
+    """
+    if asked or not process.is_own():
+        return asked or 1
+    return max(1, len(gpus.list_visible()) // count_devices(configs))
+
+
+def place_driver(resources: Resources, configs: Configs) -> None:
+    """Give this process the GPUs if it is going to make some of the runs, before it prepares them."""
+    simulated = [config for config in configs if is_virtual(config)]
+    if simulated and resources.address is None and count_processes(resources.processes, simulated) == 1:
+        gpus.take()
+
+
+def describe_use(asked: int | None, configs: Configs) -> str | None:
+    """Return a line that says how simulated runs use the GPUs of this machine, if it has several."""
+    if (available := len(gpus.list_visible())) < 2 or not configs:
+        return None
+    processes, each = count_processes(asked, configs), count_devices(configs)
+    places = max(1, available // each)
+    used = min(available, min(processes, places) * each)
+    line = f"{used} of {available} GPUs, in {processes} process{'es' if processes > 1 else ''}"
+    return f"{line}; processes={places} uses more" if processes < places and not process.is_own() else line

@@ -1,0 +1,188 @@
+"""Which process sees which device.
+
+| process | sees |
+|---|---|
+| a command, or a call of the Python API | the CPU, from `withhold` on; every GPU once it trains by itself, see `take` |
+| a Ray worker, or a trial on a cluster | the GPUs that Ray assigns to it; see `build_environment` |
+| a server | the CPU |
+| a trial process of this machine | its own GPUs; see `build_trial_environment` |
+
+JAX starts all its backends together, even for work on the CPU, and then holds a context on every GPU that it sees. So a
+driver is kept off the GPUs as a whole, and its code may call JAX freely.
+"""
+
+import importlib.util
+import math
+import os
+import shutil
+import subprocess
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager, suppress
+from functools import cache
+from typing import Any, NamedTuple
+
+USABLE = 0.9  # of a GPU's memory; the rest is for what CUDA keeps for each process
+QUERY_S = 30
+PLUGINS = ("jax_cuda12_plugin", "jax_cuda13_plugin")
+
+_withheld: str | None = None  # JAX's platforms before `withhold`, empty for all; None: nothing is withheld
+
+
+class Gpu(NamedTuple):
+    """A GPU of this machine."""
+
+    name: str  # in CUDA_VISIBLE_DEVICES
+    memory_bytes: int | None = None  # that JAX may use
+
+
+def withhold() -> None:
+    """Keep JAX in this process on the CPU until `take`, unless it has started. Child processes are not affected."""
+    global _withheld
+    if _withheld is not None or os.environ.get("JAX_PLATFORMS") == "cpu" or not importlib.util.find_spec("jax_plugins"):
+        return
+    import jax
+
+    if not _has_started():
+        _withheld = jax.config.values["jax_platforms"] or ""
+        jax.config.update("jax_platforms", "cpu")
+
+
+def take() -> None:
+    """Undo `withhold`. If JAX has computed meanwhile it starts again, and copies its arrays when they are next used."""
+    global _withheld
+    if _withheld is None:
+        return
+    import jax
+    from jax.extend.backend import clear_backends
+
+    platforms, _withheld = _withheld, None
+    if platforms and "cpu" not in platforms.split(","):
+        platforms += ",cpu"  # for `find_host`
+    jax.config.update("jax_platforms", platforms or None)
+    if _has_started():
+        clear_backends()
+
+
+@contextmanager
+def withheld() -> Iterator[None]:
+    """Apply `withhold` during a block of the user's program, whose own code gets the GPUs afterwards."""
+    was_withheld = _withheld is not None
+    withhold()
+    try:
+        yield
+    finally:
+        if not was_withheld:
+            take()
+
+
+def are_left_to_others() -> bool:
+    """Return whether this machine has GPUs for training, and this process stays off them."""
+    return _withheld is not None and bool(list_visible())
+
+
+def _has_started() -> bool:
+    from jax._src.xla_bridge import backends_are_initialized
+
+    return backends_are_initialized()
+
+
+def find_host() -> Any:
+    """Return JAX's CPU device, whose memory is the host's; None if the user has started JAX without it."""
+    import jax
+
+    with suppress(RuntimeError):
+        return jax.local_devices(backend="cpu")[0]
+    return None
+
+
+def explain_unusable() -> str | None:
+    """Return why JAX computes on no NVIDIA GPU of this machine, and the remedy; None if it may."""
+    if not any(map(importlib.util.find_spec, PLUGINS)):
+        return "this JAX has no CUDA support; install distopt[cuda12] or [cuda13]"
+    return explain_disabled()
+
+
+def explain_disabled() -> str | None:
+    """Return a message if the user's environment keeps all processes on the CPU."""
+    platforms = os.environ.get("JAX_PLATFORMS", "")
+    if platforms and not {"cuda", "gpu"} & {*platforms.split(",")}:
+        return f"JAX_PLATFORMS={platforms} keeps it off the GPUs; unset it"
+    return None
+
+
+def list_visible() -> list[Gpu]:
+    """Return the GPUs on which JAX would compute here, without opening any."""
+    if explain_unusable():
+        return []
+    installed = _query_driver(shutil.which("nvidia-smi"))
+    if (chosen := os.environ.get("CUDA_VISIBLE_DEVICES")) is None:
+        return [Gpu(index, memory_bytes) for index, _, memory_bytes in installed]
+    visible = []
+    for name in (part.strip() for part in chosen.split(",")):
+        sizes = [size for index, uuid, size in installed if name == index or (name and uuid.startswith(name))]
+        if not sizes and not name.startswith("MIG-"):  # CUDA too stops at the first name that it does not know
+            break
+        visible.append(Gpu(name, *sizes[:1]))
+    return visible
+
+
+@cache
+def _query_driver(program: str | None) -> list[tuple[str, str, int | None]]:
+    """Return index, UUID and usable bytes of each GPU, as `nvidia-smi` tells them; none if it is missing or fails."""
+    if program is None:
+        return []
+    command = [program, "--query-gpu=index,uuid,memory.total", "--format=csv,noheader,nounits"]
+    try:
+        answer = subprocess.run(command, capture_output=True, text=True, timeout=QUERY_S, check=True).stdout
+    except (OSError, subprocess.SubprocessError):
+        return []
+    rows = [row for line in answer.splitlines() if len(row := line.split(", ")) == 3]
+    return [(index, uuid, int(USABLE * int(mib) * 2**20) if mib.isdigit() else None) for index, uuid, mib in rows]
+
+
+def allocate_on_demand() -> None:
+    """Let JAX take a GPU's memory as it needs it, for other processes may use the same one; up to `USABLE` of it."""
+    os.environ.setdefault("XLA_PYTHON_CLIENT_PREALLOCATE", "false")
+    if not os.environ.get("XLA_PYTHON_CLIENT_MEM_FRACTION"):  # JAX refuses to start if both names have a value
+        os.environ.setdefault("XLA_CLIENT_MEM_FRACTION", str(USABLE))
+
+
+def build_environment(cpus: float, gpus: float, devices: int = 1) -> dict[str, str]:
+    """Return the variables of a process with some cores and GPUs, or with `devices` parts of the CPU.
+
+    Of a GPU that several processes share, each takes at most its share of the usable memory. JAX refuses to start if
+    the older name of that limit has a value too. Beside a GPU JAX has all cores, as it only compiles with them.
+    """
+    threads = str(max(1, int(cpus)))
+    variables = {"PJRT_NPROC": str(os.cpu_count()) if gpus else threads}
+    variables["JAX_PLATFORMS"] = "cuda,cpu" if gpus else "cpu"  # callbacks, such as `jax.debug.print`, need the CPU
+    variables |= dict.fromkeys(("OMP_NUM_THREADS", "OPENBLAS_NUM_THREADS", "MKL_NUM_THREADS"), threads)
+    if gpus:  # as in the driver's process
+        variables["XLA_PYTHON_CLIENT_PREALLOCATE"] = os.environ.get("XLA_PYTHON_CLIENT_PREALLOCATE", "false")
+    if 0 < gpus < 1:
+        variables |= {"XLA_CLIENT_MEM_FRACTION": f"{USABLE * gpus:.3f}", "XLA_PYTHON_CLIENT_MEM_FRACTION": ""}
+    if devices > 1 and not gpus:
+        variables["JAX_NUM_CPU_DEVICES"] = str(devices)
+    return variables
+
+
+def build_trial_environment(
+    index: int, processes: int, cores: int, visible: Sequence[Gpu], devices: int = 1
+) -> dict[str, str]:
+    """Return the variables of one of several processes that divide this machine.
+
+    Args:
+        index: of the process.
+        processes: their number. If there are too few GPUs, they take turns at them and divide their memory.
+        cores: of the machine.
+        visible: its GPUs.
+        devices: that a run needs.
+    """
+    threads = max(1, cores // processes)  # more would only compete
+    if not visible:
+        return {"PJRT_NPROC": str(threads)}
+    places = max(1, len(visible) // devices)
+    place = index % places
+    sharing = math.ceil((processes - place) / places)
+    names = [gpu.name for gpu in visible[place * devices : (place + 1) * devices]]
+    return build_environment(threads, 1 / sharing) | {"CUDA_VISIBLE_DEVICES": ",".join(names)}

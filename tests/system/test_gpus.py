@@ -1,0 +1,143 @@
+"""Which process sees which GPU."""
+
+import os
+import subprocess
+import sys
+
+import pytest
+
+from distopt.runner import placement
+from distopt.system import gpus, process
+from distopt.system.gpus import Gpu, build_trial_environment
+from scripts.tools.processes import LIMIT_S
+from tests.marks import slow
+from tests.stand_in_gpus import StandIns
+
+FOUR = [Gpu(name) for name in ("7", "5", "GPU-a", "1")]
+SHORT = "launcher=sim model=logistic workers=1 optimizer=sequential steps=4 evaluate.points=1"
+
+
+@pytest.mark.parametrize(
+    ("chosen", "names"),
+    [(None, "0 1 2"), ("2,0", "2 0"), ("", ""), ("-1", ""), ("1,9,0", "1"), ("GPU-2a, MIG-x", "GPU-2a MIG-x")],
+)
+def test_visible_gpus_are_those_that_cuda_would_open(tmp_path, monkeypatch, chosen, names):
+    StandIns(tmp_path, 3).install(monkeypatch)
+    if chosen is not None:
+        monkeypatch.setenv("CUDA_VISIBLE_DEVICES", chosen)
+    assert [gpu.name for gpu in gpus.list_visible()] == names.split()
+
+
+def test_a_gpu_has_its_own_usable_memory(tmp_path, monkeypatch):
+    StandIns(tmp_path, 2, mebibytes=1000).install(monkeypatch)
+    monkeypatch.setenv("CUDA_VISIBLE_DEVICES", "1,GPU-0,MIG-x")
+    assert [gpu.memory_bytes for gpu in gpus.list_visible()] == [1800 * 2**20, 900 * 2**20, None]
+
+
+@pytest.mark.parametrize("obstacle", ["platforms", "plugin", "driver"])
+def test_gpus_that_jax_cannot_use_are_not_listed(tmp_path, monkeypatch, obstacle):
+    StandIns(tmp_path, 2).install(monkeypatch)
+    if obstacle == "platforms":
+        monkeypatch.setenv("JAX_PLATFORMS", "cpu")
+    elif obstacle == "plugin":
+        monkeypatch.setattr(gpus, "PLUGINS", ("no_such_plugin",))
+    else:
+        (tmp_path / "gpus" / "nvidia-smi").write_text("#!/bin/sh\necho '0, GPU-0, 5'; exit 9")
+    assert gpus.list_visible() == []
+
+
+@pytest.mark.parametrize(
+    ("processes", "devices", "seen", "fractions"),
+    [
+        (4, 1, "7 5 GPU-a 1", [None] * 4),
+        (2, 2, "7,5 GPU-a,1", [None] * 2),
+        (2, 3, "7,5,GPU-a 7,5,GPU-a", ["0.450"] * 2),
+        (5, 1, "7 5 GPU-a 1 7", ["0.450", None, None, None, "0.450"]),
+    ],
+)
+def test_a_trial_process_sees_only_its_gpus_and_divides_those_that_it_shares(processes, devices, seen, fractions):
+    variables = [build_trial_environment(index, processes, 8, FOUR, devices) for index in range(processes)]
+    assert [each["CUDA_VISIBLE_DEVICES"] for each in variables] == seen.split()
+    assert [each.get("XLA_CLIENT_MEM_FRACTION") for each in variables] == fractions
+
+
+def test_without_gpus_trial_processes_divide_the_cores():
+    assert build_trial_environment(1, 2, 8, []) == {"PJRT_NPROC": "4"}
+
+
+@pytest.mark.parametrize(
+    ("is_own", "asked", "devices", "line"),
+    [
+        (True, None, 1, "4 of 4 GPUs, in 4 processes"),
+        (True, None, 3, "3 of 4 GPUs, in 1 process"),
+        (True, 8, 2, "4 of 4 GPUs, in 8 processes"),
+        (False, None, 2, "2 of 4 GPUs, in 1 process; processes=2 uses more"),
+    ],
+)
+def test_a_command_has_a_process_for_each_gpu(tmp_path, monkeypatch, is_own, asked, devices, line):
+    StandIns(tmp_path, 4).install(monkeypatch)
+    monkeypatch.setattr(process, "is_own", lambda: is_own)
+    assert placement.describe_use(asked, [{"launcher": {}}, {"launcher": {"devices_per_worker": devices}}]) == line
+
+
+def start(folder, machine, *arguments):
+    """Run Python beside the stand-ins, and return its process id and its output."""
+    options = {"stdout": subprocess.PIPE, "stderr": subprocess.STDOUT, "text": True}
+    variables = os.environ | machine.variables
+    with subprocess.Popen([sys.executable, *arguments], cwd=folder, env=variables, **options) as started:
+        output, _ = started.communicate(timeout=LIMIT_S)
+    assert started.returncode == 0, output
+    return started.pid, output
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize(
+    "command",
+    [
+        f"tune {SHORT} trials=1 seeds=1 final_seeds=2",
+        slow(f"tune {SHORT} trials=2 seeds=1 final_seeds=1 searches=2"),
+        slow(f"run -m {SHORT} batch_size=4,8"),
+        slow("advise model=logistic workers=2 steps=8 optimizer=adag,diloco target=0.2 trials=1 final_seeds=1"),
+    ],
+)
+def test_trials_take_one_gpu_each_and_their_driver_none(tmp_path, command):
+    machine = StandIns(tmp_path, 2)
+    driver, output = start(tmp_path, machine, "-m", "distopt", *command.split())
+    openings = machine.list_openings()
+    assert {seen for _, seen in openings} == {"0", "1"}
+    assert driver not in dict(openings)
+    assert "2 of 2 GPUs, in 2 processes" in output
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("command", [f"run {SHORT}", f"run -m {SHORT} batch_size=4,8", f"tune {SHORT} trials=1"])
+def test_with_one_gpu_the_command_trains_on_it(tmp_path, command):
+    machine = StandIns(tmp_path, 1)
+    driver, _ = start(tmp_path, machine, "-m", "distopt", *command.split())
+    assert machine.list_openings() == [(driver, "all")]
+
+
+PROGRAM = f"""
+import distopt, jax
+from pathlib import Path
+from distopt.launchers.ray import launch
+from distopt.records import News, Outcome
+
+def compute_in_the_driver(*_):
+    kept.append(jax.numpy.ones(2) + 1)
+    yield News([], [], outcome=Outcome("failed", "no Ray here", None, {{}}))
+
+kept, launch.launch = [], compute_in_the_driver
+assert distopt.run("model=logistic workers=1 steps=4").info["reason"] == "no Ray here"
+assert Path("opened").read_text() == ""
+assert (kept[0] * 2).tolist() == [4, 4]
+assert Path("opened").read_text(), "the program's own code has the GPU"
+assert distopt.run("{SHORT}").finished
+"""
+
+
+@pytest.mark.thorough
+def test_a_program_that_drives_ray_gets_the_gpu_only_afterwards(tmp_path):
+    machine = StandIns(tmp_path, 1)
+    driver, _ = start(tmp_path, machine, "-c", PROGRAM)
+    assert machine.list_openings() == [(driver, "all")]

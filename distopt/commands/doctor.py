@@ -1,4 +1,4 @@
-"""`distopt doctor`: show what this machine offers, or how fast processes speak to each other."""
+"""`distopt doctor`: show what this machine offers, verify its GPUs, or measure how fast processes exchange."""
 
 import argparse
 from math import isfinite
@@ -11,12 +11,21 @@ from distopt.system.terminal import say
 if TYPE_CHECKING:
     from distopt.cluster.links import Link
 
-HELP = "show this machine's devices, cores, Ray, shared memory and data sets; --network benchmarks collectives"
+HELP = "show this machine's devices, cores and data sets; --gpu verifies its GPUs, --network benchmarks collectives"
+VARIABLES = ("CUDA_", "JAX_", "NCCL_", "XLA_")  # prefixes of those that a report on the GPUs has
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     """Add the arguments of `distopt doctor`."""
     parser.add_argument("--format", choices=["table", "json"], default="table")
+    parser.add_argument(
+        "--gpu", action="store_true", help="compare short runs on the GPUs with their CPU results; takes some minutes"
+    )
+    parser.add_argument(
+        "--output",
+        metavar="FILE",
+        help="with --gpu: also write a JSON report; with --network: the cluster file, by default cluster/network.yaml",
+    )
     network = parser.add_argument_group("network")
     network.add_argument(
         "--network", action="store_true", help="measure latency and bandwidth, and write a cluster file"
@@ -25,9 +34,6 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "--address", metavar="HOST:PORT", help="of a Ray cluster: one process on each node; default: this machine alone"
     )
     network.add_argument("--processes", type=_several, metavar="N", help="how many on this machine; default: 2")
-    network.add_argument(
-        "--output", metavar="FILE.yaml", help="the cluster file; default: cluster/network.yaml in this folder"
-    )
 
 
 def _several(text: str) -> int:
@@ -37,14 +43,20 @@ def _several(text: str) -> int:
 
 
 def main(args: argparse.Namespace) -> int:
-    """Print what was found; return 1 if something that every run needs is missing."""
+    """Print what was found; return 1 if something that every run needs is missing, or a check has failed."""
     import json
 
-    given = {f"--{name}": getattr(args, name) for name in ("address", "processes", "output")}
+    given = {f"--{name}": getattr(args, name) for name in ("address", "processes")}
+    if args.network and args.gpu:
+        raise ConfigError("--gpu --network: these are two commands; leave one out")
     if args.network:
         return _network(args)
     if alone := [name for name, value in given.items() if value is not None]:
         raise ConfigError(f"{', '.join(alone)}: only with --network")
+    if args.gpu:
+        return _verify_gpus(args)
+    if args.output is not None:
+        raise ConfigError("--output: only with --gpu or --network")
     report = examine()
     if args.format == "json":
         say(json.dumps(report, indent=2))
@@ -52,6 +64,47 @@ def main(args: argparse.Namespace) -> int:
         for name, value in report.items():
             say(f"{name:<15} {_words(value)}")
     return 0 if report["devices"] and report["ray"] else 1
+
+
+def _verify_gpus(args: argparse.Namespace) -> int:
+    """Print a line for each check as it ends, or the report as JSON; return 1 if one has failed."""
+    import json
+    import os
+    import tempfile
+
+    from distopt.runs.provenance import provenance
+    from distopt.system import gpus
+    from distopt.system.files.atomic import write_atomically
+    from distopt.testing.gpu import checks
+    from distopt.testing.gpu.machine import Machine
+
+    recorded = provenance()
+    results: list[dict[str, Any]] = []
+    report = {
+        "versions": recorded["versions"] | checks.list_libraries(),
+        "host": {key: value for key, value in recorded["host"].items() if key != "name"},
+        "variables": {name: value for name, value in os.environ.items() if name.startswith(VARIABLES)},
+        "checks": results,
+    }
+
+    def save() -> None:
+        if args.output:
+            write_atomically(Path(args.output), json.dumps(report, indent=2).encode())
+
+    save()  # a file that cannot be written is refused at once
+    with gpus.withheld(), tempfile.TemporaryDirectory(prefix="distopt-gpu-", ignore_cleanup_errors=True) as folder:
+        for result in checks.verify(Machine(Path(folder))):
+            results.append(result._asdict())
+            save()
+            if args.format == "table":
+                say(f"{result.status:<8} {result.name:<22} {result.detail}", flush=True)
+    failed = sum(result["status"] == checks.FAILED for result in results)
+    if args.format == "json":
+        say(json.dumps(report, indent=2))
+    elif failed:
+        where = f"the details are in {args.output}" if args.output else "--output gpu.json writes the details"
+        say(f"{failed} of {len(results)} checks failed; {where}")
+    return 1 if failed else 0
 
 
 def _network(args: argparse.Namespace) -> int:

@@ -1,0 +1,168 @@
+"""`distopt doctor --gpu`: its checks pass on CPU devices, and fail where a fault is planted."""
+
+import json
+import multiprocessing
+import sys
+from contextlib import nullcontext
+from pathlib import Path
+from unittest.mock import patch
+
+import jax
+import numpy as np
+import pytest
+
+from distopt.cli import main
+from distopt.launchers.inprocess.one_by_one import Single
+from distopt.system.files.npz import read_arrays
+from distopt.testing.gpu import checks, machine
+from distopt.testing.gpu.checks import CHECKS, FAILED, PASSED, SKIPPED, find_clashes, verify
+from distopt.testing.gpu.machine import Answer, Failure, Machine
+from distopt.training.evaluation import splits
+from distopt.training.server.server import Server
+from tests.launchers.four_devices import four_devices
+from tests.launchers.ray.replays import run_here
+from tests.launchers.ray.threads import in_place_of_ray
+
+TINY_TRANSFORMER = ("model=gpt", "model.width=8", "model.layers=1", "dataset=pydoc", "dataset.context=4")
+
+
+class CpuDevices(Machine):
+    """Takes the CPU devices of this process for GPUs, on which commands may meet a fault."""
+
+    def __init__(self, folder, fault=nullcontext):
+        super().__init__(folder)
+        self.fault = fault
+
+    def is_gpu(self, kind):
+        return True
+
+    def execute(self, arguments, *, on_cpu):
+        needs_collectives = "launcher.exchange=allreduce" in arguments
+        actors = in_place_of_ray() if "launcher=ray" in arguments and not needs_collectives else nullcontext()
+        with actors, nullcontext() if on_cpu else self.fault(), patch("distopt.commands.run._draw"):
+            ended = run_here(arguments, self.folder)
+        return Answer(ended.returncode, ended.stdout, ended.stderr)
+
+
+def verify_before_and_after_damage(folder):
+    """Return the results of all checks, and those once a weight of each result on the GPUs is wrong."""
+    multiprocessing.current_process().daemon = False  # a sweep starts processes
+    here = CpuDevices(folder)
+    with patch.object(checks, "TRANSFORMER", (*TINY_TRANSFORMER, "evaluate.samples=8")):
+        sound = list(verify(here))
+        for file in folder.glob("*/*/model.npz"):
+            if not file.parents[1].name.endswith("_cpu"):
+                arrays = {name: array.copy() for name, array in read_arrays(file).items()}
+                next(iter(arrays.values())).flat[0] += 0.01
+                np.savez(file, **arrays)
+        return sound, list(verify(here))
+
+
+@pytest.mark.ray
+@pytest.mark.thorough
+def test_every_check_passes_on_cpu_devices_and_notices_one_wrong_weight(tmp_path):
+    with four_devices() as call:
+        sound, damaged = call(verify_before_and_after_damage, tmp_path)
+    assert [result for result in sound if result.status != PASSED] == []
+    assert len(sound) == 1 + len(CHECKS)
+    assert [result.name for result in sound if result.speedup] == ["transformer"]
+    assert [result.name for result in damaged if result.status != FAILED] == ["GPUs", "CUDA libraries"]
+    assert all("differ" in result.detail for result in damaged[2:])
+
+
+def lose_commits():
+    deliver = Server.deliver
+
+    def deliver_zeros(server, delivery):
+        message = jax.tree.map(np.zeros_like, delivery.message) if delivery.sequence == 2 else delivery.message
+        return deliver(server, delivery._replace(message=message))
+
+    return patch.object(Server, "deliver", deliver_zeros)
+
+
+def forget_workers():
+    load = Single.load
+
+    def load_all_but_workers(engine, *checkpoint):
+        load(engine, *checkpoint)
+        engine._positions = [None] * len(engine._positions)
+
+    return patch.object(Single, "load", load_all_but_workers)
+
+
+def misevaluate():
+    def add_up_wrongly(sums):
+        total = splits.added_up(sums)
+        return {"": total[""] | {"loss": (1.01 * total[""]["loss"][0], total[""]["loss"][1])}}
+
+    evaluator = "distopt.training.evaluation.evaluator"
+    return patch.multiple(evaluator, added_up=add_up_wrongly, are_cheap=lambda *_: False)
+
+
+def run_out_of_memory():
+    return patch.object(Single, "take", side_effect=RuntimeError("RESOURCE_EXHAUSTED: no room"))
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize(
+    ("name", "fault", "detail"),
+    [
+        ("simulation", lose_commits, "the final parameters differ from the CPU's"),
+        ("simulation", misevaluate, "the same parameters are evaluated to a loss of"),
+        ("simulation", run_out_of_memory, "failed (out of memory (no room)"),
+        ("resume", forget_workers, "the final parameters differ from the CPU's"),
+    ],
+)
+def test_a_planted_fault_fails_its_check(tmp_path, name, fault, detail):
+    _, result = verify(CpuDevices(tmp_path, fault), [check for check in CHECKS if check.name == name])
+    assert result.status == FAILED
+    assert result.detail.startswith(detail)
+
+
+@pytest.mark.thorough
+def test_a_run_that_falls_back_to_the_cpu_fails(tmp_path, monkeypatch):
+    monkeypatch.setattr(CpuDevices, "is_gpu", Machine.is_gpu)
+    with pytest.raises(Failure, match="it trained on the CPU"):
+        CpuDevices(tmp_path).train("run", [*checks.ASYNCHRONOUS, *checks.ONE_BY_ONE])
+
+
+def test_a_command_that_hangs_is_stopped(tmp_path, monkeypatch):
+    (python := tmp_path / "python").write_text("#!/bin/sh\nsleep 600\n")
+    python.chmod(0o755)
+    monkeypatch.setattr(sys, "executable", str(python))
+    monkeypatch.setattr(machine, "LIMIT_S", 0.05)
+    with pytest.raises(Failure, match=r"distopt run was stopped after 0\.05 seconds"):
+        Machine(tmp_path).call(["run"])
+
+
+def test_only_references_are_kept_off_the_gpus_and_no_command_joins_a_cluster(tmp_path, monkeypatch):
+    (python := tmp_path / "python").write_text('#!/bin/sh\necho "$JAX_PLATFORMS,$RAY_ADDRESS"\n')
+    python.chmod(0o755)
+    monkeypatch.setattr(sys, "executable", str(python))
+    monkeypatch.setenv("RAY_ADDRESS", "auto")
+    monkeypatch.delenv("JAX_PLATFORMS", raising=False)
+    assert [Machine(tmp_path).call(["run"], on_cpu=on_cpu) for on_cpu in (True, False)] == ["cpu,\n", ",\n"]
+
+
+@pytest.mark.thorough
+def test_without_a_gpu_the_command_fails_and_writes_its_report(tmp_path, monkeypatch, capsys):
+    monkeypatch.setenv("JAX_PLATFORMS", "cpu")
+    assert main(["doctor", "--gpu", "--output", str(tmp_path / "gpu.json")]) == 1
+    assert capsys.readouterr().out.startswith("FAILED   GPUs                   JAX finds none: ")
+    report = json.loads((tmp_path / "gpu.json").read_text())
+    assert (report["versions"]["jax"], report["variables"]["JAX_PLATFORMS"]) == (jax.__version__, "cpu")
+    assert {check["status"] for check in report["checks"][2:]} == {SKIPPED}
+
+
+@pytest.mark.parametrize("arguments", ["--gpu --network", "--gpu --processes 2", "--output a", "--gpu --output no/a"])
+def test_wrong_options_are_refused_before_any_check(tmp_path, monkeypatch, arguments):
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setattr(checks, "verify", pytest.fail)
+    assert main(["doctor", *arguments.split()]) == 1
+    assert list(Path().iterdir()) == []
+
+
+def test_a_library_for_two_versions_of_cuda_is_a_clash():
+    packages = ["nvidia-cudnn-cu12", "nvidia-cudnn-cu13", "nvidia-cublas-cu12", "nvidia-cublas", "torch"]
+    assert find_clashes(packages) == ["nvidia-cudnn"]
+    assert find_clashes(packages[1:]) == []

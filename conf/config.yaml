@@ -57,7 +57,7 @@ clients:  # federated learning: there are `workers` clients, or with dataset.par
 
 init_from: null  # initial weights: the folder of a run, or a safetensors file; null: random, by the seed
 refit_preprocessing: false  # true: fit scaling, categories and class order to this run's data, instead of taking those of init_from
-conversion_check: error  # if a converted PyTorch module differs from eager PyTorch: error or warn
+conversion_check: error  # if a PyTorch module would train unlike in plain PyTorch: error or warn
 
 teacher: null  # the folder of a finished run, whose model or ensemble teaches this one
 
@@ -68,6 +68,8 @@ adapter:  # how a model of your own, or a pretrained one, gets its data
   bos: true  # model=hf: blocks, documents and prompts begin with the BOS token, if the tokenizer adds one
   id2label: true  # model=hf: classes are matched by name to the outputs of a pretrained head; false: in sorted order
   chat_template: true  # model=hf: instruction records get the model's chat template; false: plain text; null: they are not recognized, as in release 0.3
+  execution: auto  # of a PyTorch module: converted to JAX, or eager in PyTorch; auto: converted unless that fails or changes its results
+  threads: 1  # CPU threads of a module that runs eagerly; their number changes the rounding
 
 distillation:  # how much is learnt from a teacher
   temperature: 4  # by which its classes are softened

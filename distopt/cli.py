@@ -10,7 +10,7 @@ from contextlib import AbstractContextManager, nullcontext
 
 from distopt.commands import completion
 from distopt.errors import DistoptError, out_of_memory, unwritten
-from distopt.system import garbage, signals
+from distopt.system import garbage, model_errors, signals
 from distopt.system.terminal import printable, say
 
 COMMANDS = (
@@ -61,8 +61,10 @@ def main(argv: Sequence[str] | None = None) -> int:
         return 1
     except OSError as error:
         return _refuse(unwritten(error))
-    except (MemoryError, RuntimeError) as error:
-        if reason := out_of_memory(error):
+    except (MemoryError, RuntimeError, ValueError) as error:
+        if model_errors.is_interrupt(error):
+            return 130
+        if reason := model_errors.describe_error(error) or out_of_memory(error):
             return _refuse(reason)
         raise
 

@@ -1,11 +1,13 @@
-"""The task of a converted PyTorch module."""
+"""The task of a PyTorch module, which runs as converted graphs or eagerly."""
 
+from collections.abc import Mapping
 from typing import Any
 
 import jax
 import jax.numpy as jnp
 
 from distopt.adapters import aten, make_task
+from distopt.adapters.callbacks import EagerModule
 from distopt.records import BYTES
 from distopt.rules import Params
 from distopt.tasks import Key, ModelState, Task
@@ -15,10 +17,30 @@ from distopt.tasks.own_loss import Items, Term, fixed_key, own_task
 from distopt.tasks.tokens import NUMBERS
 
 
-def graph_task(converted: Converted) -> Task:
+class GraphModule:
+    """A module's graphs as pure functions; `arrays` are its parameters and frozen weights."""
+
+    def __init__(self, description: Mapping[str, Any]) -> None:
+        self._description = description
+        self.running = aten.running_statistics(description["train"])
+
+    def call(self, arrays: Params, state: ModelState, x: Any, key: Key) -> tuple[Any, ModelState]:
+        """Return the outputs and the new state; without a key in evaluation mode."""
+        drawing = fixed_key(x) if key is None and self._description.get("terms") else key
+        graph = self._description["eval" if key is None else "train"]
+        outputs, changed = aten.run(graph, {**state, **arrays}, x, drawing)
+        return outputs, state | {name: changed[name] for name in state.keys() & changed.keys()}
+
+    def compute_statistics(self, arrays: Params, state: ModelState, x: Any) -> ModelState:
+        """Return the state with the running statistics of one batch."""
+        _, changed = aten.run(self._description["train"], {**state, **arrays}, x, None, fresh=True)
+        return state | {name: changed[name] for name in self.running}
+
+
+def graph_task(converted: Converted, threads: int = 1) -> Task:
     """Make the task. Its `init` gives zeros of the right shapes: a run starts from `converted.initial`."""
     told = converted.description
-    running = aten.running_statistics(told["train"])
+    module = EagerModule(converted, threads) if converted.is_eager else GraphModule(told)
     terms = [Term(name, Items(*items), *rest) for name, items, *rest in told.get("terms", ())]
 
     def typed(x: Any) -> Any:
@@ -29,15 +51,12 @@ def graph_task(converted: Converted) -> Task:
         return params, state
 
     def call(params: Params, state: ModelState, x: Any, key: Key) -> tuple[Any, ModelState]:
-        drawing = fixed_key(x) if key is None and terms else key
-        outputs, changed = aten.run(told["eval" if key is None else "train"], {**state, **params}, typed(x), drawing)
-        return outputs, state | {name: changed[name] for name in state.keys() & changed.keys()}
+        return module.call(params, state, typed(x), key)
 
     def statistics(params: Params, state: ModelState, x: jax.Array) -> ModelState:
-        _, changed = aten.run(told["train"], {**state, **params}, typed(x), None, fresh=True)
-        return state | {name: changed[name] for name in running}
+        return module.compute_statistics(params, state, typed(x))
 
-    refresh = statistics if running else None
+    refresh = statistics if module.running else None
     if terms:
         task = own_task(init, call, refresh, converted.kind, Structure.from_json(told["structure"]), terms)
     else:

@@ -7,6 +7,7 @@ import inspect
 import re
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
+from functools import cached_property
 from itertools import product
 from typing import Any, TypeVar
 from unittest.mock import patch
@@ -14,15 +15,15 @@ from unittest.mock import patch
 import jax
 
 from distopt import plugins
-from distopt.adapters import binding, layouts
+from distopt.adapters import binding, collated, layouts
 from distopt.compat import corrections
 from distopt.errors import listed
 from distopt.records import ACCURACY, COLUMNS, LOSS, RECORDED
 from distopt.schema.run import RELEASE
 from distopt.system.files.untrusted import reason
-from distopt.tasks.fields import Example
+from distopt.tasks.fields import Example, Structure
 from distopt.tasks.metric_names import assign_columns, simplify_name
-from distopt.tasks.own_loss import WEIGHT
+from distopt.tasks.own_loss import WEIGHT, Items
 
 Made = TypeVar("Made")
 RESERVED = (RECORDED | {*COLUMNS["evals"], "center_norm"}) - {LOSS.name}  # columns that a run records itself
@@ -50,6 +51,17 @@ class Loss:
     warnings: set[str] = field(default_factory=set)
     release: str = RELEASE  # of the run
     plain_batch: bool = False  # whether it needs plain tuples and dicts, as a loss that was written for 0.4 may
+    counted: list[Items] = field(default_factory=list)  # in a batch of a `collate_fn`; their numbers end the outputs
+
+    @property
+    def code(self) -> list[Any]:
+        """The user's objects that a call runs, besides the module."""
+        return [self.function, *(self.example.collate.code if self.example.collate else ())]
+
+    @cached_property
+    def structure(self) -> Structure:
+        """The fields that the user's code gets."""
+        return collated.expand_example(self.example).structure if self.example.collate else self.example.structure
 
     def __call__(self, module: Any, arrays: Sequence[Any], xp: Any, through: Any = None, **offered: Any) -> Any:
         """Return the outputs for a batch.
@@ -61,10 +73,14 @@ class Loss:
             through: calls the module with a batch, if that takes single samples.
             offered: further arguments, such as `key` and `train`, for code that has parameters of these names.
         """
-        structure, first = self.example.structure, layouts.LAYOUTS[self.layout](arrays[0], xp)
-        if self.plain_batch:
-            structure = structure._replace(containers=())
-        batch = structure.nested([first.contiguous() if hasattr(first, "contiguous") else first, *arrays[1:]])
+        structure = self.structure._replace(containers=()) if self.plain_batch else self.structure
+        if self.example.collate:
+            batch = self.example.collate(arrays[0].tolist())
+            arrays = collated.pick_fields(batch, structure)
+        else:
+            first = layouts.LAYOUTS[self.layout](arrays[0], xp)
+            batch = structure.nested([first.contiguous() if hasattr(first, "contiguous") else first, *arrays[1:]])
+        counts = [_number(items.number(None, arrays), xp, trained=False) for items in self.counted]
         if self.function:
             names = [*inspect.signature(self.function).parameters][2:]
             returned = self.function(module, batch, **{name: offered[name] for name in names if name in offered})
@@ -86,7 +102,7 @@ class Loss:
         self.names = self.names or {name: "int" in str(getattr(found[name], "dtype", "")) for name in order}
         if odd := found.keys() ^ self.names.keys():
             raise NoLossError(f"it returns {listed(sorted(odd))} in only one mode; return the same in both")
-        return xp.stack([_number(found[name], xp, trained=name == LOSS.name) for name in self.names])
+        return xp.stack([_number(found[name], xp, trained=name == LOSS.name) for name in self.names] + counts)
 
     def _named(self, returned: Any) -> dict[str, Any]:
         """Return the single numbers in what the user's code returned, by name."""
@@ -127,7 +143,7 @@ class Loss:
 
     def _accuracy(self, returned: Any, arrays: Sequence[Any], xp: Any) -> dict[str, Any]:
         """Return the accuracy of a classifier that returns its logits beside its loss."""
-        fields = zip(self.example.structure.fields, arrays, strict=True)
+        fields = zip(self.structure.fields, arrays, strict=True)
         labels = [array for it, array in fields if it.is_target and not it.shape and "int" in it.dtype]
         parts = [returned.get("logits")] if isinstance(returned, Mapping) else returned
         rows = [it for it in parts if getattr(it, "ndim", 0) == 2] if isinstance(parts, tuple | list) else []
@@ -141,7 +157,7 @@ class Loss:
         Raises:
             ValueError: with the cause and remedy.
         """
-        structure, errors = self.example.structure, list[Exception]()
+        structure, errors = self.structure, list[Exception]()
         fixed = structure.unchanged or structure.fields[0].dtype != "float32"
         names = (
             [layouts.SAME] if fixed else layouts.candidates(structure.fields[0].shape, self.channels, pytorch=pytorch)
@@ -172,6 +188,15 @@ class Loss:
         )
         told = f"{type(first).__name__}: {reason(first)}{plugins.line_of(first)}"
         raise ValueError(f"it fails on a batch of samples with {has} ({told}); {way}")
+
+
+def classify(module: Any, batch: Any) -> Any:
+    """Return cross-entropy and accuracy for a pair of inputs and classes that a `collate_fn` has made."""
+    from torch.nn.functional import cross_entropy
+
+    x, y = batch
+    logits = module(x)
+    return {LOSS.name: cross_entropy(logits, y), ACCURACY.name: (logits.argmax(1) == y).float().mean()}
 
 
 def training_step(module: Any, batch: Any) -> Any:

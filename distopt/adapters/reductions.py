@@ -4,6 +4,7 @@ from collections.abc import Callable, Iterator, Sequence
 
 import numpy as np
 
+from distopt.adapters import collated
 from distopt.compat import corrections
 from distopt.schema.run import RELEASE
 from distopt.tasks.fields import EXAMPLES, IGNORED, Example, Structure
@@ -34,10 +35,14 @@ def terms(
     batches = [tuple(array[some] for array in example.batch) for some in rows]
     outputs = np.array([np.ravel(evaluate(batch)) for batch in batches], np.float64)
     given = [Items(returned=len(names) - 1)] * (WEIGHT in names)
-    counts = {
-        items: np.array([items.number(*each) for each in zip(outputs, batches, strict=True)], np.float64)
-        for items in (*given, *_candidates(example))
-    }
+    fields: Sequence[Sequence[np.ndarray]] = batches
+    if example.collate:
+        expanded = collated.expand_example(example)
+        example, fields = expanded, [collated.expand_batch(example, batch, expanded.structure) for batch in batches]
+    counts = {}
+    for items in (*given, *_candidates(example)):
+        pairs = zip(outputs, batches if items.field is None else fields, strict=True)
+        counts[items] = np.array([items.number(*pair) for pair in pairs], np.float64)
     found: list[Term] = []
     for name, values in zip([name for name in names if name != WEIGHT], outputs.T, strict=False):
         usual = found[0].items if found else next(iter(counts))
@@ -67,7 +72,7 @@ def _candidates(example: Example) -> Iterator[Items]:
             yield from (Items(i, IGNORED, first) for first in range(1 + bool(field.shape)))
     yield Items()
     for i, (field, array) in sorted(fields, key=lambda it: ("mask" not in it[1][0].name, not it[1][0].is_target)):
-        if array.dtype.kind != "f" or not (array % 1).any():
+        if array.size and (array.dtype.kind != "f" or not (array % 1).any()):
             ends = (int(array.max(initial=0)), *array.reshape(len(array), -1)[:, -1:].astype(int).ravel().tolist())
             values = [value for value in dict.fromkeys((*PADDINGS, *ends)) if (array == value).any()]
             yield from (Items(i, value, first) for value in values for first in range(1 + bool(field.shape)))

@@ -129,7 +129,10 @@ SCHEDULE_FREE = Correction(
     "a schedule-free optimizer from a file is evaluated where it takes gradients",
 )
 OWN_MODELS = Correction(
-    "0.5", _has_own_model, "the seed does not reach NumPy, and parameters that are read through a list do not train"
+    "0.5",
+    _has_own_model,
+    "the seed does not reach NumPy, and parameters that are read through a list do not train; a module never runs "
+    "eagerly, and its training_step may be replaced",
 )
 OWN_LOSSES = Correction(
     "0.5", _has_own_model, "a loss of your own gets plain tuples and dicts, and its metrics are means over chunks"

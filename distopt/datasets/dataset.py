@@ -49,6 +49,7 @@ class Dataset(NamedTuple):
     structure: Structure | None = None  # of the samples of a user's data set
     on_demand: bool = False  # whether samples are decoded or computed whenever they are read
     augmented: bool = False  # whether training samples are random, see `distopt.datasets.mapped.DRAW`
+    collate: Any = None  # makes the user's batches, where samples are only their numbers; see `objects.collated`
 
     def encoded(self, **parts: Any) -> "Dataset":
         """Return the data set with more parts of its encoding."""
@@ -78,7 +79,7 @@ class Dataset(NamedTuple):
         others = np.random.default_rng(0).choice(self.size, min(self.size, EXAMPLES), replace=False).tolist()
         rows = np.resize([*dict.fromkeys(extremes + others)], EXAMPLES)
         batch = of_batch([leaf[rows] for leaf in self.train], self.kind)
-        return Example.of(structure, batch[: len(structure.fields)])
+        return Example.of(structure, batch[: len(structure.fields)], self.collate)
 
 
 def leaves(samples: Samples) -> list[Any]:

@@ -10,6 +10,7 @@ Models of other packages are trainable, and named `module:factory`, `file.py:fac
 import importlib
 import inspect
 from collections.abc import Callable, Mapping
+from dataclasses import replace
 from typing import Any
 
 from distopt import compat, plugins
@@ -101,11 +102,26 @@ def build(
         made = (
             _trained(make, settings, foreign.Use(shape, classes, kind, adapter, example, _loss(settings)), sparse)
             if make
-            else hf.converted(settings, shape, classes, kind)
+            else hf.converted(settings, shape, classes, kind, adapter.execution)
         )
+    if isinstance(made, Converted) and made.is_eager:
+        return of_converted(_announce_eager(made, name, adapter), settings, adapter)
+    if example and example.collate:
+        raise ConfigError(f"model={name}: {foreign.NEEDS_PYTORCH}")
     if isinstance(made, Converted):
         return of_converted(made.rounded() if settings.get("precision") == "bf16" else made, settings, adapter)
     return _completed(made, settings, shape, classes, kind, sparse, adapter)
+
+
+def _announce_eager(converted: Converted, name: str, adapter: Adapter) -> Converted:
+    """Return an eager module with a note, and with a warning unless that was asked for."""
+    converted = converted.noting(execution="eager")
+    if not (obstacle := adapter.obstacle or converted.description["obstacle"]):
+        return converted
+    return replace(converted, description={**converted.description, "obstacle": obstacle}).noting(
+        f"model={plugins.short(name)}: {obstacle}. So it runs eagerly in PyTorch, and its steps are slower: on the "
+        f"CPU, with adapter.threads={adapter.threads}. adapter.execution=eager skips the attempt to convert it"
+    )
 
 
 def require_stages(name: str) -> None:
@@ -123,11 +139,11 @@ def is_foreign(name: str) -> bool:
 
 
 def of_converted(converted: Converted, settings: Mapping[str, Any], adapter: Adapter = DEFAULT) -> Task:
-    """Build the model of a conversion that `build` made, perhaps in another process; this imports no torch."""
+    """Build the model of a conversion that `build` made, perhaps in another process; graphs need no torch."""
     from distopt.adapters.graphs import graph_task
 
     told = converted.description
-    task = graph_task(converted).noting(*told.get("warnings", ()), **told.get("notes", {}))
+    task = graph_task(converted, adapter.threads).noting(*told.get("warnings", ()), **told.get("notes", {}))
     return _completed(task, settings, tuple(told["shape"]), told["classes"], converted.kind, False, adapter)
 
 

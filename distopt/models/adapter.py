@@ -3,6 +3,7 @@
 from collections.abc import Mapping
 from typing import Any, NamedTuple
 
+from distopt.compat import corrections
 from distopt.schema.run import RELEASE
 
 OWN_ARRAYS = ("npz", "object")  # the images of other data sets are channels-last
@@ -17,12 +18,17 @@ class Adapter(NamedTuple):
     bos: bool = True
     id2label: bool = True
     chat_template: bool | None = True
+    execution: str = "auto"
+    threads: int = 1
+    obstacle: str | None = None  # to converting the model in this run, which therefore runs eagerly
     release: str = RELEASE  # of the run; see `distopt.compat.corrections`
 
     @classmethod
     def of(cls, config: Mapping[str, Any]) -> "Adapter":
         """Return those of a configuration, with what is known of its data set."""
         found = cls(**config.get("adapter", {}), release=config.get("release", RELEASE))
+        if found.execution == "auto" and not corrections.OWN_MODELS.is_in(found.release):
+            found = found._replace(execution="converted")
         known = found.channels == "auto" and config["dataset"]["name"] not in OWN_ARRAYS
         return found._replace(channels="last") if known else found
 

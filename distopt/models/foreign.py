@@ -8,6 +8,7 @@ import math
 import re
 import sys
 from collections.abc import Callable, Collection, Mapping
+from contextlib import suppress
 from dataclasses import replace
 from functools import partial
 from typing import Any, NamedTuple
@@ -17,7 +18,8 @@ import jax.numpy as jnp
 
 from distopt.adapters import binding, flags, layouts
 from distopt.adapters.jaxprs import walk_equations
-from distopt.adapters.losses import Loss, UnbuiltError, training_step
+from distopt.adapters.losses import Loss, UnbuiltError, classify, training_step
+from distopt.compat import corrections
 from distopt.models import arguments
 from distopt.models.adapter import Adapter
 from distopt.models.arguments import RANDOM, takes_all
@@ -25,11 +27,12 @@ from distopt.records import Kind
 from distopt.system.randomness import UNSEEDED
 from distopt.tasks import Batch, Task
 from distopt.tasks.converted import Converted
-from distopt.tasks.fields import Example
+from distopt.tasks.fields import Example, Structure
 
 FRAMEWORKS = {"flax.linen.module": "linen", "flax.nnx.module": "nnx", "torch.nn.modules.module": "torch"}
 PROBED = 3  # samples of the batch that a layout is traced with
 LIGHTNING = ("training_step", "configure_optimizers")  # methods that a module may expect to be called
+NEEDS_PYTORCH = "batches from a collate_fn need a PyTorch module; return the data set without its DataLoader"
 SUPPLIED = (*flags(True), *RANDOM, "rng", "state")  # arguments of a JAX module that are no fields
 
 
@@ -101,8 +104,10 @@ def task_of(make: Any, settings: Mapping[str, Any], use: Use) -> Any:
         (made,) = results
     if framework(made) is None:
         return arguments.builder(make, settings, sizes, sizes)[0](None)
-    if framework(made) == "torch":
+    if framework(made) == "torch" and use.adapter.execution != "eager" and not (use.example and use.example.collate):
         print(f"converting {made.__name__} with torch.export", file=sys.stderr, flush=True)
+    if framework(made) != "torch" and use.example and use.example.collate:
+        raise ValueError(NEEDS_PYTORCH)
     passes_on = not inspect.isclass(make) and takes_all(make) and "num_classes" not in settings
     problems = []
     for way in _ways(made, sizes, use, passes_on):
@@ -114,7 +119,8 @@ def task_of(make: Any, settings: Mapping[str, Any], use: Use) -> Any:
             problems.append(f"{error}{f' (it was built with {inferred})' * bool(inferred)}")
             suits = bool(way.loss.names) if way.loss else not (way.more or isinstance(error, layouts.UnsuitedError))
             unbuilt = isinstance(error, UnbuiltError) and not problems[1:]
-            if unbuilt or (suits and not (way.loss and way.loss.function is training_step)):
+            is_step = way.loss and way.loss.function is training_step  # which only runs of 0.4 have other ways for
+            if unbuilt or (suits and not is_step):
                 raise ValueError(problems[-1]) from None
         else:
             found = found if way.loss else found.noting(*_unlabelled(made))
@@ -132,8 +138,13 @@ def _ways(made: type, sizes: Mapping[str, Any], use: Use, passes_on: bool) -> li
     structure, x = example.structure, example.batch[0]
     function = use.loss or (training_step if hasattr(made, "training_step") else None)
     replaced = (*arguments.VOCABULARY, *arguments.CONTEXT, "num_labels")
-    own = _Way(replaced, Loss(function, example, use.classes, use.adapter.channels, release=use.adapter.release))
-    if use.loss or use.kind == "arrays":
+    loss = Loss(function, example, use.classes, use.adapter.channels, release=use.adapter.release)
+    own = _Way(replaced, loss)
+    if use.loss or (_defines_training_step(made) and corrections.OWN_MODELS.is_in(use.adapter.release)):
+        return [own]
+    if use.kind == "arrays":
+        if example.collate and _is_classification(made, loss.structure):
+            return [_Way(replaced, replace(loss, function=classify))]
         return [own]
     whole = use.kind != "tokens" and (x.dtype.kind != "f" or not (x % 1).any())
     dtypes = ["float32", *["int64" if x.dtype.kind == "f" else x.dtype.name] * whole]
@@ -150,6 +161,24 @@ def _ways(made: type, sizes: Mapping[str, Any], use: Use, passes_on: bool) -> li
     return [own, *plain] if needs or (structure.unchanged and (function or labelled)) else [*plain, own]
 
 
+def _defines_training_step(made: type) -> bool:
+    """Return whether a class has a `training_step` other than an empty one, or the placeholder of Lightning."""
+    step = inspect.unwrap(getattr(made, "training_step", None))  # type: ignore[arg-type]
+    if not inspect.isfunction(step):
+        return False
+    return bool(step.__code__.co_names) and not step.__module__.startswith(("lightning.", "pytorch_lightning."))
+
+
+def _is_classification(made: type, structure: Structure) -> bool:
+    """Return whether a batch is a pair of inputs and classes, and a module does not take the classes."""
+    if [field.path for field in structure.fields] != [(0,), (1,)]:
+        return False
+    labels = structure.fields[1]
+    with suppress(LookupError):
+        return labels.dtype == "int64" and not labels.shape and not binding.bound(made, structure, ()).passes(1)
+    return False
+
+
 def _unlabelled(made: type) -> list[str]:
     """Return a warning if a module that gets distopt's loss could take labels; those of transformers have the same."""
     names = [each.name for each in binding.parameters(made)[1:] if each.name in binding.ARGUMENTS]
@@ -159,7 +188,7 @@ def _unlabelled(made: type) -> list[str]:
 
 
 def _other_remedies(problem: str, use: Use) -> str:
-    if use.example is None or use.loss:
+    if use.example is None or use.loss or use.example.collate:
         return ""
     _, *others = use.example.structure.fields
     if use.kind == "arrays":
@@ -185,7 +214,8 @@ def _trained(made: type, build: Callable[[Any], Any], use: Use, way: _Way) -> Ta
     from distopt.adapters.pytorch import convert, with_loss
 
     if way.loss:
-        found, instead = with_loss(lambda: build(None), shape, classes, kind, way.loss), "local chooses the optimizer"
+        found = with_loss(lambda: build(None), shape, classes, kind, way.loss, adapter.execution)
+        instead = "local chooses the optimizer"
     else:
         integers = example.batch[0].astype(way.dtype) if example and notes else None
         found = convert(
@@ -197,6 +227,7 @@ def _trained(made: type, build: Callable[[Any], Any], use: Use, way: _Way) -> Ta
             strict=False,
             integers=integers,
             release=adapter.release,
+            execution=adapter.execution,
         )
         instead = "only forward is called, dataset.kind chooses the loss, and local the optimizer"
     found = _compare_builds(found, lambda: build(None), made.__name__)

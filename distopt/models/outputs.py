@@ -69,6 +69,8 @@ def _inputs(shape: tuple[int, ...], kind: Kind, sparse: bool) -> Any:
 
 def _ending(task: Task, x: Any, training: bool) -> str:
     """Return `softmax` or `sigmoid` if that is a model's last operation in a mode, else nothing."""
+    if task.eager:
+        return str(task.eager["activations"][training])
 
     def outputs(frozen: Any, params: Params, state: ModelState, x: Any) -> Any:
         return task.holding(frozen).forward(params, state, (x, None), jax.random.key(0) if training else None)[0]

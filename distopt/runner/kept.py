@@ -187,6 +187,7 @@ def _info(experiment: Experiment, clock: str) -> dict[str, Any]:
         "weighable": can_weigh(experiment.config),
         "parameters": experiment.parameters,
         "converted": experiment.model.converted is not None,
+        "execution": experiment.model.converted and ("eager" if experiment.model.eager else "converted"),
         "evaluated": experiment.optimizer.evaluated_words,
         "peering": experiment.peering.told if experiment.peering else None,
         "pulls": experiment.optimizer.worker.pull,

@@ -18,7 +18,7 @@ from distopt.runner.display import Display
 from distopt.runner.kept import Records
 from distopt.runner.resume import Cut, earlier_attempt, extend, kept_code, pick_up, require_same_inputs
 from distopt.runs.checkpoints import wanted
-from distopt.system import garbage, gpus
+from distopt.system import garbage, gpus, model_errors
 from distopt.system.signals import Interrupt
 from distopt.training import building
 from distopt.training.checks import contract, probes
@@ -223,10 +223,10 @@ def _drive(
             status, reason = "failed", str(error)
         except OSError as error:  # of the run's folder, or of folders that libraries use
             status, reason = "failed", unwritten(error)
-        except (MemoryError, RuntimeError) as error:
-            if (full := out_of_memory(error)) is None:
+        except (MemoryError, RuntimeError, ValueError) as error:
+            if (cause := model_errors.describe_error(error) or out_of_memory(error)) is None:
                 raise
-            status, reason = "failed", full
+            status, reason = ("interrupted", ABORTED) if model_errors.is_interrupt(error) else ("failed", cause)
         except KeyboardInterrupt:
             status, reason = "interrupted", ABORTED
         finally:

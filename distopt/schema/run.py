@@ -55,6 +55,8 @@ SETTINGS = {
     "adapter.bos": Setting(TRAINING, FLAG, absent=True),
     "adapter.id2label": Setting(TRAINING, FLAG, absent=True),
     "adapter.chat_template": Setting(TRAINING, or_null(FLAG), absent=True),
+    "adapter.execution": Setting(TRAINING, one_of("auto", "converted", "eager"), absent="auto"),
+    "adapter.threads": Setting(TRAINING, whole(1, 1024), absent=1),
     "teacher": Setting(TRAINING, RUN, formerly=None, text=FILE),
     "distillation": Setting(TRAINING, formerly={}),
     "distillation.temperature": Setting(TRAINING, POSITIVE, formerly=4),

@@ -1,10 +1,13 @@
-"""A PyTorch module after its conversion: graphs and arrays, from which a process without torch builds the task."""
+"""A PyTorch module after its conversion: graphs and arrays, from which a process without torch builds the task.
+
+A module that runs eagerly has no graphs. Every process that computes builds it again.
+"""
 
 import sys
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field, replace
 from functools import cached_property
-from typing import Any
+from typing import Any, Literal, NamedTuple
 
 import jax
 import jax.numpy as jnp
@@ -15,6 +18,24 @@ from distopt.system.files import digest
 
 Arrays = Mapping[str, np.ndarray]
 ALIGNMENT = 64  # bytes; on a CPU, JAX uses an array that is aligned so without a copy
+Mode = Literal["train", "eval", "statistics"]  # of an eager call; the last gives the running statistics of its batch
+
+
+class ConversionError(ValueError):
+    """A module has no graphs, because of an obstacle, and eager execution was ruled out."""
+
+    def __init__(self, obstacle: str) -> None:
+        super().__init__(f"{obstacle}; adapter.execution=auto runs a module eagerly if it does not convert")
+        self.obstacle = obstacle
+
+
+class Inputs(NamedTuple):
+    """All that an eager call depends on."""
+
+    params: Any
+    state: Any
+    x: Any  # the batch: an array, or a tuple of its fields
+    seed: Any  # uint32 of shape (2,)
 
 
 @dataclass(frozen=True, eq=False)
@@ -35,10 +56,16 @@ class Converted:
             `differences`: from eager PyTorch, as the check found them. `single`: a warning for batches of one sample.
             `limit`: None, or the batch size from which the graphs do not hold, and that difference in words.
             `notes`, `warnings`: those of its task, if it has any.
+            `execution`: `eager` if it has no graphs. Then `differences` are what eager execution cannot keep, and:
+            `obstacle`: why it is not converted, unless that was asked for. `outputs`: their shape for the example.
+            `layout`: the fields of each `Parameter`. `running`: the state that holds running statistics.
+            `flops`: of one sample, in evaluation and in a training step. `draws`: whether evaluation is random.
+            `activations`: `softmax` or `sigmoid` if that is its last operation, in evaluation and in training.
         frozen: frozen parameters, other buffers and constants.
         initial: from a seed to the initial parameters and state. It stays in the process that converted.
         loaded: checksums of the arrays that do not depend on the seed, of a user's module. These stay there too.
         rebuild: builds that module again, and returns the checksums of all its arrays.
+        load: from frozen arrays and a number of threads to the `Executor` of an eager module. It stays there too.
     """
 
     description: Mapping[str, Any]
@@ -46,6 +73,7 @@ class Converted:
     initial: Callable[[int], Arrays] | None = None
     loaded: Mapping[str, int] = field(default_factory=dict)
     rebuild: Callable[[], Mapping[str, int]] | None = None
+    load: Callable[[Arrays, int], Any] | None = None
 
     def __reduce__(self) -> tuple[Any, ...]:
         return Converted, (self.description, self.frozen)
@@ -55,6 +83,11 @@ class Converted:
         """The kind of the data."""
         kind: Kind = self.description["kind"]
         return kind
+
+    @property
+    def is_eager(self) -> bool:
+        """Whether PyTorch runs the module, and not JAX its graphs."""
+        return self.description.get("execution") == "eager"
 
     @property
     def limit(self) -> int:

@@ -137,14 +137,15 @@ class Example:
     structure: Structure
     content: str | None  # a hash of the batch; None if that is made up
     batch: tuple[np.ndarray, ...] = field(compare=False)
+    collate: Any = None  # from the only field, the samples' numbers, to the batch of the user's `collate_fn`
 
     @classmethod
-    def of(cls, structure: Structure, batch: Sequence[np.ndarray] | None = None) -> "Example":
+    def of(cls, structure: Structure, batch: Sequence[np.ndarray] | None = None, collate: Any = None) -> "Example":
         """Return an example. Without a batch it has ones, which are enough to rebuild a model that is trained."""
         if batch is None:
             return cls(structure, None, tuple(np.ones((EXAMPLES, *it.shape), it.dtype) for it in structure.fields))
         arrays = tuple(np.array(array, it.dtype) for array, it in zip(batch, structure.fields, strict=True))
-        return cls(structure, digest.of_arrays(arrays), arrays)
+        return cls(structure, digest.of_arrays(arrays), arrays, collate)
 
 
 def of_batch(batch: Sequence[Any], kind: str) -> tuple[Any, ...]:

@@ -102,9 +102,14 @@ class Task(NamedTuple):
         return self._replace(notes=(*(dict(self.notes) | notes).items(),), warnings=(*self.warnings, *warnings))
 
     @property
+    def eager(self) -> Mapping[str, Any] | None:
+        """Return the description of a PyTorch module that runs eagerly; None for any other model."""
+        return self.converted.description if self.converted and self.converted.is_eager else None
+
+    @property
     def frozen(self) -> Mapping[str, Any]:
         """Return the weights that are not trained, on the device, for `holding`."""
-        return self.converted.on_device if self.converted else {}
+        return self.converted.on_device if self.converted and not self.eager else {}
 
     def holding(self, frozen: Mapping[str, Any]) -> "Task":
         """Return the task that reads these frozen weights.

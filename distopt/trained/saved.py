@@ -142,8 +142,16 @@ class Saved:
     def built(self, **changed: Any) -> Task:
         """Return the model with some other settings."""
         settings = {**self._allowed("model"), **changed}
+        config = origin.pin_execution({**self.config, "model": settings}, self.run.info.get("execution"))
         with plugins.frozen(code.copies(self.run.folder, {"model": settings})):
-            return origin.task_of({**self.config, "model": settings}, (*self._sizes, self._structure))
+            try:
+                return origin.task_of(config, (*self._sizes, self._structure))
+            except ConfigError:
+                if self.run.info.get("execution") != "eager":
+                    raise
+        example = self._data.example()  # an eager module may refuse made-up samples, or need their collate_fn
+        with plugins.frozen(code.copies(self.run.folder, {"model": settings})):
+            return origin.task_of(config, (*self._sizes, example))
 
     @cached_property
     def values(self) -> tuple[Params, ModelState]:

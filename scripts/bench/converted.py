@@ -1,4 +1,4 @@
-"""Converted PyTorch models: a training step beside eager PyTorch's. Needs the extra `hf`.
+"""PyTorch models, converted or run eagerly: a training step beside plain PyTorch's. Needs the extra `hf`.
 
 Both sides take SGD steps in training mode on one thread, in turns; their processor time counts.
 """
@@ -21,6 +21,7 @@ MODELS = {
     "mlp": ("an MLP", 64),
     "cnn": ("a CNN", 32),
     "distilbert/distilgpt2": ("distilgpt2", 2),
+    "eager": ("the CNN with adapter.execution=eager", 64),
 }  # with the batch size
 TURNS, RATE = 4, 1e-5  # the first turn compiles
 
@@ -40,6 +41,8 @@ def beside_pytorch(what: str, module: str, *arguments: str) -> Measure:
 
 
 def _settings(name: str, data: Path) -> list[str]:
+    if name == "eager":
+        return [*_settings("cnn", data), "adapter.execution=eager"]
     if "/" not in name:
         return [f"model={OWN}:{name}", "dataset=npz", f"dataset.file={data}", "optimizer.window=10"]
     return ["model=hf", f"model.id={name}", "dataset=pydoc", "optimizer.window=2"]
@@ -73,8 +76,8 @@ def _theirs(name: str, experiment: Any) -> Callable[[], None]:
         x, y = x[:, :-1].long(), x[:, 1:]
         forward = lambda: loading.call(module.config, data.kind)(module, x)  # noqa: E731
     else:
-        module, y = torch_models.cnn(10) if name == "cnn" else torch_models.mlp(784, 10), labels[0]
-        forward = lambda: module(x[:, None] if name == "cnn" else x.flatten(1))  # noqa: E731
+        module, y = torch_models.mlp(784, 10) if name == "mlp" else torch_models.cnn(10), labels[0]
+        forward = lambda: module(x.flatten(1) if name == "mlp" else x[:, None])  # noqa: E731
     optimizer = torch.optim.SGD(module.train().parameters(), RATE)
 
     def window() -> None:

@@ -1,4 +1,4 @@
-"""A module either trains as in PyTorch, or its conversion is refused with the cause."""
+"""A graph computes what PyTorch does, or else the check names the cause."""
 
 import random
 import sys
@@ -85,6 +85,9 @@ class Net(nn.Module):
     def chunking(self, h):
         return self.norm(torch.cat([self.branch(part) for part in h.split(256)]))
 
+    def squashing(self, h):
+        return (h + h.detach()).tanh()
+
     def deviation(self, h):
         return h * h.std(1, keepdim=True)
 
@@ -124,7 +127,7 @@ class Harmless(Net):
         ("quantized_weights", "gradients in train mode differ .* 100% for branch.weight"),
         ("quantized_activations", r"gradients in train mode differ .* 0\.\d+% for first.weight"),
         ("clipping", "gradients in train mode differ"),
-        ("assigned_buffer", "buffers .* for level .line.*; update buffers in place"),
+        ("assigned_buffer", "buffers .* for level .line"),
         ("initialized_by_data", "changes the parameter gate"),
         ("python_drop", "random numbers"),
     ],
@@ -141,8 +144,19 @@ def test_a_refusal_names_the_line(how):
         convert(lambda: Net(how), (5,), 5, "classes")
 
 
-def test_chunks_that_only_save_memory_hold_for_every_batch_size():
-    assert convert(lambda: Net("chunking"), (5,), 5, "classes").differences(1000) == []
+def test_a_graph_holds_for_batches_of_one_chunk():
+    converted = convert(lambda: Net("chunking"), (5,), 5, "classes", strict=False)
+    assert converted.differences(256) == []
+    assert "a batch of 257 samples" in converted.differences(257)[0]
+
+
+@pytest.mark.parametrize(("operator", "factor", "kind"), [("tanh", 1.005, "outputs"), ("detach", 0.03, "gradients")])
+def test_a_small_error_of_an_operator_is_found(operator, factor, kind, monkeypatch):
+    right = aten.OPERATORS[operator]
+    wrong = {"tanh": lambda x: factor * right(x), "detach": lambda x: right(x) + factor * (x - right(x))}
+    monkeypatch.setitem(aten.OPERATORS, operator, wrong[operator])
+    with pytest.raises(ValueError, match=f"its {kind} in .* mode differ"):
+        convert(lambda: Net("squashing"), (5,), 5, "classes")
 
 
 def test_an_operator_that_fails_only_at_zero_is_found(monkeypatch):
@@ -165,8 +179,7 @@ def test_harmless_habits_pass_and_the_check_leaves_the_weights_alone():
 )
 def test_state_outside_buffers_is_named(how, told):
     torch.manual_seed(0)
-    (found,) = side_effects.found(Wrapped(Net(how), Net.__call__), torch.rand(4, 5).numpy(), training=True)
-    assert told in found
+    assert told in side_effects.find_obstacle(Wrapped(Net(how), Net.__call__), torch.rand(4, 5).numpy(), training=True)
 
 
 @pytest.mark.parametrize(
@@ -196,11 +209,17 @@ class Ghost(torch.nn.Sequential):
 """
 
 
-def test_a_run_refuses_a_difference_unless_it_is_accepted(tmp_path, monkeypatch):
+def test_a_difference_means_eager_execution_or_else_must_be_accepted(tmp_path, monkeypatch):
     (tmp_path / "ghost.py").write_text(GHOST)
     monkeypatch.chdir(tmp_path)
     monkeypatch.setattr(sys, "meta_path", [*sys.meta_path])
     words = ["model=ghost.py", "launcher=sim", "workers=1"]
+    task = build(validate(compose(words))).model
+    assert task.eager
+    assert "a batch of 17 samples unlike smaller ones (line 9 of ghost.py). So it runs eagerly" in task.warnings[0]
+    assert not build(validate(compose([*words, "micro_batch_size=16"]))).model.eager
+    assert not build(validate(compose([*words, "release=0.4"]))).model.eager, "a stored run keeps its graphs"
+    words.append("adapter.execution=converted")
     with pytest.raises(ConfigError, match=r"a batch of 17 samples .*line 9 of ghost.py.* conversion_check=warn"):
         distopt.run(words)
     assert build(validate(compose([*words, "micro_batch_size=16"]))).model.at_once == 16

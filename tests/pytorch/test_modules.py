@@ -199,7 +199,7 @@ def test_workers_import_neither_the_file_nor_torch_and_the_run_replays(tmp_path,
 )
 def test_what_cannot_be_converted_is_told_in_one_line(how, told, capsys):
     with pytest.raises(ConfigError, match=told) as error:
-        built("model=nets.py:Odd", f"model.how={how}")
+        built("model=nets.py:Odd", f"model.how={how}", "adapter.execution=converted")
     assert "\n" not in str(error.value)
     assert capsys.readouterr().err == "converting Odd with torch.export\n"
 

@@ -100,8 +100,8 @@ def test_steps_and_export_equal_those_of_a_seeded_script(tmp_path):
 
 def test_the_check_finds_a_lost_gradient_although_ids_are_floats(monkeypatch):
     monkeypatch.setattr(Aliases, "replace", lambda self, value: value)
-    with pytest.raises(ConfigError, match="by 100% for table"):
-        build(validate(compose(list_overrides("Lookup", "loss"))))
+    with pytest.raises(ConfigError, match="table gets a gradient in PyTorch, and none after conversion"):
+        build(validate(compose([*list_overrides("Lookup", "loss"), "adapter.execution=converted"])))
 
 
 @pytest.mark.parametrize(("release", "trains"), [("0.4", False), ("0.5", True)])

@@ -57,8 +57,7 @@ class Program:
             with jax.default_device(gpus.find_host()), jax.default_matmul_precision("highest"):
                 return Result(*jax.device_get(self._compiled(*jax.device_put(given, may_alias=True))))
         except (TypeError, ValueError, IndexError, NotImplementedError) as error:
-            told = f"its conversion cannot be run ({reason(error)}); replace the layer that does this"
-            raise ValueError(told) from None
+            raise ValueError(f"its conversion cannot be run ({reason(error)})") from None
 
     @cached_property
     def _compiled(self) -> Any:

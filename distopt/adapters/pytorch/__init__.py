@@ -1,4 +1,4 @@
-"""Converts a PyTorch module with `torch.export`, and checks the result against PyTorch; needs the extra `torch`."""
+"""Converts a PyTorch module with `torch.export` and checks the result, or runs it eagerly; needs the extra `torch`."""
 
 import json
 import zlib
@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import replace
 from functools import partial
-from typing import Any
+from typing import Any, NamedTuple
 
 import jax
 import numpy as np
@@ -16,15 +16,42 @@ from distopt.adapters import aten, reductions
 from distopt.adapters.losses import Loss
 from distopt.adapters.pytorch import check, eager, export, side_effects
 from distopt.adapters.pytorch.batch_sizes import LARGEST
+from distopt.adapters.pytorch.executor import Executor
+from distopt.adapters.pytorch.fallback import Trial
 from distopt.adapters.pytorch.modules import Call, Wrapped, example, held, laid_out, to_numpy
+from distopt.adapters.pytorch.variables import list_variables
 from distopt.compat import corrections
 from distopt.errors import listed
 from distopt.records import Kind
 from distopt.schema.run import RELEASE
 from distopt.system import randomness
-from distopt.tasks.converted import Arrays, Converted
+from distopt.system.files.untrusted import reason
+from distopt.tasks.converted import Arrays, ConversionError, Converted
+from distopt.tasks.own_loss import Items
 
 CHECKED = 4  # samples of the check; of a text, one block
+
+
+class Source(NamedTuple):
+    """How to build a module, and a batch that it takes."""
+
+    make: Callable[[], Any]
+    call: Call
+    beside: tuple[Any, ...]  # the user's code that `call` runs
+    x: Any
+    release: str
+
+    def build(self, seed: int = 0) -> Wrapped:
+        """Return a new module."""
+        with _seeded(seed, self.release):
+            return Wrapped(self.make(), self.call, *self.beside).materialized(self.x)
+
+    def draw_initial(self, first: Arrays, seed: int) -> Arrays:
+        """Return the arrays of a seed, given those of seed 0."""
+        if seed == 0:
+            return first
+        variables = list_variables(self.build(seed).module)
+        return {name: variables[name].read().astype(array.dtype, copy=False) for name, array in first.items()}
 
 
 def convert(
@@ -39,6 +66,7 @@ def convert(
     strict: bool = True,
     integers: np.ndarray | None = None,
     release: str = RELEASE,
+    execution: str = "converted",
 ) -> Converted:
     """Return the conversion of what `make` returns; a run's seed is that of the global generators when it is called.
 
@@ -57,6 +85,7 @@ def convert(
         channels: the setting `adapter.channels`.
         integers: some samples, if the module gets them in their type and not as floats.
         release: of the run.
+        execution: the setting `adapter.execution`.
 
     Raises:
         ValueError: with the cause and remedy, if it does not suit the data, cannot be converted, or fails the check.
@@ -67,33 +96,48 @@ def convert(
         wrapped, layout, warnings = laid_out(make, x, classes, kind, call, channels, release)
     told = {"shape": [*shape], "classes": classes, "kind": kind}
     told |= {} if integers is None else {"dtype": integers.dtype.name}
-    converted = _converted(make, wrapped, x, told, progress, release)
+    converted, _ = _prepare(Source(make, wrapped.call, (), x, release), wrapped, told, progress, execution)
     if strict and (differences := converted.differences(LARGEST)):
         raise ValueError(differences[0])
     return converted if call else converted.noting(*warnings, input=layout)
 
 
-def with_loss(make: Callable[[], Any], shape: tuple[int, ...], classes: int, kind: Kind, loss: Loss) -> Converted:
+def with_loss(
+    make: Callable[[], Any], shape: tuple[int, ...], classes: int, kind: Kind, loss: Loss, execution: str = "converted"
+) -> Converted:
     """Return the conversion of a module together with the user's loss; see `convert`."""
     given = loss.example
     x = tuple(map(torch.tensor, given.batch))
+    plain = Source(make, partial(loss, xp=torch), tuple(loss.code), x, loss.release)
 
-    def attempt() -> tuple[Wrapped, float]:
-        with _seeded(0, loss.release):
-            wrapped = Wrapped(make(), partial(loss, xp=torch), loss.function).materialized(x)
-            with torch.no_grad():
-                return wrapped, float(wrapped.eval()(tuple(map(torch.clone, x)))[0])
+    def evaluate_source(source: Source) -> tuple[Source, Wrapped, float]:
+        wrapped = source.build()
+        with _seeded(0, loss.release), torch.no_grad():
+            return source, wrapped, float(wrapped.eval()(tuple(map(torch.clone, x)))[0].detach())
 
-    wrapped, value = loss.fitted(attempt, pytorch=True)
+    def attempt() -> tuple[Source, Wrapped, float]:
+        try:
+            return evaluate_source(plain)
+        except RuntimeError as error:  # a loss with a gradient in it needs autograd in evaluation too
+            if "require grad" not in str(error):
+                raise
+        return evaluate_source(plain._replace(call=torch.enable_grad()(plain.call)))
+
+    source, wrapped, value = loss.fitted(attempt, pytorch=True)
     if given.content and not np.isfinite(value):
         raise ValueError(f"its loss is {value} on {len(x[0])} training samples; check their labels, and its weights")
     sizes = {"shape": [*shape], "classes": classes, "kind": kind}
-    converted = _converted(make, wrapped, x, sizes, lambda words: None, loss.release)
-    told = converted.description
-    terms = reductions.terms(
-        partial(eager.outputs, wrapped, training=False), given, loss.names, aten.draws(told["eval"]), loss.release
-    )
-    warnings, notes = reductions.described(terms, given.structure)
+    obstacle = "its batches come from a collate_fn" if given.collate else None
+    converted, evaluate = _prepare(source, wrapped, sizes, lambda words: None, execution, obstacle)
+    told = dict(converted.description)
+    draws = told["draws"] if converted.is_eager else aten.draws(told["eval"])
+    terms = reductions.terms(evaluate, given, loss.names, draws, loss.release)
+    warnings, notes = reductions.described(terms, loss.structure)
+    if given.collate:  # only the loss sees the fields, so it counts their items and returns the numbers
+        loss.counted = [*dict.fromkeys(term.items for term in terms if term.items.field is not None)]
+        returned = {items: Items(returned=len(loss.names) + i) for i, items in enumerate(loss.counted)}
+        terms = [term._replace(items=returned.get(term.items, term.items)) for term in terms]
+        told["outputs"] = [len(loss.names) + len(loss.counted), 1]
     converted = replace(converted, description={**told, "structure": json.dumps(given.structure), "terms": terms})
     return converted.noting(*sorted(loss.warnings), *warnings, **loss.notes, **notes)
 
@@ -114,23 +158,66 @@ def compute_checksums(make: Callable[[], Any], seed: int = 0) -> dict[str, int]:
     return checksums
 
 
-def _converted(
-    make: Callable[[], Any],
+def _prepare(
+    source: Source,
     wrapped: Wrapped,
-    x: Any,
     told: dict[str, Any],
     progress: Callable[[str], None],
-    release: str,
+    execution: str,
+    obstacle: str | None = None,
+) -> tuple[Converted, Callable[[Any], np.ndarray]]:
+    """Return a module's graphs, or else what runs it eagerly, and a function that evaluates it on a batch.
+
+    Args:
+        source: of the module.
+        wrapped: the module with seed 0.
+        told: begins its description.
+        progress: is told each step.
+        execution: the setting `adapter.execution`.
+        obstacle: to a conversion, if one is known.
+    """
+    if name := next((name for name, each in wrapped.module.named_parameters() if each.is_complex()), None):
+        raise ValueError(f"its parameter {name} is complex; store it as real pairs, and use torch.view_as_complex")
+    if execution != "eager" and not obstacle:
+        try:
+            checked = check.Check(wrapped, source.x, source.build)
+            if not (obstacle := checked.side_effect if execution == "auto" else None):
+                converted = _converted(source, wrapped, checked, told, progress)
+                if execution == "converted" or not converted.description["differences"]:
+                    return converted, partial(eager.outputs, wrapped, training=False)
+                (obstacle,) = converted.description["differences"]
+        except ValueError as error:
+            obstacle = str(error)
+        except Exception as error:  # the exporter and the operators may fail in any way
+            obstacle = f"its conversion fails with {type(error).__name__}: {reason(error)}"
+    if execution == "converted":
+        raise ConversionError(str(obstacle))
+    trial = Trial(source.build, source.x)
+    first = {name: trial.arrays[name] for name in (*trial.trained, *trial.state)}
+    frozen = {name: array for name, array in trial.arrays.items() if name not in first}
+    description = trial.facts | _described(wrapped, trial.arrays, trial.trained, trial.state) | told
+    description |= {"execution": "eager", "obstacle": obstacle if execution == "auto" else None}
+    state, name = trial.state, type(wrapped.module).__name__
+
+    def load(frozen: Arrays, threads: int) -> Executor:
+        return Executor(source.build(), source.x, state, frozen, threads)
+
+    converted = Converted(description, frozen, partial(source.draw_initial, first), load=load)
+    return converted.noting(*(f"{name}: {warning}" for warning in trial.warnings)), trial.evaluate
+
+
+def _converted(
+    source: Source, wrapped: Wrapped, checked: check.Check, told: dict[str, Any], progress: Callable[[str], None]
 ) -> Converted:
-    """Export and check a module that takes the batch `x`; `told` begins its description."""
+    """Export and check a module; see `_prepare`."""
     weights = {name: to_numpy(tensor) for name, tensor in held(wrapped.module).items()}
-    modes = ("eval", "train")
-    checked = check.Check(wrapped, x, release)
     if not (trained := checked.trained):
         raise ValueError("no parameter gets a gradient; unfreeze some")
     progress("exporting its graphs")
-    two = jax.tree.map(lambda each: torch.cat([each, each])[:2], x)
-    exported = {mode: export.exported(wrapped, two, training=mode == "train", release=release) for mode in modes}
+    two = jax.tree.map(lambda each: torch.cat([each, each])[:2], source.x)
+    exported = {
+        mode: export.exported(wrapped, two, training=mode == "train", release=source.release) for mode in check.MODES
+    }
     graphs = {mode: each.graph for mode, each in exported.items()}
     arrays = weights | exported["eval"].constants | exported["train"].constants
     progress("checking them against PyTorch")
@@ -139,16 +226,8 @@ def _converted(
     frozen = {name: array for name, array in arrays.items() if name not in (*trained, *state)}
     description = graphs | findings | _described(wrapped, weights, trained, state)
     description |= {"largest": exported["eval"].largest, **told}
-    called, first = wrapped.call, {name: weights[name] for name in (*trained, *state)}
-
-    def initial(seed: int) -> Arrays:
-        if seed == 0:
-            return first
-        with _seeded(seed, release):
-            tensors = held(Wrapped(make(), called).materialized(x).module)
-        return {name: to_numpy(tensors[name]) for name in first}
-
-    converted = Converted(description, frozen, initial)
+    first = {name: weights[name] for name in (*trained, *state)}
+    converted = Converted(description, frozen, partial(source.draw_initial, first))
     if untrained := exported["train"].untrained:
         return converted.noting(
             f"{type(wrapped.module).__name__}: tensors of shape {listed(untrained)} require a gradient, but do not "
@@ -159,7 +238,7 @@ def _converted(
 
 def _described(wrapped: Wrapped, weights: Arrays, trained: list[str], state: list[str]) -> dict[str, Any]:
     """Return what `Converted.description` says of a module's arrays."""
-    own = {id(tensor): name for name, tensor in held(wrapped.module).items()}
+    own = {id(tensor): name for name, tensor in held(wrapped.module).items() if name in weights}
     saved = wrapped.module.state_dict(keep_vars=True)
     parameters = [name for name, _ in wrapped.module.named_parameters() if weights[name].dtype == np.float32]
     return {

@@ -14,16 +14,8 @@ class Limit(NamedTuple):
 
     @property
     def cause(self) -> str:
-        """What is wrong, and how to change the module."""
-        return (
-            f"it treats a batch of {self.size} samples unlike smaller ones{self.line}, and a conversion has one graph "
-            "for all sizes; remove that dependence"
-        )
-
-    @property
-    def told(self) -> str:
-        """The same, if smaller batches help too."""
-        return f"{self.cause}, or keep batch_size or micro_batch_size below {self.size}"
+        """The difference in words."""
+        return f"it treats a batch of {self.size} samples unlike smaller ones{self.line}"
 
 
 def limits(conditions: Iterable[tuple[Any, str]], sizes: list[Any], least: int = 3) -> list[Limit]:

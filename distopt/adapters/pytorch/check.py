@@ -1,12 +1,13 @@
 """Compares converted graphs with eager PyTorch, tensor by tensor: outputs, gradients and buffers.
 
 On both sides random operators give their expected values, so the training mode is checked with its dropout in place.
+The check is strict, since a module that fails it still trains: eagerly.
 """
 
 import math
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from functools import partial
-from itertools import chain, islice
+from itertools import chain
 from operator import itemgetter
 from typing import Any
 
@@ -15,27 +16,17 @@ import numpy as np
 
 from distopt.adapters.aten.evaluation import Point, Program, Result
 from distopt.adapters.pytorch import eager, lines, side_effects
-from distopt.adapters.pytorch.batch_sizes import Limit
 from distopt.adapters.pytorch.export import Exported
-from distopt.adapters.pytorch.modules import Wrapped
-from distopt.compat import corrections
-from distopt.schema.run import RELEASE
+from distopt.adapters.pytorch.modules import Wrapped, to_numpy
 from distopt.tasks.converted import Arrays
 
-TOLERANCE = 0.02  # relative L2 error of a tensor; rounding alone reaches 1e-3 in pretrained transformers
-CUSTOM = 1e-4  # the same for gradients if an `autograd.Function` defines some, whose backward pass an export drops
-FLOOR = 1e-7  # of the norm of the whole gradient; float32 does not resolve less
-JITTER = 3e-6  # relative change of the inputs that changes little but the rounding
-TRIALS, NOISE = 4, 3.0  # jittered evaluations, and the multiple of their effect that counts as rounding noise
-JITTERED = 2**18  # entries up to which a parameter is jittered; copies of larger ones would only cost memory
+TOLERANCE = 1e-3  # relative L2 error of the outputs, and of a buffer
+GRADIENTS = 1e-2  # the same of a parameter's gradient; rounding may move an activation across the kink of a ReLU
+CUSTOM = 1e-4  # the same if an `autograd.Function` defines some, whose backward pass an export drops
+FLOOR = 1e-4  # of the whole gradient's norm; that of a bias before a normalization is all rounding error
 GATE = 0.1  # a constant parameter up to this size hides the layers before it
-CHUNKED = 2**26  # numbers of an activation up to which a batch of several chunks is compared
-REMEDIES = {
-    "outputs": "make the forward pass a function of the batch, parameters and buffers alone",
-    "gradients": "a conversion cannot follow a custom autograd.Function or a backward hook; "
-    "use `.detach()`, as in `x + (x.round() - x).detach()`",
-    "buffers": "update buffers in place, as with `self.mean.copy_(new)`",
-}
+SCALE = 1024.0  # of the gradients, so that their clipping shows
+MODES = ("eval", "train")
 Tensors = dict[tuple[str, str], np.ndarray]
 """The tensors of a result, by kind and name."""
 
@@ -43,67 +34,105 @@ Tensors = dict[tuple[str, str], np.ndarray]
 class Check:
     """Runs a module before its export, and judges the graphs afterwards; raises ValueError if either cannot be run.
 
+    Args:
+        wrapped: the module.
+        x: a batch.
+        build: returns the same module anew.
+
     Attributes:
         trained: the parameters that get a gradient.
+        side_effect: one that every graph would lose, in words.
     """
 
-    def __init__(self, wrapped: Wrapped, x: Any, release: str = RELEASE) -> None:
-        self._release = release
+    def __init__(self, wrapped: Wrapped, x: Any, build: Callable[[], Wrapped]) -> None:
         self._wrapped, self._x = wrapped, jax.tree.map(lambda each: each.numpy().copy(), x)
         params = dict(wrapped.module.named_parameters())
-        if name := next((name for name, each in params.items() if each.is_complex()), None):
-            raise ValueError(f"its parameter {name} is complex; store it as real pairs, and use torch.view_as_complex")
-        before = {name: side_effects.checksum(each) for name, each in params.items()}
-        self._shapes = {}
-        for mode in ("eval", "train"):
-            found = eager.reference(wrapped, Point(self._x, {}), training=mode == "train").result
-            if not (isinstance(x, tuple) or np.isfinite(found.outputs).all()):  # a loss is checked with its noise
-                raise ValueError(f"its outputs in {mode} mode are not finite; check its initial weights")
-            self._shapes[mode] = found.outputs.shape
-        self.trained = [*found.gradients]
-        self._written = [name for name, each in params.items() if side_effects.checksum(each) != before[name]]
+        checksums = {name: side_effects.checksum(parameter) for name, parameter in params.items()}
+        gates = _open_gates({name: to_numpy(each) for name, each in params.items() if each.requires_grad})
+        self._references: dict[str, eager.Reference] = {}
+        self._suspect_modes: set[str] = set()  # in which a call has changed some state
+        try:
+            self._run_references(Point(self._x, gates, SCALE))
+        except ValueError:  # it may reject those weights
+            self._run_references(Point(self._x, {}, SCALE))
+        self.trained = [*self._references["train"].result.gradients]
+        written = [name for each in self._references.values() for name in each.written]
+        written += [name for name, parameter in params.items() if side_effects.checksum(parameter) != checksums[name]]
+        effects = chain(
+            (f"its forward pass changes the parameter {name}" for name in written),
+            (
+                side_effects.find_obstacle(wrapped, self._x, training=mode == "train")
+                for mode in sorted(self._suspect_modes)
+            ),
+        )
+        self.side_effect = next(filter(None, effects), None) or side_effects.find_first_call(wrapped, build(), self._x)
+
+    def _run_references(self, point: Point) -> None:
+        self._point = point
+        for mode in MODES:
+            before = side_effects.hash_state(self._wrapped)
+            self._references[mode] = reference = eager.reference(self._wrapped, point, training=mode == "train")
+            if side_effects.hash_state(self._wrapped) != before:
+                self._suspect_modes.add(mode)
+            if not (isinstance(point.x, tuple) or np.isfinite(reference.result.outputs).all()):  # see `with_loss`
+                raise ValueError(f"its outputs in {mode} mode are not finite")
 
     def findings(self, exported: Mapping[str, Exported], arrays: Arrays) -> dict[str, Any]:
         """Return `differences`, only the first as others mostly follow from it, `limit` and `single`."""
-        found = chain(
-            (f"its forward pass changes the parameter {name}; set it in the constructor" for name in self._written),
-            *(self._differences(each, arrays, mode) for mode, each in exported.items()),
-        )
-        told = {"differences": [*islice(found, 1)], "single": _single(self._wrapped, self._x)}
-        limit = min((it for mode, each in exported.items() for it in self._limits(each, arrays, mode)), default=None)
-        if limit and told["differences"] and limit.size <= len(jax.tree.leaves(self._x)[0]):  # which explains them
-            told["differences"] = [limit.cause]
-        return told | {"limit": limit and [limit.size, limit.told]}
+        limit = min((limit for each in exported.values() for limit in (*each.branches, *each.chunks)), default=None)
+        if self.side_effect:
+            difference: str | None = self.side_effect
+        elif limit and limit.size <= len(jax.tree.leaves(self._x)[0]):
+            difference = limit.cause
+        else:
+            differences = (text for mode in MODES for text in self._compare(exported[mode].graph, arrays, mode))
+            difference = next(differences, None)
+        return {
+            "differences": [difference] if difference else [],
+            "single": _single(self._wrapped, self._x),
+            "limit": limit and [limit.size, limit.cause],
+        }
 
-    def _limits(self, exported: Exported, arrays: Arrays, mode: str) -> list[Limit]:
-        """Return the batch sizes from which a graph is wrong. Chunks that only save memory change no result."""
-        return exported.branches + [it for it in exported.chunks if not self._agrees(exported, arrays, mode, it.size)]
+    def _compare(self, graph: Mapping[str, Any], arrays: Arrays, mode: str) -> Iterator[str]:
+        """Yield what differs with opened gates, and what is not finite with the initial weights at zeros."""
+        trained = self.trained if mode == "train" else []
+        for name in sorted({*trained} - {*graph["inputs"].values()}):
+            yield f"its parameter {name} gets a gradient in PyTorch, and none after conversion"
+        expected, custom, _ = self._references.pop(mode)
+        program = Program(graph, arrays, trained, expected.outputs.shape)
+        differ = f"after conversion its {{}} in {mode} mode differ from PyTorch's".format
 
-    def _agrees(self, exported: Exported, arrays: Arrays, mode: str, size: int) -> bool:
-        """Return whether outputs agree on two chunks of different samples and a rest, if splitting begins at a size."""
-        if 2 * size * exported.largest > CHUNKED:
-            return False
+        (converted,) = program.at(self._point)
+        if errors := _measure_errors(converted, expected, arrays, CUSTOM if custom else GRADIENTS):
+            kind, name = key = max(errors, key=lambda key: (key[0] == "outputs", errors[key]))
+            size = f" by {errors[key]:.{2 if errors[key] < 0.1 else 0}%}" if math.isfinite(errors[key]) else ""
+            line = {"gradients": "".join(custom), "outputs": ""}.get(kind)
+            line = self._locate_update(name, mode) if line is None else line
+            yield f"{differ(kind)}{size}{name and f' for {name}'}{line}"
 
-        def repeated(*batches: np.ndarray) -> np.ndarray:
-            return np.concatenate(batches)[np.arange(2 * size) * len(batches[0]) // size]
+        (first, *others), structure = jax.tree.flatten(self._x)
+        if mode == "train" and first.dtype.kind == "f":
+            blank = jax.tree.unflatten(structure, [np.concatenate([np.zeros_like(first[:1]), first[1:]]), *others])
+            for kind, name in self._list_not_finite(program, Point(blank, {})):
+                yield f"{differ(kind)} at a sample of zeros, and are not finite{name and f' for {name}'}"
 
-        x = jax.tree.map(repeated, self._x, side_effects.another(self._x))
-        point = Point(x, _opened({name: arrays[name] for name in self.trained}))
+    def _list_not_finite(self, program: Program, point: Point) -> list[tuple[str, str]]:
+        """Return what is finite only in PyTorch. At zeros, ties leave the values themselves open."""
+        (converted,) = program.at(point)
+        if not (keys := [key for key, array in _tensors(converted).items() if not np.isfinite(array).all()]):
+            return []
         try:
-            expected = eager.outputs(self._wrapped, x, point.params, training=mode == "train")
-            (found,) = Program(exported.graph, arrays, [], expected.shape).at(point)
-        except ValueError:
-            return False
-        return _distance(found.outputs, expected) <= CUSTOM * _norm(expected)
+            expected = _tensors(eager.reference(self._wrapped, point, training=True).result)
+        except ValueError:  # it may reject the sample
+            return []
+        return [key for key in keys if key in expected and np.isfinite(expected[key]).all()]
 
-    def _differences(self, exported: Exported, arrays: Arrays, mode: str) -> Iterator[str]:
-        yield from side_effects.found(self._wrapped, self._x, training=mode == "train")
-        program = Program(exported.graph, arrays, self.trained if mode == "train" else [], self._shapes[mode])
-        params = {name: arrays[name] for name in self.trained}
-        yield from _Comparison(self._wrapped, program, params, mode, self._release).differences(self._x)
+    def _locate_update(self, buffer: str, mode: str) -> str:
+        call = partial(eager.outputs, self._wrapped, self._x, training=mode == "train")
+        return lines.changing(lambda: side_effects.checksum(self._wrapped.module.get_buffer(buffer)), call)
 
 
-def _opened(params: Arrays) -> Arrays:
+def _open_gates(params: Arrays) -> Arrays:
     """Return random values for the parameters that start at or near zero, such as a LayerScale or LoRA's B."""
     rng = np.random.default_rng(2)
     gates = {name: a for name, a in params.items() if a.size and -GATE <= a.min() == a.max() <= GATE}
@@ -112,6 +141,25 @@ def _opened(params: Arrays) -> Arrays:
         if each.squeeze().ndim > 1:
             each *= rng.choice((-1, 1), each.shape) / max(len(each), each[0].size) ** 0.5
     return {name: np.asarray(a + noise[name], a.dtype) for name, a in gates.items()}
+
+
+def _measure_errors(
+    converted: Result, expected: Result, arrays: Arrays, of_gradients: float
+) -> dict[tuple[str, str], float]:
+    """Return the relative errors that exceed their tolerance. A buffer that the graph leaves alone must not change."""
+    unchanged = {name: arrays.get(name, array) for name, array in expected.buffers.items()}
+    actual, wanted = _tensors(converted._replace(buffers=unchanged | dict(converted.buffers))), _tensors(expected)
+    norms = {key: _norm(array) for key, array in wanted.items()}
+    floor = FLOOR * math.hypot(*(norm for (kind, _), norm in norms.items() if kind == "gradients"))
+    errors = {}
+    for (kind, name), norm in norms.items():
+        if kind == "gradients":
+            allowed = of_gradients * norm + floor
+        else:
+            allowed = TOLERANCE * norm if kind == "outputs" or name in converted.buffers else 0
+        if (distance := _distance(actual.get((kind, name), np.empty(0)), wanted[kind, name])) > allowed:
+            errors[kind, name] = distance / (norm or 1)
+    return errors
 
 
 def _single(wrapped: Wrapped, x: Any) -> str | None:
@@ -124,117 +172,9 @@ def _single(wrapped: Wrapped, x: Any) -> str | None:
     except ValueError as error:
         return f"with a batch of one sample in PyTorch, {error}; use larger batches"
     factors = (1, 2) if isinstance(x, tuple) else (1,)  # a loss may be a sum
-    if any(_distance(factor * one, two) <= TOLERANCE * _norm(two) for factor in factors):
+    if any(_distance(factor * one, two) <= GRADIENTS * _norm(two) for factor in factors):
         return None
-    return "it treats a batch of one sample specially, which a conversion may not follow; use larger batches"
-
-
-class _Comparison:
-    """A module and its graph in one mode."""
-
-    def __init__(self, wrapped: Wrapped, program: Program, params: Arrays, mode: str, release: str) -> None:
-        self._keeps_ids = corrections.OWN_MODELS.is_in(release)
-        self._wrapped, self._program, self._params, self._mode = wrapped, program, params, mode
-        self._custom: list[str] = []
-
-    def differences(self, x: Any) -> Iterator[str]:
-        """Yield what differs at the initial weights, with gates opened, and with a sample of zeros."""
-        points = Point(x, {}), Point(x, _opened(self._params), 1024.0)  # large gradients show their clipping
-        (first, *others), structure = jax.tree.flatten(x)
-        blank = jax.tree.unflatten(structure, [np.concatenate([np.zeros_like(first[:1]), first[1:]]), *others])
-        zeros = [Point(blank, {})] if first.dtype.kind == "f" else []
-        results = self._program.at(*points, *zeros)
-        for point in points:
-            yield from self._beyond_rounding(point, *self._apart(point, next(results)))
-        for point in zeros:
-            yield from self._not_finite(point, next(results))
-
-    def _both(self, point: Point, converted: Result) -> tuple[Tensors, Tensors, float]:
-        """Return the graph's tensors, PyTorch's, and the tolerance of gradients."""
-        try:
-            expected, self._custom = eager.reference(self._wrapped, point, training=self._mode == "train")
-        except ValueError:
-            if jax.tree.leaves(point.x)[0][0].any() and not point.params:  # else it may reject the point
-                raise
-            return {}, {}, 0
-        buffers = {name: self._program.arrays.get(name, each) for name, each in expected.buffers.items()}
-        gradients = {name: converted.gradients.get(name, np.empty(0)) for name in expected.gradients}
-        found = Result(converted.outputs, gradients, {**buffers, **converted.buffers})
-        return _tensors(found), _tensors(expected), CUSTOM if self._custom else TOLERANCE
-
-    def _beyond_rounding(self, point: Point, found: Tensors, expected: Tensors) -> Iterator[str]:
-        """Yield the largest of some differences that rounding does not explain.
-
-        Some gradients are all rounding noise, such as that of a bias before batch normalization, and rounding may move
-        an activation across a ReLU's kink. Unlike a real difference, neither persists when the inputs are jittered.
-        """
-        if not found:
-            return
-        trials = [self._jittered(point, seed) for seed in range(TRIALS)]
-        for moved, wanted in map(self._apart, trials, self._program.at(*trials)):
-            for key in [*found]:
-                if key not in moved:
-                    del found[key]
-                elif key[0] != "outputs":
-                    noise = _distance(moved[key], found[key]) + _distance(wanted[key], expected[key])
-                    if _distance(found[key], expected[key]) <= NOISE * noise < np.inf:
-                        del found[key]
-            if not found:
-                return
-        errors = {key: _distance(found[key], expected[key]) / (_norm(expected[key]) or 1) for key in found}
-        kind, name = key = max(errors, key=lambda key: (key[0] == "outputs", errors[key]))
-        digits = 2 if errors[key] < TOLERANCE else 0
-        size = f" by {errors[key]:.{digits}%}" if math.isfinite(errors[key]) else ""
-        yield f"{self._differ(kind)}{size}{name and f' for {name}'}{self._line(kind, name, point)}; {REMEDIES[kind]}"
-
-    def _line(self, kind: str, name: str, point: Point) -> str:
-        """Return the user's lines that may cause a difference."""
-        if kind != "buffers":
-            return "".join(self._custom) * (kind == "gradients")
-        call = partial(eager.outputs, self._wrapped, point.x, training=self._mode == "train")
-        return lines.changing(lambda: side_effects.checksum(self._wrapped.module.get_buffer(name)), call)
-
-    def _not_finite(self, point: Point, converted: Result) -> Iterator[str]:
-        """Yield what is finite only in PyTorch at a sample of zeros, where ties leave the values themselves open."""
-        found, expected, _ = self._both(point, converted)
-        for (kind, name), wanted in expected.items():
-            if np.isfinite(wanted).all() and not np.isfinite(found[kind, name]).all():
-                yield (
-                    f"{self._differ(kind)} at a sample of zeros, and are not finite{name and f' for {name}'}; "
-                    "add an epsilon before a division or logarithm"
-                )
-
-    def _apart(self, point: Point, converted: Result) -> tuple[Tensors, Tensors]:
-        """Return both sides' tensors that differ by more than the tolerance."""
-        found, expected, tolerance = self._both(point, converted)
-        updated = converted.buffers
-        norms = {key: _norm(each) for key, each in expected.items()}
-        floor = FLOOR * math.hypot(*(norm for (kind, _), norm in norms.items() if kind == "gradients"))
-
-        def allowed(kind: str, name: str) -> float:
-            if kind == "gradients":
-                return tolerance * norms[kind, name] + floor
-            return TOLERANCE * norms[kind, name] if kind == "outputs" or name in updated else 0
-
-        keys = [key for key, each in expected.items() if _distance(found[key], each) > allowed(*key)]
-        return {key: found[key] for key in keys}, {key: expected[key] for key in keys}
-
-    def _differ(self, kind: str) -> str:
-        return f"after conversion its {kind} in {self._mode} mode differ from PyTorch's"
-
-    def _jittered(self, point: Point, seed: int) -> Point:
-        rng = np.random.default_rng(seed)
-
-        def moved(a: np.ndarray) -> np.ndarray:
-            return np.asarray(a * rng.normal(1, JITTER, a.shape), a.dtype) if a.dtype.kind == "f" else a
-
-        def move_field(field: np.ndarray) -> np.ndarray:
-            """Keep whole numbers: they may be ids, and another id would pass any difference off as rounding."""
-            return np.where(field == np.round(field), field, moved(field)) if field.dtype.kind == "f" else field
-
-        small = {name: moved(a) for name, a in {**self._params, **point.params}.items() if a.size <= JITTERED}
-        x = jax.tree.map(move_field if self._keeps_ids else moved, point.x)
-        return Point(x, {**point.params, **small}, point.scale * rng.normal(1, JITTER))
+    return "it treats a batch of one sample specially, which a conversion may not follow; set adapter.execution=eager"
 
 
 def _tensors(result: Result) -> Tensors:
@@ -251,10 +191,17 @@ def _distance(found: np.ndarray, expected: np.ndarray) -> float:
     if found.shape != expected.shape:
         return np.inf
     with np.errstate(all="ignore"):
-        apart = np.subtract(found, expected, out=np.zeros_like(expected), where=np.isfinite(expected)).ravel()
-        total = float(np.einsum("i,i", apart, apart, dtype=np.float64))
-    return np.inf if np.isnan(total) else math.sqrt(total)
+        if math.isfinite(distance := _length(found - expected)):
+            return distance
+        distance = _length(np.where(np.isfinite(expected), found - expected, 0))
+    return np.inf if math.isnan(distance) else distance
 
 
 def _norm(array: np.ndarray) -> float:
-    return _distance(np.broadcast_to(np.float32(0), array.shape), array)
+    norm = _length(array)
+    return norm if math.isfinite(norm) else _length(np.where(np.isfinite(array), array, 0))
+
+
+def _length(array: np.ndarray) -> float:
+    flat = np.ravel(array)
+    return math.sqrt(np.einsum("i,i", flat, flat, dtype=np.float64))

@@ -1,4 +1,4 @@
-"""Runs a module in eager PyTorch, for reference. Random operators give their expected values, as in a keyless graph."""
+"""Runs a module in eager PyTorch, as the reference for its conversion. To train it eagerly, see `executor`."""
 
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -34,6 +34,7 @@ FILLED: dict[str, Any] = {
     "normal": lambda mean, *_: mean,
     "multinomial": lambda p, n, replacement=False: (-p).argsort(stable=True)[..., : 1 if replacement else n],
 }
+MOST_DRAWS = 10_000  # of one pass; with expected values, rejection sampling would never end
 
 
 class Reference(NamedTuple):
@@ -41,36 +42,56 @@ class Reference(NamedTuple):
 
     result: Result
     custom: list[str]
+    written: list[str]  # those of the point's parameters that the forward pass has changed
 
 
-class _Expected(TorchDispatchMode):
+class OperatorMode(TorchDispatchMode):
+    """Intercepts ATen operators. Nothing is compiled under it, so it spares the seconds of importing Dynamo."""
+
+    @classmethod
+    def _should_skip_dynamo(cls) -> bool:
+        return False
+
+
+class _Expected(OperatorMode):
+    def __init__(self) -> None:
+        super().__init__()
+        self._draws = 0
+
     def __torch_dispatch__(self, func: Any, types: Any, args: Any = (), kwargs: Any = None) -> Any:
         name = func.__name__.partition(".")[0]
+        self._draws += name in EXPECTED or name in FILLED
+        if self._draws > MOST_DRAWS:
+            raise RuntimeError("it draws until a condition holds")
         if name in EXPECTED:
             return EXPECTED[name](*args)
         found = func(*args, **(kwargs or {}))
         return found.copy_(torch.as_tensor(FILLED[name](*args))) if name in FILLED else found
 
 
-def outputs(wrapped: Wrapped, x: Any, params: Arrays | None = None, *, training: bool) -> np.ndarray:
-    """Run the forward pass alone; raises ValueError if it fails."""
-    with _running(wrapped, params or {}, training), torch.no_grad():
+def outputs(wrapped: Wrapped, x: Any, *, training: bool) -> np.ndarray:
+    """Run the forward pass alone; see `reference`."""
+    with _running(wrapped, {}, training), torch.no_grad():
         return to_numpy(_forward(wrapped, x))
 
 
 def reference(wrapped: Wrapped, point: Point, *, training: bool) -> Reference:
-    """Run a module, in training mode also backwards; raises ValueError if it fails."""
+    """Run a module, in training mode also backwards; raises ValueError if it fails.
+
+    Random operators give their expected values, as in a graph without a key.
+    """
     params = {name: each for name, each in wrapped.module.named_parameters() if each.requires_grad}
     with _running(wrapped, point.params, training), torch.set_grad_enabled(training):
         y = _forward(wrapped, point.x)
-        found: Any = ()
-        if y.requires_grad and params:
-            direction = torch.from_numpy(point.direction(y.shape))
-            found = torch.autograd.grad(y, [*params.values()], direction, allow_unused=True)
-        named = zip(params, found, strict=False)
-        gradients = {name: each.to_dense().numpy(force=True) for name, each in named if each is not None}
+        if training and y.requires_grad:
+            wrapped.zero_grad()
+            y.backward(torch.from_numpy(point.direction(y.shape)))
+        reached = {name: each.grad for name, each in params.items() if training and each.grad is not None}
+        gradients = {name: gradient.to_dense().numpy(force=True) for name, gradient in reached.items()}
+        wrapped.zero_grad()
         buffers = {name: to_numpy(each) for name, each in wrapped.module.named_buffers()}
-        return Reference(Result(to_numpy(y), gradients, buffers), _custom(y.grad_fn))
+        written = [name for name, array in point.params.items() if not np.array_equal(to_numpy(params[name]), array)]
+        return Reference(Result(to_numpy(y), gradients, buffers), _custom(y.grad_fn), written)
 
 
 def _custom(last: Any) -> list[str]:

@@ -33,15 +33,9 @@ WHOLE |= {"sinc", "xlogy", "special_xlog1py", "binary_cross_entropy"}
 WHOLE |= {"max_unpool2d"}  # whose decomposition inspects its indices
 #: operators whose result has a size that depends on the data
 BY_VALUE = ("nonzero", "masked_select", "_unique2")
-DEPENDENT = (
-    "its control flow or a tensor's shape depends on the data{}, as with `if x.sum() > 0`, `assert` or `x[mask]`; "
-    "use torch.where, a product with the mask, or ignore_index"
-)
-FIXED = "it fixes the batch size{}; use `x.shape[0]` or -1, without int() or float(), and no loop over samples"
-UNTRACED = (
-    "torch.export loses track of a tensor, as when `.data` is assigned; update buffers in place, "
-    "and leave parameters to the optimizer"
-)
+DEPENDENT = "its control flow or a tensor's shape depends on the data{}"
+FIXED = "it fixes the batch size{}"
+UNTRACED = "torch.export loses track of a tensor, as when `.data` is assigned"
 
 
 class Exported(NamedTuple):
@@ -56,7 +50,7 @@ class Exported(NamedTuple):
 
 
 def exported(wrapped: Wrapped, x: Any, *, training: bool, release: str = RELEASE) -> Exported:
-    """Return the graph for batches of any size; `x` has two samples. Raises ValueError with cause and remedy."""
+    """Return the graph for batches of any size; `x` has two samples. Raises ValueError with the cause."""
     aliases = Aliases(wrapped.module) if corrections.OWN_MODELS.is_in(release) else None
     trace = Trace(aliases)
     program = _program(wrapped.train(training), jax.tree.map(torch.clone, x), trace)
@@ -68,7 +62,7 @@ def exported(wrapped: Wrapped, x: Any, *, training: bool, release: str = RELEASE
     if signature.parameters_to_mutate:
         node = next(each for each in program.graph.nodes if each.name in signature.parameters_to_mutate)
         changed = f"{names[signature.parameters_to_mutate[node.name]]}{noted(node, LINE)}"
-        raise ValueError(f"its forward pass changes the parameter {changed}; make that a buffer")
+        raise ValueError(f"its forward pass changes the parameter {changed}")
     mutations = {names[target]: node for node, target in signature.buffers_to_mutate.items()}
     nodes = _needed(program.graph, {output, *mutations.values()})
     used, inputs, constants = {node.name for node in nodes}, {}, {}
@@ -115,8 +109,7 @@ def _program(wrapped: Wrapped, x: Any, trace: Trace) -> Any:
             raise ValueError(FIXED.format(next(filter(None, fixing), ""))) from None
         if "fake tensor in the exported program" in str(error):
             raise ValueError(UNTRACED) from None
-        told = f"torch.export fails{plugins.line_of(error)}: {reason(error)}"
-        raise ValueError(f"{told}; see PyTorch's notes on its limitations") from None
+        raise ValueError(f"torch.export fails{plugins.line_of(error)}: {reason(error)}") from None
 
 
 @contextmanager
@@ -145,11 +138,11 @@ def _node(node: Any) -> list[Any]:
     if namespace == "higher_order" or operator.partition(".")[0] in BY_VALUE or _masked(node, operator):
         raise ValueError(DEPENDENT.format(line))
     if operator == "python.getitem" and node.args[1] and "adaptive_max_pool" in str(node.args[0].target):
-        raise ValueError(f"the indices of adaptive max pooling are not supported{line}; set return_indices=False")
+        raise ValueError(f"the indices of adaptive max pooling are not supported{line}")
     keywords = {key: _plain(value) for key, value in node.kwargs.items() if key not in PLACEMENT and value is not None}
     found = [node.name, operator, _plain(node.args), keywords]
     for lacking in aten.unsupported({"nodes": [found]}):
-        raise ValueError(f"its ATen operator {lacking} is not supported{line}; replace the layer that uses it")
+        raise ValueError(f"its ATen operator {lacking} is not supported{line}")
     return found
 
 

@@ -6,7 +6,7 @@ import pickle
 import random
 import zlib
 from collections import deque
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Sequence
 from typing import Any
 
 import numpy as np
@@ -14,6 +14,7 @@ import torch
 
 from distopt.adapters.pytorch import eager, lines
 from distopt.adapters.pytorch.modules import Wrapped, to_numpy
+from distopt.system import randomness
 
 GENERATORS = random.Random, np.random.Generator, np.random.RandomState
 INTERNAL = frozenset(vars(torch.nn.Module()))
@@ -32,16 +33,17 @@ class _WriteOnly:
     def _read(self, *_: Any) -> bool:
         raise TypeError
 
-    __add__ = __sub__ = append = _written
+    __add__ = __sub__ = __setitem__ = append = extend = _written
     __bool__ = __eq__ = _read
 
 
-def found(wrapped: Wrapped, x: Any, *, training: bool) -> Iterator[str]:
-    """Yield each side effect with its remedy, of a module that has already run in this mode.
+def hash_state(wrapped: Wrapped) -> tuple[bytes, dict[str, Any]]:
+    """Return what a call without side effects leaves as it is."""
+    return _global_generators(), _states(_places(wrapped.module, *wrapped.beside))
 
-    Two calls with the same batch must leave the same state, whatever came between them. So caches and stored
-    activations do not count.
-    """
+
+def find_obstacle(wrapped: Wrapped, x: Any, *, training: bool) -> str | None:
+    """Return a side effect that a graph would lose, of a module that has already run in this mode."""
 
     def call(batch: Any = x) -> bool:
         """Return whether a call draws from the global generators."""
@@ -49,26 +51,61 @@ def found(wrapped: Wrapped, x: Any, *, training: bool) -> Iterator[str]:
         eager.outputs(wrapped, batch, training=training)
         return before != _global_generators()
 
-    draws = [call()]
-    places = _places(wrapped.module, *wrapped.beside)
-    before = _states(places)
-    draws += call(another(x)), call()
-    changed = {name: places[name] for name, state in _states(places).items() if state != before[name]}
+    draws: list[bool] = []
+    changed = _list_changing(wrapped, lambda batch: draws.append(call(batch)), x)
     generators = {
         name: (space, key) for name, (space, key) in changed.items() if isinstance(space.get(key), GENERATORS)
     }
     if all(draws) or generators:  # a single draw may be another thread's
         line = lines.changing(lambda: (_global_generators(), _states(generators)), call)
-        yield (
-            f"its forward pass draws Python's or NumPy's random numbers{line}, which a conversion draws only once; "
-            "use torch.rand and torch.where"
-        )
-    elif name := next((name for name, place in changed.items() if _is_read(*place, call)), None):
-        line = lines.changing(lambda: _states({name: places[name]}), call)
-        yield (
-            f"its forward pass changes `{name}`{line}, which a conversion fixes at one value; "
-            "keep it in a tensor with `register_buffer`"
-        )
+        return f"its forward pass draws Python's or NumPy's random numbers{line}"
+    name = _name_read(changed, call)
+    return name and f"its forward pass changes {name}"
+
+
+def find_first_call(used: Wrapped, fresh: Wrapped, x: Any) -> str | None:
+    """Return a side effect of the first call alone, given a module that has seen `x` and one that has seen nothing."""
+    before, after = (_states(_places(each.module)) for each in (fresh, used))
+    if not (names := [name for name, state in after.items() if state != before.get(name)]):
+        return None
+    first, later = (eager.outputs(each, another(x), training=True) for each in (fresh, used))
+    if np.allclose(first, later, 1e-4, 1e-6, equal_nan=True):
+        return None
+    return f"its forward pass keeps `{names[0]}` from its first batch"
+
+
+def find_state(
+    wrapped: Wrapped, call: Callable[[Any], Any], x: Any, known: Sequence[tuple[dict[str, Any], str]]
+) -> str | None:
+    """Return the name and line of a variable that calls change and read, other than those in some places."""
+    metrics = [layer for layer in wrapped.module.modules() if type(layer).__module__.startswith("torchmetrics.")]
+    ignored = {(id(space), key) for space, key in known} | {(id(vars(it)), key) for it in metrics for key in vars(it)}
+    changed = _list_changing(wrapped, call, x)
+    others = {name: (space, key) for name, (space, key) in changed.items() if (id(space), key) not in ignored}
+    return _name_read(others, lambda: call(x))
+
+
+def list_generators(wrapped: Wrapped) -> list[randomness.Generator]:
+    """Return the global generators, and those of a module, its loss and its data, in the same order everywhere."""
+    values = (space.get(key) for space, key in _places(wrapped.module, *wrapped.beside).values())
+    attributes = [value for value in values if isinstance(value, (*GENERATORS, torch.Generator))]
+    return randomness.generators([wrapped.module, *wrapped.beside, *attributes][: randomness.WIDTH])
+
+
+def _list_changing(wrapped: Wrapped, call: Callable[[Any], Any], x: Any) -> Places:
+    """Return what differs after two calls with the same batch; so caches and stored activations do not count."""
+    call(x)
+    places = _places(wrapped.module, *wrapped.beside)
+    before = _states(places)
+    call(another(x))
+    call(x)
+    return {name: places[name] for name, state in _states(places).items() if state != before[name]}
+
+
+def _name_read(changed: Places, call: Callable[[], Any]) -> str | None:
+    """Return the first variable that a call uses, with the line that changes it."""
+    name = next((name for name, place in changed.items() if _is_read(*place, call)), None)
+    return name and f"`{name}`{lines.changing(lambda: _states({name: changed[name]}), call)}"
 
 
 def another(x: Any) -> Any:
@@ -80,7 +117,7 @@ def another(x: Any) -> Any:
 
 def checksum(tensor: torch.Tensor) -> int:
     """Return a hash of a tensor's values."""
-    return 0 if tensor.is_meta else zlib.crc32(to_numpy(tensor.to_dense()).tobytes())
+    return 0 if tensor.is_meta else zlib.crc32(np.ravel(to_numpy(tensor.to_dense())).view(np.uint8).data)
 
 
 def _global_generators() -> bytes:

@@ -8,7 +8,7 @@ import numpy as np
 
 from distopt.compat import corrections
 from distopt.datasets.dataset import Dataset, leaves
-from distopt.datasets.objects import scan, tokens, unchanged
+from distopt.datasets.objects import collated, scan, tokens, unchanged
 from distopt.datasets.objects.collation import find_containers
 from distopt.datasets.objects.on_demand import Probe, probe
 from distopt.datasets.objects.roles import UNCHANGED, Roles, roles
@@ -35,6 +35,8 @@ def load(settings: Mapping[str, Any]) -> Dataset:
             f"dataset.classes={settings['classes']}: has no effect with dataset.kind={kind}; set it to auto"
         )
     sources = opened(settings, seeded=kind in UNCHANGED)
+    if any(source.collate_fn for source in sources):
+        return collated.load(settings, sources)
     if kind == "tokens":
         return tokens.load(settings, sources)
     (sample,) = sources[0].drawn([0])

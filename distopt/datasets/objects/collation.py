@@ -46,6 +46,18 @@ def find_containers(value: Any, fields: Sequence[Path], path: Path = ()) -> Iter
             yield from find_containers(part, fields, (*path, key))
 
 
+def find_leaves(value: Any) -> Iterator[np.ndarray]:
+    """Yield the numbers and texts in a sample as arrays. Of an object such as a graph, those in its attributes."""
+    for _, leaf in _leaves(value, ()):
+        if field_of("", (), leaf).dtype != "object":
+            yield _array(leaf)
+        elif isinstance(leaf, tuple | list):
+            yield from (array for part in leaf for array in find_leaves(part))
+        else:
+            attributes = getattr(leaf, "__dict__", {}).values()
+            yield from (_array(part) for _, part in _leaves([*attributes], ()) if hasattr(part, "ndim"))
+
+
 def _name(path: Path) -> str:
     return "field " * isinstance(path[0], int) + ".".join(map(str, path))
 

@@ -27,7 +27,7 @@ class Roles(NamedTuple):
 def roles(settings: Mapping[str, Any], sample: Any, where: str) -> Roles:
     """Return the roles, from the first sample; raises DataError."""
     every, changed = fields_of(sample), settings.get("kind") not in UNCHANGED
-    key = _key(settings.get("key"), every, where)
+    key = find_key(settings.get("key"), every, where)
     if changed and (pair := _x_and_y(sample)):
         return Roles(pair, pair, pair[1], key, [*pair, *(it for it in every if it.path[:1] not in _paths(pair))])
     rest = [it for it in every if it.is_target or (it != key and it.name not in IDENTIFIERS)]
@@ -68,7 +68,8 @@ def _x_and_y(sample: Any) -> list[Field]:
     return [x._replace(shape=x.shape or (1,)), y._replace(shape=())]
 
 
-def _key(name: Any, fields: list[Field], where: str) -> Field | None:
+def find_key(name: Any, fields: list[Field], where: str) -> Field | None:
+    """Return the field that `dataset.key` names; raises DataError."""
     if name is None:
         return None
     by_name = {".".join(map(str, each.path)): each for each in fields}

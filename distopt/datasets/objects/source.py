@@ -70,12 +70,19 @@ class Source:
         if not hasattr(found, "batch_sampler"):
             return found
         plain = type(found.sampler).__name__ in ("RandomSampler", "SequentialSampler")
-        if not plain or getattr(found.collate_fn, "__name__", "") != "default_collate":
+        if not plain or type(found.batch_sampler).__name__ != "BatchSampler":
             raise DataError(
-                f"{self.where}: is a DataLoader with a sampler or collate_fn of its own, and distopt makes the batches "
-                "itself; return its data set or a Subset, and prepare each sample in __getitem__"
+                f"{self.where}: is a DataLoader with a sampler of its own or without batches, and distopt draws the "
+                "batches itself; leave out the sampler, and choose samples with a Subset"
             )
         return found.dataset
+
+    @property
+    def collate_fn(self) -> Any:
+        """That of a DataLoader; None for the default one, or for a data set."""
+        found = self.factory.splits[self.split]
+        function = found.collate_fn if hasattr(found, "batch_sampler") else None
+        return None if getattr(function, "__name__", "") == "default_collate" else function
 
     @cached_property
     def generators(self) -> list[randomness.Generator]:

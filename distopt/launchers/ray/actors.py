@@ -137,6 +137,17 @@ class Actors:
         remove_placement_group(self._places)
 
 
+def list_packages(experiment: Experiment) -> tuple[str, ...]:
+    """Return the optional packages that workers need, for a model or a teacher that runs eagerly."""
+    names = [experiment.config["model"]["name"]] if experiment.model.eager else []
+    teacher = experiment.dataset and experiment.dataset.teacher
+    if teacher and teacher.converted and teacher.converted.is_eager:
+        names.append(teacher.config["model"]["name"])
+    if "hf" in names:
+        return "torch", "transformers", "peft"
+    return ("torch",) if names else ()
+
+
 def _reusable(experiment: Experiment) -> bool:
     """Return whether a run leaves its processes fit for another one.
 

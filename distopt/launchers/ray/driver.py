@@ -6,7 +6,7 @@ from collections.abc import Callable, Generator
 from contextlib import suppress
 from typing import Any
 
-from distopt.launchers.ray.actors import Actors
+from distopt.launchers.ray.actors import Actors, list_packages
 from distopt.launchers.ray.control import local_state
 from distopt.launchers.ray.control.checkpointer import split
 from distopt.launchers.ray.evaluation import Evaluation
@@ -118,6 +118,8 @@ class Driver:
         homes = [node for node, hosted in zip(nodes, self.layout.hosted, strict=True) for _ in hosted]
         specs = self._mode.servers(here, homes, [node["NodeID"] for node in self._ray.nodes() if node["Alive"]])
         require_same_versions(self._ray, {*nodes, *(spec.node for spec in specs)} - {here}, self._wait)
+        if packages := list_packages(experiment):
+            require_same_versions(self._ray, {*nodes} - {here}, self._wait, more=packages)
         self._mode.actors = [self._actors.server(spec, self._epoch) for spec in specs]
         self._workers = [self._actors.worker(hosted) for hosted in self.layout.hosted]
         targets = Targets(experiment)

@@ -99,7 +99,7 @@ def _require_gpu_memory(experiment: Experiment) -> None:
 def _require_sendable(experiment: Experiment) -> None:
     """Raise ConfigError if actors need a notebook's function that cannot be pickled."""
     groups = ["optimizer", "local", *parts.COMMON]
-    if not experiment.model.converted:
+    if experiment.model.eager or not experiment.model.converted:
         groups.append("model")
     for name, each in plugins.bundles({group: experiment.config[group] for group in groups}).items():
         if each.problem:

@@ -3,6 +3,8 @@
 import json
 import zlib
 from collections.abc import Mapping
+from dataclasses import replace
+from functools import partial
 from pathlib import Path
 from typing import Any
 from weakref import WeakValueDictionary
@@ -18,7 +20,7 @@ from distopt.schema.choices import packaged
 from distopt.settings import TEXT, Check, flat, list_of, number, one_of, or_null, problem, whole
 from distopt.system.files import hub, memory
 from distopt.system.files.untrusted import BROKEN, in_words, reason
-from distopt.tasks.converted import Arrays, Converted, aligned
+from distopt.tasks.converted import Arrays, ConversionError, Converted, aligned
 
 NAMES = or_null(list_of(TEXT, "a list of names", least=1))
 CHECKS: Mapping[str, Check] = {
@@ -66,21 +68,43 @@ def _hashable(value: Any) -> Any:
     return (*map(_hashable, value),) if isinstance(value, list) else value
 
 
-def converted(settings: Mapping[str, Any], shape: tuple[int, ...], classes: int, kind: Kind) -> Converted:
-    """Return the conversion of a model for some data; raises ConfigError."""
+def converted(
+    settings: Mapping[str, Any], shape: tuple[int, ...], classes: int, kind: Kind, execution: str = "converted"
+) -> Converted:
+    """Return the conversion of a model for some data, or what runs it eagerly; raises ConfigError."""
     pinned = hub.pinned(settings)
     source = {key: pinned[key] for key in (*hub.SOURCE, "freeze", "lora")}
+    if execution == "eager":
+        return _prepare_eager(source, shape, classes, kind, None)
     job = {"shape": shape, "classes": classes, "kind": kind}
     folder = jobs.cached("convert", source, job, before=lambda: _require_memory(pinned))
     told = _result(folder)
+    if obstacle := told.get("obstacle"):
+        if execution == "converted":
+            raise ConfigError(f"model.id={settings['id']}: {ConversionError(obstacle)}")
+        return _prepare_eager(source, shape, classes, kind, obstacle)
     files = {name: folder / file for name, file in told.pop("files").items()}
     started = [*told["params"], *told["state"]]
 
     def initial(seed: int) -> Arrays:
-        found = {name: _array(files[name], name) for name in started}
-        return found | {name: _redrawn(found[name], name, seed) for name in told["fresh"] if name in found}
+        return _redraw_fresh({name: _array(files[name], name) for name in started}, told["fresh"], seed)
 
     return Converted(told, {name: _array(file, name) for name, file in files.items() if name not in started}, initial)
+
+
+def _prepare_eager(
+    source: Mapping[str, Any], shape: tuple[int, ...], classes: int, kind: Kind, obstacle: str | None
+) -> Converted:
+    hub.require_extra()
+    from distopt.models.hf import eager
+
+    module, first = eager.prepare(source, shape, classes, kind)
+    initial = partial(_redraw_fresh, first, module.description["fresh"])
+    return replace(module, description={**module.description, "obstacle": obstacle}, initial=initial)
+
+
+def _redraw_fresh(arrays: Arrays, fresh: list[str], seed: int) -> Arrays:
+    return {name: _redrawn(array, name, seed) if name in fresh else array for name, array in arrays.items()}
 
 
 def _require_memory(settings: Mapping[str, Any]) -> None:

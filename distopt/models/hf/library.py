@@ -20,6 +20,7 @@ from distopt.models.hf.layout import OWN, PROBLEM, RESULT, WEIGHTS
 from distopt.records import Kind
 from distopt.system.files import digest
 from distopt.system.files.untrusted import reason
+from distopt.tasks.converted import ConversionError
 
 Settings = Mapping[str, Any]
 
@@ -49,7 +50,11 @@ def convert(settings: Settings, folder: Path, shape: list[int], classes: int, ki
     progress("loading and converting it, once for these settings")
     loaded = loading.model(settings, classes, kind)
     tokens, call = loading.vocabulary(loaded.module.config), loading.call(loaded.module.config, kind)
-    found = convert_module(lambda: loaded.module, tuple(shape), classes, kind, tokens, call, progress, strict=False)
+    try:
+        found = convert_module(lambda: loaded.module, tuple(shape), classes, kind, tokens, call, progress, strict=False)
+    except ConversionError as error:
+        (folder / RESULT).write_text(json.dumps({"obstacle": error.obstacle}), encoding="utf-8")
+        return
     assert found.initial is not None
     arrays = {loading.plain(name): array for name, array in {**found.frozen, **found.initial(0)}.items()}
     told = json.loads(loading.plain(json.dumps(found.description))) | {"fresh": loaded.fresh}

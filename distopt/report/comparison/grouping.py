@@ -19,6 +19,7 @@ from distopt.schema.run import DISTILLATION, RELEASE
 
 #: how a file is parsed; runs that got equally many samples, classes and features from it have read it alike
 PARSING = tuple(f"dataset.{key}" for key in ("encoding", "skip_rows", "header", "sep", "clean", "dtype"))
+EXECUTION = "adapter.execution"
 SIZES = ("train_samples", "classes", "parameters")
 Settled = tuple[dict[str, str], Run]
 _SETTINGS: WeakKeyDictionary[Run, dict[str, str]] = WeakKeyDictionary()  # of runs that were asked for them
@@ -115,6 +116,8 @@ def _settings(run: Run) -> dict[str, str]:
         flat["dataset.decimal"] = str((run.info.get("detected") or {}).get("file", {}).get("decimal") or ".")
     if flat.get("dataset.label") == "label":  # the default takes the column of this name, if there is one
         del flat["dataset.label"]
+    if run.info.get("converted"):  # what counts is how it ran, and not what was asked for
+        flat[EXECUTION] = run.info.get("execution") or "converted"
     kept = {key: value for key, value in flat.items() if affects(key, Affects.ROW) and not key.startswith(ignored)}
     if (release := find_equivalent_release(run.config)) != RELEASE:  # a later correction may change its results
         kept["release"] = release
@@ -144,6 +147,8 @@ def group(runs: Sequence[Run]) -> list[Group]:
         if told.get("settings") not in common:
             mine["teacher"] = f"{told.get('optimizer')}@{str(told['settings'])[:8]}"
         problem = {"clock": mine["clock"]} | select_problem(mine)
+        if mine["clock"] == "wall" and run.info.get("converted"):  # eager steps take longer
+            problem[EXECUTION] = mine[EXECUTION]
         read = str([sorted(each for each in problem.items() if each[0] not in PARSING), *map(run.info.get, SIZES)])
         problem = spelled.setdefault(read, problem)
         mine |= problem

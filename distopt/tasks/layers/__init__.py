@@ -5,6 +5,7 @@ activations makes it a layer's weight, and names the axes that are summed. A loo
 classes of layers play no part, so `x @ self.w` and Hugging Face's transposed `Conv1D` need no special case.
 """
 
+from collections.abc import Callable, Mapping
 from dataclasses import replace
 from typing import Any
 
@@ -26,15 +27,31 @@ def trace_layout(task: Task, batch: Batch, sparse: bool = False) -> Layout:
         batch: arrays, or their shapes.
         sparse: the batch holds sparse features.
     """
-    params, state = task.initial
     frozen = {}
     if converted := task.converted:  # a frozen head still makes the layers before it hidden ones
+        if converted.is_eager:
+            rows = converted.description["layout"]
+            return Layout(tuple(Parameter(name, role, *map(tuple, axes)) for name, role, *axes in rows))
         arrays = {name: converted.frozen[name] for name in converted.description["rounded"]}
         frozen = {name: jax.ShapeDtypeStruct(array.shape, array.dtype) for name, array in arrays.items()}
 
     def forward(params: Params, frozen: Params, state: ModelState, batch: Batch) -> Any:
         return task.holding(frozen).forward(params, state, batch, jax.random.key(0))[0]
 
+    params, state = task.initial
+    return read_layout(forward, params, frozen, state, batch, dict(task.roles), sparse)
+
+
+def read_layout(
+    forward: Callable[[Params, Params, ModelState, Batch], Any],
+    params: Params,
+    frozen: Params,
+    state: ModelState,
+    batch: Batch,
+    stated_roles: Mapping[str, Role] = {},
+    sparse: bool = False,
+) -> Layout:
+    """Return the layout of `params` in a function of the next four arguments, which may be shapes."""
     trained = paths(params)
     weights = list(zip([*trained, *paths(frozen)], jax.tree.leaves((params, frozen)), strict=True))
     arguments = [Value({name: View.from_parameter(leaf.shape)}) for name, leaf in weights]
@@ -43,7 +60,7 @@ def trace_layout(task: Task, batch: Batch, sparse: bool = False) -> Layout:
     recorder = Recorder(shapes, sparse)
     recorder.follow_jaxpr(jax.make_jaxpr(forward)(params, frozen, state, batch), arguments)
 
-    parameters, stated_roles = [], dict(task.roles)
+    parameters = []
     for name in dict.fromkeys([*recorder.uses, *trained]):
         if name not in frozen:
             use = recorder.uses.get(name, Use(Kind.OTHER))

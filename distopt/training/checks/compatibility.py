@@ -18,6 +18,7 @@ from distopt.records import ACCURACY
 from distopt.rules import BARRIER, DistributedOptimizer, Seat
 from distopt.rules.layout import Layout
 from distopt.runs.schema import are_metrics
+from distopt.settings import flat
 from distopt.tasks import Task
 from distopt.tasks.metric_names import ask_for_direction, find_column, lacks_direction
 from distopt.training.checks.support import conflicts, require
@@ -103,11 +104,42 @@ def _check_replies(experiment: Experiment) -> None:
 
 def _of_model(config: Mapping[str, Any], task: Task, optimizer: DistributedOptimizer) -> list[str]:
     problems = _odd_metrics(config, task) or _unknown_goals(config, task, optimizer)
-    differences = task.converted and task.converted.differences(config["micro_batch_size"] or config["batch_size"])
-    if differences and config["conversion_check"] == "error":
-        name = config["model"]["name"]
-        problems.append(f"model={name}: {differences[0]}, or accept the difference with conversion_check=warn")
-    return problems + _unnamed(config, task) + _empty_stages(config)
+    return (
+        problems
+        + _differences(config, task)
+        + _not_eager(config, task)
+        + _unnamed(config, task)
+        + _empty_stages(config)
+    )
+
+
+def _differences(config: Mapping[str, Any], task: Task) -> list[str]:
+    """Return how a module would train unlike in PyTorch. A stored run has passed the check of its own release."""
+    if (
+        not task.converted
+        or config["conversion_check"] == "warn"
+        or not corrections.OWN_MODELS.is_in(config["release"])
+    ):
+        return []
+    remedy = "keep such state in a buffer, a tensor or a number" if task.eager else "set adapter.execution=auto"
+    return [
+        f"model={config['model']['name']}: {difference}; {remedy}, or accept the difference with conversion_check=warn"
+        for difference in task.converted.differences(config["micro_batch_size"] or config["batch_size"])
+    ]
+
+
+def _not_eager(config: Mapping[str, Any], task: Task) -> list[str]:
+    """Return a problem for each setting that needs a model's operations in JAX."""
+    if not task.eager:
+        return []
+    defaults: dict[str, Any] = {"model.sharding": "none", "model.precision": "float32"}
+    defaults |= {"launcher.devices_per_worker": 1, "launcher.devices": 1}
+    settings, cause = flat(config), task.eager["obstacle"] or "adapter.execution=eager"
+    return [
+        f"{key}={settings[key]}: needs a converted module, and this one runs eagerly ({cause}); set {key}={default}"
+        for key, default in defaults.items()
+        if settings.get(key, default) != default
+    ]
 
 
 def _of_settings(

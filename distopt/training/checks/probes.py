@@ -64,6 +64,8 @@ def _idle(experiment: Experiment) -> list[str]:
         "outputs": given.outputs == "probabilities" and "outputs" not in notes,
         "classes_as_vocabulary": given.classes_as_vocabulary and not own,
         "bos": not given.bos and name != "hf",
+        "execution": given.execution != "auto" and not experiment.model.converted,
+        "threads": given.threads != 1 and not experiment.model.eager,
         "id2label": not given.id2label and name != "hf",
         "chat_template": given.chat_template is False and (data is None or data.encoding.chat_template is None),
     }

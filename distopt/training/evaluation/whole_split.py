@@ -69,6 +69,8 @@ def fits_one_batch(task: Task, samples: Batch) -> bool:
     """Return whether samples can be evaluated together. Free memory has no say, so that every machine agrees."""
     if task.converted and length(samples) >= task.converted.limit:
         return False
+    if task.eager and length(samples) * task.eager["largest"] > LARGEST:  # a trace does not show its activations
+        return False
     try:
         equations = _trace_evaluation(task, _describe_batch(samples, length(samples)))
     except Exception:  # the user's code may refuse a batch of this size in any way

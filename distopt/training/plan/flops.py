@@ -28,6 +28,8 @@ def step_flops(experiment: Experiment) -> int:
     A product (m, k) × (k, n) counts 2 m k n. What else a step does is left out, as it is bound by memory; so a model
     without matrix products has 0.
     """
+    if eager := experiment.model.eager:
+        return int(experiment.batch_size * eager["flops"][1])
     name = f"flops of {_batch(experiment)}"
     return int(
         shared(experiment, name, lambda: (operations(_gradient(experiment).jaxpr.jaxpr),), on=experiment.model)[0]
@@ -37,6 +39,8 @@ def step_flops(experiment: Experiment) -> int:
 def forward_flops(experiment: Experiment) -> int:
     """Return the operations of evaluating one sample; 0 if the model cannot be traced, which `shape_check` tells."""
     task = experiment.model
+    if task.eager:
+        return int(task.eager["flops"][0])
 
     def count() -> tuple[int]:
         try:

@@ -9,7 +9,7 @@ import jax.numpy as jnp
 from jax.extend.core import Literal, jaxprs_in_params
 
 from distopt.training.plan.experiment import Experiment
-from distopt.training.plan.flops import count_product, gradient
+from distopt.training.plan.flops import count_product, gradient, step_flops
 from distopt.training.plan.program_cache import shared
 
 
@@ -26,6 +26,8 @@ def count_model_flops(experiment: Experiment) -> int:
     A product of the forward pass counts once, and once more for each operand that needs a gradient. So a dense layer
     counts three times, but the first layer and a frozen one twice.
     """
+    if experiment.model.eager:
+        return step_flops(experiment)
 
     def count() -> tuple[int]:
         task, (_, (frozen, params, *rest)) = experiment.model, gradient(experiment)

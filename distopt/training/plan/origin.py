@@ -12,6 +12,7 @@ import numpy as np
 from distopt import models
 from distopt.compat import corrections
 from distopt.datasets import Dataset
+from distopt.errors import ConfigError
 from distopt.models.adapter import Adapter
 from distopt.runs.identity import FROZEN
 from distopt.system import randomness
@@ -30,7 +31,7 @@ def sizes_of(config: Mapping[str, Any], data: Dataset | None, converted: Convert
     """Return what `task_of` needs to know of some data."""
     if data is None:
         return None, None
-    builds = converted is None and models.is_foreign(config["model"]["name"])
+    builds = (converted is None or converted.is_eager) and models.is_foreign(config["model"]["name"])
     return data.shape, data.classes, data.kind, data.sparse, data.example() if builds else None
 
 
@@ -52,17 +53,44 @@ def task_of(config: Mapping[str, Any], sizes: tuple[Any, ...], converted: Conver
             return task
         with weights.reading(source):
             converted = _refrozen(task.converted, file := weights.file_of(source), digest.of_file(file))
+    elif converted.is_eager and converted.load is None:
+        converted = _load_eager(config, sizes, converted)
     found: Task = once(models.of_converted, converted, config["model"], adapter)
     return found
+
+
+def pin_execution(config: Mapping[str, Any], execution: str | None) -> Mapping[str, Any]:
+    """Return a configuration whose PyTorch module runs as it did in a run, or in another process."""
+    return {**config, "adapter": {**config.get("adapter", {}), "execution": execution}} if execution else config
+
+
+def _load_eager(config: Mapping[str, Any], sizes: tuple[Any, ...], received: Converted) -> Converted:
+    """Return an eager module that another process has described, with this process's code; raises ConfigError."""
+    local = build_task(pin_execution(config, "eager"), sizes, once).converted
+    keys = ("params", "state", "terms")
+    if local is None or any(local.description.get(key) != received.description.get(key) for key in keys):
+        raise ConfigError(
+            f"model={config['model']['name']}: a worker builds another module than the driver; give every node the "
+            "same files and packages"
+        )
+    return replace(received, load=local.load)
 
 
 def build_task(config: Mapping[str, Any], sizes: tuple[Any, ...], build: Build) -> Task:
     """Return the model of a configuration as its code makes it; see `task_of`."""
     adapter = Adapter.of(config)
-    given = (*sizes[:4], adapter, _example(config, *sizes)) if sizes[0] else sizes[:4]
+    example = _example(config, *sizes) if sizes[0] else None
     needs_seeds = models.is_foreign(config["model"]["name"]) and corrections.OWN_MODELS.is_in(adapter.release)
-    with randomness.seed_globals(0) if needs_seeds else nullcontext():
-        task: Task = build(models.build, config["model"], *given)
+
+    def build_with(adapter: Adapter) -> Task:
+        with randomness.seed_globals(0) if needs_seeds else nullcontext():
+            task: Task = build(models.build, config["model"], *sizes[:4], *((adapter, example) if sizes[0] else ()))
+        return task
+
+    task = build_with(adapter)
+    if task.converted and not task.eager and adapter.execution == "auto":  # the graphs may not hold for these batches
+        for obstacle in task.converted.differences(config.get("micro_batch_size") or config["batch_size"]):
+            task = build_with(adapter._replace(execution="eager", obstacle=obstacle))
     if needs_seeds and task.converted is None:
         task = build(seeding.seed_task, task)
     return task

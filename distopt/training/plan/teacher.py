@@ -88,6 +88,8 @@ def hear(data: Dataset, temperature: float) -> Dataset:
     like, state = jax.jit(task.init)(jax.random.key(teacher.config["seed"]))
     params = jax.tree.map(jnp.asarray, unnamed(teacher.arrays, like))
     members = len(jax.tree.leaves(params)[0])
+    if task.eager:  # whose state includes buffers that training leaves alone
+        state = {name: jnp.asarray(teacher.arrays[f"{statistics.STATE}{name}"][0]) for name in state}
     if names := _statistics(teacher, task, data):
         found = {name: jnp.asarray(teacher.arrays[f"{statistics.STATE}{name}"]) for name in names}
         states = statistics.put(state, found, members)
@@ -213,7 +215,7 @@ def _members(teacher: Teacher, data: Dataset) -> dict[str, np.ndarray]:
     """Return the arrays with a leading axis of members; refuse those that are not of its model on these data."""
     task, name = _task(teacher, data), f"model={teacher.config['model']['name']}"
     params, state = task.initial
-    kept = statistics.pick(state, _statistics(teacher, task, data))
+    kept = state if task.eager else statistics.pick(state, _statistics(teacher, task, data))
     trained = dict(zip(paths(params), (leaf.shape for leaf in jax.tree.leaves(params)), strict=True))
     besides = {f"{statistics.STATE}{key}": leaf.shape for key, leaf in kept.items()}
     used = {key: a for key, a in teacher.arrays.items() if key in besides or not key.startswith(statistics.STATE)}

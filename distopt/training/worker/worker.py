@@ -202,7 +202,7 @@ class Worker:
 
         if whole and takes == "gradients" and len(indices) == 1:  # a loop would add the one gradient to zeros
             return step(progress)
-        if whole and until is None and counts():  # only the last window of a budget is shorter than λ
+        if whole and until is None and counts() and not self._model.eager:  # only a last window is shorter than λ
             return jax.lax.fori_loop(0, len(indices), counted, progress)
         return jax.lax.while_loop(more, step, progress)
 

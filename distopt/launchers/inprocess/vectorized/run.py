@@ -38,6 +38,8 @@ def unsupported(experiment: Experiment) -> str | None:
     rules = experiment.optimizer
     if debugging.is_on(experiment.config):
         return "debugging (debug=true, JAX_DISABLE_JIT or JAX_DEBUG_NANS)"
+    if experiment.model.eager:
+        return "a PyTorch module that runs eagerly"
     if experiment.devices > 1:
         return "replicas over several devices (launcher.devices_per_worker)"
     if experiment.guarded:

@@ -7,6 +7,8 @@ from contextlib import suppress
 from dataclasses import dataclass
 from typing import Any
 
+from distopt.system import model_errors
+
 PING_S = 1.0
 
 
@@ -107,8 +109,10 @@ def _kill(group: Group) -> None:
 
 
 def cause(error: Exception) -> str:
-    """Return the line of an actor's error that says what happened."""
+    """Return the line of an actor's error that says what happened; of an error in the user's model, its traceback."""
     found = getattr(error, "cause", None) or error
+    if message := model_errors.describe_error(found):
+        return message
     lines = [line.rstrip() for line in str(found).splitlines() if line.strip()]
     traced = [i for i, line in enumerate(lines) if line.startswith("  File ")]
     if traced:  # the actor could not be made, and this is the text of its traceback: the error is below it

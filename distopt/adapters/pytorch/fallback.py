@@ -1,0 +1,231 @@
+"""Prepares a module for eager execution: trial calls show which state it keeps, what it costs, and its layout.
+
+A trial cannot reach every branch. So all parameters that require a gradient train, and all small buffers are state.
+"""
+
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
+from dataclasses import astuple
+from typing import Any
+
+import jax
+import numpy as np
+import torch
+from torch.nn.attention import SDPBackend, sdpa_kernel
+
+from distopt import plugins
+from distopt.adapters.pytorch import side_effects
+from distopt.adapters.pytorch.executor import FORWARD, Executor, without_compiler
+from distopt.adapters.pytorch.modules import Wrapped, to_numpy
+from distopt.adapters.pytorch.sketch import sketch_layout
+from distopt.adapters.pytorch.survey import Survey
+from distopt.adapters.pytorch.variables import Variable, is_variable, list_variables
+from distopt.errors import listed
+from distopt.system import randomness
+from distopt.system.files.untrusted import reason
+from distopt.tasks.converted import Arrays, Inputs
+
+SMALL = 2**16  # entries up to which a buffer is state, although no trial has changed it
+SEEDS = np.arange(6, dtype=np.uint32).reshape(3, 2)  # of the training steps of a trial
+ROUNDING = 1e-4  # relative; numbers in attributes are carried with 32 bits
+UNSEEDED = "its forward pass draws from a generator that no seed reaches, so runs cannot be repeated or replayed"
+
+
+class Trial:
+    """Runs a module as a script would, and then as workers will. Raises ValueError if it fails.
+
+    Args:
+        build: returns the module, always with the same weights.
+        x: a batch.
+
+    Attributes:
+        arrays: the initial parameters, buffers and state.
+        trained: the names of the parameters that train.
+        state: the names of the buffers, frozen parameters and attributes that each worker has for itself.
+        facts: entries of `Converted.description`.
+        warnings: of the model.
+    """
+
+    def __init__(self, build: Callable[[], Wrapped], x: Any) -> None:
+        self._build, self._x = build, x
+        self._wrapped = wrapped = build()
+        self._generators = side_effects.list_generators(wrapped)
+        self._variables = variables = list_variables(wrapped.module)
+        self.trained = [name for name, each in wrapped.module.named_parameters() if each.requires_grad]
+        if not self.trained:
+            raise ValueError("no parameter gets a gradient; unfreeze some")
+        batch = jax.tree.map(lambda field: field.numpy(), x)
+        self._batches = [batch, side_effects.another(batch), batch]
+        self.arrays = {name: variable.read() for name, variable in variables.items() if _fits_array(variable)}
+        self.warnings: list[str] = []
+
+        self._outputs = [self._call(*step) for step in zip(self._batches, SEEDS, strict=True)]
+        if not (isinstance(x, tuple) or np.isfinite(self._outputs[0]).all()):  # `with_loss` checks a loss
+            raise ValueError("its outputs in train mode are not finite; check its initial weights")
+        surveys, self.facts = self._survey()
+        written = surveys[0].written | surveys[1].written
+        changed = [name for name in self.arrays if name in written or self._has_changed(name)]
+        for name in [name for name in changed if name in self.trained][:1]:
+            self.warnings.append(
+                f"its forward pass changes the parameter {name}{written.get(name, '')}; unlike in PyTorch, the change "
+                "lasts for that step only"
+            )
+        self.facts["differences"] = self._choose_state([name for name in changed if name not in self.trained])
+        self.facts["running"] = [name for name in self.state if name in surveys[1].running or self._is_statistic(name)]
+        self._check_evaluation([name for name in self.state if name in changed and name not in self.facts["running"]])
+        with self._running(SEEDS[0], training=True), _without_fused_kernels():
+            self.facts["layout"] = [astuple(parameter) for parameter in sketch_layout(wrapped, x).parameters]
+        kept = {*self.trained, *self.state}
+        self.arrays = {name: a for name, a in self.arrays.items() if name in kept or not variables[name].is_attribute}
+
+    def evaluate(self, batch: Any) -> np.ndarray:
+        """Return the outputs for a batch in evaluation mode, always with the same random numbers."""
+        return self._call(batch, SEEDS[0], training=False)
+
+    @contextmanager
+    def _running(self, seed: np.ndarray, *, training: bool) -> Iterator[None]:
+        try:
+            with randomness.borrowed(self._generators) as seed_all, torch.set_grad_enabled(training):
+                seed_all(*seed.tolist(), FORWARD)
+                self._wrapped.train(training)
+                with without_compiler():
+                    yield
+        except Exception as error:  # code of others may fail in any way
+            mode = "training" if training else "evaluation"
+            raise ValueError(f"it fails in {mode} mode ({reason(error)}){plugins.line_of(error)}") from None
+
+    def _call(self, batch: Any, seed: np.ndarray, *, training: bool = True) -> np.ndarray:
+        with self._running(seed, training=training):
+            return to_numpy(self._wrapped(jax.tree.map(torch.tensor, batch)).detach())
+
+    def _survey(self) -> tuple[list[Survey], dict[str, Any]]:
+        """Watch a forward pass in evaluation and one in training mode, and try the backward pass."""
+        surveys, activations, draws = [], [], []
+        for training in (False, True):
+            survey, batch = Survey(self._wrapped.module), jax.tree.map(torch.clone, self._x)
+            with self._running(SEEDS[0], training=training), _without_fused_kernels():
+                before = [generator.state() for generator in self._generators]
+                with survey:
+                    self._wrapped.train(not training).train(training)  # which may merge weights
+                    outputs = self._wrapped(batch)
+                draws.append(before != [generator.state() for generator in self._generators])
+                if training and outputs.requires_grad:
+                    outputs.sum().backward()
+            surveys.append(survey)
+            activations.append(survey.find_activation(outputs))
+        if not outputs.requires_grad:
+            raise ValueError("no parameter gets a gradient; unfreeze some")
+        self._wrapped.zero_grad()
+        samples, in_training = len(jax.tree.leaves(self._x)[0]), surveys[1]
+        flops = surveys[0].forward_flops, in_training.forward_flops + in_training.backward_flops
+        return surveys, {
+            "outputs": list(outputs.shape),
+            "activations": activations,
+            "draws": draws[0],
+            "largest": max(1, surveys[0].largest // samples),
+            "flops": [count // samples for count in flops],
+        }
+
+    def _has_changed(self, name: str) -> bool:
+        variable = self._variables[name]
+        return not (is_variable(variable.value) and variable.read().tobytes() == self.arrays[name].tobytes())
+
+    def _is_statistic(self, name: str) -> bool:
+        """Return whether a buffer holds running statistics, also of a layer that no trial has reached."""
+        path, _, key = name.rpartition(".")
+        layer = self._wrapped.module.get_submodule(path)
+        return isinstance(layer, torch.nn.modules.batchnorm._NormBase) and key in ("running_mean", "running_var")
+
+    def _choose_state(self, changed: list[str]) -> list[str]:
+        """Set `state`, so that separate calls give what consecutive ones did; return what keeps them from it."""
+        variables, parameters = self._variables, dict(self._wrapped.module.named_parameters())
+        carried = [name for name in changed if self._keeps_shape(name)]
+        for name in carried:  # a number that starts as 0 may continue as a float
+            self.arrays[name] = self.arrays[name].astype(variables[name].read().dtype)
+        buffers = [name for name in self.arrays if name not in parameters and not variables[name].is_attribute]
+        small = [name for name in buffers if name not in changed and _fits_state(variables[name], self.arrays[name])]
+        choices = [[*carried, *small], [name for name in (*carried, *small) if not variables[name].is_attribute]]
+        agreeing = next((state for state in choices if self._agrees(state)), None)
+        self.state = choices[0] if agreeing is None else agreeing
+
+        def call(batch: Any) -> np.ndarray:
+            return self._call(batch, SEEDS[0])
+
+        places = [(variables[name].space, variables[name].key) for name in self.state]
+        if shared := side_effects.find_state(self._wrapped, call, self._batches[0], places):
+            return [f"its forward pass changes {shared}, of which workers cannot have their own copies"]
+        if agreeing is not None:
+            return []
+        if self._take_steps(self.state)[0].tobytes() != self._take_steps(self.state)[0].tobytes():
+            self.warnings.append(UNSEEDED)
+            return []
+        return [
+            "its outputs depend on earlier calls, through a parameter or through state that is no number or tensor of "
+            "a fixed shape, and workers cannot keep that"
+        ]
+
+    def _keeps_shape(self, name: str) -> bool:
+        variable = self._variables[name]
+        return is_variable(variable.value) and np.shape(variable.value) == self.arrays[name].shape
+
+    def _take_steps(self, names: Sequence[str]) -> list[np.ndarray]:
+        """Return the outputs of the trial's steps, as a worker with some state computes them."""
+        constant = {name: array for name, array in self.arrays.items() if not self._variables[name].is_attribute}
+        params, outputs = {name: constant.pop(name) for name in self.trained}, []
+        state: Arrays = {name: self.arrays[name] for name in names}
+        frozen = {name: array for name, array in constant.items() if name not in state}
+        self._executor = Executor(self._build(), self._x, names, frozen, torch.get_num_threads())
+        for batch, seed in zip(self._batches, SEEDS, strict=True):
+            output, state, _ = self._executor.forward("train", Inputs(params, state, batch, seed))
+            outputs.append(output)
+        self._last = Inputs(params, state, self._batches[0], SEEDS[0])
+        return outputs
+
+    def _agrees(self, names: Sequence[str]) -> bool:
+        try:
+            outputs = self._take_steps(names)
+        except Exception:  # the module may fail in any way if it keeps one attribute, and loses another
+            return False
+        return all(map(_are_close, outputs, self._outputs))
+
+    def _check_evaluation(self, names: list[str]) -> None:
+        """Warn if evaluation reads state that training changes. Only running statistics are computed for the center."""
+        if not names or self.facts["differences"] or UNSEEDED in self.warnings:
+            return
+        initial = self._last._replace(state={**self._last.state, **{name: self.arrays[name] for name in names}})
+        if not _are_close(*(self._executor.forward("eval", inputs)[0] for inputs in (initial, self._last))):
+            self.warnings.append(
+                f"each worker updates its own {listed(names, 4)}; evaluations and the saved model have the initial "
+                "values, which changes their outputs"
+            )
+
+
+def _fits_array(variable: Variable) -> bool:
+    """Return whether a variable can be read as an array; a Python integer may be too large."""
+    return not isinstance(variable.value, int) or abs(variable.value) < 2**31
+
+
+def _fits_state(variable: Variable, array: np.ndarray) -> bool:
+    """Return whether a buffer is small, and can be saved and loaded as state without a loss."""
+    is_exact = array.dtype.kind in "fiub" and np.array_equal(array, variable.value.numpy(force=True))
+    return bool(array.size <= SMALL and is_exact and np.isfinite(array).all())
+
+
+def _are_close(first: np.ndarray, second: np.ndarray) -> bool:
+    scale = np.abs(second, where=np.isfinite(second), out=np.zeros_like(second)).max(initial=0)
+    return first.shape == second.shape and np.allclose(first, second, 0, ROUNDING * scale, equal_nan=True)
+
+
+@contextmanager
+def _without_fused_kernels() -> Iterator[None]:
+    """Let attention and recurrent layers show their matrix products."""
+    mkldnn, attention = torch.backends.mkldnn, torch.backends.mha
+    before = mkldnn.enabled, attention.get_fastpath_enabled()
+    mkldnn.enabled = False
+    attention.set_fastpath_enabled(False)
+    try:
+        with sdpa_kernel(SDPBackend.MATH):
+            yield
+    finally:
+        mkldnn.enabled = before[0]
+        attention.set_fastpath_enabled(before[1])

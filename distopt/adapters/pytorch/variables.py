@@ -1,0 +1,93 @@
+"""What a forward pass may change in a module: parameters, buffers, and attributes that are numbers or tensors."""
+
+from collections import OrderedDict, defaultdict, deque
+from typing import Any
+
+import numpy as np
+import torch
+
+from distopt.adapters.pytorch.modules import held, to_numpy
+from distopt.adapters.pytorch.side_effects import INTERNAL
+
+CONTAINERS = list, dict, set, deque, OrderedDict, defaultdict
+LONGEST = 1000  # a container that is longer when the module is built holds data, such as a vocabulary
+NUMBERS = bool, int, float, np.bool_, np.integer, np.floating
+
+
+class Variable:
+    """An entry of a layer's parameters, buffers or attributes, which can be read and written as an array."""
+
+    def __init__(self, space: dict[str, Any], key: str, *, is_attribute: bool, is_cache: bool = False) -> None:
+        self.space, self.key = space, key
+        self.is_attribute = is_attribute
+        self.is_cache = is_cache  # a buffer that is not part of the `state_dict`
+
+    @property
+    def value(self) -> Any:
+        """The object that is there now."""
+        return self.space.get(self.key)
+
+    def read(self) -> np.ndarray:
+        """Return a copy with at most 32 bits."""
+        return to_numpy(torch.as_tensor(self.value).detach())
+
+    def write(self, array: np.ndarray) -> None:
+        """Set the value. Parameters and buffers keep their memory, so that lists and views of them follow."""
+        value = self.value
+        if not isinstance(value, torch.Tensor):
+            self.space[self.key] = array.item()
+        elif self.is_attribute:
+            self.space[self.key] = torch.tensor(array, dtype=value.dtype)
+        elif 0 in value.stride():  # it repeats entries
+            value.data = torch.tensor(array, dtype=value.dtype)
+        else:
+            value.numpy(force=True)[...] = array
+
+
+def is_variable(value: Any) -> bool:
+    """Return whether a value is a number or a dense tensor."""
+    if not isinstance(value, torch.Tensor):
+        return isinstance(value, NUMBERS)
+    return value.layout == torch.strided and not (value.is_meta or value.is_quantized or value.is_nested)
+
+
+def list_variables(module: torch.nn.Module) -> dict[str, Variable]:
+    """Return a module's variables by name; tied ones once."""
+    variables, tensors = {}, held(module)
+    for path, layer in module.named_modules():
+        prefix = f"{path}." if path else ""
+        for space in (layer._parameters, layer._buffers):
+            for key, value in space.items():
+                if prefix + key in tensors and is_variable(value):
+                    is_cache = key in layer._non_persistent_buffers_set
+                    variables[prefix + key] = Variable(space, key, is_attribute=False, is_cache=is_cache)
+        for key, value in vars(layer).items():
+            if key not in INTERNAL and is_variable(value):
+                variables[prefix + key] = Variable(vars(layer), key, is_attribute=True)
+    return variables
+
+
+class Snapshot:
+    """Which objects a module's attributes and their containers refer to. The values in tensors are not copied."""
+
+    def __init__(self, module: torch.nn.Module) -> None:
+        containers = []
+        for layer in module.modules():
+            containers += [vars(layer), layer._parameters, layer._buffers]
+            attributes = (value for key, value in vars(layer).items() if key not in INTERNAL)
+            containers += [value for value in attributes if type(value) in CONTAINERS and len(value) <= LONGEST]
+        self._contents = [(container, container.copy()) for container in containers]
+        self._storages = [(tensor, tensor.data) for tensor in held(module).values()]
+
+    def restore(self) -> None:
+        """Undo all assignments since, and empty caches and logs."""
+        for container, content in self._contents:
+            container.clear()
+            if isinstance(container, list | deque):
+                container.extend(content)
+            else:
+                container.update(content)
+        for tensor, storage in self._storages:
+            if tensor.grad_fn:  # a buffer that was updated in place with an activation
+                tensor.detach_()
+            tensor.data = storage

@@ -1,0 +1,116 @@
+"""A DataLoader with a `collate_fn` of its own. Its batches may hold anything, so distopt's hold only sample numbers.
+
+A module that runs eagerly reads and collates the samples in each step, under that step's seed.
+"""
+
+import json
+from collections.abc import Mapping, Sequence
+from typing import Any
+
+import numpy as np
+
+from distopt.datasets.dataset import Dataset
+from distopt.datasets.objects import unchanged
+from distopt.datasets.objects.collation import Collator, fields_of, find_leaves
+from distopt.datasets.objects.on_demand import probed
+from distopt.datasets.objects.roles import UNCHANGED, Roles, find_key
+from distopt.datasets.objects.scan import Part
+from distopt.datasets.objects.source import Source
+from distopt.errors import DataError
+from distopt.system.files import digest
+from distopt.tasks.fields import Field, Structure
+
+NUMBER = Field("sample", (0,), "int64", ())  # among the samples of all sources, in their order
+
+
+class Collate:
+    """Makes the user's batch of some samples."""
+
+    def __init__(self, sources: Sequence[Source], *, fresh: bool) -> None:
+        self._sources, self._fresh = sources, fresh
+        self._signature = _hash_samples(sources, floats=False)
+        self._verified = True
+
+    def __setstate__(self, state: dict[str, Any]) -> None:
+        vars(self).update(state, _verified=False)
+
+    @property
+    def code(self) -> list[Any]:
+        """The user's objects that a call runs."""
+        return [part for source in self._sources for part in (source.samples, source.collate_fn)]
+
+    def __call__(self, numbers: Sequence[int]) -> Any:
+        """Return a batch. Training samples are drawn anew, and each validation sample has one fixed draw."""
+        self._verify()
+        train, validation = self._sources[0], self._sources[-1]
+        if max(numbers) >= train.size:
+            samples = validation.drawn([number - train.size for number in numbers])
+            return (validation.collate_fn or train.collate_fn)(samples)
+        samples = train.read(numbers) if self._fresh else train.drawn(numbers)
+        return (train.collate_fn or validation.collate_fn)(samples)
+
+    def _verify(self) -> None:
+        """Raise DataError unless the factory gives this process the samples that it gave the driver."""
+        if self._verified:
+            return
+        same_sizes = all(source.length() == source.size for source in self._sources)
+        if not same_sizes or _hash_samples(self._sources, floats=False) != self._signature:
+            raise DataError(
+                f"{self._sources[0].where}: gives a worker other samples than the driver; make and split the data "
+                "inside the function, with a fixed seed, and give every node the same files"
+            )
+        self._verified = True
+
+
+def load(settings: Mapping[str, Any], sources: Sequence[Source]) -> Dataset:
+    """Return data of the kind `arrays` whose only field is the number of a sample; raises DataError."""
+    where, name = sources[0].where, sources[0].factory.name
+    if (kind := settings.get("kind")) not in UNCHANGED:
+        raise DataError(
+            f"{where}: has a collate_fn, and dataset.kind={kind} changes its samples; set dataset.kind=auto"
+        )
+    fields = fields_of(sources[0].drawn([0])[0])
+    label, key = _find_label(fields), find_key(settings.get("key"), fields, where)
+    parts, first = [], 0
+    for source in sources:
+        names = _read_names(source, [field for field in dict.fromkeys((label, key)) if field])
+        parts.append(Part({NUMBER: np.arange(first, first + source.size, dtype=np.int32)}, names, {}, []))
+        first += source.size
+    data = unchanged.assembled(settings, sources, parts, Roles([NUMBER], [], label, key, [NUMBER]))
+    first_line, *other_lines = data.told
+    told = f"{name}: batches come from its collate_fn; {first_line.rpartition('; ')[2]}", *other_lines
+    columns = [array for part in parts for array in part.names.values()]
+    content = digest.of_arrays([np.array([_hash_samples(sources, floats=True)]), *columns])
+    collate = Collate(sources, fresh=settings.get("augmentation", "fresh") == "fresh")
+    structure = Structure((NUMBER,), unchanged=True)
+    data = data._replace(told=told, content=content, structure=structure, collate=collate)
+    return data.encoded(fields=json.dumps(structure))
+
+
+def _find_label(fields: Sequence[Field]) -> Field | None:
+    """Return a single whole number that is named as a label, or else ends a tuple."""
+    last = [fields[-1]] if len(fields) > 1 and isinstance(fields[-1].path[0], int) else []
+    candidates = [field for field in fields if field.is_target] or last
+    return next((field for field in candidates if not field.shape and "int" in field.dtype), None)
+
+
+def _read_names(source: Source, fields: Sequence[Field]) -> dict[Field, np.ndarray]:
+    """Return the label and the key of all samples."""
+    collators = [Collator(source.where, field._replace(shape=()), is_name=True) for field in fields]
+    columns: dict[Field, list[np.ndarray]] = {field: [] for field in fields}
+    for numbers in source.stretches() if fields else ():
+        samples = source.drawn(numbers)
+        for field, collator in zip(fields, collators, strict=True):
+            columns[field].append(collator.stacked(numbers, samples))
+    return {field: np.concatenate(parts) for field, parts in columns.items()}
+
+
+def _hash_samples(sources: Sequence[Source], *, floats: bool) -> str:
+    """Return a hash of some samples of each source. Another processor may round their floats differently."""
+    arrays = [np.array([source.size for source in sources])]
+    for sample in (sample for source in sources for sample in source.drawn(probed(source))):
+        for array in find_leaves(sample):
+            arrays.append(np.array(array.shape))
+            if floats or array.dtype.kind != "f":
+                arrays.append(array.ravel())
+    return digest.of_arrays(arrays)

@@ -1,0 +1,79 @@
+"""A Hugging Face model that runs eagerly. Nothing is cached: every process that computes loads it with transformers."""
+
+import json
+import warnings
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
+from typing import Any
+
+import transformers
+
+from distopt.adapters.pytorch import convert
+from distopt.adapters.pytorch.executor import Executor
+from distopt.errors import ConfigError
+from distopt.models.hf import loading
+from distopt.records import Kind
+from distopt.tasks.converted import Arrays, Converted, Inputs, Mode
+
+
+class _Renamed:
+    """An executor whose arrays have the names of `loading.plain`."""
+
+    def __init__(self, executor: Executor, names: Mapping[str, str]) -> None:
+        self._executor, self._names = executor, names
+
+    def forward(self, mode: Mode, inputs: Inputs, *, keep: bool = False) -> tuple[Any, Arrays, int]:
+        outputs, state, ticket = self._executor.forward(mode, self._rename_inputs(inputs), keep=keep)
+        return outputs, _make_plain(state), ticket
+
+    def backward(self, ticket: Any, inputs: Inputs, cotangent: Any) -> Arrays:
+        return _make_plain(self._executor.backward(ticket, self._rename_inputs(inputs), cotangent))
+
+    def _rename_inputs(self, inputs: Inputs) -> Inputs:
+        return inputs._replace(params=_rename(inputs.params, self._names), state=_rename(inputs.state, self._names))
+
+
+def prepare(settings: Mapping[str, Any], shape: tuple[int, ...], classes: int, kind: Kind) -> tuple[Converted, Arrays]:
+    """Return a pinned model for some data, and the arrays that it starts from; raises ConfigError."""
+    fresh: list[str] = []
+
+    def load_module() -> Any:
+        with _quiet():
+            module, fresh[:], _ = loading.model(settings, classes, kind)
+        return module
+
+    try:
+        config = loading.config(settings)
+        tokens, call = loading.vocabulary(config), loading.call(config, kind)
+        module = convert(load_module, shape, classes, kind, tokens, call, strict=False, execution="eager")
+    except ValueError as error:
+        raise ConfigError(f"model.id={settings['id']}: {error}") from None
+    assert module.initial is not None
+    first = module.initial(0)
+    names = {loading.plain(name): name for name in (*module.frozen, *first)}
+
+    def load(frozen: Arrays, threads: int) -> _Renamed:
+        assert module.load is not None
+        return _Renamed(module.load(_rename(frozen, names), threads), names)
+
+    description = json.loads(loading.plain(json.dumps(module.description))) | {"fresh": fresh}
+    return Converted(description, _make_plain(module.frozen), load=load), _make_plain(first)
+
+
+def _rename(arrays: Arrays, names: Mapping[str, str]) -> Arrays:
+    return {names[name]: array for name, array in arrays.items()}
+
+
+def _make_plain(arrays: Arrays) -> Arrays:
+    return {loading.plain(name): array for name, array in arrays.items()}
+
+
+@contextmanager
+def _quiet() -> Iterator[None]:
+    verbosity = transformers.logging.get_verbosity()
+    transformers.logging.set_verbosity_error()
+    try:
+        with warnings.catch_warnings(action="ignore"):
+            yield
+    finally:
+        transformers.logging.set_verbosity(verbosity)

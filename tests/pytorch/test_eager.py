@@ -1,0 +1,279 @@
+"""A module that does not convert runs eagerly, and trains as in plain PyTorch."""
+
+import threading
+from functools import cache, partial
+
+import jax
+import numpy as np
+import pytest
+import torch
+from safetensors.torch import load_file
+from torch.utils.data import default_collate
+
+import distopt
+from distopt.adapters import callbacks
+from distopt.config import compose, validate
+from distopt.errors import ConfigError
+from distopt.system import randomness
+from distopt.tasks.converted import Inputs
+from distopt.training.building import build
+from distopt.training.worker.batches import Itinerary
+from tests.pytorch import dynamic
+
+pytestmark = pytest.mark.thorough
+
+HERE = dynamic.__name__
+EAGER = "adapter.execution=eager"
+
+
+def list_overrides(model, data="points", loss=None):
+    return f"launcher=sim model={HERE}:{model} dataset={HERE}:{data} " + (f"model.loss={HERE}:{loss}" if loss else "")
+
+
+@cache
+def build_experiment(model, overrides="", **problem):
+    return build(validate(compose(f"{list_overrides(model, **problem)} {overrides}")))
+
+
+def make_samples(name):
+    """Return the samples in the order of their numbers, and the function that collates them."""
+    with randomness.seed_globals(0):
+        made = getattr(dynamic, name)()
+    parts = made if isinstance(made, tuple) else [made]
+    samples = [sample for part in parts for sample in getattr(part, "dataset", part)]
+    return samples, getattr(parts[0], "collate_fn", default_collate)
+
+
+def replay_mixup(model, batch):
+    draws = [draws for x, *draws in dynamic.DRAWS if x == batch[0].numpy().tobytes()]
+    return dynamic.mix(model, batch, *draws[-1]) if model.training else dynamic.cross_entropy(model, batch)
+
+
+#: model, data, the loss that the run names, that of the script, and more overrides
+CASES = {
+    "ctc": ("Recognizer", "utterances", "ctc", dynamic.ctc, ""),
+    "mixup": ("Plain", "points", "mixup", replay_mixup, ""),
+    "control flow": ("Routed", "points", None, dynamic.cross_entropy, ""),
+    "training_step": ("Stepping", "points", None, lambda model, batch: model.training_step(batch, 0), ""),
+    "gradient penalty": ("Plain", "points", "penalized", dynamic.penalized, EAGER),
+    "attributes": ("Counting", "points", None, dynamic.cross_entropy, ""),
+    "micro-batches of tokens": ("Tagger", "tagged", None, lambda model, batch: model(**batch), "micro_batch_size=2"),
+    "sorted batches": ("Reader", "sorted_pairs", None, dynamic.cross_entropy, ""),
+}
+
+
+@pytest.mark.parametrize("case", CASES)
+def test_thirty_steps_equal_plain_pytorch(case, tmp_path, monkeypatch):
+    name, data, loss, compute_loss, more = CASES[case]
+    dynamic.DRAWS.clear()
+    monkeypatch.setattr(dynamic.Stepping, "log", lambda *_: None, raising=False)
+    seed = 0 if name == "Routed" else 3  # frozen weights are those of seed 0
+    overrides = f"optimizer=sequential optimizer.window=30 steps=30 batch_size=8 seed={seed} evaluate.points=1 "
+    overrides += f"local=sgd local.learning_rate=0.1 {more}"
+    run = distopt.run(f"{list_overrides(name, data, loss)} {overrides} output={tmp_path}")
+    assert run.info["execution"] == "eager"
+    assert sum("So it runs eagerly" in warning for warning in run.info["warnings"]) == (more != EAGER)
+
+    experiment, (samples, collate) = build_experiment(name, overrides, data=data, loss=loss), make_samples(data)
+    numbers = experiment.dataset.train[0] if experiment.dataset.collate else np.arange(64)
+    torch.manual_seed(seed)
+    model = dynamic.Reader(2) if name == "Reader" else getattr(dynamic, name)()
+    optimizer = torch.optim.SGD(model.parameters(), 0.1)
+    for rows in Itinerary(experiment, 0).next().indices[:30]:
+        optimizer.zero_grad()
+        compute_loss(model, collate([samples[number] for number in numbers[rows]])).backward()
+        optimizer.step()
+
+    exported = load_file(run.export())
+    assert exported.keys() == model.state_dict().keys()
+    for key, parameter in model.named_parameters():
+        torch.testing.assert_close(exported[key], parameter.detach(), rtol=0, atol=1e-5)
+        assert not parameter.requires_grad or np.abs(run.params[key] - experiment.weights[key]).max() > 1e-3, key
+    if case not in ("attributes", "gradient penalty"):
+        model.load_state_dict(exported)
+        held_out = experiment.dataset.validation[0] if experiment.dataset.collate else range(64, 80)
+        expected = compute_loss(model.eval(), collate([samples[number] for number in held_out])).item()
+        assert run.summary["validation_loss_final"] == pytest.approx(expected, 1e-5)
+
+
+def test_one_warning_names_the_line():
+    (warning,) = build_experiment("Routed").model.warnings
+    line = dynamic.Routed.forward.__code__.co_firstlineno + 5
+    assert f"(line {line} of dynamic.py)" in warning
+    assert "steps are slower" in warning
+    assert not build_experiment("Plain").model.eager
+
+
+def test_running_statistics_are_those_of_the_batch():
+    experiment = build_experiment("Routed")
+    task, x = experiment.model, experiment.dataset.train[0][:16]
+    params, state = split_weights(experiment)
+    state = task.refresh(params, state, (x, None))
+    hidden = x @ task.converted.frozen["stem.weight"].T
+    np.testing.assert_allclose(state["norm.running_mean"], hidden.mean(0), atol=1e-6)
+    np.testing.assert_allclose(state["norm.running_var"], hidden.var(0, ddof=1), 1e-5)
+
+
+def split_weights(experiment):
+    params, state = experiment.model.initial
+    return {name: experiment.weights[name] for name in params}, {
+        name: experiment.weights[f"state/{name}"] for name in state
+    }
+
+
+def make_inputs(experiment, seed, size=8):
+    x = experiment.dataset.train[0][seed : seed + size]
+    return Inputs(*split_weights(experiment), x, np.array([0, seed], np.uint32))
+
+
+def load_executor(experiment, threads=1):
+    converted = experiment.model.converted
+    return converted.load(converted.frozen, threads)
+
+
+def test_every_generator_follows_the_seed_and_is_left_as_it_was():
+    experiment = build_experiment("Noisy")
+    executor, before = load_executor(experiment), [each.state() for each in randomness.list_globals()]
+    dynamic.DRAWS.clear()
+    for seed in (1, 2, 1):
+        executor.forward("train", make_inputs(experiment, seed))
+    first, other, again = dynamic.DRAWS
+    assert first == again
+    assert len({*first, *other}) == 8
+    assert before == [each.state() for each in randomness.list_globals()]
+
+
+def test_workers_and_steps_draw_their_own_numbers_and_equal_seeds_give_equal_bits(tmp_path):
+    overrides = f"{list_overrides('Noisy')} optimizer=diloco optimizer.window=2 workers=3 steps=4 evaluate.points=1"
+    first = distopt.run(f"{overrides} output={tmp_path}/first")
+    dynamic.DRAWS.clear()
+    second = distopt.run(f"{overrides} output={tmp_path}/second")
+    assert len({tuple(draws) for draws in dynamic.DRAWS}) == 3 * 4
+    np.testing.assert_equal(first.params, second.params)
+    assert first.evals["loss"].equals(second.evals["loss"])
+
+
+@pytest.mark.parametrize("model", ["Noisy", "Counting", "Routed"])
+def test_a_call_between_forward_and_backward_pass_changes_no_bit(model):
+    experiment = build_experiment(model)
+    executor, inputs, cotangent = load_executor(experiment), make_inputs(experiment, 1), np.eye(8, 3, dtype="f")
+    outputs, state, ticket = executor.forward("train", inputs, keep=True)
+    expected = outputs, state, executor.backward(ticket, inputs, cotangent)
+
+    other = make_inputs(experiment, 2)
+    other = other._replace(params=jax.tree.map(np.negative, other.params), state=state)
+    outputs, state, ticket = executor.forward("train", inputs, keep=True)
+    executor.forward("train", other, keep=True)
+    np.testing.assert_equal((outputs, state, executor.backward(ticket, inputs, cotangent)), expected)
+
+
+def test_a_step_runs_the_forward_pass_once_on_the_threads_that_were_set(monkeypatch):
+    experiment, seen = build_experiment("Plain", f"{EAGER} adapter.threads=3"), []
+    forward, before = dynamic.Plain.forward, torch.get_num_threads()
+    monkeypatch.setattr(
+        dynamic.Plain, "forward", lambda *given: seen.append(torch.get_num_threads()) or forward(*given)
+    )
+    batch = tuple(array[:8] for array in experiment.dataset.train)
+    compute_gradient = jax.jit(jax.grad(experiment.model.loss, has_aux=True))
+    jax.block_until_ready(compute_gradient(*split_weights(experiment), batch, jax.random.key(0)))
+    assert seen == [3]
+    assert torch.get_num_threads() == before
+
+
+def test_threads_that_share_the_module_get_their_own_gradients():
+    experiment, results = build_experiment("Noisy"), {}
+    executor = load_executor(experiment)
+
+    def take_steps(seed, key):
+        inputs = make_inputs(experiment, seed)
+        for _ in range(20):
+            ticket = executor.forward("train", inputs, keep=True)[2]
+            results.setdefault(key, []).append(executor.backward(ticket, inputs, np.eye(8, 3, dtype="f")))
+
+    threads = [threading.Thread(target=take_steps, args=(seed, seed)) for seed in range(3)]
+    for thread in threads:
+        thread.start()
+    for thread in threads:
+        thread.join()
+    for seed in range(3):
+        take_steps(seed, ("alone", seed))
+        np.testing.assert_equal(results[seed], results["alone", seed])
+
+
+def test_arrays_that_are_copied_to_the_host_give_the_same(monkeypatch):
+    experiment = build_experiment("Routed")
+    batches = tuple(array[:16].reshape(2, 8, *array.shape[1:]) for array in experiment.dataset.train)
+
+    def compute_gradients():
+        gradient = partial(jax.grad(experiment.model.loss, has_aux=True), *split_weights(experiment))
+        return jax.device_get(jax.jit(jax.vmap(gradient, (0, None)))(batches, jax.random.key(0)))
+
+    expected = compute_gradients()
+    monkeypatch.setattr(callbacks, "shares_memory", lambda: False)
+    np.testing.assert_equal(compute_gradients(), expected)
+
+
+@pytest.mark.parametrize(("how", "told"), [("history", r"`self.history` \(line"), ("first", "depend on earlier calls")])
+def test_state_that_workers_would_share_or_lose_is_refused(how, told):
+    with pytest.raises(ConfigError, match=f"{told}.*conversion_check=warn"):
+        build_experiment("Odd", f"model.how={how}")
+
+
+@pytest.mark.parametrize(
+    ("model", "overrides", "told"),
+    [
+        ("Odd", "model.how=clamping", "changes the parameter 0.weight (line"),
+        ("Odd", "model.how=unseeded", "no seed reaches"),
+        ("Counting", "", "updates its own scale, steps, center; evaluations"),
+    ],
+)
+def test_what_differs_from_a_script_warns(model, overrides, told):
+    (warning,) = build_experiment(model, f"{overrides} {EAGER}").model.warnings
+    assert told in warning
+
+
+def test_a_late_write_to_a_shared_buffer_fails():
+    experiment = build_experiment("Odd", f"model.how=late_write {EAGER}")
+    with pytest.raises(ValueError, match="changes large"):
+        load_executor(experiment).forward("train", make_inputs(experiment, 0, size=5))
+
+
+@pytest.mark.parametrize(("how", "outputs"), [("softmax", "probabilities"), ("scaled_softmax", "logits")])
+def test_a_final_softmax_is_recognized(how, outputs):
+    assert dict(build_experiment("Odd", f"model.how={how} {EAGER}").model.notes)["outputs"] == outputs
+
+
+@pytest.mark.parametrize(
+    "setting", ["model.precision=bf16", "launcher.devices=2", "model.sharding=fsdp launcher.devices_per_worker=2"]
+)
+def test_what_needs_a_graph_is_refused(setting):
+    with pytest.raises(ConfigError, match=f"{setting.split()[0]}: needs a converted module"):
+        build_experiment("Plain", f"{EAGER} {setting}")
+
+
+def test_a_training_step_that_fails_is_not_replaced(monkeypatch):
+    monkeypatch.setattr(dynamic.Stepping, "training_step", lambda self, batch: self.trainer.loss)
+    with pytest.raises(ConfigError, match="no attribute 'trainer'"):
+        build_experiment("Stepping", "adapter.threads=2")
+
+
+@pytest.mark.parametrize(
+    ("overrides", "told"),
+    [
+        ("adapter.execution=converted", "its batches come from a collate_fn; adapter.execution=auto"),
+        ("dataset.kind=classes", "has a collate_fn, and dataset.kind=classes"),
+        ("model=tests.pytorch.twins:Linen", "need a PyTorch module"),
+    ],
+)
+def test_a_collate_fn_needs_an_eager_module(overrides, told):
+    with pytest.raises(ConfigError, match=told):
+        build(validate(compose(f"model={HERE}:Reader dataset={HERE}:sorted_pairs {overrides}")))
+
+
+def test_collated_samples_are_divided_by_key_and_by_label():
+    problem = {"data": "utterances", "loss": "ctc"}
+    experiment = build_experiment("Recognizer", "dataset.key=speaker dataset.partition=key", **problem)
+    samples, _ = make_samples("utterances")
+    assert [{samples[number]["speaker"] for number in shard} for shard in experiment.shards] == [{0}, {1}]
+    data, (samples, _) = build_experiment("Reader", data="sorted_pairs").dataset, make_samples("sorted_pairs")
+    assert data.keys.tolist() == [samples[number][1] for number in data.train[0]]

@@ -1,0 +1,168 @@
+"""An eager module works with every method, launcher and command, as its conversion does."""
+
+import json
+import pickle
+from dataclasses import replace
+
+import jax
+import numpy as np
+import pytest
+from safetensors.torch import load_file, save_file
+
+import distopt
+from distopt import cli
+from distopt.config import compose, validate
+from distopt.errors import ConfigError
+from distopt.report.comparison.grouping import group
+from distopt.rules.layout import NO_LAYOUT
+from distopt.schema.choices import descriptions
+from distopt.training.building import build
+from distopt.training.plan.flops import forward_flops
+from distopt.training.plan.model_flops import count_model_flops
+from distopt.training.worker.batches import Itinerary
+from distopt.training.worker.worker_programs import Replica
+from tests.marks import threads
+from tests.pytorch import dynamic, tiny, twins
+from tests.pytorch.test_eager import EAGER, HERE, build_experiment, list_overrides
+
+pytestmark = pytest.mark.thorough
+
+SHORT = "workers=2 steps=4 batch_size=8 evaluate.points=1"
+METHODS = [f"optimizer={name}" for name in descriptions("optimizer")]
+METHODS += [f"optimizer=synchronous local=sgd compression={name}" for name in descriptions("compression")]
+
+
+@pytest.mark.parametrize("method", METHODS)
+def test_a_method_asks_only_for_gradients_and_the_layout(method):
+    """One that differentiated twice, or in forward mode, could not be traced through the callbacks."""
+    experiment = build_experiment("Plain", f"{method} workers=4 {EAGER}")
+    assert experiment.layout in (NO_LAYOUT, build_experiment("Plain", "local=muon").layout)
+    callbacks = str(Replica(experiment).traced().jaxpr).count("buffer_callback[")
+    assert callbacks >= 2, "a forward and a backward pass"
+
+
+@pytest.mark.parametrize(
+    "method", ["optimizer=dpsgd workers=3", "optimizer=diloco local=muon compression=powersgd micro_batch_size=4"]
+)
+def test_a_run_equals_that_of_the_conversion(method, tmp_path):
+    overrides = f"{list_overrides('Plain')} {SHORT} {method} label_smoothing=0.1 output={tmp_path}"
+    converted, eager = distopt.run(overrides), distopt.run(f"{overrides} {EAGER}")
+    assert (converted.info["execution"], eager.info["execution"]) == ("converted", "eager")
+    jax.tree.map(lambda a, b: np.testing.assert_allclose(a, b, atol=1e-4), converted.params, eager.params)
+    np.testing.assert_allclose(converted.evals["loss"], eager.evals["loss"], 1e-4)
+    x = np.eye(6)
+    np.testing.assert_allclose(distopt.load(eager.folder).predict_proba(x), converted.predict_proba(x), atol=1e-4)
+
+
+@pytest.mark.parametrize("model", ["Torch", "HuggingFace"])
+def test_layout_and_flops_are_those_of_the_conversion(model):
+    overrides = f"launcher=sim local=muon model={twins.__name__}:{model} dataset={twins.__name__}:data"
+    converted, eager = (build(validate(compose(f"{overrides} {execution}"))) for execution in ("", EAGER))
+    assert eager.layout == converted.layout
+    assert forward_flops(eager) == forward_flops(converted)
+    assert count_model_flops(eager) == count_model_flops(converted)
+
+
+def test_layers_behind_a_branch_or_a_collate_fn_have_their_roles():
+    def list_roles(experiment):
+        return {each.name: (each.role, each.outputs) for each in experiment.layout.parameters if each.is_matrix}
+
+    hidden, head = ("hidden", (0,)), ("head", (0,))
+    expected = dict.fromkeys(["experts.0.weight", "experts.1.weight", "rare.weight"], hidden) | {"head.weight": head}
+    assert list_roles(build_experiment("Routed", "local=muon")) == expected
+    expected = {"lstm.weight_ih_l0": hidden, "lstm.weight_hh_l0": hidden, "head.weight": head}
+    assert list_roles(build_experiment("Recognizer", "local=muon", data="utterances", loss="ctc")) == expected
+
+
+def test_wall_clock_times_of_the_two_executions_are_not_compared(tmp_path):
+    overrides = f"{list_overrides('Plain')} {SHORT} output={tmp_path}"
+    folders = [distopt.run(f"{overrides} adapter.execution={each}").folder for each in ("auto", "converted", "eager")]
+    (simulated,) = group([*map(distopt.load, folders)])
+    assert len(simulated.configurations) == 2
+    for folder in folders:
+        info = json.loads((folder / "run.json").read_text())
+        (folder / "run.json").write_text(json.dumps(info | {"clock": "wall"}))
+    groups = group([*map(distopt.load, folders)])
+    assert [each.setting for each in groups] == [{"adapter.execution": "converted"}, {"adapter.execution": "eager"}]
+
+
+@pytest.mark.parametrize("launcher", ["sim", threads("ray")])
+def test_an_error_comes_with_its_traceback_and_the_run_resumes(launcher, tmp_path):
+    (flag := tmp_path / "flag").touch()
+    overrides = f"model={HERE}:Failing model.flag={flag} dataset={HERE}:points launcher={launcher} output={tmp_path} "
+    overrides += "optimizer=averaging optimizer.window=2 workers=2 steps=16 batch_size=8 checkpoint.every=1"
+    failed = distopt.run(overrides)
+    assert failed.status == "failed"
+    *_, place, line, error = failed.info["reason"].splitlines()
+    assert place.startswith(f'  File "{dynamic.__file__}", line')
+    assert (line, error) == ('    raise KeyError("no such expert")', "KeyError: 'no such expert'")
+    assert "callbacks.py" not in failed.info["reason"]
+    flag.unlink()
+    resumed = distopt.run(f"resume={failed.folder}")
+    assert resumed.status == "done"
+    np.testing.assert_equal(resumed.params, distopt.run(f"{overrides} name=whole").params)
+
+
+def test_a_worker_builds_the_module_with_the_drivers_frozen_weights(tmp_path):
+    weights = dynamic.Routed().state_dict()
+    save_file(weights, file := tmp_path / "start.safetensors")
+    driver = build_experiment("Routed", f"init_from={file}")
+    file.unlink()
+    received = pickle.loads(pickle.dumps(driver.model.converted))
+    worker = build(driver.config, driver.dataset, driver.weights, received)
+    flights = [Replica(each).fly(Replica(each).begin(), Itinerary(each, 0).next()) for each in (driver, worker)]
+    np.testing.assert_equal(*jax.device_get([flight.message for flight in flights]))
+    state = flights[1].model
+    hidden = driver.dataset.train[0] @ weights["stem.weight"].numpy().T
+    refreshed = worker.model.refresh(flights[1].window.end, state, driver.dataset.train)
+    np.testing.assert_allclose(refreshed["norm.running_mean"], hidden.mean(0), atol=1e-6)
+    with pytest.raises(ConfigError, match="a worker builds another module"):
+        build(
+            driver.config,
+            driver.dataset,
+            driver.weights,
+            replace(received, description=received.description | {"params": {}}),
+        )
+
+
+def test_a_worker_with_other_samples_refuses(monkeypatch):
+    collate = build_experiment("Tagger", data="tagged").dataset.collate
+    assert pickle.loads(pickle.dumps(collate))([3, 4])["tokens"].equal(collate([3, 4])["tokens"])
+    sequences = dynamic.make_sequences()
+    monkeypatch.setattr(dynamic, "make_sequences", lambda: sequences)
+    with pytest.raises(ConfigError, match="other samples than the driver"):
+        pickle.loads(pickle.dumps(collate))([3, 4])
+
+
+def test_an_eager_teacher_has_its_buffers(tmp_path):
+    teacher = distopt.run(f"{list_overrides('Counting')} {SHORT} output={tmp_path}")
+    student = distopt.run(f"{list_overrides('Plain')} {SHORT} {EAGER} teacher={teacher.folder} output={tmp_path}")
+    assert student.status == "done", "with a scale of 0 its outputs would not be finite"
+
+
+def test_a_tuning_finds_a_learning_rate(tmp_path):
+    problem = f"{list_overrides('Routed')} workers=2 steps=10 batch_size=8 evaluate.points=1 output={tmp_path}"
+    assert cli.main(["tune", *problem.split(), "optimizer=synchronous", "trials=3", "seeds=1"]) == 0
+    runs = [distopt.load(file.parent) for file in tmp_path.rglob("run.json")]
+    assert {run.info["execution"] for run in runs} == {"eager"}
+    assert len({run.config["local"]["learning_rate"] for run in runs}) > 1
+
+
+@pytest.mark.ray
+def test_a_run_on_ray_replays(tmp_path, capsys):
+    file = dynamic.__file__
+    overrides = f"model={file}:Recognizer model.loss={file}:ctc dataset={file}:utterances workers=2 steps=12 "
+    run = distopt.run(f"{overrides} batch_size=4 optimizer.window=2 evaluate.points=2 output={tmp_path}")
+    assert run.status == "done", run.info["reason"]
+    assert cli.main(["replay", str(run.folder)]) == 0
+    assert "identical" in capsys.readouterr().out
+
+
+def test_a_pretrained_model_with_lora_trains_as_its_conversion(tmp_path):
+    (tmp_path / "mine.txt").write_text(tiny.TEXT)
+    overrides = f"model=hf model.id={tiny.saved('llama', tmp_path)} dataset.file={tmp_path}/mine.txt dataset.context=16"
+    overrides += f" model.lora.rank=2 launcher=sim {SHORT} local=sgd local.learning_rate=1 seed=1 output={tmp_path}"
+    converted, eager = distopt.run(overrides), distopt.run(f"{overrides} {EAGER}")
+    assert eager.info["execution"] == "eager"
+    exports = [load_file(run.export() / "model.safetensors") for run in (converted, eager)]
+    jax.tree.map(lambda a, b: np.testing.assert_allclose(a, b, atol=1e-5), *exports)

@@ -54,7 +54,7 @@ dataset:
 cluster:
   step:
     law: trace
-    trace: ./reproductions/step_times.csv
+    trace: ./reproductions/step_times.csv.gz  # 2,000 equal steps of each worker
 evaluate:
   every: 40
   samples: 100

@@ -58,10 +58,10 @@ def warn_of_group(group: Group) -> str | None:
 
 def _group_by_preset(configs: Sequence[Config], key: str) -> dict[str, list[str]]:
     """Return, by value of a setting, the optimizers that ran with their preset value and with no other."""
-    values: dict[str, set[str]] = {}
+    values: dict[str, dict[str, None]] = {}  # by optimizer, in the order of the runs
     for config in configs:
         if (value := _read_value(config, key)) not in (None, "none", "own"):  # it has a server, or its own steps
-            values.setdefault(str(config["optimizer"]["name"]), set()).add(str(value))
+            values.setdefault(str(config["optimizer"]["name"]), {})[str(value)] = None
     users: dict[str, list[str]] = {}
     for (optimizer, (value, *others)), label in zip(values.items(), short_names([*values]), strict=True):
         is_packaged = optimizer in descriptions("optimizer")  # the presets of a user's own are not stored

@@ -37,6 +37,12 @@ EVIDENCE = (
     ),
     Evidence(
         PUBLISHED,
+        ("averaging",),
+        f"An [accuracy under attack]({PAGE}#centered-clipping-under-attack), with a window of 1 and centered clipping.",
+        "centered_clipping",
+    ),
+    Evidence(
+        PUBLISHED,
         ("aeasgd", "agn"),
         "The [thesis's accuracies on MNIST](../../results/thesis/claims.md), which also informed its cluster model.",
         "thesis",

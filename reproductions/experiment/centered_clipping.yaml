@@ -13,7 +13,7 @@
 #   The source's three seeds have 85.98, 86.73 and 83.53 %. The tolerance is two standard errors of the difference
 #   between two means of three such runs.
 # differences: This is the first of the source's 20 evaluations; it trains for 600 steps.
-# seconds: 150
+# seconds: 190
 # seeds: [0, 1, 2]
 # metric: accuracy
 # cells:

@@ -36,11 +36,13 @@ def main(args: argparse.Namespace) -> int:
     from distopt.launchers.workload import workload
     from distopt.models.pipeline import bubble
     from distopt.rules.windows import Judged
+    from distopt.system import gpus
     from distopt.training.building import outline
     from distopt.training.checks.runnable import require_runnable
     from distopt.training.pipeline import statistics
     from distopt.training.worker import devices
 
+    gpus.withhold()
     config = validate(recorded(args.overrides) or compose(args.overrides, args.config_dir))
     experiment = outline(config, args.samples, args.parameters)
     cluster = cluster_of(experiment)

@@ -16,7 +16,8 @@ import math
 import os
 import shutil
 import subprocess
-from collections.abc import Iterator, Sequence
+import sys
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from functools import cache
 from typing import Any, NamedTuple
@@ -43,6 +44,7 @@ def withhold() -> None:
     import jax
 
     if not _has_started():
+        allocate_on_demand()  # the plugin may read that when JAX starts, even on the CPU
         _withheld = jax.config.values["jax_platforms"] or ""
         jax.config.update("jax_platforms", "cpu")
 
@@ -145,6 +147,13 @@ def allocate_on_demand() -> None:
     os.environ.setdefault("XLA_PYTHON_CLIENT_PREALLOCATE", "false")
     if not os.environ.get("XLA_PYTHON_CLIENT_MEM_FRACTION"):  # JAX refuses to start if both names have a value
         os.environ.setdefault("XLA_CLIENT_MEM_FRACTION", str(USABLE))
+
+
+def adopt(variables: Mapping[str, str]) -> None:
+    """Apply in a new process the variables that its driver has built, also if it has imported JAX by now."""
+    os.environ.update(variables)
+    if "JAX_PLATFORMS" in variables and (jax := sys.modules.get("jax")):
+        jax.config.update("jax_platforms", variables["JAX_PLATFORMS"])
 
 
 def build_environment(cpus: float, gpus: float, devices: int = 1) -> dict[str, str]:

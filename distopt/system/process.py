@@ -25,7 +25,7 @@ def set_up(variables: Mapping[str, str] | None = None) -> None:
     Args:
         variables: with which a driver has given it its devices; None: it is a driver, see `distopt.system.gpus`.
     """
-    os.environ.update(variables or {})
+    gpus.adopt(variables or {})
     garbage.look_rarely()
     programs.keep()
     keep_memory()

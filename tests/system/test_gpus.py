@@ -117,6 +117,22 @@ def test_with_one_gpu_the_command_trains_on_it(tmp_path, command):
     assert machine.list_openings() == [(driver, "all")]
 
 
+@pytest.mark.thorough
+@pytest.mark.parametrize(("accelerator", "openings"), [("a100", 0), slow("here", 1)])
+def test_a_prediction_opens_a_gpu_only_to_time_it(tmp_path, accelerator, openings):
+    machine = StandIns(tmp_path, 1)
+    start(tmp_path, machine, "-m", "distopt", "predict", "model=cnn", f"cluster.step.accelerator={accelerator}")
+    assert len(machine.list_openings()) == openings
+
+
+def test_a_process_that_has_imported_jax_still_gets_its_platforms(monkeypatch):
+    updates = []
+    monkeypatch.setattr("jax.config.update", lambda *update: updates.append(update))
+    monkeypatch.setenv("JAX_PLATFORMS", "cuda")
+    gpus.adopt({"JAX_PLATFORMS": "cuda,cpu"})
+    assert (os.environ["JAX_PLATFORMS"], updates) == ("cuda,cpu", [("jax_platforms", "cuda,cpu")])
+
+
 PROGRAM = f"""
 import distopt, jax
 from pathlib import Path

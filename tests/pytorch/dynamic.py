@@ -2,8 +2,8 @@
 
 # ruff: noqa: NPY002
 
-import os
 import random
+from os.path import exists
 
 import numpy as np
 import torch
@@ -86,6 +86,7 @@ class Counting(Plain):
     def __init__(self):
         super().__init__()
         self.steps, self.center, self.cache, self.log = 0, torch.zeros(6), None, []
+        self.gain = 0.5
         self.register_buffer("scale", torch.ones(()))
 
     def forward(self, x):
@@ -96,7 +97,9 @@ class Counting(Plain):
             self.center = self.center.lerp(x.mean(0), 0.2)
             self.scale = 0.9 * self.scale + 0.1 * x.abs().mean()
             self.log.append(len(x))
-        return super().forward(self.cache * (x - self.center) / self.scale) * (0.5 if self.steps < 10 else 1)
+            if self.steps == 20:
+                self.gain = 1.0
+        return super().forward(self.cache * (x - self.center) / self.scale) * self.gain
 
 
 class Noisy(Plain):
@@ -132,10 +135,33 @@ class Odd(Plain):
             x = x * np.random.default_rng().random()
         if self.how == "late_write" and len(x) == 5:
             self.large += 1
+        if self.how == "late_assignment" and len(x) == 5:
+            self.large = self.large + 1
         logits = super().forward(x)
         if self.how == "softmax":
             return logits.softmax(1)[:, :3]
         return logits.softmax(1).clone().mul_(2) if self.how == "scaled_softmax" else logits
+
+
+class Latching(Plain):
+    def __init__(self, level):
+        super().__init__()
+        self.level = level
+
+    def forward(self, x):
+        if len(x) == 5:
+            self.level = 0.5
+        return super().forward(x + self.level)
+
+
+class Attending(nn.Module):
+    def __init__(self):
+        super().__init__()
+        self.block = nn.TransformerEncoderLayer(2, 2, 4, dropout=0.5, batch_first=True)
+        self.dropout, self.norm, self.head = nn.Dropout(0.5), nn.BatchNorm1d(6), nn.Linear(6, 3)
+
+    def forward(self, x):
+        return self.head(self.block(self.norm(self.dropout(x)).view(-1, 3, 2)).flatten(1))
 
 
 class Failing(Plain):
@@ -147,7 +173,7 @@ class Failing(Plain):
 
     def forward(self, x):
         self.steps += self.training
-        if self.steps > 12 and os.path.exists(self.flag):
+        if self.steps > 12 and exists(self.flag):
             raise KeyError("no such expert")
         return super().forward(functional.dropout(x, 0.1, self.training))
 
@@ -210,6 +236,22 @@ def sorted_pairs():
 
     samples = [(tokens[:, None].float() / 4 - 1, int(tokens[-1] > 4)) for tokens in make_sequences()]
     return DataLoader(samples, collate_fn=collate)
+
+
+class Jittered(torch.utils.data.Dataset):
+    def __len__(self):
+        return 16
+
+    def __getitem__(self, i):
+        return torch.randn(2 + i % 3, 1), i % 2
+
+
+def jittered():
+    def collate(samples):
+        sequences, labels = zip(*samples, strict=True)
+        return rnn.pack_sequence(sequences, enforce_sorted=False), torch.tensor(labels)
+
+    return DataLoader(Jittered(), collate_fn=collate), Jittered()
 
 
 class Reader(nn.Module):

@@ -17,6 +17,8 @@ from distopt.errors import ConfigError
 from distopt.system import randomness
 from distopt.tasks.converted import Inputs
 from distopt.training.building import build
+from distopt.training.checks import probes
+from distopt.training.evaluation import whole_split
 from distopt.training.worker.batches import Itinerary
 from tests.pytorch import dynamic
 
@@ -104,14 +106,19 @@ def test_one_warning_names_the_line():
     assert not build_experiment("Plain").model.eager
 
 
-def test_running_statistics_are_those_of_the_batch():
-    experiment = build_experiment("Routed")
+def test_running_statistics_are_those_of_the_batch_without_dropout():
+    experiment = build_experiment("Attending", EAGER)
     task, x = experiment.model, experiment.dataset.train[0][:16]
     params, state = split_weights(experiment)
     state = task.refresh(params, state, (x, None))
-    hidden = x @ task.converted.frozen["stem.weight"].T
-    np.testing.assert_allclose(state["norm.running_mean"], hidden.mean(0), atol=1e-6)
-    np.testing.assert_allclose(state["norm.running_var"], hidden.var(0, ddof=1), 1e-5)
+    np.testing.assert_allclose(state["norm.running_mean"], x.mean(0), atol=1e-6)
+    np.testing.assert_allclose(state["norm.running_var"], x.var(0, ddof=1), 1e-5)
+
+
+def test_a_fused_layer_shows_its_products():
+    projections, attention, head = 3 * (2 * 6 + 2 * 2 + 2 * 4 + 4 * 2), 2 * 3 * 3 * 2, 6 * 3
+    flops = 2 * (projections + attention + head)
+    assert build_experiment("Attending", EAGER).model.eager["flops"] == [flops, 3 * flops]
 
 
 def split_weights(experiment):
@@ -232,8 +239,17 @@ def test_what_differs_from_a_script_warns(model, overrides, told):
     assert told in warning
 
 
-def test_a_late_write_to_a_shared_buffer_fails():
-    experiment = build_experiment("Odd", f"model.how=late_write {EAGER}")
+def test_a_number_that_no_trial_changes_is_state_too():
+    experiment = build_experiment("Latching", f"model.level=0.0 {EAGER}")
+    assert load_executor(experiment).forward("train", make_inputs(experiment, 0, size=5))[1] == {"level": 0.5}
+    experiment = build_experiment("Latching", f"model.level=0 {EAGER}")
+    with pytest.raises(ValueError, match="a fraction of the integer level"):
+        load_executor(experiment).forward("train", make_inputs(experiment, 0, size=5))
+
+
+@pytest.mark.parametrize("how", ["late_write", "late_assignment"])
+def test_a_late_change_of_a_shared_buffer_fails(how):
+    experiment = build_experiment("Odd", f"model.how={how} {EAGER}")
     with pytest.raises(ValueError, match="changes large"):
         load_executor(experiment).forward("train", make_inputs(experiment, 0, size=5))
 
@@ -277,3 +293,25 @@ def test_collated_samples_are_divided_by_key_and_by_label():
     assert [{samples[number]["speaker"] for number in shard} for shard in experiment.shards] == [{0}, {1}]
     data, (samples, _) = build_experiment("Reader", data="sorted_pairs").dataset, make_samples("sorted_pairs")
     assert data.keys.tolist() == [samples[number][1] for number in data.train[0]]
+
+
+@pytest.mark.parametrize("augmentation", ["fresh", "frozen"])
+def test_collated_training_samples_are_drawn_by_the_step_and_validation_samples_once(augmentation):
+    experiment = build_experiment("Reader", f"dataset.augmentation={augmentation}", data="jittered")
+    forward, data = partial(jax.jit(experiment.model.forward), *split_weights(experiment)), experiment.dataset
+    for samples, are_fixed in ((data.train, augmentation == "frozen"), (data.validation, True)):
+        first, other, again = (forward(samples, jax.random.key(seed))[0][0] for seed in (0, 1, 0))
+        assert first == again
+        assert (first == other) == are_fixed
+
+
+def test_a_split_with_large_activations_is_not_evaluated_as_one_batch(monkeypatch):
+    experiment = build_experiment("Plain", EAGER)
+    for limit, fits in ((64 * 8, True), (64 * 8 - 1, False)):  # its hidden layer is wider than its inputs and outputs
+        monkeypatch.setattr(whole_split, "LARGEST", limit)
+        assert whole_split.fits_one_batch(experiment.model, experiment.dataset.train) == fits
+
+
+def test_a_setting_that_does_not_apply_warns():
+    experiment = build(validate(compose(f"launcher=sim {EAGER} adapter.threads=2")))
+    assert [warning.split(":")[0] for warning in probes.warnings(experiment)] == [EAGER, "adapter.threads=2"]

@@ -11,8 +11,11 @@ from safetensors.torch import load_file, save_file
 
 import distopt
 from distopt import cli
+from distopt.adapters.pytorch import export
 from distopt.config import compose, validate
-from distopt.errors import ConfigError
+from distopt.errors import ConfigError, DistoptError
+from distopt.launchers.ray import driver
+from distopt.launchers.ray.actors import list_packages
 from distopt.report.comparison.grouping import group
 from distopt.rules.layout import NO_LAYOUT
 from distopt.schema.choices import descriptions
@@ -103,24 +106,48 @@ def test_an_error_comes_with_its_traceback_and_the_run_resumes(launcher, tmp_pat
     np.testing.assert_equal(resumed.params, distopt.run(f"{overrides} name=whole").params)
 
 
+def test_ctrl_c_within_the_module_interrupts_the_run(tmp_path, monkeypatch):
+    def interrupt(path):
+        raise KeyboardInterrupt
+
+    monkeypatch.setattr(dynamic, "exists", interrupt)
+    with pytest.raises(KeyboardInterrupt):
+        distopt.run(
+            f"{list_overrides('Failing')} model.flag=flag {EAGER} workers=1 steps=16 output={tmp_path} name=run"
+        )
+    assert distopt.load(tmp_path / "run").status == "interrupted"
+
+
+@pytest.mark.threads
+def test_nodes_are_asked_for_pytorch_before_training(tmp_path, monkeypatch):
+    def require_packages(ray, nodes, wait, more=()):
+        if "torch" in more:
+            raise DistoptError("a node has torch none")
+
+    monkeypatch.setattr(driver, "require_same_versions", require_packages)
+    run = distopt.run(f"model={HERE}:Plain dataset={HERE}:points {EAGER} {SHORT} output={tmp_path}")
+    assert (run.status, run.info["reason"], len(run.commits)) == ("failed", "a node has torch none", 0)
+    assert list_packages(build_experiment("Plain")) == ()
+
+
 def test_a_worker_builds_the_module_with_the_drivers_frozen_weights(tmp_path):
     weights = dynamic.Routed().state_dict()
     save_file(weights, file := tmp_path / "start.safetensors")
-    driver = build_experiment("Routed", f"init_from={file}")
+    first = build_experiment("Routed", f"init_from={file}")
     file.unlink()
-    received = pickle.loads(pickle.dumps(driver.model.converted))
-    worker = build(driver.config, driver.dataset, driver.weights, received)
-    flights = [Replica(each).fly(Replica(each).begin(), Itinerary(each, 0).next()) for each in (driver, worker)]
+    received = pickle.loads(pickle.dumps(first.model.converted))
+    worker = build(first.config, first.dataset, first.weights, received)
+    flights = [Replica(each).fly(Replica(each).begin(), Itinerary(each, 0).next()) for each in (first, worker)]
     np.testing.assert_equal(*jax.device_get([flight.message for flight in flights]))
     state = flights[1].model
-    hidden = driver.dataset.train[0] @ weights["stem.weight"].numpy().T
-    refreshed = worker.model.refresh(flights[1].window.end, state, driver.dataset.train)
+    hidden = first.dataset.train[0] @ weights["stem.weight"].numpy().T
+    refreshed = worker.model.refresh(flights[1].window.end, state, first.dataset.train)
     np.testing.assert_allclose(refreshed["norm.running_mean"], hidden.mean(0), atol=1e-6)
     with pytest.raises(ConfigError, match="a worker builds another module"):
         build(
-            driver.config,
-            driver.dataset,
-            driver.weights,
+            first.config,
+            first.dataset,
+            first.weights,
             replace(received, description=received.description | {"params": {}}),
         )
 
@@ -166,3 +193,16 @@ def test_a_pretrained_model_with_lora_trains_as_its_conversion(tmp_path):
     assert eager.info["execution"] == "eager"
     exports = [load_file(run.export() / "model.safetensors") for run in (converted, eager)]
     jax.tree.map(lambda a, b: np.testing.assert_allclose(a, b, atol=1e-5), *exports)
+
+
+def test_a_pretrained_model_that_does_not_convert_runs_eagerly(tmp_path, monkeypatch):
+    def refuse(*_, **__):
+        raise ValueError("its ATen operator new is not supported")
+
+    monkeypatch.setattr(export, "exported", refuse)
+    (tmp_path / "mine.txt").write_text(tiny.TEXT)
+    overrides = f"model=hf model.id={tiny.saved('gpt2', tmp_path)} dataset.file={tmp_path}/mine.txt dataset.context=5"
+    (warning,) = build(validate(compose(overrides))).model.warnings
+    assert warning.startswith("model=hf: its ATen operator new is not supported. So it runs eagerly")
+    with pytest.raises(ConfigError, match=r"is not supported; adapter\.execution=auto"):
+        build(validate(compose(f"{overrides} adapter.execution=converted")))

@@ -132,6 +132,8 @@ class Executor:
 
     def _read_state(self, name: str, before: np.ndarray) -> np.ndarray:
         after = self._variables[name].read()
+        if after.dtype.kind == "f" and before.dtype.kind != "f" and (after % 1).any():
+            raise ValueError(f"the module makes a fraction of the integer {name}; let it start as a float")
         if after.shape == before.shape:
             return after
         if self._variables[name].is_cache:  # which the next call fills again

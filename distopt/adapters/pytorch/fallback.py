@@ -19,7 +19,7 @@ from distopt.adapters.pytorch.executor import FORWARD, Executor, without_compile
 from distopt.adapters.pytorch.modules import Wrapped, to_numpy
 from distopt.adapters.pytorch.sketch import sketch_layout
 from distopt.adapters.pytorch.survey import Survey
-from distopt.adapters.pytorch.variables import Variable, is_variable, list_variables
+from distopt.adapters.pytorch.variables import Variable, is_variable, list_assigned, list_variables
 from distopt.errors import listed
 from distopt.system import randomness
 from distopt.system.files.untrusted import reason
@@ -28,7 +28,10 @@ from distopt.tasks.converted import Arrays, Inputs
 SMALL = 2**16  # entries up to which a buffer is state, although no trial has changed it
 SEEDS = np.arange(6, dtype=np.uint32).reshape(3, 2)  # of the training steps of a trial
 ROUNDING = 1e-4  # relative; numbers in attributes are carried with 32 bits
-UNSEEDED = "its forward pass draws from a generator that no seed reaches, so runs cannot be repeated or replayed"
+UNSEEDED = (
+    "two equal steps give different outputs, so runs cannot be repeated or replayed: it draws from a generator that no "
+    "seed reaches, or keeps state outside the module, which workers then share"
+)
 
 
 class Trial:
@@ -144,6 +147,8 @@ class Trial:
             self.arrays[name] = self.arrays[name].astype(variables[name].read().dtype)
         buffers = [name for name in self.arrays if name not in parameters and not variables[name].is_attribute]
         small = [name for name in buffers if name not in changed and _fits_state(variables[name], self.arrays[name])]
+        assigned = [name for name in list_assigned(self._wrapped.module, carried) if name in self.arrays]
+        small += [name for name in assigned if name not in changed and _fits_state(variables[name], self.arrays[name])]
         choices = [[*carried, *small], [name for name in (*carried, *small) if not variables[name].is_attribute]]
         agreeing = next((state for state in choices if self._agrees(state)), None)
         self.state = choices[0] if agreeing is None else agreeing
@@ -206,8 +211,8 @@ def _fits_array(variable: Variable) -> bool:
 
 
 def _fits_state(variable: Variable, array: np.ndarray) -> bool:
-    """Return whether a buffer is small, and can be saved and loaded as state without a loss."""
-    is_exact = array.dtype.kind in "fiub" and np.array_equal(array, variable.value.numpy(force=True))
+    """Return whether a variable is small, and can be saved and loaded as state."""
+    is_exact = array.dtype.kind == "f" or (array.dtype.kind in "iub" and np.array_equal(array, variable.value))
     return bool(array.size <= SMALL and is_exact and np.isfinite(array).all())
 
 

@@ -1,16 +1,21 @@
 """What a forward pass may change in a module: parameters, buffers, and attributes that are numbers or tensors."""
 
+import dis
+import inspect
 from collections import OrderedDict, defaultdict, deque
+from collections.abc import Collection
+from functools import cache
 from typing import Any
 
 import numpy as np
 import torch
 
 from distopt.adapters.pytorch.modules import held, to_numpy
-from distopt.adapters.pytorch.side_effects import INTERNAL
+from distopt.adapters.pytorch.side_effects import INTERNAL, LIBRARIES
 
 CONTAINERS = list, dict, set, deque, OrderedDict, defaultdict
 LONGEST = 1000  # a container that is longer when the module is built holds data, such as a vocabulary
+LIGHTNING = "lightning.", "pytorch_lightning.", "lightning_fabric."
 NUMBERS = bool, int, float, np.bool_, np.integer, np.floating
 
 
@@ -65,6 +70,38 @@ def list_variables(module: torch.nn.Module) -> dict[str, Variable]:
             if key not in INTERNAL and is_variable(value):
                 variables[prefix + key] = Variable(vars(layer), key, is_attribute=True)
     return variables
+
+
+def list_assigned(module: torch.nn.Module, changed: Collection[str]) -> list[str]:
+    """Return the attributes that may change later than in a trial, as the phase of a schedule does.
+
+    They are those that a method of their layer assigns. A layer that also assigns something other than numbers may
+    hold a cache and its size, so it counts only if the trial has `changed` one of its attributes.
+    """
+    names = []
+    for path, layer in module.named_modules():
+        prefix, attributes = f"{path}." if path else "", vars(layer)
+        keys = [key for key in _read_assignments(type(layer)) if key not in INTERNAL]
+        if all(isinstance(attributes.get(key), NUMBERS) for key in keys) or any(
+            prefix + key in changed for key in keys
+        ):
+            names += [prefix + key for key in keys if is_variable(attributes.get(key))]
+    return names
+
+
+@cache
+def _read_assignments(kind: type) -> list[str]:
+    """Return the attributes that a user's class sets outside its constructor; `register_buffer` counts as one."""
+    classes = [base for base in kind.__mro__ if not base.__module__.startswith((*LIBRARIES, *LIGHTNING))]
+    methods = [value for base in classes for name, value in vars(base).items() if name != "__init__"]
+    return sorted(
+        {
+            instruction.argval
+            for method in filter(inspect.isfunction, methods)
+            for instruction in dis.get_instructions(inspect.unwrap(method))
+            if instruction.opname == "STORE_ATTR" or instruction.argval == "register_buffer"
+        }
+    )
 
 
 class Snapshot:

@@ -1,8 +1,9 @@
-"""Runs the jobs of `library`, which need torch, in a process that ends with them, and caches their results."""
+"""Runs the jobs of `library`, which need torch, in a process of their own, and caches their results."""
 
+import atexit
 import hashlib
 import json
-import subprocess
+import signal
 import sys
 import tempfile
 from collections.abc import Callable, Mapping
@@ -12,10 +13,12 @@ from pathlib import Path
 from typing import Any
 
 from distopt.errors import ConfigError, unwritten
+from distopt.models.hf.job_process import JobProcess
 from distopt.models.hf.layout import PROBLEM
 from distopt.system.files import folders, hub
 
 CODE = ("models/hf", "adapters/pytorch", "adapters/aten")  # that a cached result depends on
+_waiting: list[JobProcess] = []
 
 
 def root() -> Path:
@@ -49,15 +52,14 @@ def cached(
 
 def run(job: str, settings: Mapping[str, Any], folder: Path, arguments: Mapping[str, Any] | None = None) -> None:
     """Do a job in a folder: in this process if it has torch already. Raises ConfigError."""
-    given = json.dumps([job, settings, str(folder), arguments or {}])
+    given = json.dumps([job, settings, str(folder.absolute()), arguments or {}])
     if "torch" in sys.modules:
         from distopt.models.hf import library
 
         library.main(given)
         code = 0
     else:
-        program = f"import sys; sys.path[:] = {sys.path!r}; from distopt.models.hf.jobs import serve; serve()"
-        code = subprocess.run([sys.executable, "-c", program], input=given, text=True, check=False).returncode
+        code = _run_in_child(given, keep=job == "describe")  # a conversion follows once the data are read
     if (folder / PROBLEM).is_file():
         raise ConfigError((folder / PROBLEM).read_text(encoding="utf-8"))
     if code:
@@ -65,17 +67,26 @@ def run(job: str, settings: Mapping[str, Any], folder: Path, arguments: Mapping[
         raise ConfigError(f"model.id={settings['id']}: the process that loads it {how}")
 
 
-def serve() -> None:
-    """Do the job on the standard input. Ctrl-C also reaches the parent, which reports it."""
-    import signal
+def _run_in_child(given: str, *, keep: bool) -> int:
+    """Do a job in the waiting process or a new one, and return its exit code; with `keep` it waits for the next job."""
+    try:
+        process, has_waited = _waiting.pop(), True
+    except IndexError:
+        process, has_waited = JobProcess(), False
+    is_done = process.run(given)
+    if is_done and keep:
+        _waiting.append(process)
+        return 0
+    code = process.close()
+    if has_waited and not is_done and code in (0, -signal.SIGINT):  # it had ended before the job came
+        return _run_in_child(given, keep=keep)
+    return 0 if is_done else code or 1
 
-    from distopt.system import gpus
 
-    signal.signal(signal.SIGINT, signal.SIG_DFL)
-    gpus.withhold()
-    from distopt.models.hf import library
-
-    library.main(sys.stdin.read())
+@atexit.register
+def _close_waiting() -> None:
+    while _waiting:
+        _waiting.pop().close()
 
 
 @cache

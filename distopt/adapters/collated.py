@@ -10,6 +10,7 @@ import numpy as np
 from distopt import plugins
 from distopt.system import randomness
 from distopt.system.files.untrusted import reason
+from distopt.system.torch_devices import keep_on_cpu
 from distopt.tasks.fields import Example, Field, Path, Structure
 
 
@@ -38,7 +39,7 @@ def pick_fields(batch: Any, structure: Structure) -> list[Any]:
 
 def _collate(example: Example, batch: Sequence[np.ndarray]) -> Any:
     try:
-        with randomness.borrowed(randomness.generators(example.collate.code)) as seed:
+        with randomness.borrowed(randomness.generators(example.collate.code)) as seed, keep_on_cpu():
             seed(0)
             return example.collate(batch[0].tolist())
     except Exception as error:  # code of others may fail in any way

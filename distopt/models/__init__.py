@@ -21,6 +21,7 @@ from distopt.models import foreign, hf, outputs
 from distopt.models.adapter import DEFAULT, Adapter
 from distopt.records import ANALYTIC, Kind
 from distopt.system.files.untrusted import reason
+from distopt.system.torch_devices import keep_on_cpu
 from distopt.tasks import Task, labels, precision, tokens
 from distopt.tasks.converted import Converted
 from distopt.tasks.fields import Example
@@ -207,7 +208,8 @@ def _made(make: Any, settings: Mapping[str, Any], given: Mapping[str, Any], use:
     arguments = _own(settings) | dict(given)
     try:
         inspect.signature(make).bind(**arguments)
-        made = make(**arguments)
+        with keep_on_cpu():
+            made = make(**arguments)
         if use and (which := foreign.framework(type(made))):
             again = (lambda: make(**arguments)) if which == "torch" else made  # whose weights are drawn as it is made
             made = foreign.task_of(again, {}, use)

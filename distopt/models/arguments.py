@@ -17,6 +17,7 @@ from distopt.errors import listed
 from distopt.models.adapter import Adapter
 from distopt.records import Kind
 from distopt.system.files.untrusted import reason
+from distopt.system.torch_devices import keep_on_cpu
 
 CLASSES = ("classes", "num_classes", "n_classes", "num_labels")
 OUTPUTS = (
@@ -106,7 +107,8 @@ def builder(
 
     def made(**streams: Any) -> Any:
         try:
-            return make(**copy.deepcopy(given), **streams)  # a constructor may change its configuration
+            with keep_on_cpu():
+                return make(**copy.deepcopy(given), **streams)  # a constructor may change its configuration
         except Exception as error:  # code of others may fail in any way
             raise UnbuiltError(
                 f"it fails with {type(error).__name__}: {reason(error)}{plugins.line_of(error)}"

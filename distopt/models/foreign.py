@@ -25,6 +25,7 @@ from distopt.models.adapter import Adapter
 from distopt.models.arguments import RANDOM, takes_all
 from distopt.records import Kind
 from distopt.system.randomness import UNSEEDED
+from distopt.system.torch_devices import keep_on_cpu
 from distopt.tasks import Batch, Task
 from distopt.tasks.converted import Converted
 from distopt.tasks.fields import Example, Structure
@@ -56,7 +57,8 @@ def is_factory(make: Any, given: Mapping[str, Any]) -> bool:
     if (named := {"shape", "classes"} <= names.keys()) or not takes_all(make):
         return named
     try:
-        make(**given)
+        with keep_on_cpu():
+            make(**given)
     except Exception as error:  # any other is reported when the factory is called
         return not (isinstance(error, TypeError) or re.search("'(shape|classes)'", str(error)))
     return True

@@ -25,6 +25,7 @@ from distopt.plugins.sources import bundle_of, file_of, frozen, held, receive
 from distopt.schema.choices import descriptions
 from distopt.system.files import bundle
 from distopt.system.files.untrusted import BROKEN, reason
+from distopt.system.torch_devices import keep_on_cpu
 
 __all__ = [
     "bundle_of",
@@ -171,7 +172,8 @@ def _bundle(name: str, given: str) -> bundle.Bundle | None:
 
 def _loaded(load: Callable[[Any], Any], copy: bundle.Bundle | None, given: str) -> Any:
     try:
-        return load(copy)
+        with keep_on_cpu():
+            return load(copy)
     except (Exception, SystemExit) as error:  # code of others may fail in any way
         way = "put it into a file, and name that" if load is pickled.loaded else "fix it"
         way = "install what it imports" if isinstance(error, ImportError) else way
@@ -207,7 +209,8 @@ def _registered(kind: str) -> Mapping[str, str]:
 def _imported(module: str, given: str) -> ModuleType:
     """Import a module; raise ModuleNotFoundError if it, or one that it needs, is not there."""
     try:
-        return importlib.import_module(module)
+        with keep_on_cpu():
+            return importlib.import_module(module)
     except ModuleNotFoundError:
         raise
     except Exception as error:  # code of others may fail in any way

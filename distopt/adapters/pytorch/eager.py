@@ -13,6 +13,7 @@ from distopt import plugins
 from distopt.adapters.aten.evaluation import Point, Result
 from distopt.adapters.pytorch.modules import Wrapped, to_numpy
 from distopt.system.files.untrusted import reason
+from distopt.system.torch_devices import keep_on_cpu
 from distopt.tasks.converted import Arrays
 
 EXPECTED: dict[str, Any] = {
@@ -85,7 +86,8 @@ def reference(wrapped: Wrapped, point: Point, *, training: bool) -> Reference:
         y = _forward(wrapped, point.x)
         if training and y.requires_grad:
             wrapped.zero_grad()
-            y.backward(torch.from_numpy(point.direction(y.shape)))
+            with keep_on_cpu():
+                y.backward(torch.from_numpy(point.direction(y.shape)))
         reached = {name: each.grad for name, each in params.items() if training and each.grad is not None}
         gradients = {name: gradient.to_dense().numpy(force=True) for name, gradient in reached.items()}
         wrapped.zero_grad()

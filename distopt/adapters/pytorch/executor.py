@@ -20,6 +20,7 @@ from distopt.adapters.pytorch.eager import EXPECTED, OperatorMode
 from distopt.adapters.pytorch.modules import Wrapped, held, to_numpy
 from distopt.adapters.pytorch.variables import Snapshot, list_variables
 from distopt.system import randomness
+from distopt.system.torch_devices import keep_on_cpu
 from distopt.tasks.converted import Arrays, Inputs, Mode
 
 FORWARD, BACKWARD = 0, 1  # random streams of a step
@@ -96,7 +97,7 @@ class Executor:
                 self._wait_for_backward()
                 outputs = self._run("train", inputs)
             if outputs.requires_grad:
-                with self._isolated(inputs.seed, BACKWARD):
+                with self._isolated(inputs.seed, BACKWARD), keep_on_cpu():
                     outputs.backward(torch.tensor(cotangent, dtype=outputs.dtype))
             gradients = {}
             for name in inputs.params:

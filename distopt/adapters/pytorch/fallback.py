@@ -23,6 +23,7 @@ from distopt.adapters.pytorch.variables import Variable, is_variable, list_assig
 from distopt.errors import listed
 from distopt.system import randomness
 from distopt.system.files.untrusted import reason
+from distopt.system.torch_devices import keep_on_cpu
 from distopt.tasks.converted import Arrays, Inputs
 
 SMALL = 2**16  # entries up to which a buffer is state, although no trial has changed it
@@ -113,7 +114,8 @@ class Trial:
                     outputs = self._wrapped(batch)
                 draws.append(before != [generator.state() for generator in self._generators])
                 if training and outputs.requires_grad:
-                    outputs.sum().backward()
+                    with keep_on_cpu():
+                        outputs.sum().backward()
             surveys.append(survey)
             activations.append(survey.find_activation(outputs))
         if not outputs.requires_grad:

@@ -14,6 +14,7 @@ from distopt.compat import corrections
 from distopt.records import PADDING, Kind
 from distopt.schema.run import RELEASE
 from distopt.system import randomness
+from distopt.system.torch_devices import keep_on_cpu
 from distopt.tasks.converted import aligned
 
 Call = Callable[[Any, Any], Any]
@@ -31,7 +32,8 @@ class Wrapped(torch.nn.Module):
 
     def forward(self, x: Any) -> torch.Tensor:
         """Return the outputs; a single number per sample is a row."""
-        found = self.call(self.module, x)
+        with keep_on_cpu():
+            found = self.call(self.module, x)
         if isinstance(found, Mapping):
             found = found["logits"] if "logits" in found else next(iter(found.values()))
         outputs: torch.Tensor = found[0] if isinstance(found, tuple | list) else found

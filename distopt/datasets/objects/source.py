@@ -9,6 +9,7 @@ from distopt import plugins
 from distopt.errors import DataError, listed
 from distopt.system import randomness
 from distopt.system.files.untrusted import reason
+from distopt.system.torch_devices import keep_on_cpu
 
 TOGETHER = 1024  # samples that are asked for at once, at most
 VALIDATION = ("validation", "valid", "val", "dev", "eval", "test")  # names of a split, in order of preference
@@ -93,7 +94,8 @@ class Source:
         """Return the number of samples in this process."""
         samples = self.samples
         try:
-            return len(samples)
+            with keep_on_cpu():
+                return len(samples)
         except Exception as error:  # code of others may fail in any way
             raise DataError(f"{self.where}: has no length ({_told(error)}); {MAP_STYLE}") from error
 
@@ -102,7 +104,8 @@ class Source:
         samples = self.samples
         many = getattr(samples, "__getitems__", None) if hasattr(type(samples), "__getitems__") else None
         try:
-            found = [*many([*numbers])] if many else [samples[i] for i in numbers]
+            with keep_on_cpu():
+                found = [*many([*numbers])] if many else [samples[i] for i in numbers]
         except Exception as error:  # code of others may fail in any way
             for i in numbers if len(numbers) > 1 else ():
                 self.read([i])
@@ -166,7 +169,8 @@ def _is_data_set(it: Any) -> bool:
 def asked(told: str, function: Any, /, *arguments: Any, **more: Any) -> Any:
     """Call what somebody else wrote, which may fail in any way."""
     try:
-        return function(*arguments, **more)
+        with keep_on_cpu():
+            return function(*arguments, **more)
     except Exception as error:
         raise DataError(f"{told} ({_told(error)})") from error
 

@@ -18,6 +18,7 @@ from types import ModuleType
 from typing import NamedTuple
 
 from distopt.system.files.untrusted import regular
+from distopt.system.torch_devices import keep_on_cpu
 
 FOLDER = "code"  # of the copy in a run's folder
 ALIAS = "distopt_file_"  # before the module name of a file outside any package, which might shadow an installed one
@@ -132,6 +133,10 @@ class _Importer(MetaPathFinder, SourceLoader):  # type: ignore[misc]
         spec = ModuleSpec(fullname, None, is_package=True)  # a folder without __init__.py
         spec.submodule_search_locations = [str(Path(self.bundle.root, *fullname.split(".")))]
         return spec
+
+    def exec_module(self, module: ModuleType) -> None:
+        with keep_on_cpu():  # also where unpickling imports it
+            super().exec_module(module)
 
     def get_filename(self, fullname: str) -> str:
         return str(Path(self.bundle.root, self.files[fullname]))

@@ -30,7 +30,7 @@ from distopt.system.files.untrusted import reason
 from distopt.training.evaluation.optimum import known
 from distopt.training.evaluation.saving import with_state
 from distopt.training.pipeline.stages import can_weigh
-from distopt.training.plan import per_client
+from distopt.training.plan import per_client, state_dict
 from distopt.training.plan.experiment import Experiment
 from distopt.training.plan.flops import step_flops
 from distopt.training.plan.shapes import count_gradients
@@ -170,7 +170,7 @@ class Records:
 
 def _info(experiment: Experiment, clock: str) -> dict[str, Any]:
     """Return what `run.json` holds from the start."""
-    data = experiment.dataset
+    data, converted = experiment.dataset, experiment.model.converted
     return {
         "fingerprint": configuration.fingerprint(experiment.config),
         "workload": configuration.workload(experiment.config),
@@ -188,6 +188,7 @@ def _info(experiment: Experiment, clock: str) -> dict[str, Any]:
         "parameters": experiment.parameters,
         "converted": experiment.model.converted is not None,
         "execution": experiment.model.converted and ("eager" if experiment.model.eager else "converted"),
+        state_dict.KEY: converted and state_dict.describe_state_dict(converted, experiment.config["model"])._asdict(),
         "evaluated": experiment.optimizer.evaluated_words,
         "peering": experiment.peering.told if experiment.peering else None,
         "pulls": experiment.optimizer.worker.pull,

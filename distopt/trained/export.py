@@ -12,6 +12,7 @@ from distopt.errors import ResultsError
 from distopt.system.files.atomic import write_atomically
 from distopt.trained import pretrained, usage
 from distopt.trained.saved import Saved
+from distopt.trained.state_dict import collect_state_dict
 from distopt.training.pipeline.statistics import STATE
 from distopt.training.plan.weights import of_state
 from distopt.trees import named
@@ -34,7 +35,7 @@ def export(saved: Saved, path: str | Path | None, *, average: bool, member: int 
     if run.info.get("converted"):
         if saved.members and member is None:
             raise ResultsError(f"{run.folder}: is an ensemble, and PyTorch loads one model; choose it with --member")
-        arrays = _state_dict(saved, arrays)
+        arrays = collect_state_dict(saved, arrays)
     if run.config["model"]["name"] == "hf":
         return pretrained.export(saved, arrays, path, adapter=adapter)
     return _written(saved, arrays, path)
@@ -61,19 +62,6 @@ def _written(saved: Saved, arrays: dict[str, np.ndarray], path: str | Path | Non
     target.parent.mkdir(parents=True, exist_ok=True)
     write_atomically(target, save({name: np.asarray(a, order="C") for name, a in arrays.items()}, metadata))
     return target
-
-
-def _state_dict(saved: Saved, arrays: dict[str, np.ndarray]) -> dict[str, np.ndarray]:
-    """Return what a PyTorch module's `load_state_dict` takes: frozen weights too, unrounded, and tied ones twice."""
-    task, rounded = saved.task, saved.run.config["model"].get("precision") == "bf16"
-    converted = (saved.built(precision="float32") if rounded else task).converted
-    assert converted is not None
-    own = {**converted.frozen, **{name.removeprefix(STATE): array for name, array in arrays.items()}}
-    like = converted.description["state"]  # of the statistics that each worker has, the mean
-    own |= {
-        name: own[name].mean(0).astype(dtype) for name, (shape, dtype) in like.items() if own[name].ndim > len(shape)
-    }
-    return {key: own[name] for key, name in converted.description["names"].items()}
 
 
 def _member(saved: Saved, member: int) -> dict[str, np.ndarray]:

@@ -139,10 +139,11 @@ class Saved:
             raise ResultsError(f"{self.run.folder}: its model's frozen weights have changed since it ran; {source}")
         return task
 
-    def built(self, **changed: Any) -> Task:
-        """Return the model with some other settings."""
+    def built(self, execution: str | None = None, **changed: Any) -> Task:
+        """Return the model with some other settings, or with another `adapter.execution` than it had in the run."""
         settings = {**self._allowed("model"), **changed}
-        config = origin.pin_execution({**self.config, "model": settings}, self.run.info.get("execution"))
+        execution = execution or self.run.info.get("execution")
+        config = origin.pin_execution({**self.config, "model": settings}, execution)
         with plugins.frozen(code.copies(self.run.folder, {"model": settings})):
             try:
                 return origin.task_of(config, (*self._sizes, self._structure))

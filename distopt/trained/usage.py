@@ -11,6 +11,7 @@ import numpy as np
 from distopt.adapters.layouts import FLAT, SAME
 from distopt.datasets.whitening import CONTRAST
 from distopt.trained.saved import Saved
+from distopt.training.plan import state_dict
 from distopt.training.plan.preprocessing import METADATA as PREPROCESSING
 
 USAGE = "distopt.usage"
@@ -46,7 +47,8 @@ def _usage(saved: Saved, parts: Mapping[str, np.ndarray]) -> list[str]:
     """Return lines of Python that compute the run's predictions `y` of raw samples `x`."""
     assert saved.shape is not None
     info = saved.run.info
-    notes = dict(saved.task.notes) if info.get("converted") else info.get("adapter") or {}
+    is_old_module = info.get("converted") and state_dict.KEY not in info  # whose notes may lack the input layout
+    notes = dict(saved.task.notes) if is_old_module else info.get("adapter") or {}
     source = f"the JSON in {PREPROCESSING}" if saved.encoding.storable else "too large to export; use the run's predict"
     if saved.run.config["model"]["name"] == "hf":
         given, call = "texts", f"tokenizer(x, padding=True, truncation=True, max_length={saved.shape[0]}"

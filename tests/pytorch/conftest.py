@@ -14,6 +14,12 @@ def cache(tmp_path_factory):
 
 
 @pytest.fixture(autouse=True)
+def no_progress(monkeypatch):
+    """Keep what a conversion prints independent of the machine's speed."""
+    monkeypatch.setattr("distopt.adapters.pytorch.progress.FIRST_SECONDS", 3600)
+
+
+@pytest.fixture(autouse=True)
 def own_cache(cache, monkeypatch):
     """Keep conversions out of the user's cache; downloads stay in Hugging Face's."""
     from huggingface_hub import constants

@@ -19,6 +19,7 @@ from distopt.adapters.pytorch.batch_sizes import LARGEST
 from distopt.adapters.pytorch.executor import Executor
 from distopt.adapters.pytorch.fallback import Trial
 from distopt.adapters.pytorch.modules import Call, Wrapped, example, held, laid_out, to_numpy
+from distopt.adapters.pytorch.progress import report_progress
 from distopt.adapters.pytorch.variables import list_variables
 from distopt.compat import corrections
 from distopt.errors import listed
@@ -61,7 +62,6 @@ def convert(
     kind: Kind,
     tokens: int = 0,
     call: Call | None = None,
-    progress: Callable[[str], None] = lambda words: None,
     channels: str | None = "auto",
     strict: bool = True,
     integers: np.ndarray | None = None,
@@ -80,7 +80,6 @@ def convert(
         kind: of the data.
         tokens: the size of the vocabulary, if a classifier's samples are tokens.
         call: how it is called; None: with the samples alone, in the first layout that it can take.
-        progress: is told each step.
         strict: refuse a module that fails the check; otherwise the description lists its `differences`.
         channels: the setting `adapter.channels`.
         integers: some samples, if the module gets them in their type and not as floats.
@@ -96,7 +95,7 @@ def convert(
         wrapped, layout, warnings = laid_out(make, x, classes, kind, call, channels, release)
     told = {"shape": [*shape], "classes": classes, "kind": kind}
     told |= {} if integers is None else {"dtype": integers.dtype.name}
-    converted, _ = _prepare(Source(make, wrapped.call, (), x, release), wrapped, told, progress, execution)
+    converted, _ = _prepare(Source(make, wrapped.call, (), x, release), wrapped, told, execution)
     if strict and (differences := converted.differences(LARGEST)):
         raise ValueError(differences[0])
     return converted if call else converted.noting(*warnings, input=layout)
@@ -128,7 +127,7 @@ def with_loss(
         raise ValueError(f"its loss is {value} on {len(x[0])} training samples; check their labels, and its weights")
     sizes = {"shape": [*shape], "classes": classes, "kind": kind}
     obstacle = "its batches come from a collate_fn" if given.collate else None
-    converted, evaluate = _prepare(source, wrapped, sizes, lambda words: None, execution, obstacle)
+    converted, evaluate = _prepare(source, wrapped, sizes, execution, obstacle)
     told = dict(converted.description)
     draws = told["draws"] if converted.is_eager else aten.draws(told["eval"])
     terms = reductions.terms(evaluate, given, loss.names, draws, loss.release)
@@ -162,7 +161,6 @@ def _prepare(
     source: Source,
     wrapped: Wrapped,
     told: dict[str, Any],
-    progress: Callable[[str], None],
     execution: str,
     obstacle: str | None = None,
 ) -> tuple[Converted, Callable[[Any], np.ndarray]]:
@@ -172,7 +170,6 @@ def _prepare(
         source: of the module.
         wrapped: the module with seed 0.
         told: begins its description.
-        progress: is told each step.
         execution: the setting `adapter.execution`.
         obstacle: to a conversion, if one is known.
     """
@@ -180,9 +177,10 @@ def _prepare(
         raise ValueError(f"its parameter {name} is complex; store it as real pairs, and use torch.view_as_complex")
     if execution != "eager" and not obstacle:
         try:
-            checked = check.Check(wrapped, source.x, source.build)
+            with report_progress(wrapped.module, "running it in PyTorch"):
+                checked = check.Check(wrapped, source.x, source.build)
             if not (obstacle := checked.side_effect if execution == "auto" else None):
-                converted = _converted(source, wrapped, checked, told, progress)
+                converted = _converted(source, wrapped, checked, told)
                 if execution == "converted" or not converted.description["differences"]:
                     return converted, partial(eager.outputs, wrapped, training=False)
                 (obstacle,) = converted.description["differences"]
@@ -206,22 +204,20 @@ def _prepare(
     return converted.noting(*(f"{name}: {warning}" for warning in trial.warnings)), trial.evaluate
 
 
-def _converted(
-    source: Source, wrapped: Wrapped, checked: check.Check, told: dict[str, Any], progress: Callable[[str], None]
-) -> Converted:
+def _converted(source: Source, wrapped: Wrapped, checked: check.Check, told: dict[str, Any]) -> Converted:
     """Export and check a module; see `_prepare`."""
     weights = {name: to_numpy(tensor) for name, tensor in held(wrapped.module).items()}
     if not (trained := checked.trained):
         raise ValueError("no parameter gets a gradient; unfreeze some")
-    progress("exporting its graphs")
     two = jax.tree.map(lambda each: torch.cat([each, each])[:2], source.x)
-    exported = {
-        mode: export.exported(wrapped, two, training=mode == "train", release=source.release) for mode in check.MODES
-    }
+    exported = {}
+    for mode in check.MODES:
+        with report_progress(wrapped.module, f"exporting its graph in {mode} mode"):
+            exported[mode] = export.exported(wrapped, two, training=mode == "train", release=source.release)
     graphs = {mode: each.graph for mode, each in exported.items()}
     arrays = weights | exported["eval"].constants | exported["train"].constants
-    progress("checking them against PyTorch")
-    findings = checked.findings(exported, arrays)
+    with report_progress(wrapped.module, "checking its graphs against PyTorch"):
+        findings = checked.findings(exported, arrays)
     state = [*graphs["train"]["mutations"]]
     frozen = {name: array for name, array in arrays.items() if name not in (*trained, *state)}
     description = graphs | findings | _described(wrapped, weights, trained, state)

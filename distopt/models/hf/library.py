@@ -20,6 +20,7 @@ from distopt.models.hf.layout import OWN, PROBLEM, RESULT, WEIGHTS
 from distopt.records import Kind
 from distopt.system.files import digest
 from distopt.system.files.untrusted import reason
+from distopt.system.terminal import say
 from distopt.tasks.converted import ConversionError
 
 Settings = Mapping[str, Any]
@@ -43,15 +44,11 @@ def main(given: str) -> None:
 
 def convert(settings: Settings, folder: Path, shape: list[int], classes: int, kind: Kind) -> None:
     """Write a model's graphs and arrays. The pretrained ones lie beside the folder, once for all conversions."""
-
-    def progress(words: str) -> None:
-        print(f"{settings['id']}: {words}", file=sys.stderr, flush=True)
-
-    progress("loading and converting it, once for these settings")
+    say(f"{settings['id']}: loading and converting it, once for these settings", file=sys.stderr, flush=True)
     loaded = loading.model(settings, classes, kind)
     tokens, call = loading.vocabulary(loaded.module.config), loading.call(loaded.module.config, kind)
     try:
-        found = convert_module(lambda: loaded.module, tuple(shape), classes, kind, tokens, call, progress, strict=False)
+        found = convert_module(lambda: loaded.module, tuple(shape), classes, kind, tokens, call, strict=False)
     except ConversionError as error:
         (folder / RESULT).write_text(json.dumps({"obstacle": error.obstacle}), encoding="utf-8")
         return

@@ -38,6 +38,8 @@ def hash_frozen(arrays: Arrays, model: Mapping[str, Any]) -> str:
     is_rounded = model.get("precision") == "bf16"
 
     def read_bytes(array: np.ndarray) -> np.ndarray:
-        return np.ravel(array.astype(jnp.bfloat16) if is_rounded and array.dtype == np.float32 else array).view(np.uint8)
+        return np.ravel(array.astype(jnp.bfloat16) if is_rounded and array.dtype == np.float32 else array).view(
+            np.uint8
+        )
 
     return digest.of_arrays(read_bytes(arrays[name]) for name in sorted(arrays))[:32]

@@ -234,7 +234,7 @@ def test_a_pretrained_model_from_the_hub_has_pytorchs_loss(tmp_path):
     words = [*TEXT, "dataset.context=64", "model.id=distilbert/distilgpt2", "model.lora.rank=8", "steps=1", "name=hub"]
     found = command("run", *SMALL, *words, cwd=tmp_path)
     assert found.returncode == 0, found.stderr
-    assert "checking them against PyTorch" in found.stderr
+    assert "loading and converting it" in found.stderr
     run = distopt.load("out/hub")
     assert run.config["model"]["revision"].startswith("2290a62")
     assert run.info["parameters"] == 147_456

@@ -164,3 +164,21 @@ def test_a_named_tuple_keeps_its_names_where_its_class_is_missing():
     batch = load_batch(f"dataset={__name__}:local_class")
     assert batch.edges is None
     assert torch.equal(batch.senders[0], A)
+
+
+def test_a_buffer_that_training_updates_and_evaluation_reads_is_warned_of():
+    class Centered(torch.nn.Module):
+        def __init__(self):
+            super().__init__()
+            self.norm, self.head = torch.nn.BatchNorm1d(3), torch.nn.Linear(3, 2)
+            self.register_buffer("center", torch.zeros(3))
+            self.register_buffer("calls", torch.zeros(()))
+
+        def forward(self, x):
+            if self.training:
+                self.center.lerp_(x.mean(0), 0.1)
+                self.calls.add_(1)
+            return self.head(self.norm(x) - self.center)
+
+    (warning,) = convert(Centered, (3,), 2, "classes").description["warnings"]
+    assert warning.startswith("Centered: each worker updates its own center; evaluations and the saved model have")

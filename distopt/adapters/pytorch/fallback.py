@@ -33,6 +33,10 @@ UNSEEDED = (
     "two equal steps give different outputs, so runs cannot be repeated or replayed: it draws from a generator that no "
     "seed reaches, or keeps state outside the module, which workers then share"
 )
+STALE_STATE = (
+    "each worker updates its own {}; evaluations and the saved model have the initial values, which changes their "
+    "outputs"
+)
 
 
 class Trial:
@@ -201,10 +205,7 @@ class Trial:
             return
         initial = self._last._replace(state={**self._last.state, **{name: self.arrays[name] for name in names}})
         if not _are_close(*(self._executor.forward("eval", inputs)[0] for inputs in (initial, self._last))):
-            self.warnings.append(
-                f"each worker updates its own {listed(names, 4)}; evaluations and the saved model have the initial "
-                "values, which changes their outputs"
-            )
+            self.warnings.append(STALE_STATE.format(listed(names, 4)))
 
 
 def _fits_array(variable: Variable) -> bool:

@@ -4,7 +4,9 @@ A `TorchFunctionMode` rewrites the devices in calls of operators. Functions that
 `torch.cuda.is_available`, are replaced while a block is open in any thread.
 """
 
+import inspect
 import threading
+import traceback
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, nullcontext
 from functools import wraps
@@ -18,7 +20,7 @@ GPUS = ("cuda", "mps")
 TENSOR_TYPES = ("BFloat16", "Bool", "Byte", "Char", "Double", "Float", "Half", "Int", "Long", "Short")
 BACKWARD = (torch.Tensor.backward, torch.autograd.backward, torch.autograd.grad)  # which run the user's code
 #: functions that may take a device by position, and the position
-POSITIONS = {torch.Tensor.to: 1, torch._C._nn._parse_to: 0, torch.device: 0}
+POSITIONS = {torch.Tensor.to: 1, torch._C._nn._parse_to: 0}
 
 _thread = threading.local()  # `depth`: the number of its open blocks
 
@@ -49,11 +51,10 @@ class _Redirection(TorchFunctionMode):
     def __torch_function__(self, func: Any, types: Any, args: Any = (), kwargs: Any = None) -> Any:
         if func is torch.Tensor.cuda or func is torch.Tensor.pin_memory:
             return args[0]
-        if func is torch.device and (kwargs or {}).get("type") in GPUS:
-            return torch.device("cpu")
+        if func is torch.device:
+            device = args[0] if args else (kwargs or {}).get("type")
+            return func("cpu") if _is_gpu(device) and not _is_called_by_torch() else func(*args, **(kwargs or {}))
         if (position := POSITIONS.get(func)) is not None and len(args) > position and _is_gpu(args[position]):
-            if func is torch.device:  # without its index
-                return torch.device("cpu")
             args = (*args[:position], "cpu", *args[position + 1 :])
         if func is torch.Tensor.type and len(args) > 1:
             args = (args[0], _name_cpu_type(args[1]), *args[2:])
@@ -66,6 +67,14 @@ class _Redirection(TorchFunctionMode):
             with self:
                 return redispatch_function(func, types, args, kwargs)
         return func(*args, **kwargs)
+
+
+def _is_called_by_torch() -> bool:
+    """Return whether torch itself makes a device, other than the default one. It caches what it derives from it."""
+    frames = (frame for frame, _ in traceback.walk_stack(inspect.currentframe()) if frame.f_globals is not globals())
+    caller = next(frame for frame in frames if frame.f_code.co_name != "__torch_function__")
+    module = caller.f_globals.get("__name__", "")
+    return module.partition(".")[0] == "torch" and module != default_device.__name__
 
 
 def _name_cpu_type(tensor_type: Any) -> Any:

@@ -99,6 +99,23 @@ def test_a_default_device_from_before_is_overruled_and_comes_back():
         torch.set_default_device(None)
 
 
+def test_a_default_device_that_is_set_in_the_block_is_the_cpu():
+    try:
+        with keep_on_cpu():
+            torch.set_default_device("cuda")
+            assert torch.ones(1).is_cpu
+    finally:
+        torch.set_default_device(None)
+
+
+def test_the_caches_of_torch_are_not_misled():
+    torch.get_device_module.cache_clear()
+    with keep_on_cpu(), keep_on_cpu():
+        assert torch.device("cuda").type == "cpu"
+        torch.get_device_module("cuda")
+    assert torch.get_device_module("cuda") is torch.cuda
+
+
 def test_the_gpu_is_hidden_only_within_the_block_and_its_thread(gpu):
     original, tensor_type = torch.cuda.is_available, torch.cuda.FloatTensor
     with ThreadPoolExecutor(1) as other, suppress(KeyError), keep_on_cpu():

@@ -97,7 +97,7 @@ def start(folder, machine, *arguments):
         f"tune {SHORT} trials=1 seeds=1 final_seeds=2",
         slow(f"tune {SHORT} trials=2 seeds=1 final_seeds=1 searches=2"),
         slow(f"run -m {SHORT} batch_size=4,8"),
-        slow("advise model=logistic workers=2 steps=8 optimizer=adag,diloco target=0.2 trials=1 final_seeds=1"),
+        slow("advise model=logistic workers=2 steps=40 optimizer=adag,diloco target=0.2 trials=1 final_seeds=1"),
     ],
 )
 def test_trials_take_one_gpu_each_and_their_driver_none(tmp_path, command):

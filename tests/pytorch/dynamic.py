@@ -129,6 +129,9 @@ class Odd(Plain):
         if self.how == "first":
             self.first = x.mean(0) if self.first is None else self.first
             x = x - self.first
+        if self.how == "cached_weights" and not self.training:
+            self.first = self[0].weight.sum() if self.first is None else self.first
+            x = x * self.first
         if self.how == "clamping":
             self[0].weight.data.clamp_(-1, 1)
         if self.how == "unseeded":

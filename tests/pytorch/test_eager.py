@@ -165,7 +165,7 @@ def test_a_call_between_forward_and_backward_pass_changes_no_bit(model):
     experiment = build_experiment(model)
     executor, inputs, cotangent = load_executor(experiment), make_inputs(experiment, 1), np.eye(8, 3, dtype="f")
     outputs, state, ticket = executor.forward("train", inputs, keep=True)
-    expected = outputs, state, executor.backward(ticket, inputs, cotangent)
+    expected = jax.tree.map(np.copy, (outputs, state, executor.backward(ticket, inputs, cotangent)))
 
     other = make_inputs(experiment, 2)
     other = other._replace(params=jax.tree.map(np.negative, other.params), state=state)
@@ -237,6 +237,13 @@ def test_state_that_workers_would_share_or_lose_is_refused(how, told):
 def test_what_differs_from_a_script_warns(model, overrides, told):
     (warning,) = build_experiment(model, f"{overrides} {EAGER}").model.warnings
     assert told in warning
+
+
+def test_a_cache_does_not_pass_from_one_call_to_the_next():
+    experiment = build_experiment("Odd", f"model.how=cached_weights {EAGER}")
+    executor, inputs = load_executor(experiment), make_inputs(experiment, 0)
+    executor.forward("eval", inputs._replace(params=jax.tree.map(np.negative, inputs.params)))
+    np.testing.assert_equal(executor.forward("eval", inputs)[0], load_executor(experiment).forward("eval", inputs)[0])
 
 
 def test_a_number_that_no_trial_changes_is_state_too():

@@ -45,6 +45,7 @@ def test_images_get_the_models_preprocessing_and_both_exports_agree(family, more
     pictured("all/train")
     paths = pictured("all/test", 3)
     run = distopt.run(f"{SMALL} model.id=./tiny dataset.file=all {more}")
+    assert run.info["execution"] == "converted"
     processor = transformers.AutoImageProcessor.from_pretrained(whole := run.export(), backend="pil")
     space = followed(run, run.export(adapter=True), x=[*map(read, paths)], image_processor=processor)
     assert space["y"].tolist() == run.predict(paths).tolist()

@@ -137,6 +137,7 @@ def test_the_seed_of_a_run_is_pytorchs(models):
 @pytest.mark.parametrize("family", [slow("resnet"), "vit"])
 def test_image_models_learn(family):
     run = distopt.run([*SMALL, f"model=nets.py:{family}"])
+    assert run.info["execution"] == "converted"
     losses = run.evals.query("split == 'validation'")["loss"]
     assert losses.iloc[-1] < 0.75 * losses.iloc[0]
 

@@ -48,6 +48,7 @@ def test_thirty_steps_equal_plain_pytorch(case, tmp_path):
     words = [*words, "optimizer=sequential", "optimizer.window=30", "steps=30", "batch_size=8", "micro_batch_size=1"]
     words += ["local=sgd", "local.learning_rate=0.02", "evaluate.points=1", "dataset.resident=false", "seed=3"]
     run, experiment = distopt.run([*words, "launcher=sim", f"output={tmp_path}"]), built(*words)
+    assert run.info["execution"] == "converted"
     structure = experiment.dataset.structure
 
     def of(arrays):

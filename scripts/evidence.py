@@ -43,6 +43,12 @@ EVIDENCE = (
     ),
     Evidence(
         PUBLISHED,
+        ("diloco",),
+        f"A [loss of Liu et al.]({PAGE}#diloco-on-a-mixture-of-gaussians), without outer momentum.",
+        "diloco",
+    ),
+    Evidence(
+        PUBLISHED,
         ("aeasgd", "agn"),
         "The [thesis's accuracies on MNIST](../../results/thesis/claims.md), which also informed its cluster model.",
         "thesis",

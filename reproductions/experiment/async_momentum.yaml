@@ -14,8 +14,8 @@
 # differences: >-
 #   The notebook names its outer optimizer `nesterov`, but this cell builds it with heavy-ball momentum, which is
 #   `slowmo` with a quorum of one. There, a worker waits up to 0.5 s for other commits before it pulls, and takes the
-#   least visited of the IID shards. This is the first of its ten evaluations, as all would take an hour for each seed.
-# seconds: 420
+#   least visited of the IID shards. This is the first of its ten evaluations, as all would take most of an hour for each seed.
+# seconds: 300
 # seeds: [42, 43, 44]
 # metric: loss
 # cells:

@@ -10,7 +10,7 @@
 #   A 512-65000-4 network on the notebook's samples; 4 workers; 20 steps on batches of 32; AdamW at 2e-4 with cosine
 #   decay, reset in every round; outer SGD at 0.5 without momentum.
 # tolerance: The source has one seed. The tolerance is the range of its last three evaluations.
-# seconds: 240
+# seconds: 160
 # seeds: [42, 43, 44]
 # metric: loss
 # cells:

@@ -39,12 +39,12 @@ from typing import Any, NamedTuple
 import jax
 import jax.numpy as jnp
 
+from distopt.optimizers.robust.sorting import trim_and_average
 from distopt.plugins.parts import build_part, is_own
 from distopt.rules import Message, Params, State
 from distopt.settings import require_choice, require_number, require_whole
 from distopt.trees import norms
 
-NETWORK = 64  # most rows that are sorted by a network: of more it takes too long to compile
 BLOCK = 4096  # numbers of each message whose products are taken at a time
 OPPOSED = 1e-5  # length of a mean direction that is hardly more than rounding
 
@@ -87,7 +87,7 @@ def trimmed_mean(*, faulty: int | None) -> Fold:
     count = _count(faulty, minority)
 
     def of(messages: Message, state: State) -> tuple[Message, State]:
-        return jax.tree.map(lambda leaf: _trimmed(leaf, count(len(leaf))), messages), state
+        return jax.tree.map(lambda leaf: trim_and_average(leaf, count(len(leaf))), messages), state
 
     return Fold(of, least=_twice(faulty) + 1, elementwise=True)
 
@@ -213,7 +213,7 @@ def build(settings: Mapping[str, Any]) -> Fold:
 
 def middle(leaf: jax.Array) -> jax.Array:
     """Return the median along the leading axis, of an even number the mean of the two in the middle."""
-    return _trimmed(leaf, minority(len(leaf)))
+    return trim_and_average(leaf, minority(len(leaf)))
 
 
 def scores(messages: Message, near: int) -> jax.Array:
@@ -234,33 +234,6 @@ def _count(faulty: int | None, most: Callable[[int], int]) -> Callable[[int], in
 def _twice(faulty: int | None) -> int:
     """Return 2f, of the smallest f that is asked for."""
     return 2 * (1 if faulty is None else faulty)
-
-
-def _trimmed(leaf: jax.Array, f: int) -> jax.Array:
-    """Return the mean along the leading axis without the f largest and the f smallest values of each number."""
-    kept = ordered(leaf)[f : len(leaf) - f]
-    return sum(kept[1:], start=kept[0]) / len(kept)
-
-
-def ordered(leaf: jax.Array) -> list[jax.Array]:
-    """Return the rows of an array, each number sorted over them.
-
-    By Batcher's odd-even merge sort, minima and maxima of whole rows: XLA's own sort takes a hundred times as long.
-    """
-    rows, q, p = list(leaf), len(leaf), 1
-    if q > NETWORK:
-        return list(jnp.sort(leaf, axis=0))
-    while p < q:
-        k = p
-        while k:
-            for j in range(k % p, q - k, 2 * k):
-                for i in range(j, min(j + k, q - k)):
-                    if i // (2 * p) == (i + k) // (2 * p):
-                        low, high = rows[i], rows[i + k]
-                        rows[i], rows[i + k] = jnp.minimum(low, high), jnp.maximum(low, high)
-            k //= 2
-        p *= 2
-    return rows
 
 
 def _weighted(weight: jax.Array, leaf: jax.Array) -> jax.Array:

@@ -62,7 +62,7 @@ def ca2fl(*, buffer: int, learning_rate: float) -> DistributedOptimizer:
 
         center = jax.tree.map(moved, center, total, state.mean)
         rest = jax.tree.map(lambda b: jnp.where(moves, jnp.zeros_like(b), b), total)
-        mean = jax.tree.map(lambda new, old: jnp.where(moves, new, old), table.mean(), state.mean)
+        mean = jax.lax.cond(moves, table.mean, lambda: state.mean)
         return Update(center, Calibrated(table, mean, rest, jnp.where(moves, 0, held)))
 
     return DistributedOptimizer(

@@ -103,7 +103,8 @@ def ringleader(*, local: optax.GradientTransformation, forget_after: int | None)
 
         step, after = local.update(now.mean(), optimizer, center)
         center, optimizer = _choose(moves, (optax.apply_updates(center, step), after), (center, optimizer))
-        now, later = _choose(over, (later, jax.tree.map(jnp.zeros_like, later)), (now, later))
+        # A loop that runs once or not at all leaves the tables in place; a choice between them would copy both.
+        now, later = jax.lax.fori_loop(0, over.astype(jnp.int32), _begin_round, (now, later))
         made = before.moves + moves
         state = Round(now, later, due, updates, made, seen, before.pulled.at[worker].set(made))
         # Who came back after a failure has pulled since its last commit.
@@ -115,6 +116,11 @@ def ringleader(*, local: optax.GradientTransformation, forget_after: int | None)
         ServerRule(init, update).declare(mean_only=False, elementwise=is_elementwise(local)),
         after_loss=None if forget_after else f"the center waits for it and stops moving{UNLESS}",
     )
+
+
+def _begin_round(_: Any, tables: tuple[Gathered, Gathered]) -> tuple[Gathered, Gathered]:
+    """Return the tables with which the next round begins, given those of this round and the next."""
+    return tables[1], jax.tree.map(jnp.zeros_like, tables[1])
 
 
 def _choose(which: jax.Array, one: Any, other: Any) -> Any:

@@ -153,10 +153,17 @@ def in_meetings(
         links = commits.links or _alone(commits.worker)
         own, other = commits.worker[0], links.sources[0, -1]
         mine, theirs = (jax.tree.map(lambda value, k=k: value[k], values) for k in (own, other))
-        message = jax.tree.map(lambda m: m[0], commits.message)
+        message, norm = jax.tree.map(lambda m: m[0], commits.message), norms(commits.message)
         mine, theirs = meet(mine, theirs, message, links.weights[0, -1])
-        values = jax.tree.map(lambda value, m, t: value.at[other].set(t).at[own].set(m), values, mine, theirs)
-        return Update(center, values, jax.tree.map(lambda m: m[None], mine), norm=norms(commits.message))
+        is_written = jnp.isfinite(norm) & jnp.stack([True, other != own])
+
+        def write(value: jax.Array, *pair: jax.Array) -> jax.Array:
+            rows = jnp.where(is_written, jnp.stack([own, other]), len(value))  # beyond the end: `at` drops the write
+            return value.at[rows].set(jnp.stack(pair), mode="drop")
+
+        values = jax.tree.map(write, values, mine, theirs)
+        # A reply made of the values before the write would make XLA copy those of all workers.
+        return Update(center, values, jax.tree.map(lambda value: value[own][None], values), norm=norm)
 
     server, result = ServerRule(init, update), Result(lambda values: values)
     return DistributedOptimizer(worker, server, result=result, peers=Meetings(meet, graphs.undirected), **others)

@@ -8,7 +8,7 @@ import jax
 import jax.numpy as jnp
 
 from distopt.optimizers.parts import probes
-from distopt.rules import NOBODY, Commits, DistributedOptimizer, Links, Message, Params, State, Update
+from distopt.rules import NOBODY, Commits, DistributedOptimizer, Links, Meetings, Message, Params, State, Update
 from distopt.training.pipeline import numbers
 from distopt.training.pipeline.factories import anew
 from distopt.training.pipeline.stages import Source
@@ -104,7 +104,7 @@ def fold_lists(optimizer: DistributedOptimizer) -> Callable[..., Folded]:
         seen = None if pulled is None else _stack(pulled)
         commits = Commits(worker, staleness, _stack(messages), seen, steps, links)
         folded = fold(optimizer, center, state, commits)
-        if optimizer.keeps_more:  # what is kept of a run must be finite, also if this update is not
+        if _needs_fallback(optimizer):
             finite = [jnp.isfinite(leaf).all() for leaf in jax.tree.leaves(folded.update.center)]
             sound = jnp.isfinite(folded.norm).all() & jnp.array(finite).all()
             before = either(sound, folded.update.state, state)
@@ -116,6 +116,16 @@ def fold_lists(optimizer: DistributedOptimizer) -> Callable[..., Folded]:
         return folded._replace(update=folded.update._replace(replies=replies))
 
     return stack_and_fold
+
+
+def _needs_fallback(optimizer: DistributedOptimizer) -> bool:
+    """Return whether an update that is not finite must leave the former state, because a run keeps part of it.
+
+    A meeting sees to that itself, for its two rows: to choose between two whole states would copy those of all workers.
+    """
+    if isinstance(optimizer.peers, Meetings) and optimizer.carried is None and optimizer.average is None:
+        return False
+    return optimizer.keeps_more
 
 
 def compile_fold(optimizer: DistributedOptimizer) -> Callable[..., Folded]:

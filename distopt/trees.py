@@ -50,10 +50,20 @@ def tree_bytes(tree: Any) -> int:
 
 
 def owned(make: Callable[[], Any]) -> Any:
-    """Return what `make` returns in buffers of its own, which may be donated; originals are freed leaf by leaf."""
-    leaves, structure = jax.tree.flatten(make())
+    """Return what `make` returns in buffers of its own, which may be donated; originals are freed leaf by leaf.
+
+    Arrays that are `InPlace` count as made for it, and are copied only if they occur twice.
+    """
+    tree = make()
+    tables = [node for node in jax.tree.leaves(tree, is_leaf=_is_in_place) if _is_in_place(node)]
+    unclaimed = {id(leaf) for leaf in jax.tree.leaves(tables) if isinstance(leaf, jax.Array)}
+    leaves, structure = jax.tree.flatten(tree)
+    del tree
     for i in range(len(leaves)):
-        leaves[i] = jnp.array(leaves[i])
+        if id(leaves[i]) in unclaimed:
+            unclaimed.remove(id(leaves[i]))
+        else:
+            leaves[i] = jnp.array(leaves[i])
     return jax.tree.unflatten(structure, leaves)
 
 
@@ -68,13 +78,17 @@ class InPlace(NamedTuple):
     rows: Any
 
 
+def _is_in_place(node: Any) -> bool:
+    return isinstance(node, InPlace)
+
+
 def either(first: jax.Array, new: Any, old: Any) -> Any:
     """Return the new tree if `first` holds, else the old one; what is `InPlace` is not copied, and always new."""
 
     def one(a: Any, b: Any) -> Any:
         return a if isinstance(a, InPlace) else jnp.where(first, a, b)
 
-    return jax.tree.map(one, new, old, is_leaf=lambda node: isinstance(node, InPlace))
+    return jax.tree.map(one, new, old, is_leaf=_is_in_place)
 
 
 class Chunks:

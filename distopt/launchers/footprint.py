@@ -48,9 +48,8 @@ def simulated(experiment: Experiment, data: Dataset | None, activations: int) ->
     parts, workers = memory(experiment).parts, experiment.workers
     worker, server = parts["worker"], parts.get("server", {})
     params, computing = tree_bytes(shapes(experiment).params), min(workers, cores())
-    held = workers * (worker["local"] + worker["rule"]) + sum(
-        server.get(part, 0) for part in ("rule", "pulled", "clients")
-    )
+    held = workers * (worker["local"] + worker["rule"]) + server.get("rule", 0) + server.get("pulled", 0)
+    held += server.get("clients", 0) if experiment.start else 0  # a simulation writes checkpoints without a copy
     own = workers * params if experiment.peering or server.get("replies") else 0
     ended = min(workers, experiment.quorum + computing)  # those of an update, and those computed ahead meanwhile
     windows = ended * params + computing * (worker["gradients"] + activations)

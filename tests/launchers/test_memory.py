@@ -145,3 +145,11 @@ def test_a_prediction_counts_the_state_of_all_clients_as_the_refusal_does(monkey
     monkeypatch.setattr("distopt.system.files.memory.free", lambda: needed - 1)
     with pytest.raises(ConfigError, match="the state of all clients"):
         sim.check(build(config))
+
+
+def test_the_state_of_all_clients_counts_once_unless_checkpoints_copy_it() -> None:
+    sampled = "optimizer=scaffold local=sgd workers=1000 clients.share=0.01 model.hidden=[64]"
+    plain, saved = (outline(validate(compose(f"{sampled} {more}"))) for more in ("", "checkpoint.every=1"))
+    assert 1000 * SIZE < memory(plain).totals["server"] < 1250 * SIZE
+    assert 3000 * SIZE < memory(saved).totals["server"] < 3250 * SIZE
+    assert 1000 * SIZE < footprint.simulated(saved, None, 0) - footprint.SIMULATOR < 1250 * SIZE

@@ -91,11 +91,12 @@ def _server(experiment: Experiment, layout: Shapes, slots: int) -> dict[str, int
     if experiment.peering:
         return {"slots": workers * slots}
     quorum, center = rules.synchrony.quorums(workers)[-1], tree_bytes(layout.params)
+    checkpointed = wanted(experiment.config) or experiment.start is not None
     broadcast = rules.synchrony.barrier(workers) and not replies(experiment) and not rules.worker.pull
     return {
         "center": 2 * center,
         "rule": _state(experiment, layout),
-        **({"clients": 2 * client_bytes(experiment)} if rules.visits else {}),  # copied in `reset` and `warm_up`
+        **({"clients": 2 * client_bytes(experiment)} if rules.visits and checkpointed else {}),  # beside `rule`
         "pulled": _older(rules.synchrony, workers) * center,
         "replies": workers * tree_bytes(layout.reply) if replies(experiment) else 0,
         "commits": quorum * tree_bytes(layout.message) if quorum > 1 and not rules.server.mean_only else 0,

@@ -31,7 +31,7 @@ def require(experiment: Experiment, needed: int, steps: int = 1) -> None:
     """
     config, free = experiment.config, memory.free()
     pretrained = config["model"]["name"] == "hf"
-    if needed > free and 6 * (kept := client_bytes(experiment)) > needed:  # with its two copies, more than half
+    if needed > free and 4 * (kept := client_bytes(experiment)) > needed:  # checkpoints may add two copies
         inner = "local.on_pull=reset, " if experiment.optimizer.visits and experiment.optimizer.visits.local else ""
         raise ConfigError(
             f"workers={experiment.clients}: the state of all clients takes {in_words(kept)}, the run needs "

@@ -12,6 +12,7 @@ import numpy as np
 from distopt.records import Row, commit_row
 from distopt.rules import DistributedOptimizer, Evaluated, Links, Message, Params, Reply, State
 from distopt.rules.peering import Gone, Peering
+from distopt.system import process
 from distopt.training.pipeline.trial import trial_commit
 from distopt.training.server.admission import Admission, Verdict
 from distopt.training.server.messages import (
@@ -61,7 +62,7 @@ class Server:
     def reset(self, center: Params, workers: int) -> None:
         """Start over from a center, at version 0."""
         self.center = center
-        self.state = owned(lambda: self.optimizer.server.init(center, workers))  # they get donated
+        self._reset_state(workers)
         self.admission = Admission(self.optimizer.synchrony, workers, self._members)
         self.pending: dict[int, Delivery] = {}
         self.applied = [0] * workers  # sequence number of each worker's last commit that was applied or dropped
@@ -72,6 +73,12 @@ class Server:
         self.refused: set[int] = set()  # workers whose last commit was refused: their reply is the center
         self._together = self.optimizer.synchrony.barrier(workers)
         self._emptied = False
+
+    def _reset_state(self, workers: int) -> None:
+        self.state: State = ()  # freed first, as the state of all clients may fill the memory
+        if self.optimizer.visits:
+            process.hand_back_memory()  # small arrays would soon split the block, so that it holds no second table
+        self.state = owned(lambda: self.optimizer.server.init(self.center, workers))  # they get donated
 
     @property
     def _everyone(self) -> Sequence[int]:
@@ -200,12 +207,12 @@ class Server:
         return jax.tree.map(jnp.copy, found)  # a copy, because the state gets donated
 
     def warm_up(self, message: Message) -> None:
-        """Compile the update for full quorums of commits shaped like `message`; changes nothing."""
+        """Compile the update for full quorums of commits shaped like `message`; at version 0 it changes nothing."""
         message = jax.tree.map(lambda m: jnp.zeros(m.shape, m.dtype), message)
         for q in self.optimizer.synchrony.quorums(len(self.pulled)):
-            state = jax.tree.map(jnp.array, self.state)
             whence = self._whence(range(q), [0] * q, [1] * q)
-            all_finite(jax.block_until_ready(self._fold(self.center, state, [message] * q, *whence)).update.center)
+            all_finite(jax.block_until_ready(self._fold(self.center, self.state, [message] * q, *whence)).update.center)
+            self._reset_state(len(self.pulled))  # making it again takes less memory than a copy
             if (pulled := whence[3]) is not None:
                 distance_program(self.center, pulled)
 

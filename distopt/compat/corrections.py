@@ -103,6 +103,18 @@ def _has_attackers_with_shards(settings: Settings) -> bool:
     return attacked and settings.get("dataset.partition", "shared") not in ("shared", "key")
 
 
+def _draws_masks(settings: Settings) -> bool:
+    methods = (value for key, value in settings.items() if key.startswith(("compression.", "optimizer.")))
+    return "randomk" in methods
+
+
+def _has_order_of_summation(settings: Settings) -> bool:
+    """Return whether real workers all-reduce, and are so many that the order of a sum changes its rounding."""
+    collective = settings.get("cluster.network.collective", "server")
+    all_reduces = collective != "server" or settings.get("launcher.exchange") == "allreduce"
+    return settings.get("launcher.name") == "ray" and all_reduces and settings.get("workers") not in (1, 2)
+
+
 SWITCHES = {
     "legacy_kernels": Switch(_has_large_kernels, True),
     "clients.legacy": Switch(_has_unequal_clients, True),
@@ -154,6 +166,10 @@ ACCELERATOR_STEP = Correction(
 HONEST_SHARDS = Correction(
     "0.5", _has_attackers_with_shards, "attackers get shards of the partition, which honest workers then lack"
 )
+RANDOM_MASKS = Correction("0.5", _draws_masks, "random-k draws other masks, by a slow shuffle of all indices")
+ALLREDUCE_BUCKETS = Correction(
+    "0.5", _has_order_of_summation, "each array has an all-reduce of its own, which is slow and rounds differently"
+)
 CORRECTIONS = (
     PARAMETER_LAYOUT,
     CLIENT_CLOCK,
@@ -164,6 +180,8 @@ CORRECTIONS = (
     IMAGES,
     ACCELERATOR_STEP,
     HONEST_SHARDS,
+    RANDOM_MASKS,
+    ALLREDUCE_BUCKETS,
 )
 
 

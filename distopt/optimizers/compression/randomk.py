@@ -6,10 +6,13 @@ With `unbiased` y = (d / k) m ⊙ z, and E y = z. It then needs no error feedbac
 Workers whose commits have the same number use the same mask, so that the mean of what they send is what would have been
 sent of their mean.
 
+The mask is stratified: it has one place in each of k ranges of nearly equal length, and is then rotated by a uniform
+offset. So every number is sent with probability k / d, and a mask takes k + 1 random numbers.
+
 Source: S. Stich, J.-B. Cordonnier, M. Jaggi, "Sparsified SGD with Memory", 2018 (arXiv:1809.07599).
-Differences: there each worker draws for itself. Here the number of the draw is sent along, in 4 bytes: a worker that
-lost its state starts over with the first mask, and the server, which encodes elastic differences and replies, draws one
-for each.
+Differences: there all subsets of k places are equally likely; E y and E ‖y − z‖² are the same for both. There each
+worker draws for itself. Here the number of the draw is sent along, in 4 bytes: a worker that lost its state starts over
+with the first mask, and the server, which encodes elastic differences and replies, draws one for each.
 """
 
 from typing import NamedTuple
@@ -18,8 +21,10 @@ import jax
 import jax.numpy as jnp
 from jax.flatten_util import ravel_pytree
 
+from distopt.compat.corrections import RANDOM_MASKS
 from distopt.optimizers.compression.rules import Code, Compressor, Memory, biased
 from distopt.rules import Params
+from distopt.schema.run import RELEASE
 from distopt.settings import require_flag, require_number, require_whole
 
 
@@ -30,7 +35,19 @@ class Drawn(NamedTuple):
     draw: jax.Array  # uint32, shape ()
 
 
-def randomk(*, share: float, count: int | None, unbiased: bool, seed: int) -> Compressor:
+def draw_places(key: jax.Array, k: int, size: int) -> jax.Array:
+    """Return k different places below `size`, of which each is drawn with probability k / `size`."""
+    within, rotation = jax.random.split(key)
+    length, rest = divmod(size, k)
+    ranges = jnp.arange(k + 1, dtype=jnp.uint32)
+    # i · size / k would overflow. Rounding may move an edge, but the rotation is fair to any ranges that are disjoint.
+    longer = jnp.minimum((ranges.astype(jnp.float32) * (rest / k)).astype(jnp.uint32), rest)
+    edges = ranges * length + longer
+    places = jax.random.randint(within, (k,), edges[:-1], edges[1:], jnp.uint32)
+    return (places + jax.random.randint(rotation, (), 0, size, jnp.uint32)) % size
+
+
+def randomk(*, share: float, count: int | None, unbiased: bool, seed: int, release: str = RELEASE) -> Compressor:
     """Build random-k.
 
     Args:
@@ -38,6 +55,7 @@ def randomk(*, share: float, count: int | None, unbiased: bool, seed: int) -> Co
         count: k ≥ 1, overrides `share`; None: k follows from `share`. Numbers above d count as d.
         unbiased: multiply what is sent by d / k.
         seed: of the masks.
+        release: whose masks are drawn.
     """
     require_number("share", share, most=1)
     require_whole("count", count, optional=True)
@@ -50,7 +68,8 @@ def randomk(*, share: float, count: int | None, unbiased: bool, seed: int) -> Co
 
     def places(draw: jax.Array, size: int) -> jax.Array:
         k = min(size, count or max(1, round(share * size)))
-        return jax.random.permutation(jax.random.fold_in(jax.random.key(seed), draw), size)[:k]
+        key = jax.random.fold_in(jax.random.key(seed), draw)
+        return draw_places(key, k, size) if RANDOM_MASKS.is_in(release) else jax.random.permutation(key, size)[:k]
 
     def encode(z: Params, draw: Memory, key: jax.Array) -> tuple[Code, Memory]:
         flat, _ = ravel_pytree(z)

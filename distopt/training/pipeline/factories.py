@@ -7,7 +7,9 @@ from functools import lru_cache
 from typing import Any
 
 from distopt import models, optimizers, plugins
+from distopt.compat.corrections import RANDOM_MASKS
 from distopt.optimizers import local, schedules
+from distopt.schema.run import RELEASE
 
 
 def once(make: Callable[..., Any], *arguments: Any) -> Any:
@@ -51,8 +53,18 @@ def rules_of(config: Mapping[str, Any]) -> dict[str, Any]:
     """
     named = ("optimizer", "compression", "fold", "attack", "fragments", "quorum", "diagnostics", "workers", "clients")
     found = {key: config.get(key) for key in named} | {"local": {"on_pull": config["local"].get("on_pull")}}
+    if not RANDOM_MASKS.is_in(release := config.get("release", RELEASE)):
+        found |= {group: _name_release_of_masks(found[group], release) for group in ("optimizer", "compression")}
     factory = optimizers.factory(config["optimizer"]["name"])
     signature = _signature if inspect.isfunction(factory) else inspect.signature  # others need not be hashable
     if not ("window" in signature(factory).parameters or (found["fragments"] or {}).get("overlap")):
-        found["optimizer"] = {**config["optimizer"], "window": 1}
+        found["optimizer"] = {**found["optimizer"], "window": 1}
     return found
+
+
+def _name_release_of_masks(settings: Any, release: str) -> Any:
+    """Return settings in which every random-k, also as the encoder of another method, draws a release's masks."""
+    if not isinstance(settings, Mapping):
+        return settings
+    nested = {key: _name_release_of_masks(value, release) for key, value in settings.items()}
+    return nested | {"release": release} if settings.get("name") == "randomk" else nested

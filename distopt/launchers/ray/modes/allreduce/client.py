@@ -16,10 +16,12 @@ import numpy as np
 
 from distopt.cluster.collectives import gather, ring
 from distopt.cluster.links import Link as Line
+from distopt.compat.corrections import ALLREDUCE_BUCKETS
 from distopt.launchers.ray.control.client import Client, Ended, PendingReply
 from distopt.launchers.ray.control.membership import Start
 from distopt.launchers.ray.modes.allreduce.backend import Due, Made, Permit
 from distopt.launchers.ray.modes.allreduce.programs import (
+    BUCKET_BYTES,
     apply_gathered,
     apply_summed,
     gathered_leaves,
@@ -70,7 +72,8 @@ class AllReduceClient(Client):
         message, every = self._layout.message, gathers(self._experiment)
         self._gathers = every
         gathered = gathered_leaves(message, every=every)
-        self._add_up = self._group.program(lambda told: total(told, gathered_leaves(told[0], every=every)))
+        bucket = BUCKET_BYTES if ALLREDUCE_BUCKETS.is_in(self._experiment.config["release"]) else 0
+        self._add_up = self._group.program(lambda told: total(told, gathered_leaves(told[0], every=every), bucket))
         self._own = jax.jit(own_norm if every else partial(own_commit, self._rules))
         donated = () if self._rules.keeps_more else 1  # the state, unless a run that diverges needs it for its result
         self._update: Callable[..., Update]

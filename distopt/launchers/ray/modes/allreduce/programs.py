@@ -1,6 +1,6 @@
 """The pure functions of all-reduce: the collective, and the update that every worker makes of its result."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from typing import Any
 
 import jax
@@ -11,6 +11,9 @@ from distopt.launchers.ray.transport.collective import AXIS
 from distopt.optimizers.parts.carried import Sent
 from distopt.rules import Commits, DistributedOptimizer, Message, Params, State, Update
 from distopt.training.server.update import Folded, fold
+from distopt.trees import tree_bytes
+
+BUCKET_BYTES = 2**25  # beyond it, copying arrays into one buffer costs more than a collective for each
 
 
 def gathered_leaves(message: Message, *, every: bool) -> Any:
@@ -20,21 +23,45 @@ def gathered_leaves(message: Message, *, every: bool) -> Any:
     return jax.tree.map(lambda leaf: every or not jnp.issubdtype(leaf.dtype, jnp.floating), message)
 
 
-def total(told: tuple[Message, jax.Array], gathered: Any) -> Message:
+def total(told: tuple[Message, jax.Array], gathered: Any, bucket_bytes: int = BUCKET_BYTES) -> Message:
     """Return the sum of the messages of all processes; gathered leaves come from each, along a new leading axis.
 
     Args:
         told: this process's message, and whether it counts, 1 or 0.
         gathered: see `gathered_leaves`.
+        bucket_bytes: see `fill_buckets`.
     """
     message, counts = told
+    leaves, structure = jax.tree.flatten(message)
+    is_gathered, results = structure.flatten_up_to(gathered), {}
+    for bucket in fill_buckets(leaves, is_gathered, bucket_bytes):
+        flat = jnp.concatenate([leaves[i].ravel() for i in bucket])
+        if is_gathered[bucket[0]]:
+            flat = jax.lax.all_gather(flat, AXIS)
+        else:
+            flat = jax.lax.psum(jnp.where(counts > 0, flat, jnp.zeros_like(flat)), AXIS)
+        parts = jnp.split(flat, np.cumsum([leaves[i].size for i in bucket])[:-1], axis=-1)
+        for i, part in zip(bucket, parts, strict=True):
+            results[i] = part.reshape(flat.shape[:-1] + leaves[i].shape)
+    return jax.tree.unflatten(structure, [results[i] for i in range(len(leaves))])
 
-    def add(leaf: jax.Array, whole: bool) -> jax.Array:
-        if whole:
-            return jax.lax.all_gather(leaf, AXIS)
-        return jax.lax.psum(jnp.where(counts > 0, leaf, jnp.zeros_like(leaf)), AXIS)
 
-    return jax.tree.map(add, message, gathered)
+def fill_buckets(leaves: Sequence[jax.Array], is_gathered: Sequence[bool], most_bytes: int) -> list[list[int]]:
+    """Return the indices of the leaves that travel in each collective, which costs milliseconds however small it is.
+
+    Those of a bucket have one dtype, and are all summed or all gathered. A leaf above `most_bytes` travels alone.
+    """
+    buckets: list[list[int]] = []
+    filling: dict[tuple[Any, bool], list[int]] = {}
+    room: dict[tuple[Any, bool], int] = {}
+    for i, leaf in enumerate(leaves):
+        kind, size = (leaf.dtype, is_gathered[i]), tree_bytes(leaf)
+        if size > room.get(kind, -1):
+            filling[kind], room[kind] = [], most_bytes
+            buckets.append(filling[kind])
+        filling[kind].append(i)
+        room[kind] -= size
+    return buckets
 
 
 def own_commit(rules: DistributedOptimizer, center: Params, state: State, message: Message) -> tuple[jax.Array, Any]:

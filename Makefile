@@ -85,7 +85,7 @@ images: $(READY)  ## every image of the manual, from the commands on its pages: 
 	rm -rf build/images
 	$(BIN)/python -m scripts.images
 
-bench: $(EXTRAS)  ## speed and memory, also beside other libraries if they can be installed; under an hour; resumable
+bench: $(EXTRAS)  ## speed and memory, also beside other libraries if they can be installed; about an hour; resumable
 	-$(MAKE) $(PEERS)/.ready
 	$(BIN)/python -m scripts.bench --publish
 

@@ -1,5 +1,7 @@
 """What an exchange costs real workers: the median time from sending a commit to having its reply."""
 
+import os
+import subprocess
 import sys
 from collections.abc import Iterator
 from pathlib import Path
@@ -7,25 +9,37 @@ from pathlib import Path
 import pandas as pd
 
 from distopt.runs import results
+from scripts.bench.peers.compare import OFFLINE, ROOT
 from scripts.bench.tools import LIMITED, Measure, run
 from scripts.tools.network import Network, unavailable
 from scripts.tools.processes import Launched
 
 OFTEN = ["batch_size=1", "optimizer.window=1", "local=sgd", "local.learning_rate=0.0001", "stop.updates=50", *LIMITED]
 ALONE, LARGE = ["optimizer=downpour", "workers=1"], "model.hidden=[1000,2000,1000]"
+DEEP = f"model.hidden=[{','.join(['254'] * 63)}]"  # as many bytes as LARGE
 SETTLED = 10  # commits until all memory has been touched
 BYTES_PER_S = 125e6  # 1 Gbit/s
 
 
 def on_one_node(data: Path) -> Iterator[Measure]:
-    """Measure a small and a large model with a parameter server, and the large one with all-reduce."""
+    """Measure a small and a large model with a parameter server."""
     for model in ("model.hidden=[64]", LARGE):
         commits = run(model, *OFTEN, *ALONE, data=data).commits
         yield Measure(f"an exchange of {_size(commits)} with a server on the same node", "ms", _milliseconds(commits))
-    pair = [LARGE, *OFTEN, "optimizer=averaging", "workers=2"]
-    summed, served = (run(*pair, f"launcher.exchange={way}", data=data).commits for way in ("allreduce", "server"))
-    what = f"an all-reduce of {_size(served)} between two workers on one node"
-    yield Measure(what, "ms", _milliseconds(summed), "a parameter server", _milliseconds(served))
+
+
+def all_reduce(data: Path) -> Iterator[Measure]:
+    """Measure equally many bytes in few and in many arrays, between two workers, beside PyTorch's all-reduce."""
+    for model in (LARGE, DEEP):
+        result = run(model, *OFTEN, "optimizer=averaging", "workers=2", "launcher.exchange=allreduce", data=data)
+        sizes = [array.size for array in result.params.values()]
+        what = f"an exchange of {4 * sum(sizes) / 1e6:.2g} MB in {len(sizes)} arrays by all-reduce, on one node"
+        yield Measure(what, "ms", _milliseconds(result.commits), "PyTorch's gloo", [_time_gloo(sizes)])
+
+
+def _time_gloo(sizes: list[int]) -> float:
+    command = [sys.executable, "-m", "scripts.bench.peers.gloo", *map(str, sizes)]
+    return float(subprocess.check_output(command, cwd=ROOT, env=os.environ | OFFLINE, text=True).split()[-1])
 
 
 def between_nodes(data: Path) -> Iterator[Measure]:

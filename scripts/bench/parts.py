@@ -5,7 +5,7 @@ from functools import partial
 from pathlib import Path
 from typing import NamedTuple
 
-from scripts.bench import augmented, converted, exchange, memory, readers, sim, waiting
+from scripts.bench import augmented, converted, exchange, memory, readers, scan, sim, waiting
 from scripts.bench.peers import compare, work
 from scripts.bench.tools import Measure
 
@@ -31,7 +31,11 @@ PARTS = {
         each(waiting.command, waiting.COMMANDS) | {"folders": waiting.many_folders, "nodes": waiting.two_nodes},
     ),
     "sim": Part("Simulation", each(sim.throughput, sim.MODELS) | {"workers": sim.many_workers, "clients": sim.sampled}),
-    "exchange": Part("Communication on Ray", {"local": exchange.on_one_node, "network": exchange.between_nodes}),
+    "scan": Part("The slowest methods, in processor time", each(scan.find_worst, scan.GROUPS)),
+    "exchange": Part(
+        "Communication on Ray",
+        {"local": exchange.on_one_node, "allreduce": exchange.all_reduce, "network": exchange.between_nodes},
+    ),
     "pytorch": Part("PyTorch models", each(converted.step, converted.MODELS) | {"augmented": augmented.augmented}),
     "estimates": Part("Peak memory", each(memory.estimate, memory.RUNS)),
     "readers": Part("Reading data", {"files": readers.readers}),

@@ -66,7 +66,7 @@ def _trim_in_blocks(matrix: jax.Array, f: int) -> jax.Array:
     def trim_block(number: jax.Array, means: jax.Array) -> jax.Array:
         first = jnp.minimum(number * width, columns - width)  # the last block overlaps the one before
         block = jax.lax.dynamic_slice_in_dim(matrix, first, width, axis=1)
-        rows, _ = jax.lax.scan(compare_rows, block, partners)
+        rows, _ = jax.lax.scan(compare_rows, block, jnp.asarray(partners))
         return jax.lax.dynamic_update_slice_in_dim(means, _average_inner_rows(list(rows), f), first, axis=0)
 
     like = jax.eval_shape(lambda row: _average_inner_rows([row], 0), matrix[0])

@@ -81,7 +81,8 @@ def list_assigned(module: torch.nn.Module, changed: Collection[str]) -> list[str
     names = []
     for path, layer in module.named_modules():
         prefix, attributes = f"{path}." if path else "", vars(layer)
-        keys = [key for key in _read_assignments(type(layer)) if key not in INTERNAL]
+        kind: type = type(layer)
+        keys = [key for key in _read_assignments(kind) if key not in INTERNAL]
         if all(isinstance(attributes.get(key), NUMBERS) for key in keys) or any(
             prefix + key in changed for key in keys
         ):

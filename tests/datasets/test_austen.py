@@ -1,7 +1,9 @@
 """Novels in a database of R: read as R writes it, refused if damaged; the real ones where Debian's package is."""
 
 import gzip
+import hashlib
 import struct
+import tarfile
 import zlib
 from pathlib import Path
 from typing import Any
@@ -91,11 +93,26 @@ def test_novels_that_are_not_there(tmp_path: Path, monkeypatch: pytest.MonkeyPat
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path))
     monkeypatch.setitem(sources.SOURCES, "austen", sources.SOURCES["austen"]._replace(system=()))
     monkeypatch.setattr("urllib.request.urlopen", lambda *args, **kwargs: pytest.fail("asked the network"))
-    told = r"dataset.name=austen: expected Rdata.rdx, Rdata.rdb in .*; .*, or install Debian's r-cran-janeaustenr$"
-    for settings in ({}, {"root": str(tmp_path)}):
-        with pytest.raises(DataError, match=told):
-            load("austen", **settings, **SETTINGS)
+    told = r"dataset.name=austen: expected r-janeaustenr-\S+ in .*; .*, or install Debian's r-cran-janeaustenr$"
+    with pytest.raises(DataError, match=told):
+        load("austen", root=str(tmp_path), **SETTINGS)
     assert datasets.found()["austen"] is None
+
+
+def test_the_downloaded_archive_has_the_same_text(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
+    installed = load("austen", root=str(written(tmp_path, [*map(record, NOVELS)])), **SETTINGS)
+    (mirror := tmp_path / "mirror").mkdir()
+    with tarfile.open(mirror / austen.ARCHIVE, "w:bz2") as archive:
+        for name in (austen.RECORDS, austen.INDEX):
+            archive.add(tmp_path / name, f"lib/data/{name}")
+    files = {austen.ARCHIVE: hashlib.sha256((mirror / austen.ARCHIVE).read_bytes()).hexdigest()}
+    monkeypatch.setitem(sources.SOURCES, "austen", sources.Source(files, (f"{mirror.as_uri()}/",)))
+    assert load("austen", **SETTINGS).content == installed.content
+    with tarfile.open(mirror / austen.ARCHIVE, "w:bz2") as archive:
+        archive.add(tmp_path / austen.INDEX, austen.INDEX)
+    with pytest.raises(DataError, match=r"it has no Rdata\.rdb"):
+        load("austen", root=str(mirror), **SETTINGS)
 
 
 @pytest.mark.skipif(not austen.pick(DEBIAN), reason="Debian's package r-cran-janeaustenr is not installed")

@@ -1,9 +1,10 @@
-"""The six novels of Jane Austen, as Debian's package r-cran-janeaustenr installs them: a database of R."""
+"""The six novels of Jane Austen, from R's package janeaustenr, installed or as an archive: a database of R."""
 
 import struct
+import tarfile
 import zlib
 from collections.abc import Iterator, Mapping
-from pathlib import Path
+from pathlib import Path, PurePosixPath
 from typing import Any
 
 import numpy as np
@@ -13,9 +14,10 @@ from distopt.datasets.dataset import Dataset
 from distopt.datasets.language.streams import cut, text
 from distopt.errors import DataError
 from distopt.system.files import digest
-from distopt.system.files.untrusted import BROKEN, reason, regular
+from distopt.system.files.untrusted import BROKEN, reason, regular, unpacked
 
 INDEX, RECORDS = "Rdata.rdx", "Rdata.rdb"
+(ARCHIVE,) = sources.SOURCES["austen"].files
 NOVELS = 6
 PAIR = struct.pack(">2i", 13, 2)  # before two integers: where a record is, and its length
 START = 14  # bytes before the length of the name of the encoding
@@ -35,18 +37,20 @@ def load(settings: Mapping[str, Any]) -> Dataset:
     try:
         content = np.frombuffer(b"\n".join(line for novel in _novels(path) for line in novel), np.uint8)
     except BROKEN as error:
-        raise DataError(f"{path}: cannot be read ({reason(error)}); reinstall the package") from error
+        raise DataError(f"{path}: cannot be read ({reason(error)}); get the files again") from error
     return cut(settings, text(content, "austen"))._replace(content=digest.of_arrays([content]))
 
 
 def pick(folder: Path) -> Path | None:
-    """Return a folder if it has the files; else None."""
-    return folder if all((folder / name).is_file() for name in (INDEX, RECORDS)) else None
+    """Return a folder if it has the two files, or else the archive in it; None without either."""
+    if all((folder / name).is_file() for name in (INDEX, RECORDS)):
+        return folder
+    return folder / ARCHIVE if (folder / ARCHIVE).is_file() else None
 
 
-def _novels(folder: Path) -> Iterator[list[bytes]]:
+def _novels(path: Path) -> Iterator[list[bytes]]:
     """Yield the lines of each novel, in the order of the index."""
-    index, records = (_read(folder / name) for name in (INDEX, RECORDS))
+    index, records = [_read(path / name) for name in MOST] if path.is_dir() else _read_archive(path)
     index = _unpacked(index, MOST[INDEX], zlib.MAX_WBITS | 16)
     places = [place for place in range(len(index)) if index.startswith(PAIR, place)]
     if len(places) != NOVELS:
@@ -66,6 +70,19 @@ def _read(path: Path) -> bytes:
     if regular(path).stat().st_size > MOST[path.name]:
         raise ValueError(f"{path.name} has {path.stat().st_size:,} bytes, expected at most {MOST[path.name]:,}")
     return path.read_bytes()
+
+
+def _read_archive(path: Path) -> list[bytes]:
+    """Return the two files of an archive, without unpacking it to disk."""
+    contents = {}
+    with unpacked(path, limit=2 * MOST[RECORDS]) as stream, tarfile.open(fileobj=stream, mode="r|") as archive:
+        for member in archive:
+            name = PurePosixPath(member.name).name
+            if name in MOST and member.isfile() and (file := archive.extractfile(member)):
+                contents[name] = file.read(MOST[name])
+    if missing := [name for name in MOST if name not in contents]:
+        raise ValueError(f"it has no {missing[0]}")
+    return [contents[name] for name in MOST]
 
 
 def _unpacked(packed: bytes, most: int, form: int = zlib.MAX_WBITS) -> bytes:

@@ -20,7 +20,7 @@ TIMEOUT = 20  # seconds without data before the next mirror is tried
 class Source(NamedTuple):
     """SHA-256 of each file to download, addresses of the folders that hold them, folders of system packages.
 
-    Without addresses nothing is downloaded: the files come with Debian's `package`.
+    Debian's `package` installs the files there.
     """
 
     files: Mapping[str, str]
@@ -64,8 +64,12 @@ SOURCES = {
         ),
     ),
     "austen": Source(
-        dict.fromkeys(("Rdata.rdx", "Rdata.rdb"), ""),
-        (),
+        {
+            "r-janeaustenr-1.0.0-r41hc72bb7e_0.tar.bz2": (
+                "efd6b165df5bf957c5e0d902d89247517d825ac5f309fedfb73b833764b346a6"
+            )
+        },
+        ("https://conda.anaconda.org/conda-forge/noarch/",),
         (Path("/usr/lib/R/site-library/janeaustenr/data"),),
         "r-cran-janeaustenr",
     ),
@@ -99,7 +103,7 @@ def obtain(settings: Mapping[str, Any], pick: Callable[[Path], Found | None]) ->
     """
     name, root = settings["name"], settings.get("root")
     files = find(name, root, pick)
-    if files is None and root is None and SOURCES[name].mirrors and settings.get("download", True):
+    if files is None and root is None and settings.get("download", True):
         download(name)
         files = pick(cache(name))
     if files is None:

@@ -1,6 +1,6 @@
 """What `Overrides` mean: their values, the files that they choose, and which methods a shared one applies to."""
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from itertools import islice
 from typing import Any, NamedTuple
 
@@ -117,14 +117,15 @@ def find_unused(shared: Overrides, methods: Sequence[Overrides], folder: str | N
     return unused
 
 
-def reset_group(overrides: Overrides, group: str, choice: str, folder: str | None = None) -> Overrides:
-    """Return overrides with a group at the defaults of a choice, also where an experiment file sets its keys."""
-    overrides = overrides.without(group).merge({group: choice})
-    wanted, composed = (_read_group(each, group, folder) for each in (Overrides({group: choice}), overrides))
+def reset_groups(overrides: Overrides, choices: Mapping[str, str], folder: str | None = None) -> Overrides:
+    """Return overrides with groups at the defaults of some choices, also where an experiment file sets their keys."""
+    overrides = overrides.without(*choices).merge(choices)
+    wanted, composed = (_read_groups(each, choices, folder) for each in (Overrides(choices), overrides))
     restored = {key: spell_value(key, value, {}) for key, value in wanted.items() if composed.get(key, ...) != value}
     deleted = {f"~{key}": "" for key in composed if key not in wanted}
     return overrides.merge(deleted, restored)
 
 
-def _read_group(overrides: Overrides, group: str, folder: str | None) -> dict[str, Any]:
-    return flat({group: OmegaConf.to_container(apply_request(overrides, folder)[group])})
+def _read_groups(overrides: Overrides, groups: Iterable[str], folder: str | None) -> dict[str, Any]:
+    config = apply_request(overrides, folder)
+    return flat({group: OmegaConf.to_container(config[group]) for group in groups})

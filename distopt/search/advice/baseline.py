@@ -8,12 +8,12 @@ from omegaconf import OmegaConf
 from rich.console import Console
 
 from distopt.config import validate
-from distopt.config.request import reset_group
+from distopt.config.request import reset_groups
 from distopt.report.tuning.goal import Score
 from distopt.schema.choices import packaged
 from distopt.schema.overrides import Overrides
 from distopt.search.advice import ladder
-from distopt.search.advice.ladder import Known, Rung
+from distopt.search.advice.ladder import Bounds, Known, Rung
 from distopt.search.advice.plan import Plan, count_steps
 from distopt.search.tuning.contenders import Contender, build_contenders
 from distopt.search.tuning.refine import RATE
@@ -79,7 +79,7 @@ def measure_baseline(
     if lead and (rate := OmegaConf.select(method.config(lead.setting), RATE)) is not None:
         lead = lead._replace(setting=lead.setting.merge({RATE: rate}))  # also if the user has fixed it
     task = Task(contender, plan.question.settings, plan.goal)
-    rung = ladder.climb(task, window, Known((), lead, ()), until, console)
+    rung = ladder.climb(task, window, Known((), lead, ()), Bounds(until), console)
     scores, samples = rung.runs, rung.samples
     if rung.scores:
         window = max(1, int(rung.updates * window) // FINAL_RESOLUTION)
@@ -128,8 +128,7 @@ def build_contender(method: Contender, lead: Rung | None, steps: int) -> Contend
 def _remove_distribution(overrides: Overrides, folder: str | None) -> Overrides:
     """Return overrides without all that concerns several workers, also if an experiment file sets it."""
     overrides = overrides.without(*CHOICES, *SECTIONS, "launcher.servers", "launcher.exchange", "launcher.devices")
-    for group, choice in CHOICES.items():
-        overrides = reset_group(overrides, group, choice, folder)
+    overrides = reset_groups(overrides, CHOICES, folder)
     defaults: Any = packaged("config")
     overrides = overrides.merge({f"{name}.{key}": value for name in SECTIONS for key, value in defaults[name].items()})
     if Contender(LABEL, overrides, {}, folder).config().dataset.get("partition", "iid") != "iid":

@@ -8,7 +8,7 @@ import numpy as np
 from omegaconf import OmegaConf
 from rich.console import Console
 
-from distopt.config.spaces import Choices, Inclusion, Space
+from distopt.config.spaces import Choices, Inclusion, Range, Space
 from distopt.report.tuning.goal import DEADLINE, GROWTH, Score
 from distopt.report.tuning.tuned import Trial, ranked
 from distopt.schema.overrides import Overrides
@@ -39,6 +39,7 @@ class Rung(NamedTuple):
     samples: int
     whole: bool = True  # False: the time budget ended it
     inner: str = ""  # the name of the inner optimizer that reached the target
+    final: tuple[Score, ...] = ()  # runs on several seeds that did not choose it, where a protocol asks for them
 
     @property
     def pruned(self) -> bool:
@@ -67,6 +68,14 @@ class Known(NamedTuple):
     ]  # the best settings of candidates that are special cases, at this window
 
 
+class Bounds(NamedTuple):
+    """What limits the search of a window, beside the `trials` of each line search."""
+
+    until: float = np.inf  # the time, as of `time.time`, from which no further trial starts
+    trials: float = np.inf  # in all
+    ratio: float = np.inf  # exchange time / step time of the slowest network that the search must serve
+
+
 def given_windows(method: Contender, experiment: Experiment) -> list[int]:
     """Return the windows that the user has fixed or listed; none if they are left open."""
     if WINDOW in method.overrides or experiment.config["clients"]["epochs"]:
@@ -78,14 +87,14 @@ def given_windows(method: Contender, experiment: Experiment) -> list[int]:
     return sorted({*_powers(int(asked.low), asked.high), int(asked.high)})
 
 
-def windows(method: Contender, experiment: Experiment) -> list[int]:
-    """Return the windows to search, in their order: the shortest first.
+def windows(method: Contender, experiment: Experiment, ladder: Sequence[int] = ()) -> list[int]:
+    """Return the windows to search, in their order: the shortest first. Without a `ladder`, the budget gives one.
 
     A method without rounds begins with a window of at least the number of workers. Staleness may make shorter ones
     unstable, so their results say nothing about it, whereas its time prunes their trials.
     """
     first = min(2, experiment.window)
-    ladder = _powers(first, max(first, min(LONGEST, experiment.budget.mean() / FEWEST_ROUNDS)))
+    ladder = ladder or _powers(first, max(first, min(LONGEST, experiment.budget.mean() / FEWEST_ROUNDS)))
     valid = [each for each in ladder if method.accepts({WINDOW: each})]
     found = given_windows(method, experiment) or valid or [experiment.window]
     least = 1 if Timing.of(experiment).accuracy == "exact" else experiment.workers
@@ -115,45 +124,57 @@ def evaluations(after: float) -> Overrides:
     return Overrides({"evaluate.start": f"{after:.2g}", "evaluate.growth": GROWTH})
 
 
-def _limits(window: int, neighbours: Sequence[Rung], lead: Rung | None, step_s: float) -> Overrides:
+def _compute_saving(window: int, other: int, ratio: float) -> float:
+    """Return how much less time a step takes with a window than with another, at best, on networks up to a ratio."""
+    if np.isinf(ratio):
+        return max(window, other) / other
+    return max(1.0, (1 + ratio / other) / (1 + ratio / window))
+
+
+def _limits(window: int, neighbours: Sequence[Rung], lead: Rung | None, step_s: float, ratio: float) -> Overrides:
     """Return a trial's evaluations, and the deadline after which a neighbouring window is better on every network."""
     taken = {rung.window: max(step_s, *(each.value for each in rung.scores)) for rung in neighbours if rung.scores}
     if not taken:
         return evaluations(max(step_s, lead.scores[0].value / (2 * FACTOR)) if lead else step_s)
-    deadline = min(seconds * max(window, other) / other for other, seconds in taken.items()) / SAVING
+    deadline = min(seconds * _compute_saving(window, other, ratio) for other, seconds in taken.items()) / SAVING
     return evaluations(min(taken.values()) / FACTOR).merge({DEADLINE: f"{deadline:.3g}"})
 
 
-def climb(task: Task, window: int, known: Known, until: float, console: Console) -> Rung:
+def climb(task: Task, window: int, known: Known, bounds: Bounds, console: Console) -> Rung:
     """Search one window, from the best setting of the nearest one, or from the defaults of each inner optimizer.
 
     Args:
         task: the method on the ideal cluster.
         window: to search.
         known: from earlier searches.
-        until: the time, as of `time.time`, from which no further trial starts.
+        bounds: of its time and trials, and of the networks that it serves.
         console: shows a line per trial.
     """
     method, step_s = task.contender, task.contender.config().cluster.step.seconds
     lead = known.lead if known.lead and known.lead.scores else None
     shorter = by_window(rung for rung in known.own if rung.window < window)[-1:]
     below = next(iter(shorter), None)
-    limits = _limits(window, [*shorter, *(rung for rung in known.own if rung.window > window)], lead, step_s)
+    longer = [rung for rung in known.own if rung.window > window]
+    limits = _limits(window, [*shorter, *longer], lead, step_s, bounds.ratio)
     # With one seed a trial that is later than the best cannot lead, so it neither goes on nor has to hold the target.
     slack = 1.0 if task.settings.seeds == 1 else SLACK
     search = Search(task._replace(contender=method.add_overrides(limits)), console, slack=slack)
     length = {} if method.config().clients.epochs else {WINDOW: str(window)}
     nearest = below or next((rung for rung in by_window(known.own) if rung.scores), None)
-    starts = [nearest.setting] if nearest else [_defaults(each, lead) for each in (method, *method.variants)]
-    climber = _Climber(task, search, until)
+    if nearest:
+        starts = [_select_general(task, nearest.setting, nearest.trials)]
+    else:
+        starts = [_defaults(each, lead) for each in (method, *method.variants)]
+    stride = FIRST if below and below.scores else STRIDE
+    climber = _Climber(task, search, bounds)
     for relation, theirs in known.simpler:  # first, so that their time prunes the other trials
         if method.accepts(setting := reduced(method, adopt_setting(starts[0].merge(length), theirs), relation)):
             climber.descend(setting, FIRST, {})
     for start in starts:
-        climber.descend(start.merge(length).sort(), FIRST if below and below.scores else STRIDE)
-    climber.vary()
+        climber.descend(start.merge(length).sort(), stride)
+    climber.vary(stride)
     seeds, samples = task.settings.seeds, search.tuned.samples
-    trials, whole = tuple(search.trials.values()), time.time() < until
+    trials, whole = tuple(search.trials.values()), time.time() < bounds.until
     viable = [trial for trial in trials if any(score.ending in ("scored", "pruned") for score in trial.scores)]
     leaders = ranked(viable, task.goal)[:2] if search.finalists(trials) else []
     for trial in leaders:  # the fastest rate may be so high that another seed diverges
@@ -180,6 +201,21 @@ def _searched(method: Contender, space: Space) -> Space:
     return {**rate, **{key: each for key, each in space.items() if key in method.given and key != WINDOW}}
 
 
+def _select_general(task: Task, best: Overrides, trials: Iterable[Trial]) -> Overrides:
+    """Return the setting from which a method's own ranges are searched: the best one that is no special case.
+
+    A special case may lie far outside a range, as ADAG's infinite γ does, and no step leads back from there.
+    """
+    method = task.contender
+    ranges = [key for key, dimension in _searched(method, method.space).items() if isinstance(dimension, Range)]
+    special = [key for key in ranges if any(key in relation.set for relation in simplifications(method))]
+
+    def is_general(setting: Overrides) -> bool:
+        return not (special and all(method.is_special(key, setting.get(key, "")) for key in special))
+
+    return next(filter(is_general, (best, *(trial.setting for trial in ranked(trials, task.goal)))), best)
+
+
 def _defaults(method: Contender, lead: Rung | None) -> Overrides:
     """Return the default of each searched setting, moved into its range; of a list the first value."""
     point, config = dict(method.inner), method.config()
@@ -198,31 +234,38 @@ def _defaults(method: Contender, lead: Rung | None) -> Overrides:
 class _Climber:
     """Moves a search along one setting at a time, within the trials and the time that it may take."""
 
-    def __init__(self, task: Task, search: Search, until: float) -> None:
+    def __init__(self, task: Task, search: Search, bounds: Bounds) -> None:
         self._method, self._goal, self._most = task.contender, task.goal, task.settings.trials
-        self._search, self._until = search, until
+        self._task, self._search, self._bounds = task, search, bounds
 
     @property
     def best(self) -> Overrides:
         return ranked(self._search.trials.values(), self._goal)[0].setting
 
+    @property
+    def _general(self) -> Overrides:
+        return _select_general(self._task, self.best, self._search.trials.values())
+
     def descend(self, start: Overrides, stride: float, space: Space | None = None) -> None:
         """Search a space from a setting, down to factors of two; by default the learning rate."""
         method, search = self._method, self._search
-        if search.trials and time.time() >= self._until:
+        if search.trials and self._is_out_of_bounds():
             return
         search.attempt([start], "start")
         space = rate_of(_searched(method, method.space_of(start))) if space is None else space
         search.search_lines(start, space, FIRST, stride, self._is_spent, ROUNDING)
 
     def _is_spent(self, trials: int) -> bool:
-        return trials >= self._most or time.time() >= self._until
+        return trials >= self._most or self._is_out_of_bounds()
 
-    def vary(self) -> None:
+    def _is_out_of_bounds(self) -> bool:
+        return len(self._search.trials) >= self._bounds.trials or time.time() >= self._bounds.until
+
+    def vary(self, stride: float) -> None:
         """Try the other searched settings, and the method's special cases; after a gain, search the rate again."""
-        method, before = self._method, self.best
+        method, leader, before = self._method, self.best, self._general
         space = _searched(method, method.space_of(before))
-        self.descend(before, FIRST, {key: each for key, each in space.items() if key not in rate_of(space)})
+        self.descend(before, stride, {key: each for key, each in space.items() if key not in rate_of(space)})
         simpler = simplifications(method)
         tried = [method.config(setting) for setting in self._search.trials] if simpler else []
         for relation in simpler if self._most > 1 else ():
@@ -230,5 +273,6 @@ class _Climber:
             for setting in (plain, reduced(method, plain, relation)):
                 if method.accepts(setting) and method.config(setting) not in tried:
                     self.descend(setting, FIRST, {})
-        if self.best != before:
-            self.descend(self.best, FIRST)
+        for setting in dict.fromkeys((self.best, self._general)):
+            if setting not in (leader, before):
+                self.descend(setting, FIRST)

@@ -17,7 +17,7 @@ from distopt.runner.executor.interface import Executor
 from distopt.search.advice import ladder
 from distopt.search.advice.baseline import LABEL, Baseline, measure_baseline
 from distopt.search.advice.candidates import Candidate, Retimed, shortlist, with_special_case
-from distopt.search.advice.ladder import Known, Rung
+from distopt.search.advice.ladder import Bounds, Known, Rung
 from distopt.search.advice.plan import Plan
 from distopt.search.tuning.search import Search, Task
 from distopt.search.tuning.settings import FINALISTS
@@ -68,7 +68,7 @@ def measure(plan: Plan, console: Console) -> Measured:
 
 def _measure_one_worker(plan: Plan, ladders: Ladders, until: float, console: Console) -> Baseline | None:
     try:
-        baseline = measure_baseline(plan, ladders, final_seeds(plan), until, _Failures())
+        baseline = measure_baseline(plan, ladders, final_seeds(plan), until, Failures())
     except ConfigError as error:
         _say(console, f"left out: {LABEL}: {error.problems[0]}")
         return None
@@ -81,10 +81,11 @@ def executor_of(plan: Plan, console: Console) -> Executor:
     return Executor(plan.question.settings.resources, console, [each.config() for each in plan.question.methods])
 
 
-class _Failures(Terminal):
+class Failures(Terminal):
     """Shows of a search only its failed runs, which have a style: times on the ideal cluster would mislead."""
 
     def print(self, *objects: Any, **options: Any) -> None:
+        """Print a line if it has a style."""
         if options.get("style"):
             super().print(*objects, **options)
 
@@ -108,10 +109,10 @@ def search(plan: Plan, executor: Executor, until: float = np.inf) -> tuple[Ladde
         if late():
             return
         task = Task(plan.ideal[label], plan.question.settings, plan.goal)
-        found[label].append(rung := ladder.climb(task, window, given, until, _Failures()))
+        found[label].append(rung := ladder.climb(task, window, given, Bounds(until), Failures()))
         done = sum(map(len, found.values()))
         left = sum(len(plan.windows[each]) - len(found[each]) for each in found if _goes_on(plan, each, found[each]))
-        result = f"{rung.updates:,.0f} updates" if rung.scores else _missed(rung)
+        result = f"{rung.updates:,.0f} updates" if rung.scores else describe_miss(rung)
         _say(console, f"[{done}/{done + left}] {label}, window {rung.window}: {result} ({len(rung.trials)} trials)")
 
     def advance(labels: Sequence[str]) -> None:
@@ -140,7 +141,8 @@ def _stages(plan: Plan, labels: Sequence[str]) -> tuple[list[str], list[str]]:
     return [label for label in labels if label not in general], general
 
 
-def _missed(rung: Rung) -> str:
+def describe_miss(rung: Rung) -> str:
+    """Return why no setting of a window has reached the target."""
     if all(score.ending == "failed" for trial in rung.trials for score in trial.scores):
         return "every run failed or diverged"
     return "no gain over another window" if rung.pruned else "misses the target"
@@ -213,7 +215,7 @@ def _task(plan: Plan, listed: Sequence[Retimed]) -> Task:
 
 def _final(task: Task, listed: Sequence[Retimed], until: float) -> Tuned:
     """Choose among a method's shortlist, and run the choice on other seeds."""
-    search = Search(task, _Failures())
+    search = Search(task, Failures())
     for retimed in listed:
         if not search.trials or time.time() < until:
             search.attempt([retimed.setting], "finalist")

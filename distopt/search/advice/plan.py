@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from distopt.config import validate
-from distopt.config.request import reset_group
+from distopt.config.request import reset_groups
 from distopt.errors import ConfigError
 from distopt.launchers import footprint
 from distopt.report.tuning.goal import Goal
@@ -111,7 +111,8 @@ def _choose_engine(experiment: Experiment) -> Overrides:
 
 def _on_ideal_cluster(method: Contender, experiment: Experiment) -> Contender:
     """Return a method with equal workers and free exchanges. A budget of seconds becomes the steps that fit into it."""
-    overrides = reset_group(method.overrides, "cluster", "homogeneous", method.folder).merge({"stop.seconds": None})
+    overrides = reset_groups(method.overrides, {"cluster": "homogeneous"}, method.folder)
+    overrides = overrides.merge({"stop.seconds": None})
     if (seconds := experiment.config["stop"]["seconds"]) and not experiment.limited:
         overrides = overrides.merge({"steps": ceil(seconds / step_seconds(experiment))})
     variants = tuple(variant._replace(overrides=overrides) for variant in method.variants)

@@ -11,6 +11,7 @@ import jax
 import jax.numpy as jnp
 import numpy as np
 
+from distopt.adapters import HASTY
 from distopt.optimizers.compression import Compressor
 from distopt.rules import Commits, DistributedOptimizer, Message, Params, State, Update
 from distopt.training.pipeline.trial import trial_commit
@@ -59,7 +60,8 @@ def _shrunk(params: Params) -> tuple[Any, tuple[jax.ShapeDtypeStruct, ...]]:
 
 @lru_cache(maxsize=64)
 def _differ(trial: Callable[..., Any], rules: DistributedOptimizer, workers: int, structure: Any, leaves: Any) -> bool:
-    program = jax.jit(partial(trial, rules, jax.tree.unflatten(structure, leaves), workers), compiler_options=quick())
+    options = HASTY if jax.default_backend() == "cpu" else None
+    program = jax.jit(partial(trial, rules, jax.tree.unflatten(structure, leaves), workers), compiler_options=options)
     return not all(_are_close(*program(scale), tolerance=CLOSE) for scale in SCALES)
 
 

@@ -121,7 +121,7 @@ class Experiment(NamedTuple):
         data = jax.tree.leaves((self.dataset.train, self.dataset.validation)) if self.dataset else ()
         shapes = tuple((array.shape, array.dtype) for array in data)
         computing = map(self.config.get, ("matmul_precision", "micro_batch_size", "legacy_kernels"))
-        return self.workers, self.batch_size, self.devices, self.sharding, shapes, *computing
+        return self.workers, self.batch_size, self.devices, self.sharding, shapes, self.shares_programs, *computing
 
     @property
     def rows(self) -> int:

@@ -24,6 +24,17 @@ def quick() -> dict[str, Any] | None:
     return {"xla_backend_optimization_level": 1} if jax.default_backend() == "cpu" else None
 
 
+def choose_options(experiment: Experiment, options: dict[str, Any] | None) -> dict[str, Any] | None:
+    """Return a program's compiler options, with those that compile fastest if the experiment is one of many short runs.
+
+    XLA's newer code generator for fused operations takes half as long again, and small models gain nothing from it.
+    """
+    if not experiment.shares_programs:
+        return options
+    name = "xla_cpu_use_fusion_emitters"
+    return (options or {}) | (quick() or {}) | ({name: False} if _has_flag(name) else {})
+
+
 def without_copies() -> dict[str, Any] | None:
     """Return compiler options for a loop of local steps; None: the default ones.
 
@@ -79,7 +90,8 @@ def program(
         def function(values: jax.Array, *arguments: Any) -> Any:
             return make(bare.taking(names, values))(*arguments)
 
-        return jax.jit(function, donate_argnums=() if donate is None else donate + 1, compiler_options=options)
+        donated = () if donate is None else donate + 1
+        return jax.jit(function, donate_argnums=donated, compiler_options=choose_options(experiment, options))
 
     return debugging.bind(experiment.config, shared(experiment, name, compile_it, on=family(experiment)), values)
 

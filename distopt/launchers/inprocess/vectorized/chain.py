@@ -101,4 +101,4 @@ def chain_program(steps: LocalSteps, programs: Programs) -> Program:
         every, _, central, record = jax.lax.fori_loop(0, chain.updates, step, (every, own, central, empty))
         return fleet._replace(**every._asdict()), central, record
 
-    return Program(take, donate=(1, 2))
+    return Program(take, donate=(1, 2), options=programs.options)

@@ -15,7 +15,7 @@ from distopt.tasks import ModelState
 from distopt.training.pipeline.numbers import taken
 from distopt.training.pipeline.trial import landing
 from distopt.training.plan.experiment import Experiment
-from distopt.training.plan.program_cache import quick
+from distopt.training.plan.program_cache import choose_options, quick
 from distopt.training.plan.shapes import shapes
 from distopt.training.server.messages import FINITE
 from distopt.training.server.nonfinite import all_finite
@@ -28,8 +28,10 @@ from distopt.trees import either, repeated
 class Program:
     """A jitted function, and what is compiled of it: a future for each combination of sizes."""
 
-    def __init__(self, function: Callable[..., Any], donate: tuple[int, ...] = ()) -> None:
-        self.jitted = jax.jit(function, donate_argnums=donate, compiler_options=quick())
+    def __init__(
+        self, function: Callable[..., Any], donate: tuple[int, ...] = (), options: dict[str, Any] | None = None
+    ) -> None:
+        self.jitted = jax.jit(function, donate_argnums=donate, compiler_options=options or quick())
         self.compiled: dict[Hashable, Future[Any]] = {}
 
 
@@ -86,7 +88,8 @@ class Programs:
         self.pulls = experiment.optimizer.worker.pull
         self._layout = shapes(experiment)
         self._names = taken(experiment.source) if experiment.source else ()
-        self.begin = Program(devices.pinned(self._begin))
+        self.options = choose_options(experiment, None)  # of the two programs that short runs need
+        self.begin = Program(devices.pinned(self._begin), options=self.options)
         self.arrive = Program(devices.by_rows(self._arrive, 1, 2, 3, 4), donate=(1,))
         self.serve = Program(devices.by_parameters(self._serve), donate=(1, 2))
         self.pull = Program(devices.pinned(self._pull), donate=(1,))

@@ -12,7 +12,7 @@ MAIN_JOB := workers=4 local.learning_rate=0.02
 # Old libraries call what their own, newer dependencies have deprecated.
 OLD_WARNINGS := -W ignore::DeprecationWarning
 
-.PHONY: run test test-thorough test-all test-lowest run-newest fuzz chaos plots lint docs images bench thesis reproduce study clean
+.PHONY: run test test-thorough test-all test-lowest run-newest fuzz chaos plots lint docs images bench thesis reproduce benchmark study clean
 
 # An existing environment stays, unless it is broken, its Python does not suit, or PYTHON= names another one.
 $(READY): pyproject.toml constraints.txt
@@ -94,6 +94,9 @@ thesis: $(READY)  ## the thesis at full size: makes the runs that results/thesis
 
 reproduce: $(EXTRAS)  ## published results of others: makes the runs that results/reproductions lacks (all: half an hour on two cores); resumable
 	$(BIN)/python -m scripts.reproduce
+
+benchmark: $(READY)  ## the baselines that `distopt benchmark` lacks, and their controls (all: about 4 hours on two cores); resumable
+	$(BIN)/python -m scripts.benchmark
 
 study: $(READY)  ## eight optimizers over exchange time / step time: makes the searches that results/study lacks; all take 3 to 4 hours, resumable
 	$(BIN)/python -m scripts.study --processes 2

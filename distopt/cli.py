@@ -18,6 +18,7 @@ COMMANDS = (
     "tune",
     "study",
     "advise",
+    "benchmark",
     "predict",
     "compare",
     "plot",
@@ -29,7 +30,7 @@ COMMANDS = (
     "doctor",
     "completion",
 )
-TRAINING = ("run", "tune", "study", "advise")
+TRAINING = ("run", "tune", "study", "advise", "benchmark")
 LONGEST, MOST_LINES = 1000, 30  # characters of a line, and lines, of an error
 
 

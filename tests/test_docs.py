@@ -22,6 +22,8 @@ from distopt.runner.resources import Resources
 from distopt.schema.choices import descriptions
 from distopt.schema.overrides import Overrides
 from distopt.search.advice.question import ask
+from distopt.search.benchmark.definition import read_benchmark
+from distopt.search.benchmark.request import read_request
 from distopt.search.study.file import split_name
 from distopt.search.tune import build_workloads, plan_study
 from scripts import references
@@ -112,6 +114,10 @@ def test_commands_parse_and_compose(page, own, tmp_path, monkeypatch):
             assert plan_study(study, overrides, None) if study else build_workloads(Overrides.parse(overrides))
         elif name == "advise":
             assert ask(args.overrides).methods
+        elif name == "benchmark":
+            write_sources(DOCS / "tutorials" / "new-optimizer.md")
+            Path("large.yaml").write_text(read(read_benchmark().path))
+            assert read_request(args.overrides).workloads
         elif name in ("run", "predict"):
             overrides = [word for word in args.overrides if word.partition("=")[0] not in NO_OVERRIDES]
             several = "-m" in words

@@ -51,7 +51,7 @@ def test_every_file_in_conf_composes_and_is_explained(group: str, name: str) -> 
 def test_no_file_in_conf_is_forgotten() -> None:
     folder = Path(str(resources.files("distopt.conf")))
     files = [path.relative_to(folder).with_suffix("") for path in folder.glob("*/**/*.yaml")]
-    files = [path for path in files if path.parts[0] != "study"]  # which are no choices of a run
+    files = [path for path in files if path.parts[0] not in ("study", "benchmark")]  # which are no choices of a run
     files = [path for path in files if "_shared" not in path.parts]  # nor are the parts that choices include
     found = {(path.parts[0], "/".join(path.parts[1:])) for path in files}
     assert found == set(CHOICES)

@@ -55,8 +55,8 @@ class Question(NamedTuple):
         return self._replace(methods=methods, unfit={**self.unfit, **unfit})
 
 
-def ask(arguments: Sequence[str], folder: str | None = None) -> Question:
-    """Return the question of a command line; raises ConfigError."""
+def ask(arguments: Sequence[str], folder: str | None = None, spaces: Mapping[str, Overrides] = SPACES) -> Question:
+    """Return the question of a command line, in which optimizers have `spaces` by default; raises ConfigError."""
     arguments, easier = _split_targets(arguments)
     settings, minutes, overrides = read_request(arguments, folder)
     trains = settings.target is not None
@@ -68,7 +68,8 @@ def ask(arguments: Sequence[str], folder: str | None = None) -> Question:
     }
     if unused := request.find_unused(shared, list(methods.values()), folder):
         raise ConfigError(f"{unused}: none of {listed(methods)} has this setting; name an optimizer that has it")
-    entrants = enter_methods(shared, methods, folder, partial(_build_method, config=config, trains=trains))
+    build = partial(_build_method, config=config, trains=trains, spaces=spaces)
+    entrants = enter_methods(shared, methods, folder, build)
     question = Question(NO_OVERRIDES, entrants.contenders, {}, settings, minutes, easier).without(entrants.unfit)
     first, *others = (method.overrides for method in question.methods)
     common = first.intersect(*others).without("optimizer", "hydra", "output")
@@ -132,13 +133,15 @@ def _candidates(config: Any) -> Sequence[str]:
     return (*USUAL, "scaffold") if config.dataset.get("partition") in NON_IID else USUAL
 
 
-def _build_method(overrides: Overrides, folder: str | None, *, config: Any, trains: bool) -> list[Contender]:
+def _build_method(
+    overrides: Overrides, folder: str | None, *, config: Any, trains: bool, spaces: Mapping[str, Overrides]
+) -> list[Contender]:
     """Return the contenders of an optimizer; raises ConfigError.
 
     A method without rounds cannot sample clients. Its throughput is that of as many workers as train at a time.
     """
     if trains:
-        overrides = SPACES.get(overrides["optimizer"], NO_OVERRIDES).merge(overrides)
+        overrides = spaces.get(overrides["optimizer"], NO_OVERRIDES).merge(overrides)
     overrides = overrides.filter(lambda key: key == "optimizer").merge(overrides)  # labels begin with it
     try:
         return build_contenders(overrides, folder)

@@ -56,16 +56,21 @@ class Curves:
         return float(np.median(updates))
 
     def choose_targets(self, run: Score) -> list[float]:
-        """Return the best values that a run had after `SHARES` of its time, rounded; the hardest first."""
-        goal, targets = self._goal, []
+        """Return some values that a run passed on its way to the target, the hardest first."""
+        goal = self._goal
         assert goal.target is not None
-        times, values = self._load(str(run.folder))[0]
-        for share in SHARES:
-            costs = goal.sign * values[times <= share * min(run.value, run.time_s)]
-            if costs.size and goal.sign * goal.target + NEAR * abs(goal.target) < (cost := costs.min()) < costs[0]:
-                digits = 1 - floor(log10(cost - goal.sign * goal.target))  # two of its distance from the target
-                targets.append(round(goal.sign * float(cost), digits))
-        return [*dict.fromkeys(targets)][:DEFAULT_TARGETS]
+        return choose_targets(self._load(str(run.folder))[0], min(run.value, run.time_s), goal.target, goal.sign)
+
+
+def choose_targets(values: Curve, end: float, target: float, sign: int) -> list[float]:
+    """Return the best values of a curve after `SHARES` of the way to `end`, rounded; `sign` turns them into costs."""
+    targets = []
+    for share in SHARES:
+        costs = sign * values.y[values.x <= share * end]
+        if costs.size and sign * target + NEAR * abs(target) < (cost := costs.min()) < costs[0]:
+            digits = 1 - floor(log10(cost - sign * target))  # two of its distance from the target
+            targets.append(round(sign * float(cost), digits))
+    return [*dict.fromkeys(targets)][:DEFAULT_TARGETS]
 
 
 def table(found: Measured) -> pd.DataFrame:

@@ -77,17 +77,12 @@ def read(name: str, arguments: Sequence[str] = ()) -> Asked:
         ways = "give optimizer=adag,agn, output=FOLDER, words of `distopt tune` such as trials=4, or settings of runs"
         raise ConfigError(f"{alone}: only the file has this key; {ways}")
     path = _path(name)
-    try:
-        read_mapping(path)  # refuses what is too large, too deep, or no mapping
-        content = decoded(path.read_bytes())
-        given, first = yaml.load(content, _Loader) or {}, content.partition("\n")[0].rstrip()
-    except BROKEN as error:
-        raise ConfigError(f"{path}: cannot be read ({reason(error)})") from None
+    given, first = read_yaml(path)
     if problems := [f"{path.name}: {told}" for told in _problems(given)]:
         raise ConfigError(problems)
     common = Overrides(given).select(*tuning.CHECKS).merge(parse_request(given.get("settings") or ""))
     of_workloads = overrides.filter(lambda key: key not in ("optimizer", "output"))
-    optimizers = [_beside(path, each) for each in given["optimizers"]]
+    optimizers = [find_optimizer_file(path, each) for each in given["optimizers"]]
     if chosen := overrides.get("optimizer"):  # several, or one with settings of its own
         optimizers = [chosen] if " " in chosen else chosen.split(",")
         if told := problem("optimizer", optimizers, CHECKS["optimizers"]):
@@ -109,6 +104,16 @@ def read(name: str, arguments: Sequence[str] = ()) -> Asked:
     )
 
 
+def read_yaml(path: Path) -> tuple[dict[str, Any], str]:
+    """Return the keys and values of a file that a person wrote, and its first line; raises ConfigError."""
+    try:
+        read_mapping(path)  # refuses what is too large, too deep, or no mapping
+        content = decoded(path.read_bytes())
+        return yaml.load(content, _Loader) or {}, content.partition("\n")[0].rstrip()
+    except BROKEN as error:
+        raise ConfigError(f"{path}: cannot be read ({reason(error)})") from None
+
+
 def split_name(arguments: Sequence[str]) -> tuple[str | None, list[str]]:
     """Return the study that the arguments of `distopt tune` begin with, if they do, and the overrides."""
     if arguments and not re.match(r"[+~]*[\w.@/]+=|~\w", arguments[0]):
@@ -116,7 +121,7 @@ def split_name(arguments: Sequence[str]) -> tuple[str | None, list[str]]:
     return None, list(arguments)
 
 
-def _beside(study: Path, optimizer: str) -> str:
+def find_optimizer_file(study: Path, optimizer: str) -> str:
     """Return an optimizer whose file is looked for beside the study's, and only then in the working directory."""
     found = re.match(r"([^\s\"']+\.py)(:\w+)?(?= |$)", optimizer)
     if not found or study.parent == Path() or not (file := study.parent / found[1]).is_file():

@@ -4,9 +4,10 @@ import numpy as np
 import pytest
 
 import distopt
+from distopt.report.tuning.goal import Score
 from distopt.runner.display import Terminal
 from distopt.schema.overrides import Overrides
-from distopt.search.advice import measure
+from distopt.search.advice import ladder, measure
 from distopt.search.advice.plan import plan
 from distopt.search.advice.question import ask
 from distopt.training.plan import program_cache
@@ -84,3 +85,19 @@ def test_a_short_search_compiles_a_method_once_and_trains_as_a_plain_run(tmp_pat
     monkeypatch.undo()
     plain = distopt.run(f"{overrides} launcher.width=1")
     assert shared.commits["loss"].tolist() == pytest.approx(plain.commits["loss"].tolist(), rel=1e-4)
+
+
+def test_a_range_is_searched_from_inside_although_its_special_case_leads(tmp_path):
+    gamma = "optimizer.gamma=tag(log,interval(1e-5,1e-3))"
+    words = "optimizer=agn,adag", "workers=2", "optimizer.window=2,8", "steps=200", "local.learning_rate=0.05", gamma
+    for rung in searched(tmp_path, *words, "trials=3")["adag"]:
+        tried = [float(trial.setting["optimizer.gamma"]) for trial in rung.trials]
+        assert len([value for value in tried if value < 1e30]) >= 3
+        assert max(tried) == 1e30
+
+
+@pytest.mark.parametrize(("ratio", "saving"), [(np.inf, 4), (48, (16 + 48) / 16 / ((64 + 48) / 64))])
+def test_a_longer_window_may_take_as_much_longer_as_the_slowest_network_repays(ratio, saving):
+    shorter = ladder.Rung(16, (), Overrides(), (Score(10.0, "scored"),), 0)
+    deadline = ladder._limits(64, [shorter], None, 0.01, ratio)["stop.deadline"]
+    assert float(deadline) == pytest.approx(10 * saving / 1.2, rel=0.005)

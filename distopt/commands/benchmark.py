@@ -1,0 +1,118 @@
+"""`distopt benchmark`: a method against stored, tuned baselines, as speed-ups over one worker."""
+
+import argparse
+import json
+import sys
+from collections import Counter
+from collections.abc import Sequence
+from typing import TYPE_CHECKING
+
+from distopt.commands import remarks, titled
+from distopt.errors import ConfigError
+from distopt.system.terminal import say
+
+if TYPE_CHECKING:
+    from distopt.search.benchmark.answer import Answer
+    from distopt.search.benchmark.request import Request
+    from distopt.search.benchmark.schedule import Job
+
+HELP = "compare your optimizer with tuned baselines on fixed workloads; only your optimizer trains"
+ABOUT = """\
+settings, anywhere among the overrides:
+  optimizer=./mine.py     the method to search, with its own settings; without it the baselines are printed
+  workload=mnist          or text; default: all
+  cluster=stragglers      or homogeneous, or single_server; default: the first two
+  target=0.9              an easier one for a workload, answered from the learning curves
+  searches=1              fewer than the baselines have, for a first look; only their first ones are then compared
+  dataset.root=DIR        where the files of the data are, if they cannot be downloaded
+  output=benchmark        the folder of runs, table and figure; the same command resumes
+  processes=2             parallel processes, by default one per GPU or core; or address=auto, for a Ray cluster
+
+`distopt benchmark FILE.yaml` uses a benchmark of your own, and first searches the baselines that it lacks.
+"""
+
+
+def add_arguments(parser: argparse.ArgumentParser) -> None:
+    """Declare the command's arguments."""
+    parser.formatter_class = argparse.RawDescriptionHelpFormatter
+    parser.epilog = ABOUT
+    parser.add_argument("overrides", nargs="*", help="such as optimizer=./mine.py workload=mnist")
+    parser.add_argument("--cost", action="store_true", help="only estimate what the searches take")
+    parser.add_argument("--config-dir", metavar="DIR", help="a folder with your own configuration files")
+    parser.add_argument("--format", choices=("table", "csv", "markdown", "latex", "json"), default="table")
+
+
+def main(args: argparse.Namespace) -> int:
+    """Print the speed-ups; return 1 if a method of the user's never reaches a target, 130 if interrupted."""
+    from distopt.system import process
+
+    process.set_up()
+    from distopt.runner.display import Terminal
+    from distopt.search.benchmark import answer, schedule, speedups
+    from distopt.search.benchmark.request import read_request
+    from distopt.search.benchmark.stored import Searched
+    from distopt.search.tuning.search import Interrupted
+
+    request = read_request(args.overrides, args.config_dir)
+    baselines, yours = schedule.read_baselines(request), list[Searched]()
+    for searched in baselines:
+        speedups.require_easier(searched.problem, request.targets)
+    jobs = schedule.plan_jobs(request, baselines)
+    for job in jobs:
+        speedups.require_easier(job.entry.problem, request.targets)
+    if args.cost and not jobs:
+        raise ConfigError("--cost: the baselines are stored, so nothing is trained; add optimizer=NAME")
+    if jobs:
+        _warn_of_methods(jobs)
+        say(schedule.describe_cost(request, jobs, baselines), file=sys.stdout if args.cost else sys.stderr)
+        if args.cost:
+            return 0
+        try:
+            baselines, yours = schedule.run_jobs(request, jobs, baselines, Terminal())
+        except Interrupted:
+            say("interrupted; repeat the command to resume", file=sys.stderr)
+            return 130
+    answers = [answer.compute_answer(request, workload, baselines, yours) for workload in request.workloads]
+    _print_answers(args.format, answers)
+    lines = [f"{name}: {path}" for name, path in answer.write_answers(request, answers).items()]
+    say(*_describe_gaps(request), *lines, sep="\n", file=sys.stdout if args.format == "table" else sys.stderr)
+    return int(any(map(_has_missed, answers)))
+
+
+def _warn_of_methods(jobs: Sequence["Job"]) -> None:
+    for note in dict.fromkeys(note for job in jobs for note in job.entry.notes):
+        say(note, file=sys.stderr)
+
+
+def _has_missed(answer: "Answer") -> bool:
+    yours = answer.rows[~answer.rows["baseline"]]
+    return bool((yours.groupby("optimizer")["steps"].min() == float("inf")).any())
+
+
+def _describe_gaps(request: "Request") -> list[str]:
+    from distopt.search.benchmark.schedule import list_missing
+
+    missing = Counter(workload for workload, _, _ in list_missing(request))
+    total = request.searches * (len(request.benchmark.optimizers) + 1)
+    return [
+        f"warning: {name}: {count} of the baselines' {total} searches are not stored" for name, count in missing.items()
+    ]
+
+
+def _print_answers(format: str, answers: Sequence["Answer"]) -> None:
+    import pandas as pd
+
+    from distopt.report.table import WIDTH, render
+    from distopt.search.benchmark.answer import LEGEND, MARKS, list_notes, list_records, list_tables
+
+    if format == "json":
+        say(json.dumps(list_records(answers), indent=1))
+        return
+    if format == "csv":
+        say(render(pd.concat([answer.rows for answer in answers]), "csv"), end="")
+        return
+    say(remarks(format, [LEGEND, MARKS], WIDTH) + "\n")
+    for answer in answers:
+        for title, table in list_tables(answer):
+            say(titled(format, [title], table, {}, WIDTH))
+        say(remarks(format, [" ".join(list_notes(answer))], WIDTH) + "\n")

@@ -1,0 +1,231 @@
+"""The search that every method gets: window by window on an ideal cluster, from the learning rate of one worker."""
+
+from collections.abc import Sequence
+from typing import NamedTuple
+
+import numpy as np
+from rich.console import Console
+
+from distopt.config import validate
+from distopt.config.spaces import Inclusion
+from distopt.errors import ConfigError
+from distopt.report.tuning.goal import DEADLINE, Score
+from distopt.report.tuning.tuned import SEARCHES
+from distopt.schema.overrides import Overrides
+from distopt.search.advice import baseline, ladder
+from distopt.search.advice.ladder import Bounds, Known, Rung
+from distopt.search.advice.measure import Failures, describe_miss
+from distopt.search.advice.plan import Plan, count_steps, plan
+from distopt.search.advice.question import ask
+from distopt.search.benchmark import conditions
+from distopt.search.benchmark.definition import METHOD, Benchmark
+from distopt.search.benchmark.stored import ONE_WORKER, Attempt, Problem, Result, Searched
+from distopt.search.tuning.contenders import Contender
+from distopt.search.tuning.search import Search, Task
+from distopt.search.tuning.special import simplifications
+from distopt.search.tuning.starts import WINDOW
+from distopt.settings import flat, shown
+
+PLAIN = Overrides({"optimizer": "synchronous"})  # which shows a workload as it is defined
+PATIENCE = 2  # times one worker's time, after which a trial ends as long as no window has reached the target
+RESOLUTION = 1000  # windows of one worker in a distributed worker's budget; they only set when it can be evaluated
+
+
+class Entry(NamedTuple):
+    """A method on a workload, checked and ready to be searched."""
+
+    benchmark: Benchmark
+    workload: str
+    method: Overrides  # as it was asked for
+    plan: Plan
+    contender: Contender  # on the ideal cluster, with all that is searched
+    windows: Sequence[int]  # of an asynchronous method, the first is stable
+    notes: Sequence[str] = ()  # what has been guessed, or limits the comparison
+
+    @property
+    def problem(self) -> Problem:
+        """What it is trained on, and for."""
+        goal, experiment = self.plan.goal, self.plan.experiment
+        assert goal.target is not None
+        data = experiment.dataset.content if experiment.dataset else None
+        workers = int(experiment.config["workers"])
+        return Problem(goal.metric.name, goal.metric.better, goal.target, workers, experiment.parameters, data)
+
+
+def enter_method(
+    benchmark: Benchmark, workload: str, method: Overrides, shared: Overrides, folder: str | None = None
+) -> Entry:
+    """Return a method's entry; raises DistoptError.
+
+    Args:
+        benchmark: that defines the workload.
+        workload: by name.
+        method: its overrides, or `ONE_WORKER`.
+        shared: where data and runs are.
+        folder: with the user's own configuration files.
+    """
+    distributed = PLAIN if method == ONE_WORKER else method
+    overrides = benchmark.workloads[workload].merge(shared, {"trials": benchmark.trials})
+    question, reference = (ask(overrides.merge(each).to_args(), folder, spaces={}) for each in (distributed, PLAIN))
+    _require_same_workload(question.methods[0], reference.methods[0])
+    planned = plan(question)
+    (contender,) = planned.ideal.values()
+    if method == ONE_WORKER:
+        steps = count_steps(planned.experiment) or 0
+        window = max(1, steps // planned.experiment.workers // RESOLUTION)
+        return Entry(benchmark, workload, method, planned, baseline.build_contender(contender, None, steps), [window])
+    windows = ladder.windows(contender, planned.build(validate(contender.config())), benchmark.windows)
+    if len(windows) > len(benchmark.windows):
+        raise ConfigError(
+            f"{WINDOW}={method[WINDOW]}: the baselines were searched at {len(benchmark.windows)} windows; give no more"
+        )
+    notes = [contender.guessed] if contender.guessed else []
+    if (inner := contender.config().local.name) != (usual := reference.methods[0].config().local.name):
+        notes.append(
+            f"warning: {contender.label} has local={inner}; part of its speed-up over {usual} may be that one's"
+        )
+    label = f"{contender.label} {method.filter(lambda key: key != 'optimizer')}".strip()
+    return Entry(
+        benchmark, workload, method, planned, _search_own_settings(contender._replace(label=label)), windows, notes
+    )
+
+
+def _require_same_workload(method: Contender, reference: Contender) -> None:
+    """Raise ConfigError if a method's files change a setting of the workload."""
+    chosen, defined = (flat(validate(contender.config())) for contender in (method, reference))
+    for key in sorted(chosen.keys() | defined.keys()):
+        if key.partition(".")[0] not in METHOD and chosen.get(key) != defined.get(key):
+            raise ConfigError(
+                f"optimizer={method.overrides['optimizer']}: sets {key}={shown(chosen.get(key))}, and the benchmark "
+                f"has {shown(defined.get(key))}, so that its baselines would no longer compare; remove that setting"
+            )
+
+
+def _search_own_settings(contender: Contender) -> Contender:
+    """Return a contender whose search includes every setting for which its optimizer declares a space."""
+    declared = {key for key in contender.space if key.startswith("optimizer.") and key != WINDOW}
+    variants = tuple(map(_search_own_settings, contender.variants))
+    return contender._replace(given=contender.given | declared, variants=variants)
+
+
+def search_method(
+    entry: Entry, search: int, baselines: Sequence[Searched], clusters: Sequence[str], console: Console
+) -> Searched:
+    """Make one search, or find its runs in the folder; raises Interrupted on a stop signal.
+
+    Args:
+        entry: the method and workload.
+        search: its number, which decides the seeds.
+        baselines: the searches of that number and workload so far. One worker and special cases give starts.
+        clusters: the names of those on which a setting that cannot be re-timed is trained.
+        console: shows a line per window.
+    """
+    one_worker = next((searched for searched in baselines if searched.optimizer == baseline.LABEL), None)
+    lead = _make_lead(entry, one_worker) if one_worker else None
+    contender = entry.contender
+    if lead:
+        seconds = PATIENCE * lead.scores[0].value * entry.problem.workers
+        contender = contender.add_overrides({DEADLINE: f"{seconds:.3g}"})
+    task = Task(contender, entry.plan.question.settings, entry.plan.goal, search)
+    bounds = Bounds(trials=entry.benchmark.trials, ratio=max(entry.benchmark.ratios))
+    rungs: list[Rung] = []
+    for window in _order_windows(entry):
+        if not _is_worth_searching(entry, window, rungs):
+            continue
+        known = Known(tuple(rungs), lead, _list_special_cases(contender, baselines, window))
+        rung = _add_final_runs(task, ladder.climb(task, window, known, bounds, Failures()))
+        rungs.append(rung)
+        outcome = f"{rung.updates:,.0f} updates" if rung.scores else describe_miss(rung)
+        if rung.pruned and not any(other.scores for other in rungs):
+            outcome = f"misses the target within {PATIENCE} times the time of one worker"
+        line = f"{entry.workload}, {contender.label}, search {search + 1}, window {window}: {outcome}"
+        console.print(f"{line} ({len(rung.trials)} trials)", markup=False, highlight=False, soft_wrap=True)
+    rungs = ladder.by_window(rungs)
+    results, samples = _collect_results(entry, task, rungs, clusters)
+    attempts = [
+        Attempt(rung.window, len(rung.trials), _name_ending(rung), str(rung.setting), rung.inner) for rung in rungs
+    ]
+    samples += sum(rung.samples for rung in rungs)
+    return Searched(entry.workload, contender.label, search, entry.problem, samples, attempts, results)
+
+
+def _make_lead(entry: Entry, one_worker: Searched) -> Rung | None:
+    """Return the setting of one worker as a start, with the time that a perfect speed-up would give."""
+    (attempt,), (result,), problem = one_worker.attempts, one_worker.results, one_worker.problem
+    updates = float(np.median([curve.find_crossing(problem.target, problem.better) for curve in result.curves]))
+    if attempt.ending != "scored" or np.isinf(updates):
+        return None
+    seconds = updates * result.window * entry.contender.config().cluster.step.seconds / problem.workers
+    return Rung(
+        result.window, (), Overrides.parse(attempt.setting), (Score(seconds, "scored"),), 0, inner=attempt.inner
+    )
+
+
+def _has_rounds(entry: Entry) -> bool:
+    (timing,) = entry.plan.timings.values()
+    return timing.accuracy == "exact"
+
+
+def _order_windows(entry: Entry) -> list[int]:
+    """Return the middle window, the shorter ones from the nearest on, and the longer ones.
+
+    The shortest window is the dearest to simulate, and may be a poor start: with non-IID data, workers that average
+    after every step of Adam converge far more slowly. An asynchronous method begins where it is stable.
+    """
+    windows = sorted(entry.windows)
+    first = len(windows) // 2 if _has_rounds(entry) else windows.index(entry.windows[0])
+    return [*windows[first::-1], *windows[first + 1 :]]
+
+
+def _is_worth_searching(entry: Entry, window: int, rungs: Sequence[Rung]) -> bool:
+    if WINDOW in entry.contender.given or not any(rung.scores for rung in rungs):
+        return True
+    rungs = ladder.by_window(rungs)
+    if window < rungs[0].window:
+        return bool(rungs[0].scores)
+    return ladder.goes_on(rungs, entry.problem.workers, in_rounds=_has_rounds(entry))
+
+
+def _list_special_cases(
+    contender: Contender, baselines: Sequence[Searched], window: int
+) -> list[tuple[Inclusion, Overrides]]:
+    """Return the best settings at a window of the baselines that a method includes, each after its relation."""
+    return [
+        (relation, Overrides.parse(attempt.setting))
+        for relation in simplifications(contender)
+        for searched in baselines
+        for attempt in searched.attempts
+        if searched.optimizer == relation.other and attempt.window == window and attempt.ending == "scored"
+        if not contender.overrides.select("local")
+    ]
+
+
+def _add_final_runs(task: Task, rung: Rung) -> Rung:
+    """Return a rung whose scores are those of `final_seeds` runs on seeds that have not chosen its setting."""
+    if not rung.scores:
+        return rung
+    settings, confirming = task.settings, rung.scores[-1]
+    start = ladder.evaluations(max(task.contender.config().cluster.step.seconds, confirming.value / ladder.EARLY))
+    setting = rung.setting.merge({DEADLINE: None}, start)
+    (more,) = Search(task, Failures()).measure([setting], settings.seeds + 1, settings.final_seeds - 1, "validation")
+    return rung._replace(
+        final=(confirming, *more.scores), samples=rung.samples + sum(run.samples for run in more.scores)
+    )
+
+
+def _collect_results(
+    entry: Entry, task: Task, rungs: Sequence[Rung], clusters: Sequence[str]
+) -> tuple[list[Result], int]:
+    """Return the curves of the windows that reached the target, or else of all; and the samples of further runs."""
+    if entry.method == ONE_WORKER:
+        return [conditions.time_one_worker(entry.benchmark, entry.plan, rungs[0])], 0
+    kept = [rung for rung in rungs if rung.scores] or rungs
+    first_seed = entry.plan.experiment.seed + SEARCHES * task.search
+    return conditions.time_method(entry.benchmark, entry.plan, kept, clusters, first_seed)
+
+
+def _name_ending(rung: Rung) -> str:
+    if rung.scores:
+        return "scored"
+    endings = {score.ending for trial in rung.trials for score in trial.scores}
+    return "pruned" if rung.pruned else "failed" if endings == {"failed"} else "missed"

@@ -1,0 +1,176 @@
+"""Which searches a request needs, what they cost, and the order in which they are made."""
+
+from collections import Counter
+from collections.abc import Mapping, Sequence
+from typing import NamedTuple
+
+import numpy as np
+from rich.console import Console
+
+from distopt.errors import ConfigError, DataError
+from distopt.runner.executor.interface import Executor
+from distopt.runner.resources import Resources
+from distopt.runner.sweep import duration
+from distopt.runs.provenance import cores
+from distopt.schema.overrides import Overrides
+from distopt.search.advice.baseline import LABEL
+from distopt.search.advice.plan import OVERHEAD_S
+from distopt.search.benchmark import protocol
+from distopt.search.benchmark.protocol import Entry
+from distopt.search.benchmark.request import Request
+from distopt.search.benchmark.stored import ONE_WORKER, Searched, read_search, write_search
+from distopt.search.tuning.special import simplifications
+from distopt.system import gpus, process
+from distopt.training.plan.step_time import timed_step
+
+YOURS = "{} (yours)"  # the label of a user's method that a baseline has too
+
+
+class Job(NamedTuple):
+    """A search to make."""
+
+    entry: Entry
+    search: int
+    is_baseline: bool
+
+    @property
+    def stage(self) -> int:
+        """Its place in the order: one worker gives the start of all searches, and baselines that of special cases."""
+        if self.entry.method == ONE_WORKER:
+            return 0
+        return 1 + bool(simplifications(self.entry.contender)) if self.is_baseline else 3
+
+
+def read_baselines(request: Request) -> list[Searched]:
+    """Return the stored searches that a request is compared with; raises DistoptError."""
+    stored = [read_search(request.benchmark, *key) for key in _list_baselines(request)]
+    return [searched for searched in stored if searched]
+
+
+def _list_baselines(request: Request) -> list[tuple[str, Overrides, int]]:
+    methods = ONE_WORKER, *request.benchmark.optimizers
+    searches = range(request.searches)
+    return [(workload, method, search) for workload in request.workloads for search in searches for method in methods]
+
+
+def list_missing(request: Request) -> list[tuple[str, Overrides, int]]:
+    """Return workload, method and number of each baseline's search that is not stored."""
+    return [key for key in _list_baselines(request) if read_search(request.benchmark, *key) is None]
+
+
+def _list_due(request: Request) -> list[tuple[str, Overrides, int, bool]]:
+    """Return workload, method and number of each search to make, and whether it is a baseline's."""
+    due = [] if request.is_packaged else [(*key, True) for key in list_missing(request)]
+    for workload in request.workloads:
+        due += [(workload, method, search, False) for search in range(request.searches) for method in request.methods]
+    return due
+
+
+def plan_jobs(request: Request, baselines: Sequence[Searched]) -> list[Job]:
+    """Return the searches of the user's methods, and of the baselines that the user's own benchmark lacks.
+
+    Raises:
+        DistoptError: a method cannot run, or the data are missing or are not those of the baselines.
+    """
+    due, entries = _list_due(request), dict[tuple[str, Overrides], Entry]()
+    where = {key: value for key, value in choose_resources(request)._asdict().items() if value is not None}
+    for workload, method, *_ in due:
+        if (workload, method) not in entries:
+            shared = request.data.merge(where, {"output": str(request.output / workload)})
+            entries[workload, method] = protocol.enter_method(
+                request.benchmark, workload, method, shared, request.folder
+            )
+            _require_same_problem(entries[workload, method], baselines)
+    return [Job(entries[workload, method], search, is_baseline) for workload, method, search, is_baseline in due]
+
+
+def _require_same_problem(entry: Entry, baselines: Sequence[Searched]) -> None:
+    problem = entry.problem
+    for stored in (searched.problem for searched in baselines if searched.workload == entry.workload):
+        if stored.data != problem.data:
+            name = entry.plan.experiment.config["dataset"]["name"]
+            raise DataError(
+                f"workload={entry.workload}: the samples of dataset={name} have the hash {str(problem.data)[:12]}, and "
+                f"those of the baselines {str(stored.data)[:12]}; get the original files, or point dataset.root to them"
+            )
+        if stored != problem:
+            raise ConfigError(
+                f"workload={entry.workload}: the baselines were tuned for {stored}, and it now is {problem}; "
+                f"restore the model, or raise the version in {entry.benchmark.path}"
+            )
+
+
+def choose_resources(request: Request) -> Resources:
+    """Return where runs are made. Without GPUs the default is a process per core, as far as searches can use them."""
+    asked = request.resources
+    if asked.processes or asked.address or gpus.list_visible() or not process.is_own():
+        return asked
+    searches = Counter(workload for workload, *_ in _list_due(request))
+    return asked._replace(processes=min(cores(), max(searches.values(), default=1)))
+
+
+def describe_cost(request: Request, jobs: Sequence[Job], baselines: Sequence[Searched]) -> str:
+    """Return in words what the searches take: as many steps as those of the baselines did on average, if known."""
+    runs, seconds = 0, 0.0
+    for job in jobs:
+        experiment, settings = job.entry.plan.experiment, job.entry.plan.question.settings
+        runs += len(job.entry.windows) * (request.benchmark.trials * settings.seeds + settings.final_seeds)
+        similar = [searched for searched in baselines if searched.workload == job.entry.workload]
+        similar = [searched for searched in similar if searched.optimizer != LABEL]
+        costs = [
+            searched.samples / experiment.batch_size * timed_step(experiment)
+            + OVERHEAD_S * sum(attempt.trials + settings.final_seeds for attempt in searched.attempts)
+            for searched in similar
+        ]
+        seconds += float(np.mean(costs)) if costs else np.nan
+    searches = "1 search" if len(jobs) == 1 else f"{len(jobs)} searches"
+    text = f"cost: {searches}, with up to {runs:,} runs on the ideal cluster"
+    if np.isfinite(seconds):
+        text += f"; about {duration(seconds)} in one process, if they take as many steps as the baselines' did"
+    text += f". Runs in {request.output} are reused."
+    if request.searches > 1:
+        text += " searches=1 gives a first look."
+    return text
+
+
+def run_jobs(
+    request: Request, jobs: Sequence[Job], baselines: Sequence[Searched], console: Console
+) -> tuple[list[Searched], list[Searched]]:
+    """Return all baselines, of which new ones are stored as they finish, and the searches of the user's methods.
+
+    Raises:
+        Interrupted: by a stop signal; calling this again resumes.
+    """
+    known, finished = [*baselines], dict[int, Searched]()
+
+    def run_job(index: int, starts: Sequence[Searched], console: Console) -> None:
+        job = jobs[index]
+        clusters = [*request.benchmark.clusters] if job.is_baseline else request.clusters
+        starts = [start for start in starts if (start.workload, start.search) == (job.entry.workload, job.search)]
+        finished[index] = searched = protocol.search_method(job.entry, job.search, starts, clusters, console)
+        if job.is_baseline:
+            write_search(request.benchmark, job.entry.method, searched)
+            known.append(searched)
+        line = f"[{len(finished)}/{len(jobs)}] {searched.workload}, {searched.optimizer}, search {job.search + 1}: done"
+        console.print(line, markup=False, highlight=False, soft_wrap=True)
+
+    with Executor(
+        jobs[0].entry.plan.question.settings.resources, console, [job.entry.contender.config() for job in jobs]
+    ) as executor:
+        for indices in _group_jobs(request, jobs).values():
+            executor.map(run_job, [(index, tuple(known)) for index in indices])
+    labels = {searched.optimizer for searched in known}
+    yours = [finished[index] for index, job in enumerate(jobs) if not job.is_baseline]
+    renamed = [
+        searched._replace(optimizer=YOURS.format(searched.optimizer)) if searched.optimizer in labels else searched
+        for searched in yours
+    ]
+    return known, renamed
+
+
+def _group_jobs(request: Request, jobs: Sequence[Job]) -> Mapping[tuple[int, int], list[int]]:
+    """Return the indices of jobs by workload and stage, in their order."""
+    groups: dict[tuple[int, int], list[int]] = {}
+    for index, job in enumerate(jobs):
+        groups.setdefault((request.workloads.index(job.entry.workload), job.stage), []).append(index)
+    return dict(sorted(groups.items()))

@@ -1,0 +1,143 @@
+"""Speed-ups over one worker under each condition, for any target that the stored curves contain."""
+
+from collections.abc import Iterator, Sequence
+from itertools import product
+from typing import Any, NamedTuple
+
+import numpy as np
+import pandas as pd
+
+from distopt.errors import ConfigError
+from distopt.metrics.convergence import Curve
+from distopt.metrics.statistics import UNKNOWN, median_ratio_interval
+from distopt.search.advice.baseline import LABEL
+from distopt.search.advice.speedups import SPEEDUP
+from distopt.search.advice.targets import CLEAR, choose_targets
+from distopt.search.benchmark.stored import Problem, Result, Searched
+
+CONDITION = ["cluster", "ratio"]
+
+
+class Crossings(NamedTuple):
+    """A tuned setting, and where each of its curves reaches a target."""
+
+    result: Result
+    x: list[float]
+
+
+class Choice(NamedTuple):
+    """The fastest setting of one search under one condition."""
+
+    times: list[float]  # of its runs, in steps
+    crossings: Crossings | None  # None: no setting can run there
+
+    @property
+    def steps(self) -> float:
+        """The median of its times."""
+        return float(np.median(self.times))
+
+
+def require_easier(problem: Problem, targets: Sequence[float]) -> None:
+    """Raise ConfigError for a target that the curves do not contain."""
+    for target in targets:
+        if problem.sign * target < problem.sign * problem.target:
+            raise ConfigError(
+                f"target={target:g}: is harder than the benchmark's {problem.target:g}, where the stored curves end; "
+                f"give an easier value of {problem.metric}, or define a benchmark of your own"
+            )
+
+
+def list_easier_targets(searches: Sequence[Searched]) -> list[float]:
+    """Return some values that one worker's median run on a workload passed on its way, the hardest first."""
+    problem = searches[0].problem
+    curves = [curve for searched in searches if searched.optimizer == LABEL for curve in searched.results[0].curves]
+    crossings = [curve.find_crossing(problem.target, problem.better) for curve in curves]
+    median = int(np.argsort(crossings, kind="stable")[len(curves) // 2])
+    x, y = np.array(curves[median].x, float), np.array(curves[median].y, float)
+    if not x.size:
+        return []
+    return choose_targets(Curve(x, y), min(crossings[median], x[-1]), problem.target, problem.sign)
+
+
+def tabulate_speedups(
+    searches: Sequence[Searched], clusters: Sequence[str], ratios: Sequence[float], target: float
+) -> pd.DataFrame:
+    """Return a row per method and condition, from the searches on one workload, among them those of one worker.
+
+    A method's time is the median over the runs of each search's fastest setting under that condition.
+    """
+    by_label = dict[str, list[list[Crossings]]]()
+    for searched in sorted(searches, key=lambda searched: searched.search):
+        by_label.setdefault(searched.optimizer, []).append(find_crossings(searched, target))
+    rows = []
+    for cluster, (index, ratio) in product(clusters, enumerate(ratios)):
+        choices = {
+            label: [choose_setting(crossings, cluster, index) for crossings in by_search]
+            for label, by_search in by_label.items()
+        }
+        for label in choices:
+            about = {"optimizer": label, "workload": searches[0].workload, "cluster": cluster, "ratio": ratio}
+            rows.append(about | {"target": target} | _describe_choices(choices[label], choices[LABEL]))
+    return pd.DataFrame(rows)
+
+
+def find_crossings(searched: Searched, target: float) -> list[Crossings]:
+    """Return where the curves of each of a search's settings reach a target."""
+    return [
+        Crossings(result, [curve.find_crossing(target, searched.problem.better) for curve in result.curves])
+        for result in searched.results
+    ]
+
+
+def choose_setting(settings: Sequence[Crossings], cluster: str, index: int) -> Choice:
+    """Return the setting with the least median time on a cluster, at the ratio with an index."""
+    options = [
+        Choice([x * pace for x in crossings.x], crossings)
+        for crossings in settings
+        if cluster in crossings.result.paces and (pace := crossings.result.paces[cluster][index]) is not None
+    ]
+    return min(options, key=lambda choice: (choice.steps, min(choice.times)), default=Choice([np.inf], None))
+
+
+def _describe_choices(choices: Sequence[Choice], alone: Sequence[Choice]) -> dict[str, Any]:
+    """Return the columns of a method. Its setting is that of the search with the median time."""
+    runs = max(len(choice.times) for choice in (*choices, *alone))
+    # A search that missed the target has one run, and counts as much as any other.
+    times, unit = (np.concatenate([np.resize(choice.times, runs) for choice in side]) for side in (choices, alone))
+    steps, speedup = float(np.median(times)), UNKNOWN
+    if np.isfinite(np.median(unit)):
+        speedup = UNKNOWN._replace(value=float(np.median(unit)) / steps)
+        if choices is not alone and len(choices) == len(alone) and {len(c.times) for c in (*choices, *alone)} == {runs}:
+            speedup = median_ratio_interval(unit, times)
+    columns = {**speedup.columns(SPEEDUP), "steps": steps, "searches": len(choices)}
+    typical = sorted(choices, key=lambda choice: choice.steps)[(len(choices) - 1) // 2].crossings
+    if typical is None or np.isinf(steps):
+        return columns | {"basis": "missed", "window": np.nan, "rounds": np.nan, "setting": ""}
+    result = typical.result
+    rounds = float(np.median(typical.x)) / result.updates_per_round if result.updates_per_round else np.nan
+    return columns | {"basis": result.basis, "window": result.window, "rounds": rounds, "setting": result.setting}
+
+
+def describe_order(rows: pd.DataFrame, easier: Sequence[pd.DataFrame]) -> str:
+    """Return in words whether the fastest method of each condition stays so at the easier targets of some tables."""
+    targets = ", ".join(f"{table['target'][0]:g}" for table in easier)
+    changes = sorted(_list_changes(rows, easier), key=lambda change: -change[0])
+    conditions = len(rows[CONDITION].drop_duplicates())
+    if not changes:
+        return f"At the easier targets {targets}, no method is {CLEAR:g} times as fast as a condition's leader."
+    changed = len({condition for _, condition, _ in changes})
+    return (
+        f"The order depends on the target: at {targets}, another method leads clearly in {changed} of {conditions} "
+        f"conditions. Most of all, {changes[0][2]}."
+    )
+
+
+def _list_changes(rows: pd.DataFrame, easier: Sequence[pd.DataFrame]) -> Iterator[tuple[float, Any, str]]:
+    """Yield the factor, the condition and a description wherever a leader is clearly beaten at an easier target."""
+    leaders = {key: group.set_index("optimizer")["steps"].idxmin() for key, group in rows.groupby(CONDITION)}
+    for table in easier:
+        for (cluster, ratio), group in table.groupby(CONDITION, sort=False):
+            steps, leader = group.set_index("optimizer")["steps"], leaders[cluster, ratio]
+            if CLEAR * steps.min() < steps[leader]:
+                factor, where = steps[leader] / steps.min(), f"{group['target'].iloc[0]:g} ({cluster}, ratio {ratio:g})"
+                yield factor, (cluster, ratio), f"{steps.idxmin()} is {factor:.2g} times as fast as {leader} at {where}"

@@ -1,0 +1,1 @@
+"""The packaged benchmark: its baselines, their controls, and its page."""

@@ -1,0 +1,74 @@
+"""Whether the table can be trusted: finalists are trained under its conditions, and local SGD is entered as a file."""
+
+from collections.abc import Iterator, Sequence
+from pathlib import Path
+from typing import Any
+
+import numpy as np
+from rich.console import Console
+
+from distopt.report.tuning.tuned import SEARCHES
+from distopt.runner.display import Terminal
+from distopt.runner.executor.interface import Executor
+from distopt.schema.overrides import Overrides
+from distopt.search.advice.baseline import LABEL
+from distopt.search.advice.measure import FRESH
+from distopt.search.benchmark import conditions, protocol, schedule, speedups
+from distopt.search.benchmark.conditions import Condition
+from distopt.search.benchmark.protocol import Entry
+from distopt.search.benchmark.request import Request
+from distopt.search.benchmark.stored import Searched, read_search
+
+CONDITIONS = (Condition("stragglers", 0.1), Condition("homogeneous", 30.0))
+FINALISTS = 2  # under each condition, beside `APPROXIMATE`
+APPROXIMATE = "agn"  # stands for the asynchronous methods, whose re-timing is not exact
+USERS_FILE, STORED = Overrides({"optimizer": str(Path(__file__).with_name("local_sgd.py"))}), "averaging"
+
+
+def train_finalists(request: Request, workload: str) -> Iterator[dict[str, Any]]:
+    """Yield the re-timed and the trained time of each finalist. Every search's setting gets seeds that none has had."""
+    benchmark, request = request.benchmark, request._replace(workloads=[workload])
+    baselines = schedule.read_baselines(request)
+    for condition in CONDITIONS:
+        rows = speedups.tabulate_speedups(baselines, [condition.cluster], benchmark.ratios, baselines[0].problem.target)
+        rows = rows[(rows["ratio"] == condition.ratio) & (rows["optimizer"] != LABEL)]
+        lines = rows.set_index("optimizer")["steps"].sort_values()
+        for method in benchmark.optimizers:
+            searches = [read_search(benchmark, workload, method, search) for search in range(request.searches)]
+            stored = [searched for searched in searches if searched]
+            if (label := stored[0].optimizer) not in (*lines.index[:FINALISTS], APPROXIMATE):
+                continue
+            shared = request.data.merge({"output": str(request.output / workload)})
+            entry = protocol.enter_method(benchmark, workload, method, shared)
+            with Executor(request.resources, Terminal(), [entry.contender.config()]) as executor:
+                times = executor.map(_train_search, [(entry, searched, condition) for searched in stored])
+            trained = float(np.median(np.concatenate(times)))
+            yield {"optimizer": label, **condition._asdict(), "retimed": lines[label], "trained": trained}
+
+
+def _train_search(entry: Entry, searched: Searched, condition: Condition, console: Console) -> list[float]:
+    """Return the times in steps of a search's best setting under a condition."""
+    benchmark, plan = entry.benchmark, entry.plan
+    index = benchmark.ratios.index(condition.ratio)
+    choice = speedups.choose_setting(
+        speedups.find_crossings(searched, searched.problem.target), condition.cluster, index
+    )
+    if choice.crossings is None or np.isinf(choice.steps):
+        return [np.inf] * plan.question.settings.final_seeds
+    setting = Overrides.parse(choice.crossings.result.setting).without("cluster")
+    pace = conditions.compute_paces(benchmark, plan, setting)[condition]
+    seed = plan.experiment.seed + SEARCHES * searched.search + FRESH
+    runs = conditions.train_setting(plan, conditions.spell_condition(benchmark, condition, pace), choice.steps, seed)
+    return [run.value / pace.timing.model.step.seconds for run in runs]
+
+
+def search_users_file(request: Request, workload: str) -> list[dict[str, Any]]:
+    """Return the times of local SGD from a file, and those of the stored one's first search, under every condition."""
+    request = request._replace(workloads=[workload], searches=1, methods=[USERS_FILE])
+    baselines = schedule.read_baselines(request)
+    _, (searched,) = schedule.run_jobs(request, schedule.plan_jobs(request, baselines), baselines, Terminal())
+    searches: Sequence[Searched] = [*baselines, searched]
+    rows = speedups.tabulate_speedups(searches, request.clusters, request.benchmark.ratios, searched.problem.target)
+    times = rows.pivot(index=speedups.CONDITION, columns="optimizer", values="steps")
+    times = times[[STORED, searched.optimizer]].set_axis(["stored", "from_file"], axis="columns")
+    return [{str(key): value for key, value in row.items()} for row in times.reset_index().to_dict("records")]

@@ -1,0 +1,130 @@
+"""A small benchmark of a user's own, from its file to the table, the figure and the controls."""
+
+import json
+import shutil
+
+import numpy as np
+import pytest
+
+import distopt
+from distopt.schema.overrides import Overrides
+from distopt.search.benchmark import conditions
+from distopt.search.benchmark.definition import read_benchmark
+from distopt.search.benchmark.stored import read_search
+from scripts.benchmark import __main__ as script
+from scripts.benchmark import controls
+from tests.search.benchmark.conftest import BOWL
+
+pytestmark = [pytest.mark.thorough, pytest.mark.xdist_group("benchmark")]
+
+
+@pytest.fixture(scope="module", autouse=True)
+def few_commits():
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(conditions, "COMMITS", 80)
+        yield
+
+
+@pytest.fixture(scope="module")
+def searched(tmp_path_factory, command):
+    """A folder with the benchmark, its baselines and their runs."""
+    folder = tmp_path_factory.mktemp("benchmark")
+    (folder / "bowl.yaml").write_text(BOWL)
+    code, _, errors = command("benchmark", folder / "bowl.yaml", f"output={folder}/benchmark-runs", "processes=1")
+    assert code == 0, errors
+    return folder
+
+
+@pytest.fixture
+def copy(searched, tmp_path):
+    """The benchmark's file beside its baselines, in another folder and without any run."""
+    shutil.copytree(searched / "bowl", tmp_path / "bowl")
+    return shutil.copy(searched / "bowl.yaml", tmp_path)
+
+
+def read_rows(command, *arguments):
+    code, printed, errors = command("benchmark", *arguments, "processes=1", "--format", "json")
+    assert code == 0, errors
+    return {(row["optimizer"], row["cluster"], row["ratio"]): row for row in json.loads(printed)}
+
+
+@pytest.mark.figures
+def test_stored_baselines_answer_without_training(command, copy, tmp_path):
+    output = tmp_path / "out"
+    rows = read_rows(command, copy, f"output={output}")
+    assert {path.stem for path in output.iterdir()} == {"benchmark"}
+    assert (output / "benchmark.png").read_bytes().startswith(b"\x89PNG")
+    assert {key[:2] for key in rows} == {(name, "homogeneous") for name in ("one worker", "averaging", "diloco")}
+    row = rows["averaging", "homogeneous", 30]
+    printed = command("benchmark", copy, f"output={output}", "--format", "markdown")[1]
+    assert f"{row['speedup']:.2f} |" in next(line for line in printed.splitlines() if line.startswith("| averaging"))
+    easier = row["targets"][0]
+    again = read_rows(command, copy, f"output={output}", f"target={easier['target']}")
+    assert again["averaging", "homogeneous", 30]["speedup"] == easier["speedup"]
+    assert "is harder than the benchmark's 0.5" in command("benchmark", copy, "target=0.1")[2]
+
+
+def test_a_row_is_what_its_setting_takes_on_that_network(command, copy, tmp_path):
+    row = read_rows(command, copy, f"output={tmp_path}/out")["diloco", "homogeneous", 30]
+    links = [f"cluster.network.{way}.bytes_per_s={2 * 8 / (30 * 0.01)}" for way in ("up", "down")]  # two parameters
+    problem = "launcher=sim model=booth dataset=none local=sgd workers=4 steps=400 optimizer=diloco evaluate.every=1"
+    where = "cluster.step.law=deterministic cluster.network.collective=ring stop.loss=0.5"
+    run = distopt.run(problem, row["setting"], where, links, output=str(tmp_path))
+    assert run.summary["time_s"] / 0.01 == pytest.approx(row["steps"], rel=0.01)
+
+
+def test_a_search_has_the_budget_the_own_settings_and_the_special_case(searched):
+    benchmark = read_benchmark(searched / "bowl.yaml")
+    simple, general = (
+        read_search(benchmark, "bowl", Overrides({"optimizer": name}), 0) for name in ("averaging", "diloco")
+    )
+    assert max(attempt.trials for attempt in general.attempts) == benchmark.trials
+    assert all("optimizer.momentum=" in attempt.setting for attempt in general.attempts)
+    for plain, outer in zip(simple.results, general.results, strict=False):
+        assert outer.curves[0].find_crossing(0.5, "lower") <= plain.curves[0].find_crossing(0.5, "lower")
+        assert [curve.seed for curve in outer.curves] == [1, 2], "the seed that chose the setting is left out"
+
+
+def test_a_method_that_cannot_be_retimed_is_trained_and_resumes(command, copy, tmp_path):
+    method = "optimizer=fedbuff", "optimizer.buffer=2", "optimizer.window=8", "optimizer.learning_rate=0.5"
+    arguments = copy, *method, "optimizer.exponent=0", f"output={tmp_path}/out"
+    rows = [row for row in read_rows(command, *arguments).values() if not row["baseline"]]
+    assert [(row["basis"], row["ratio"]) for row in rows] == [("trained", 0.1), ("trained", 30)]
+    problem = "launcher=sim model=booth dataset=none local=sgd workers=4 steps=400 evaluate.every=1 stop.loss=0.5"
+    run = distopt.run(problem, method, "optimizer.exponent=0", rows[1]["setting"], output=str(tmp_path), seed=1)
+    assert run.summary["time_s"] / 0.01 == pytest.approx(rows[1]["steps"], rel=0.3)
+    folders = sorted((tmp_path / "out" / "bowl").iterdir())
+    assert [row for row in read_rows(command, *arguments).values() if not row["baseline"]] == rows
+    assert sorted((tmp_path / "out" / "bowl").iterdir()) == folders
+
+
+def test_a_method_that_misses_fails_the_command(command, copy, tmp_path):
+    method = "optimizer=averaging", "optimizer.window=8", "local.learning_rate=1e-6"
+    code, printed, errors = command("benchmark", copy, *method, f"output={tmp_path}/out", "processes=1")
+    assert code == 1
+    assert "cost: 1 search" in errors
+    assert [line.split()[-2:] for line in printed.splitlines() if "1e-6" in line][-1] == ["–", "–"]
+
+
+def test_stale_and_damaged_baselines_are_refused(command, copy, tmp_path):
+    (tmp_path / "bowl.yaml").write_text(BOWL.replace("workers=4", "workers=8"))
+    assert "set version: 2 to search the baselines again" in command("benchmark", copy)[2]
+    (tmp_path / "bowl.yaml").write_text(BOWL)
+    path = tmp_path / "bowl" / "version-1" / "bowl" / "averaging-1.json"
+    stored = json.loads(path.read_text())
+    path.write_text(json.dumps(stored | {"problem": stored["problem"] | {"data": "0123"}}))
+    assert "those of the baselines 0123" in command("benchmark", copy, "optimizer=agn", "--cost")[2]
+    path.write_text(json.dumps(stored | {"format": 2}))
+    assert "upgrade distopt" in command("benchmark", copy)[2]
+    path.write_text(json.dumps(stored)[:100])
+    assert "averaging-1.json: cannot be read" in command("benchmark", copy)[2]
+
+
+def test_the_controls_agree_with_the_table(searched, monkeypatch):
+    monkeypatch.setattr(controls, "CONDITIONS", controls.CONDITIONS[1:])
+    script.main(["--file", str(searched / "bowl.yaml"), "--results", str(searched), "--processes", "1"])
+    stored = json.loads((searched / "benchmark" / "controls-bowl.json").read_text())
+    assert len(stored["finalists"]) == len(stored["users_file"]) == 2
+    np.testing.assert_allclose([row["trained"] / row["retimed"] for row in stored["finalists"]], 1, rtol=0.01)
+    np.testing.assert_allclose([row["from_file"] / row["stored"] for row in stored["users_file"]], 1, rtol=0.05)
+    assert "by a median of 0%" in (searched / "benchmark" / "benchmark.md").read_text()

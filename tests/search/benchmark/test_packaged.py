@@ -1,0 +1,89 @@
+"""The baselines that distopt ships are small, fresh, and were not held back by their budget."""
+
+import json
+
+import numpy as np
+import pytest
+
+import distopt
+from distopt import datasets
+from distopt.report.tuning.goal import HOLD
+from distopt.schema.overrides import Overrides
+from distopt.search.benchmark import conditions, protocol, schedule
+from distopt.search.benchmark.definition import read_benchmark
+from distopt.search.benchmark.request import read_request
+from distopt.search.benchmark.stored import RETIMED, read_search
+from scripts.tools import mnist
+
+BENCHMARK = read_benchmark()
+
+
+def locate_data(workload):
+    """Return the overrides that find a workload's data; skip the test if they would have to be downloaded."""
+    name = BENCHMARK.workloads[workload]["dataset"]
+    if name == "mnist" and mnist.FOLDER.exists():
+        return Overrides({"dataset.root": str(mnist.FOLDER)})
+    if not datasets.found()[name]:
+        pytest.skip(f"{name} is not on this machine")
+    return Overrides()
+
+
+def test_they_take_less_than_a_megabyte():
+    assert 0 < sum(path.stat().st_size for path in BENCHMARK.folder.rglob("*.json")) < 10**6
+
+
+def test_they_are_printed_without_data(command, tmp_path, monkeypatch):
+    monkeypatch.setattr("distopt.datasets.builtin.sources.obtain", lambda *_: pytest.fail("data were loaded"))
+    code, printed, _ = command("benchmark", f"output={tmp_path}", "--format", "json")
+    rows = json.loads(printed)
+    assert code == 0
+    assert {(row["workload"], row["cluster"]) for row in rows} == {
+        (workload, cluster) for workload in ("mnist", "text") for cluster in ("homogeneous", "stragglers")
+    }
+    assert all(row["speedup"] > 0 for row in rows)
+    fastest = [row for row in rows if (row["cluster"], row["ratio"]) == ("homogeneous", 0.1)]
+    assert all(row["rounds"] >= 10 for row in fastest if row["rounds"])
+    assert all(row["speedup"] >= 4 for row in fastest if row["optimizer"] == "synchronous")
+
+
+def test_no_window_that_the_budget_ended_could_have_been_the_fastest():
+    for searched in schedule.read_baselines(read_request([])):
+        budget = int(BENCHMARK.workloads[searched.workload]["steps"])
+        problem = searched.problem
+        crossings = [
+            curve.find_crossing(problem.target, problem.better) for each in searched.results for curve in each.curves
+        ]
+        assert np.isfinite(crossings).any(), searched[:3]
+        for attempt in searched.attempts:
+            assert attempt.trials <= BENCHMARK.trials
+            if attempt.ending == "missed":
+                slowest = min(
+                    np.median([curve.find_crossing(problem.target, problem.better) for curve in result.curves])
+                    * result.paces["homogeneous"][-1]
+                    for result in searched.results
+                    if result.basis == RETIMED
+                )
+                assert slowest < budget / HOLD * (1 + BENCHMARK.ratios[-1] / 2 / attempt.window), (
+                    searched[:3],
+                    attempt,
+                )
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize("workload", BENCHMARK.workloads)
+def test_the_start_of_a_stored_curve_and_its_pace_come_out_again(workload, tmp_path):
+    methods = [Overrides({"optimizer": name}) for name in ("averaging", "synchronous", "sequential")]
+    method, searched = next((each, stored) for each in methods if (stored := read_search(BENCHMARK, workload, each, 0)))
+    entry = protocol.enter_method(BENCHMARK, workload, method, locate_data(workload).merge({"output": str(tmp_path)}))
+    assert entry.problem == searched.problem
+    result = searched.results[len(searched.results) // 2]
+    curve, setting = result.curves[0], Overrides.parse(result.setting)
+    run = distopt.run(entry.contender.config(setting, {"seed": curve.seed, "stop.updates": curve.x[2]}))
+    final = run.evals.query("split == 'validation'")[searched.problem.metric].iloc[-1]
+    assert final == pytest.approx(curve.y[2], rel=2e-3), (
+        "the baselines are stale: raise the version, and make benchmark"
+    )
+    if method["optimizer"] != "sequential":
+        one = BENCHMARK._replace(ratios=BENCHMARK.ratios[-1:])
+        paces = conditions.compute_paces(one, entry.plan, setting)
+        assert [pace.steps for pace in paces.values()] == pytest.approx([row[-1] for row in result.paces.values()])

@@ -1,0 +1,98 @@
+"""The table from stored curves, against numbers worked out by hand; and paces against their formulas."""
+
+from itertools import pairwise
+
+import numpy as np
+import pytest
+
+from distopt.report.figures.benchmark import draw_speedups
+from distopt.schema.overrides import Overrides
+from distopt.search.benchmark import answer, conditions, protocol, speedups
+from distopt.search.benchmark.conditions import Condition
+from distopt.search.benchmark.definition import read_benchmark
+from distopt.search.benchmark.stored import RETIMED, TRAINED, LearningCurve, Problem, Result, Searched
+
+PROBLEM, RATIOS = Problem("loss", "lower", 1.0, 4, 10, None), (1.0, 30.0)
+
+
+def make_result(window, paces, crossings, easy=None, basis=RETIMED):
+    """Curves that reach 2.0 at `easy`, by default half way, and 1.0 at a crossing; None: never."""
+    curves = [
+        LearningCurve(seed, [easy or x / 2, x, 2 * x], [2.0, 1.0, 0.9]) if x else LearningCurve(seed, [9], [3.0])
+        for seed, x in enumerate(crossings)
+    ]
+    return Result(window, f"optimizer.window={window}", basis, {"equal": paces}, curves, 2)
+
+
+def make_search(label, search, *results):
+    return Searched("toy", label, search, PROBLEM, 0, (), results)
+
+
+ALONE = [make_search("one worker", search, make_result(10, [10, 10], [100, 120, 140])) for search in range(2)]
+LOCAL = [
+    make_search("local", 0, make_result(1, [2, 31], [100, 100, 100]), make_result(16, [17, 46], [20, 20, 20])),
+    make_search("local", 1, make_result(1, [2, 31], [200, 200, 200]), make_result(16, [17, 46], [10, 10, 10])),
+]
+
+
+def tabulate(searches, target=1.0):
+    return speedups.tabulate_speedups(searches, ["equal"], RATIOS, target)
+
+
+def test_each_search_takes_its_best_window_and_seeds_are_paired():
+    rows = tabulate([*LOCAL[::-1], *ALONE]).set_index(["optimizer", "ratio"])
+    fast, slow = rows.loc["local", 1.0], rows.loc["local", 30.0]
+    assert (fast["steps"], slow["steps"]) == ((200 + 170) / 2, (920 + 460) / 2)
+    assert fast["speedup"] == pytest.approx(1200 / 185)
+    assert (fast["speedup_low"], fast["speedup_high"]) == pytest.approx((1000 / 200, 1400 / 170))
+    assert (slow["window"], slow["rounds"], slow["searches"]) == (16, 5, 2)
+    assert rows.loc["one worker", "speedup"].tolist() == [1, 1]
+
+
+def test_a_search_that_missed_counts_as_much_as_one_that_did_not():
+    missed = make_search("local", 1, make_result(1, [2, 31], [None]))
+    row = tabulate([*ALONE, LOCAL[0], missed]).query("optimizer == 'local'").iloc[0]
+    assert (row["speedup"], row["steps"], row["basis"]) == (0, np.inf, "missed")
+    assert np.isnan(row["speedup_low"])
+
+
+def test_a_trained_setting_counts_only_under_its_condition():
+    trained = make_search("buffered", 0, make_result(4, [None, 1], [300, 300, 300], basis=TRAINED))
+    rows = tabulate([ALONE[0], trained]).assign(baseline=True)
+    ((title, table),) = answer.list_tables(answer.Answer("toy", PROBLEM, rows, []))
+    assert title == "toy, equal: loss <= 1; one worker takes the time of 1,200 steps"
+    assert table.to_numpy().tolist() == [["buffered", "–", "4.0*"]]
+
+
+def test_it_says_whether_the_order_depends_on_the_target():
+    sprinter = make_search("sprinter", 0, make_result(1, [1, 1], [1000, 1000, 1000], easy=50))
+    searches = [ALONE[0], LOCAL[0], sprinter]
+    text = speedups.describe_order(tabulate(searches), [tabulate(searches, 2.0)])
+    assert "in 2 of 2 conditions" in text
+    assert "sprinter is 9.2 times as fast as local at 2 (equal, ratio 30)" in text
+    assert "no method is 1.25 times" in speedups.describe_order(tabulate(searches[:2]), [tabulate(searches[:2], 2.0)])
+
+
+def test_labels_of_lines_that_end_together_do_not_overlap():
+    twins = [LOCAL[0]._replace(optimizer=f"twin $_{number}") for number in range(5)]
+    rows = tabulate([ALONE[0], *twins]).query("optimizer != 'one worker'").assign(baseline=True)
+    figure = draw_speedups([("toy", rows)], 1)
+    figure.draw_without_rendering()
+    boxes = sorted((text.get_window_extent() for text in figure.axes[0].texts), key=lambda box: box.y0)
+    assert len(boxes) == 5
+    assert all(lower.y1 <= upper.y0 + 1 for lower, upper in pairwise(boxes))
+    np.testing.assert_allclose(figure.axes[0].lines[1].get_xydata(), [[1, 6], [30, 1200 / 920]])
+
+
+@pytest.mark.parametrize(
+    ("optimizer", "models_sent"),
+    [("averaging", 2 * 3 / 4), ("scaffold", 2 * 2 * 3 / 4), ("sgp", 1)],  # a ring sends 2 (n - 1) / n models
+)
+def test_a_pace_is_the_window_and_what_a_link_carries(bowl, tmp_path, monkeypatch, optimizer, models_sent):
+    monkeypatch.setattr(conditions, "COMMITS", 80)
+    bowl.write_text(bowl.read_text().replace("model=booth dataset=none", "model=logistic"))
+    benchmark, output = read_benchmark(bowl), Overrides({"output": str(tmp_path)})
+    entry = protocol.enter_method(benchmark, "bowl", Overrides({"optimizer": optimizer}), output)
+    paces = conditions.compute_paces(benchmark, entry.plan, Overrides({"optimizer.window": 8}))
+    for ratio in benchmark.ratios:
+        assert paces[Condition("homogeneous", ratio)].steps == pytest.approx(8 + models_sent * ratio / 2, rel=0.01)

@@ -104,8 +104,9 @@ def _list_methods(overrides: Overrides, folder: str | None) -> list[Overrides]:
         return []
     if "optimizer" not in overrides:
         raise ConfigError(f"{overrides}: describes a method, but none is named; add one such as optimizer=diloco")
-    overrides = request.normalize_request(overrides, folder).subtract(request.NO_SWEEP)
+    overrides = request.normalize_request(overrides, folder)
     choices = request.divide_request(overrides).choices
     settings, methods = overrides.subtract(choices), request.expand_choices(choices, folder)
     request.check_request(methods[0].merge(request.find_unused(settings, methods, folder)), folder)
-    return [method.merge(request.select_applicable(settings, method, folder)) for method in methods]
+    methods = [method.merge(request.select_applicable(settings, method, folder)) for method in methods]
+    return [method.subtract(request.NO_SWEEP) for method in methods]

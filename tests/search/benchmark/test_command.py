@@ -90,9 +90,10 @@ def test_a_method_that_cannot_be_retimed_is_trained_and_resumes(command, copy, t
     arguments = copy, *method, "optimizer.exponent=0", f"output={tmp_path}/out"
     rows = [row for row in read_rows(command, *arguments).values() if not row["baseline"]]
     assert [(row["basis"], row["ratio"]) for row in rows] == [("trained", 0.1), ("trained", 30)]
-    problem = "launcher=sim model=booth dataset=none local=sgd workers=4 steps=400 evaluate.every=1 stop.loss=0.5"
+    problem = "launcher=sim model=booth dataset=none local=sgd workers=4 steps=400 evaluate.start=0.01"
     run = distopt.run(problem, method, "optimizer.exponent=0", rows[1]["setting"], output=str(tmp_path), seed=1)
-    assert run.summary["time_s"] / 0.01 == pytest.approx(rows[1]["steps"], rel=0.3)
+    last_miss_s = run.evals.query("loss > 0.5")["time_s"].max()
+    assert run.evals.query(f"time_s > {last_miss_s}")["time_s"].min() / 0.01 == pytest.approx(rows[1]["steps"], rel=0.1)
     folders = sorted((tmp_path / "out" / "bowl").iterdir())
     assert [row for row in read_rows(command, *arguments).values() if not row["baseline"]] == rows
     assert sorted((tmp_path / "out" / "bowl").iterdir()) == folders

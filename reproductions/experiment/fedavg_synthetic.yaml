@@ -11,7 +11,7 @@
 #   out; 10 clients in a round; 20 steps on batches of 20; 600 rounds.
 # tolerance: >-
 #   None, and no verdict: the repository has no results for these data, and the paper's table was not available to read.
-# seconds: 30
+# seconds: 20
 # seeds: [0, 1, 2]
 # metric: accuracy
 # cells:

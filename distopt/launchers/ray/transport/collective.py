@@ -52,6 +52,8 @@ class Group:
         first = {device.process_index: device for device in reversed(jax.devices())}
         self.size = size
         self.mesh = Mesh(np.array([first[process] for process in range(size)]), AXIS, axis_types=(AxisType.Auto,))
+        # Gloo connects in the first collective and waits only 30 s there, so that comes before any long compilation.
+        jax.block_until_ready(self.program(lambda one: jax.lax.psum(one, AXIS))(np.ones(1, np.float32)))
 
     def program(self, function: Callable[[Any], Any]) -> Callable[[Any], Any]:
         """Compile a function of one pytree, in which `jax.lax` collectives over `AXIS` reach the other processes.

@@ -171,6 +171,8 @@ class AllReduceClient(Client):
         try:
             summed = self._sum(message, due.update, counts=counts)
         except (jax.errors.JaxRuntimeError, ValueError) as error:  # gloo's errors come as either
+            if not due.update:  # it only compiles, and the coordinator has no training to break off yet
+                raise
             self._link("backend.break_off", due.update, str(error).splitlines()[0])
             self._attend()
             raise Ended from None

@@ -33,7 +33,7 @@ def total(told: tuple[Message, jax.Array], gathered: Any, bucket_bytes: int = BU
     """
     message, counts = told
     leaves, structure = jax.tree.flatten(message)
-    is_gathered, results = structure.flatten_up_to(gathered), {}
+    is_gathered, results = jax.tree.leaves(gathered), {}
     for bucket in fill_buckets(leaves, is_gathered, bucket_bytes):
         flat = jnp.concatenate([leaves[i].ravel() for i in bucket])
         if is_gathered[bucket[0]]:

@@ -54,9 +54,11 @@ def graph_task(converted: Converted, threads: int = 1) -> Task:
         return module.call(params, state, typed(x), key)
 
     def statistics(params: Params, state: ModelState, x: jax.Array) -> ModelState:
-        return module.compute_statistics(params, state, typed(x))
+        state = module.compute_statistics(params, state, typed(x)) if module.running else state
+        # No batch gives learnt state anew. A copy makes it count among the statistics, which commits can carry.
+        return state | {name: jnp.copy(state[name]) for name in told.get("learnt", ())}
 
-    refresh = statistics if module.running else None
+    refresh = statistics if module.running or told.get("learnt") else None
     if terms:
         task = own_task(init, call, refresh, converted.kind, Structure.from_json(told["structure"]), terms)
     else:

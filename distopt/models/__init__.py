@@ -105,6 +105,8 @@ def build(
             if make
             else hf.converted(settings, shape, classes, kind, adapter.execution)
         )
+    if isinstance(made, Converted) and settings.get("statistics", "recompute") == "recompute":
+        made = _warn_of_learnt_state(made, name)
     if isinstance(made, Converted) and made.is_eager:
         return of_converted(_announce_eager(made, name, adapter), settings, adapter)
     if example and example.collate:
@@ -112,6 +114,15 @@ def build(
     if isinstance(made, Converted):
         return of_converted(made.rounded() if settings.get("precision") == "bf16" else made, settings, adapter)
     return _completed(made, settings, shape, classes, kind, sparse, adapter)
+
+
+def _warn_of_learnt_state(converted: Converted, name: str) -> Converted:
+    if not (learnt := converted.description.get("learnt")):
+        return converted
+    return converted.noting(
+        f"model={plugins.short(name)}: each worker updates its own {listed(learnt, 4)}; evaluations and the saved "
+        "model have the initial values, which changes their outputs. Set model.statistics=average for the workers' mean"
+    )
 
 
 def _announce_eager(converted: Converted, name: str, adapter: Adapter) -> Converted:

@@ -54,6 +54,7 @@ class Converted:
             `dtype`: in which the module gets its samples, if that is not theirs.
             `structure`, `terms`: of the batch and of the outputs, if it computes its own loss.
             `differences`: from eager PyTorch, as the check found them. `single`: a warning for batches of one sample.
+            `learnt`: the state that training changes and evaluation reads, beside running statistics.
             `limit`: None, or the batch size from which the graphs do not hold, and that difference in words.
             `notes`, `warnings`: those of its task, if it has any.
             `execution`: `eager` if it has no graphs. Then `differences` are what eager execution cannot keep, and:

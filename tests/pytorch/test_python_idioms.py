@@ -166,7 +166,7 @@ def test_a_named_tuple_keeps_its_names_where_its_class_is_missing():
     assert torch.equal(batch.senders[0], A)
 
 
-def test_a_buffer_that_training_updates_and_evaluation_reads_is_warned_of():
+def test_a_buffer_that_training_updates_and_evaluation_reads_is_found():
     class Centered(torch.nn.Module):
         def __init__(self):
             super().__init__()
@@ -180,5 +180,4 @@ def test_a_buffer_that_training_updates_and_evaluation_reads_is_warned_of():
                 self.calls.add_(1)
             return self.head(self.norm(x) - self.center)
 
-    (warning,) = convert(Centered, (3,), 2, "classes").description["warnings"]
-    assert warning.startswith("Centered: each worker updates its own center; evaluations and the saved model have")
+    assert convert(Centered, (3,), 2, "classes").description["learnt"] == ["center"]

@@ -17,7 +17,7 @@ from distopt.adapters.losses import Loss
 from distopt.adapters.pytorch import check, eager, export, side_effects
 from distopt.adapters.pytorch.batch_sizes import LARGEST
 from distopt.adapters.pytorch.executor import Executor
-from distopt.adapters.pytorch.fallback import STALE_STATE, Trial
+from distopt.adapters.pytorch.fallback import Trial
 from distopt.adapters.pytorch.modules import Call, Wrapped, example, held, laid_out, to_numpy
 from distopt.adapters.pytorch.progress import report_progress
 from distopt.adapters.pytorch.variables import list_variables
@@ -223,10 +223,10 @@ def _converted(source: Source, wrapped: Wrapped, checked: check.Check, told: dic
     description = graphs | findings | _described(wrapped, weights, trained, state)
     description |= {"largest": exported["eval"].largest, **told}
     first = {name: weights[name] for name in (*trained, *state)}
+    if corrections.OWN_MODELS.is_in(source.release):
+        evaluated = set(graphs["eval"]["inputs"].values()) - set(aten.running_statistics(graphs["train"]))
+        description["learnt"] = [name for name in state if name in evaluated]
     converted = Converted(description, frozen, partial(source.draw_initial, first))
-    evaluated = set(graphs["eval"]["inputs"].values()) - set(aten.running_statistics(graphs["train"]))
-    if stale := [name for name in state if name in evaluated]:
-        converted = converted.noting(f"{type(wrapped.module).__name__}: {STALE_STATE.format(listed(stale, 4))}")
     if untrained := exported["train"].untrained:
         return converted.noting(
             f"{type(wrapped.module).__name__}: tensors of shape {listed(untrained)} require a gradient, but do not "

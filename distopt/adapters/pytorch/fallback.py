@@ -20,7 +20,6 @@ from distopt.adapters.pytorch.modules import Wrapped, to_numpy
 from distopt.adapters.pytorch.sketch import sketch_layout
 from distopt.adapters.pytorch.survey import Survey
 from distopt.adapters.pytorch.variables import Variable, is_variable, list_assigned, list_variables
-from distopt.errors import listed
 from distopt.system import randomness
 from distopt.system.files.untrusted import reason
 from distopt.system.torch_devices import keep_on_cpu
@@ -32,10 +31,6 @@ ROUNDING = 1e-4  # relative; numbers in attributes are carried with 32 bits
 UNSEEDED = (
     "two equal steps give different outputs, so runs cannot be repeated or replayed: it draws from a generator that no "
     "seed reaches, or keeps state outside the module, which workers then share"
-)
-STALE_STATE = (
-    "each worker updates its own {}; evaluations and the saved model have the initial values, which changes their "
-    "outputs"
 )
 
 
@@ -80,7 +75,8 @@ class Trial:
             )
         self.facts["differences"] = self._choose_state([name for name in changed if name not in self.trained])
         self.facts["running"] = [name for name in self.state if name in surveys[1].running or self._is_statistic(name)]
-        self._check_evaluation([name for name in self.state if name in changed and name not in self.facts["running"]])
+        learnt = [name for name in self.state if name in changed and name not in self.facts["running"]]
+        self.facts["learnt"] = learnt if self._affects_evaluation(learnt) else []
         with self._running(SEEDS[0], training=True), _without_fused_kernels():
             self.facts["layout"] = [astuple(parameter) for parameter in sketch_layout(wrapped, x).parameters]
         kept = {*self.trained, *self.state}
@@ -199,13 +195,12 @@ class Trial:
             return False
         return all(map(_are_close, outputs, self._outputs))
 
-    def _check_evaluation(self, names: list[str]) -> None:
-        """Warn if evaluation reads state that training changes. Only running statistics are computed for the center."""
+    def _affects_evaluation(self, names: list[str]) -> bool:
+        """Return whether evaluation reads some state that training has changed."""
         if not names or self.facts["differences"] or UNSEEDED in self.warnings:
-            return
+            return False
         initial = self._last._replace(state={**self._last.state, **{name: self.arrays[name] for name in names}})
-        if not _are_close(*(self._executor.forward("eval", inputs)[0] for inputs in (initial, self._last))):
-            self.warnings.append(STALE_STATE.format(listed(names, 4)))
+        return not _are_close(*(self._executor.forward("eval", inputs)[0] for inputs in (initial, self._last)))
 
 
 def _fits_array(variable: Variable) -> bool:

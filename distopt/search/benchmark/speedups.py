@@ -137,7 +137,7 @@ def _list_changes(rows: pd.DataFrame, easier: Sequence[pd.DataFrame]) -> Iterato
     leaders = {key: group.set_index("optimizer")["steps"].idxmin() for key, group in rows.groupby(CONDITION)}
     for table in easier:
         for (cluster, ratio), group in table.groupby(CONDITION, sort=False):
-            steps, leader = group.set_index("optimizer")["steps"], leaders[cluster, ratio]
+            steps, leader = group.set_index("optimizer")["steps"], str(leaders[cluster, ratio])
             if CLEAR * steps.min() < steps[leader]:
                 factor, where = steps[leader] / steps.min(), f"{group['target'].iloc[0]:g} ({cluster}, ratio {ratio:g})"
                 yield factor, (cluster, ratio), f"{steps.idxmin()} is {factor:.2g} times as fast as {leader} at {where}"

@@ -49,7 +49,7 @@ def _describe_remedy(configs: Sequence[Config], keys: Sequence[str], can_weigh: 
 
 
 def warn_of_group(group: Group) -> str | None:
-    """Return `warn_of_presets` for stored runs. A tuning has searched or fixed these settings for each optimizer."""
+    """Return `warn_of_presets` for stored runs. Not for a tuning, whose final runs do not show what it searched."""
     if group.tuning:
         return None
     runs = group.runs

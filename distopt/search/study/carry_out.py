@@ -12,6 +12,7 @@ from rich.console import Console
 from distopt.config import fingerprint, validate
 from distopt.config.identity import compute_former_fingerprint
 from distopt.errors import ResultsError, listed
+from distopt.report.comparison.presets import warn_of_presets
 from distopt.report.tuning import record
 from distopt.report.tuning.audit import Finding, audit
 from distopt.report.tuning.goal import Goal, Score
@@ -31,6 +32,7 @@ from distopt.search.tuning.workload import Workload
 from distopt.system.files import formats
 from distopt.system.files.atomic import write_atomically
 from distopt.system.files.untrusted import BROKEN, read_mapping, reason
+from distopt.training.pipeline.stages import can_weigh
 
 DERIVED = ("target", "within", "horizon", "equal")  # the parts of a goal that only a tuning finds
 FORMER_FINAL_SEEDS = 5  # the default up to 0.3
@@ -121,8 +123,12 @@ def carry_out(study: Study, console: Console, *, any_code: bool = False) -> Iter
 
 
 def tell_guesses(workload: Workload, console: Console) -> None:
-    """Print the search spaces that nobody declared."""
-    for told in dict.fromkeys(filter(None, (each.guessed for each in workload.contenders))):
+    """Print the search spaces that nobody declared, and a warning if presets set the contenders apart."""
+    lines = [contender.guessed for contender in workload.contenders]
+    configs = [validate(variant.config()) for each in workload.contenders for variant in (each, *each.variants)]
+    if warning := warn_of_presets(configs, lambda: all(map(can_weigh, configs))):
+        lines.append(f"warning: {warning}")
+    for told in dict.fromkeys(filter(None, lines)):
         console.print(told, style="yellow", markup=False, highlight=False)
 
 

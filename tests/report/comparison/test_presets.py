@@ -3,6 +3,7 @@
 from functools import cache
 
 import pytest
+from rich.console import Console
 
 import distopt
 from distopt import cli, optimizers
@@ -11,6 +12,9 @@ from distopt.report.comparison.compare import compare_runs
 from distopt.report.comparison.presets import SHARED, warn_of_presets
 from distopt.report.page.answers import answers
 from distopt.schema.choices import descriptions, read_presets
+from distopt.schema.overrides import Overrides
+from distopt.search.study.carry_out import tell_guesses
+from distopt.search.tune import build_workloads
 from distopt.settings import flat
 from distopt.training.pipeline.stages import can_weigh, exchanging
 
@@ -86,3 +90,12 @@ def test_sweep_table_report_and_python_warn(tmp_path, capsys):
     comparison = compare_runs([distopt.load(file.parent) for file in tmp_path.glob("*/run.json")])
     ((group, rows),) = comparison.parts
     assert "add local=sgd" in answers(group, rows.to_dict("records"), *comparison.chosen[0])[-1].sentence
+
+
+@pytest.mark.parametrize(("more", "warnings"), [("", 1), ("clients.weighting=samples", 0)])
+def test_a_tuning_warns_of_what_it_does_not_search(more, warnings):
+    (workload,) = build_workloads(Overrides.parse(f"launcher=sim model=logistic optimizer=fedavg,scaffold {more}"))
+    tell_guesses(workload, console := Console(record=True, width=300))
+    printed = console.export_text()
+    assert printed.count("differ in the weighting (samples for fedavg; equal for scaffold); to make") == warnings
+    assert "inner optimizer" not in printed

@@ -132,7 +132,7 @@ def search_method(
     for window in _order_windows(entry):
         if not _is_worth_searching(entry, window, rungs):
             continue
-        known = Known(tuple(rungs), lead, _list_special_cases(contender, baselines, window))
+        known = Known(tuple(rungs), lead, _list_special_cases(entry, baselines, window))
         rung = _add_final_runs(task, ladder.climb(task, window, known, bounds, Failures()))
         rungs.append(rung)
         outcome = f"{rung.updates:,.0f} updates" if rung.scores else describe_miss(rung)
@@ -186,17 +186,16 @@ def _is_worth_searching(entry: Entry, window: int, rungs: Sequence[Rung]) -> boo
     return ladder.goes_on(rungs, entry.problem.workers, in_rounds=_has_rounds(entry))
 
 
-def _list_special_cases(
-    contender: Contender, baselines: Sequence[Searched], window: int
-) -> list[tuple[Inclusion, Overrides]]:
+def _list_special_cases(entry: Entry, baselines: Sequence[Searched], window: int) -> list[tuple[Inclusion, Overrides]]:
     """Return the best settings at a window of the baselines that a method includes, each after its relation."""
+    if entry.method.select("local"):  # which their settings would override
+        return []
     return [
         (relation, Overrides.parse(attempt.setting))
-        for relation in simplifications(contender)
+        for relation in simplifications(entry.contender)
         for searched in baselines
         for attempt in searched.attempts
         if searched.optimizer == relation.other and attempt.window == window and attempt.ending == "scored"
-        if not contender.overrides.select("local")
     ]
 
 

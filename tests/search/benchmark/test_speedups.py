@@ -96,3 +96,9 @@ def test_a_pace_is_the_window_and_what_a_link_carries(bowl, tmp_path, monkeypatc
     paces = conditions.compute_paces(benchmark, entry.plan, Overrides({"optimizer.window": 8}))
     for ratio in benchmark.ratios:
         assert paces[Condition("homogeneous", ratio)].steps == pytest.approx(8 + models_sent * ratio / 2, rel=0.01)
+
+
+def test_the_interval_is_of_ratios_of_equal_seeds():
+    twice = [make_search("twice", search, make_result(1, [5, 5], [100, 120, 140])) for search in range(2)]
+    row = tabulate([*ALONE, *twice]).query("optimizer == 'twice'").iloc[0]
+    assert row[["speedup_low", "speedup", "speedup_high"]].tolist() == [2, 2, 2]

@@ -1,0 +1,76 @@
+"""Which windows a search takes, and what it knows at its start. Outcomes of windows are given, so nothing trains."""
+
+import pytest
+from rich.console import Console
+
+from distopt.report.tuning.goal import Score
+from distopt.report.tuning.tuned import Trial
+from distopt.schema.overrides import Overrides
+from distopt.search.advice.ladder import Rung
+from distopt.search.benchmark import protocol
+from distopt.search.benchmark.definition import read_benchmark
+from distopt.search.benchmark.stored import RETIMED, Attempt, LearningCurve, Result, Searched
+
+
+@pytest.fixture
+def search(bowl, tmp_path, monkeypatch):
+    """Return the arguments of each window's search, given the updates that windows need; the others are pruned."""
+
+    def run(optimizer, updates, baselines=()):
+        calls = []
+
+        def climb(task, window, known, bounds, console):
+            calls.append((window, task, known, bounds))
+            score = Score(1.0, "scored", updates=updates[window]) if window in updates else Score(1.0, "pruned")
+            return Rung(window, (Trial(Overrides(), (score,)),), Overrides(), (score,) if window in updates else (), 0)
+
+        monkeypatch.setattr(protocol.ladder, "climb", climb)
+        monkeypatch.setattr(protocol, "_add_final_runs", lambda task, rung: rung)
+        monkeypatch.setattr(protocol, "_collect_results", lambda *_: ([], 0))
+        bowl.write_text(bowl.read_text().replace("[1, 8]", "[1, 4, 16, 64, 256]"))
+        method, output = Overrides({"optimizer": optimizer}), Overrides({"output": str(tmp_path)})
+        entry = protocol.enter_method(read_benchmark(bowl), "bowl", method, output)
+        protocol.search_method(entry, 0, [make(entry.problem) for make in baselines], [], Console(quiet=True))
+        return calls
+
+    return run
+
+
+@pytest.mark.parametrize(
+    ("optimizer", "updates", "order"),
+    [
+        ("synchronous", {1: 600, 4: 150, 16: 100}, [16, 4, 1]),  # 16 saves too little over 4
+        ("averaging", {16: 80, 64: 30, 256: 12}, [16, 4, 64, 256]),  # 4 gains nothing, so 1 will not
+        ("averaging", {256: 12}, [16, 4, 1, 64, 256]),  # nobody is given up before a window has worked
+        ("agn", {4: 400, 16: 380}, [4, 1, 16]),  # as many steps as workers
+    ],
+)
+def test_windows_are_searched_while_they_may_gain(search, optimizer, updates, order):
+    assert [window for window, *_ in search(optimizer, updates)] == order
+
+
+def test_a_search_starts_from_one_worker_and_its_special_case(search):
+    def one_worker(problem):
+        result = Result(10, "", RETIMED, {}, [LearningCurve(1, [20, 40, 80], [9.0, 0.4, 0.3])])
+        return Searched(
+            "bowl",
+            "one worker",
+            0,
+            problem,
+            0,
+            [Attempt(10, 1, "scored", "local.learning_rate=0.007", "sgd")],
+            [result],
+        )
+
+    def averaging(problem):
+        attempts = [Attempt(window, 1, "scored", f"local.learning_rate={1 / window}", "sgd") for window in (4, 16)]
+        return Searched("bowl", "averaging", 0, problem, 0, attempts, [])
+
+    (_, task, known, bounds), *_ = search("diloco", {16: 80}, [one_worker, averaging])
+    assert known.lead.setting["local.learning_rate"] == "0.007"
+    assert task.contender.config().stop.deadline == pytest.approx(2 * 40 * 10 * 0.01)
+    assert [(relation.other, str(setting)) for relation, setting in known.simpler] == [
+        ("averaging", "local.learning_rate=0.0625")
+    ]
+    assert task.contender.given == {"optimizer.learning_rate", "optimizer.momentum"}
+    assert (bounds.trials, bounds.ratio) == (4, 30)

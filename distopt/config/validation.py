@@ -122,6 +122,12 @@ def _strange(plain: Mapping[str, Any]) -> list[str]:
     return problems
 
 
+def _select_known_keys(plain: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the sections of `config.yaml` without the keys that `_strange` reports, which factories cannot take."""
+    sections = {name: keys for name, keys in packaged("config").items() if isinstance(keys, dict)}
+    return {name: {key: plain[name][key] for key in keys} for name, keys in sections.items()}
+
+
 def _unlimited(plain: Mapping[str, Any]) -> list[str]:
     """Return a problem if nothing would ever end the run."""
     criteria = dict(plain["stop"])
@@ -158,7 +164,7 @@ def _refused(plain: Mapping[str, Any], *, sound: bool) -> list[str]:
                 raise ConfigError(f"local={local.OWN}: optimizer={name} has no inner optimizer of its own; choose one")
             support.require(plain, modes.select(plain, peers=bool(bare.peers), regions=bool(bare.above)))
         if plain["dataset"].get("partition") != "key":  # else the data tell how many workers there are
-            checked = plain if sound else {**plain, "clients": None}
+            checked = plain if sound else {**plain, **_select_known_keys(plain), "clients": None}
             optimizers.topology_of(plain, optimizers.from_config(checked, optax.identity()))
 
     problems = hf.check_settings(plain["model"])

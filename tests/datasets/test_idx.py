@@ -200,10 +200,8 @@ def test_download_takes_the_next_mirror_and_keeps_only_right_files(
 
 
 def test_addresses_are_encrypted_and_checksums_complete() -> None:
-    downloaded = [source for source in sources.SOURCES.values() if source.mirrors]
-    assert all(source.package for source in sources.SOURCES.values() if source not in downloaded)
-    for source in downloaded:
-        assert len(source.mirrors) > 1
+    for source in sources.SOURCES.values():
+        assert len(source.mirrors) > 1 or (source.mirrors and source.package), "each has a second source"
         assert all(mirror.startswith("https://") and mirror.endswith("/") for mirror in source.mirrors)
         assert all(len(bytes.fromhex(digest)) == 32 for digest in source.files.values())
 

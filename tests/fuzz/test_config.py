@@ -31,6 +31,8 @@ FILE = yaml.safe_dump({"name": "agn", "window": 5, "more": [1, {"a": None}]}).en
 
 
 @pytest.mark.thorough
+@example(key="fragments", value={"": None})
+@example(key="quorum", value={"sise": 2})
 @example(key="diagnostics", value=[[]])
 @example(key="adapter", value={"": None, "0": None, "\r": None})
 @given(key=st.sampled_from(KEYS), value=VALUES)

@@ -18,7 +18,7 @@ from distopt.report.tuning.goal import Goal
 from distopt.report.tuning.tuned import Tuned, by_label
 from distopt.runs.identity import LOADED, Contents, identify, read_contents
 from distopt.runs.results import Run
-from distopt.schema import BUDGETS, Affects, affects
+from distopt.schema import BUDGETS, SETTINGS, Affects, affects
 from distopt.schema.overrides import Overrides
 from distopt.settings import flat
 from distopt.system.files import formats
@@ -27,6 +27,8 @@ from distopt.system.files.untrusted import BROKEN, read_mapping, reason
 
 NAME, JOURNAL = "tuning.json", "tuning.journal"
 OWN = ("optimizer", "local", "topology")  # the groups that belong to a contender
+#: settings that the records of 0.4 lack; they are left out at their former value, so that workloads still match
+NEWER = ("adapter.execution", "adapter.threads", "dataset.normalize")
 
 
 @dataclass(frozen=True, eq=False)
@@ -124,6 +126,7 @@ def workload_of(configs: Sequence[Mapping[str, Any]]) -> dict[str, str]:
         key: str(value)
         for key, value in first.items()
         if value is not None and all(other.get(key) == value for other in others)
+        if not (key in NEWER and value == SETTINGS[key].absent)
         if key in (*BUDGETS, "launcher.name") or (affects(key, Affects.ROW) and key.partition(".")[0] not in skipped)
     }
 

@@ -1,0 +1,33 @@
+"""A group of processes is connected as soon as it exists."""
+
+import json
+import subprocess
+import sys
+
+import pytest
+
+from distopt.launchers.ray.transport.collective import place
+
+MEMBER = """
+import json, sys
+import psutil
+from distopt.launchers.ray.transport.collective import Group
+
+Group(sys.argv[1], int(sys.argv[2]), 2)
+links = [link for link in psutil.Process().net_connections("tcp") if link.status == psutil.CONN_ESTABLISHED]
+print(json.dumps([[link.laddr.port, link.raddr.port] for link in links]))
+"""
+
+
+@pytest.mark.thorough
+def test_gloo_connects_before_the_first_program_which_may_compile_for_longer_than_it_waits():
+    address = place("127.0.0.1")
+    commands = [[sys.executable, "-c", MEMBER, address, str(rank)] for rank in range(2)]
+    members = [subprocess.Popen(command, stdout=subprocess.PIPE, text=True) for command in commands]
+    try:
+        first, second = (json.loads(member.communicate(timeout=120)[0].splitlines()[-1]) for member in members)
+    finally:
+        for member in members:
+            member.kill()
+    coordinator = int(address.rpartition(":")[2])
+    assert [ports for ports in first if ports[::-1] in second and coordinator not in ports]

@@ -15,6 +15,8 @@ from distopt.system.files.untrusted import reason
 if TYPE_CHECKING:
     from hydra.core.override_parser.types import Override
 
+_PASTED_SPACE = re.compile(r"\xa0(?=\+*[\w.@]+=)")  # a no-break space before an override, as a web page may have it
+
 
 def words(overrides: Any) -> list[str]:
     """Return overrides as a list; one text may hold several of them, separated by spaces as in a shell.
@@ -24,7 +26,7 @@ def words(overrides: Any) -> list[str]:
     """
     if isinstance(overrides, str):
         try:
-            return shlex.split(overrides)
+            return shlex.split(_PASTED_SPACE.sub(" ", overrides))
         except ValueError as error:
             raise ConfigError(f"{overrides}: cannot be split into overrides ({reason(error)})") from None
     found = list(overrides) if isinstance(overrides, Iterable) and not isinstance(overrides, bytes) else [overrides]

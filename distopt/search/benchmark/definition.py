@@ -83,14 +83,21 @@ def read_benchmark(name: str | Path | None = None) -> Benchmark:
         if path.suffix.lower() not in (".yaml", ".yml"):
             raise ConfigError(f"{name}: give a benchmark as FILE.yaml, and a method as optimizer={name}")
     given, _ = read_yaml(path)
+    try:
+        return _parse_benchmark(path, given)
+    except ConfigError as error:
+        raise ConfigError([f"{path.name}: {text}" for text in error.problems]) from None
+
+
+def _parse_benchmark(path: Path, given: Mapping[str, Any]) -> Benchmark:
     if problems := _list_problems(given):
-        raise ConfigError([f"{path.name}: {text}" for text in problems])
+        raise ConfigError(problems)
     shared = parse_request(given.get("settings") or "")
     workloads = {label: shared.merge(parse_request(line)) for label, line in given["workloads"].items()}
     lines = {**given["clusters"], **(given.get("other_clusters") or {})}
     clusters = {label: parse_request(line) for label, line in lines.items()}
     if problems := _list_misplaced(workloads, clusters):
-        raise ConfigError([f"{path.name}: {text}" for text in problems])
+        raise ConfigError(problems)
     return Benchmark(
         path,
         given["version"],

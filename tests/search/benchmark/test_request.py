@@ -58,12 +58,19 @@ def test_each_method_gets_the_settings_that_it_has():
         ("cluster=stragglers", "cluster.network.up.latency_s=1", "`ratios` gives the links"),
         ("  stragglers:", "  homogeneous:", "has this name too"),
         ("  bowl:", "  ../bowl:", "workloads"),
+        ("workers=4", "workers 4", "workers: cannot be parsed"),
     ],
 )
 def test_a_wrong_file_is_explained(bowl, old, new, message):
     bowl.write_text(bowl.read_text().replace(old, new))
     with pytest.raises(ConfigError, match=f"bowl.yaml: .*{message}"):
         read_benchmark(bowl)
+
+
+def test_overrides_pasted_with_no_break_spaces_are_separate(bowl):
+    expected = read_benchmark(bowl)
+    bowl.write_text(bowl.read_text().replace(" steps=", "\xa0steps="), encoding="utf-8")
+    assert read_benchmark(bowl) == expected
 
 
 def test_baselines_lie_beside_the_file_under_its_version(bowl):

@@ -71,7 +71,8 @@ def all_finite(tree: Any) -> jax.Array:
 
     Do not check a center in the program that computes it: XLA would fuse the update otherwise, and change its bits.
     """
-    return jnp.all(jnp.stack([jnp.all(jnp.isfinite(leaf)) for leaf in jax.tree.leaves(tree)]))
+    # 0 · x is NaN unless x is finite, and a CPU sums floats twice as fast as it reduces booleans.
+    return jnp.all(jnp.stack([jnp.sum(0 * leaf) == 0 for leaf in jax.tree.leaves(tree)]))
 
 
 def is_finite(tree: Any) -> bool:

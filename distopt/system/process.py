@@ -58,11 +58,11 @@ def keep_memory() -> None:
     by page. That takes longer than an update, which only reads and writes such arrays. Other C libraries stay as they
     are.
 
-    All threads share the main arena, since no other one holds a block above 64 MiB, such as the temporary arrays of an
-    update. A user whose threads wait for its lock can ask for more arenas with `MALLOC_ARENA_MAX`.
+    Only the main arena holds a block above 64 MiB, such as the temporary arrays of an update. So a process that computes
+    with one thread gets no other arena; several threads would wait for its lock. `MALLOC_ARENA_MAX` overrides both.
     """
     _limit(LIMITS)
-    if not os.environ.get("MALLOC_ARENA_MAX"):
+    if os.environ.get("PJRT_NPROC") == "1" and not os.environ.get("MALLOC_ARENA_MAX"):
         _limit(((ARENA_MAX, 1),))
 
 

@@ -9,6 +9,7 @@ import pytest
 
 pytestmark = pytest.mark.skipif(platform.libc_ver()[0] != "glibc", reason="other C libraries stay as they are")
 
+CHOICES = ("MALLOC_ARENA_MAX", "PJRT_NPROC")
 REUSE = """
 import ctypes, threading
 from distopt.system import process
@@ -36,18 +37,21 @@ threading.Thread(target=allocate).start()
 
 
 def keeps_block_of_thread(before="", **variables):
-    environment = {name: value for name, value in os.environ.items() if name != "MALLOC_ARENA_MAX"} | variables
+    environment = {name: value for name, value in os.environ.items() if name not in CHOICES} | variables
     command = [sys.executable, "-c", REUSE.format(before=before)]
     return {"True\n": True, "False\n": False}[subprocess.check_output(command, env=environment, text=True)]
 
 
-def test_a_large_block_that_a_thread_frees_is_kept():
-    assert keeps_block_of_thread()
+def test_a_large_block_is_kept_only_where_no_threads_compete_for_one_arena():
+    assert keeps_block_of_thread(PJRT_NPROC="1")
+    assert not keeps_block_of_thread(PJRT_NPROC="2")
+    assert not keeps_block_of_thread()
 
 
-def test_the_user_may_ask_for_more_arenas():
-    assert not keeps_block_of_thread(MALLOC_ARENA_MAX="8")
+def test_the_user_may_choose_the_number_of_arenas():
+    assert not keeps_block_of_thread(PJRT_NPROC="1", MALLOC_ARENA_MAX="8")
+    assert keeps_block_of_thread(MALLOC_ARENA_MAX="1")
 
 
 def test_nothing_is_kept_beside_a_large_model():
-    assert not keeps_block_of_thread("process.expect_model(process.KEPT_UP_TO + 1)")
+    assert not keeps_block_of_thread("process.expect_model(process.KEPT_UP_TO + 1)", PJRT_NPROC="1")

@@ -1,5 +1,6 @@
 """The wheel: everything is in it, and it works away from the checkout."""
 
+import json
 import os
 import shutil
 import subprocess
@@ -44,6 +45,7 @@ def test_every_module_and_every_configuration_is_in_the_wheel(wheel: Path) -> No
     page = ROOT / "distopt" / "report" / "page"
     wanted |= {f"distopt/report/page/{path.name}" for path in page.iterdir() if path.suffix in (".html", ".css", ".js")}
     wanted |= {f"distopt/conf/{path.relative_to(ROOT / 'conf')}" for path in (ROOT / "conf").rglob("*.yaml")}
+    wanted |= {f"distopt/conf/{path.relative_to(ROOT / 'conf')}" for path in (ROOT / "conf").rglob("*.json")}
     assert len(wanted) > 60
     assert wanted | {"distopt/py.typed"} <= packed
     assert not [name for name in packed if name.startswith(("tests/", "conf/")) or name.endswith(".pyc")]
@@ -63,6 +65,8 @@ def test_the_installed_wheel_composes_and_validates_away_from_the_checkout(wheel
     assert Path(lines[0]).is_relative_to(target)
     assert lines[1] == "agn"
     assert lines[-1] == "0"
+    rows = json.loads(python("-P", "-m", "distopt", "benchmark", "--format", "json", cwd=tmp_path, path=str(target)))
+    assert {(row["workload"], row["optimizer"]) for row in rows} >= {("mnist", "diloco"), ("text", "synchronous")}
 
 
 def test_importing_the_package_is_light(tmp_path: Path) -> None:

@@ -95,7 +95,7 @@ thesis: $(READY)  ## the thesis at full size: makes the runs that results/thesis
 reproduce: $(EXTRAS)  ## published results of others: makes the runs that results/reproductions lacks (all: half an hour on two cores); resumable
 	$(BIN)/python -m scripts.reproduce
 
-benchmark: $(READY)  ## the baselines that `distopt benchmark` lacks, and their controls (all: about 4 hours on two cores); resumable
+benchmark: $(READY)  ## the baselines that `distopt benchmark` lacks, and their controls (all: about 6 hours on two cores); resumable
 	$(BIN)/python -m scripts.benchmark
 
 study: $(READY)  ## eight optimizers over exchange time / step time: makes the searches that results/study lacks; all take 3 to 4 hours, resumable

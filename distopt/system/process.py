@@ -58,8 +58,8 @@ def keep_memory() -> None:
     by page. That takes longer than an update, which only reads and writes such arrays. Other C libraries stay as they
     are.
 
-    Only the main arena holds a block above 64 MiB, such as the temporary arrays of an update. So a process that computes
-    with one thread gets no other arena; several threads would wait for its lock. `MALLOC_ARENA_MAX` overrides both.
+    Only the main arena holds a block above 64 MiB, such as the temporary arrays of an update. So a process with one
+    compute thread gets no other arena; several threads would wait for its lock. `MALLOC_ARENA_MAX` overrides both.
     """
     _limit(LIMITS)
     if os.environ.get("PJRT_NPROC") == "1" and not os.environ.get("MALLOC_ARENA_MAX"):

@@ -1,5 +1,6 @@
 """The one vocabulary for checking settings: what a value must be, as a test and in words. No JAX."""
 
+import json
 import math
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any, NamedTuple, TypeVar
@@ -77,8 +78,20 @@ def problem(key: str, value: Any, check: Check) -> str | None:
     """
     if hasattr(value, "aval") or check.accepts(value):
         return None
-    limit = f", at most {MOST}" if type(value) is int and value > MOST else ""
-    return f"{key}={shown(value)} must be {check.words}{limit}"
+    remedy = ""
+    if type(value) is int and value > MOST:
+        remedy = f", at most {MOST}"
+    elif _accepts_unquoted(value, check):
+        remedy = ", but is text; leave out its quotes"
+    return f"{key}={shown(value)} must be {check.words}{remedy}"
+
+
+def _accepts_unquoted(value: Any, check: Check) -> bool:
+    """Return whether a value is the text of one that passes a check, as "1" is that of a whole number."""
+    try:
+        return isinstance(value, str) and check.accepts(json.loads(value))
+    except ValueError:
+        return False
 
 
 def present(value: Any) -> bool:

@@ -50,6 +50,8 @@ def test_each_method_gets_the_settings_that_it_has():
     ("old", "new", "message"),
     [
         ("version: 1\n", "", "version is missing"),
+        ("version: 1", 'version: "1"', "version=1 must be a whole number >= 1, but is text; leave out its quotes"),
+        ("version: 1", 'version: "1.5"', "version=1.5 must be a whole number >= 1$"),
         ("trials: 4", "trails: 4", "did you mean trials"),
         ("[0.1, 30]", "[0, 30]", "ratios=.*> 0"),
         (" target=0.5", "", "workloads.bowl needs one value"),

@@ -10,6 +10,7 @@ import pytest
 import distopt
 from distopt.cluster import Cluster, Law, Workload, predict
 from distopt.config import compose, validate
+from distopt.metrics.convergence import Curve
 from distopt.report.table import render
 from distopt.report.tuning.goal import Score
 from distopt.runs.results import load_all
@@ -79,6 +80,14 @@ def test_only_a_clear_change_of_the_leader_is_reported():
     (finding,) = targets.compare_leaders(easier, "a")
     assert finding.words.endswith("target: at 0.8, b takes 0.5 s and a 1 s")
     assert targets.compare_leaders(easier[easier["target"] != 0.8], "a") == []
+
+
+@pytest.mark.parametrize("sign", [1, -1])
+def test_default_targets_skip_a_plateau(sign):
+    times = np.array([0.5, 1, 2, 4, 8, 16, 32])
+    accuracies = np.array([0.1, 0.6, 0.853, 0.919, 0.922, 0.9451, 0.95])
+    chosen = targets.choose_targets(Curve(times, -sign * accuracies), 32, -sign * 0.95, sign)
+    assert chosen == [-sign * accuracy for accuracy in (0.9451, 0.922, 0.853)]
 
 
 def make_baseline(*steps):

@@ -20,6 +20,7 @@ from distopt.search.advice.measure import Failures
 from distopt.search.advice.plan import Plan
 from distopt.search.advice.timing import Network, Timing
 from distopt.search.benchmark.definition import Benchmark
+from distopt.search.benchmark.progress import Progress
 from distopt.search.benchmark.stored import RETIMED, TRAINED, LearningCurve, Result
 from distopt.search.tuning.search import Search, Task
 from distopt.training.plan.experiment import Experiment
@@ -113,7 +114,12 @@ def time_one_worker(benchmark: Benchmark, plan: Plan, rung: Rung) -> Result:
 
 
 def time_method(
-    benchmark: Benchmark, plan: Plan, rungs: Sequence[Rung], clusters: Sequence[str], first_seed: int
+    benchmark: Benchmark,
+    plan: Plan,
+    rungs: Sequence[Rung],
+    clusters: Sequence[str],
+    first_seed: int,
+    progress: Progress,
 ) -> tuple[list[Result], int]:
     """Return the results of a method's windows, and the samples of the runs that this takes.
 
@@ -130,6 +136,7 @@ def time_method(
             timed.append(Result(rung.window, str(rung.setting), RETIMED, table, curves, per_round))
     for condition, rung in _list_promising(rungs, paces):
         if condition.cluster in clusters:
+            progress.report(f"window {rung.window}: training on {condition.cluster} at ratio {condition.ratio:g}")
             pace = paces[rung.window][condition]
             setting = spell_condition(benchmark, condition, pace)
             runs = train_setting(plan, setting, rung.updates * pace.steps, first_seed)

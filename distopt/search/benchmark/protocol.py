@@ -19,6 +19,7 @@ from distopt.search.advice.plan import Plan, count_steps, plan
 from distopt.search.advice.question import ask
 from distopt.search.benchmark import conditions
 from distopt.search.benchmark.definition import METHOD, Benchmark
+from distopt.search.benchmark.progress import Progress, TrialCounter
 from distopt.search.benchmark.stored import ONE_WORKER, Attempt, Problem, Result, Searched
 from distopt.search.tuning.contenders import Contender
 from distopt.search.tuning.search import Search, Task
@@ -118,7 +119,7 @@ def search_method(
         search: its number, which decides the seeds.
         baselines: the searches of that number and workload so far. One worker and special cases give starts.
         clusters: the names of those on which a setting that cannot be re-timed is trained.
-        console: shows a line per window.
+        console: shows a line per window, and further ones where that takes long.
     """
     one_worker = next((searched for searched in baselines if searched.optimizer == baseline.LABEL), None)
     lead = _make_lead(entry, one_worker) if one_worker else None
@@ -128,20 +129,21 @@ def search_method(
         contender = contender.add_overrides({DEADLINE: f"{seconds:.3g}"})
     task = Task(contender, entry.plan.question.settings, entry.plan.goal, search)
     bounds = Bounds(trials=entry.benchmark.trials, ratio=max(entry.benchmark.ratios))
+    progress = Progress(console, f"{entry.workload}, {contender.label}, search {search + 1}")
     rungs: list[Rung] = []
     for window in _order_windows(entry):
         if not _is_worth_searching(entry, window, rungs):
             continue
         known = Known(tuple(rungs), lead, _list_special_cases(entry, baselines, window))
-        rung = _add_final_runs(task, ladder.climb(task, window, known, bounds, Failures()))
+        counter = TrialCounter(progress, window, entry.benchmark.trials)
+        rung = _add_final_runs(task, ladder.climb(task, window, known, bounds, counter))
         rungs.append(rung)
         outcome = f"{rung.updates:,.0f} updates" if rung.scores else describe_miss(rung)
         if rung.pruned and not any(other.scores for other in rungs):
             outcome = f"misses the target within {PATIENCE} times the time of one worker"
-        line = f"{entry.workload}, {contender.label}, search {search + 1}, window {window}: {outcome}"
-        console.print(f"{line} ({len(rung.trials)} trials)", markup=False, highlight=False, soft_wrap=True)
+        progress.report(f"window {window}: {outcome} ({len(rung.trials)} trials)")
     rungs = ladder.by_window(rungs)
-    results, samples = _collect_results(entry, task, rungs, clusters)
+    results, samples = _collect_results(entry, task, rungs, clusters, progress)
     attempts = [
         Attempt(rung.window, len(rung.trials), _name_ending(rung), str(rung.setting), rung.inner) for rung in rungs
     ]
@@ -213,14 +215,14 @@ def _add_final_runs(task: Task, rung: Rung) -> Rung:
 
 
 def _collect_results(
-    entry: Entry, task: Task, rungs: Sequence[Rung], clusters: Sequence[str]
+    entry: Entry, task: Task, rungs: Sequence[Rung], clusters: Sequence[str], progress: Progress
 ) -> tuple[list[Result], int]:
     """Return the curves of the windows that reached the target, or else of all; and the samples of further runs."""
     if entry.method == ONE_WORKER:
         return [conditions.time_one_worker(entry.benchmark, entry.plan, rungs[0])], 0
     kept = [rung for rung in rungs if rung.scores] or rungs
     first_seed = entry.plan.experiment.seed + SEARCHES * task.search
-    return conditions.time_method(entry.benchmark, entry.plan, kept, clusters, first_seed)
+    return conditions.time_method(entry.benchmark, entry.plan, kept, clusters, first_seed, progress)
 
 
 def _name_ending(rung: Rung) -> str:

@@ -110,27 +110,34 @@ def choose_resources(request: Request) -> Resources:
 
 
 def describe_cost(request: Request, jobs: Sequence[Job], baselines: Sequence[Searched]) -> str:
-    """Return in words what the searches take: as many steps as those of the baselines did on average, if known."""
-    runs, seconds = 0, 0.0
+    """Return in words what the searches take: from as many steps as the cheapest baseline's to the dearest one's."""
+    runs, least_s, most_s = 0, 0.0, 0.0
     for job in jobs:
-        experiment, settings = job.entry.plan.experiment, job.entry.plan.question.settings
+        settings = job.entry.plan.question.settings
         runs += len(job.entry.windows) * (request.benchmark.trials * settings.seeds + settings.final_seeds)
-        similar = [searched for searched in baselines if searched.workload == job.entry.workload]
-        similar = [searched for searched in similar if searched.optimizer != LABEL]
-        costs = [
-            searched.samples / experiment.batch_size * timed_step(experiment)
-            + OVERHEAD_S * sum(attempt.trials + settings.final_seeds for attempt in searched.attempts)
-            for searched in similar
+        seconds = [
+            _estimate_seconds(job.entry, searched)
+            for searched in baselines
+            if searched.workload == job.entry.workload and searched.optimizer != LABEL
         ]
-        seconds += float(np.mean(costs)) if costs else np.nan
+        least_s += min(seconds, default=np.nan)
+        most_s += max(seconds, default=np.nan)
     searches = "1 search" if len(jobs) == 1 else f"{len(jobs)} searches"
     text = f"cost: {searches}, with up to {runs:,} runs on the ideal cluster"
-    if np.isfinite(seconds):
-        text += f"; about {duration(seconds)} in one process, if they take as many steps as the baselines' did"
+    if np.isfinite(most_s):
+        text += f"; {duration(least_s)} to {duration(most_s)} in one process for methods like the baselines"
+        text += ", and longer for one that needs more steps"
     text += f". Runs in {request.output} are reused."
     if request.searches > 1:
         text += " searches=1 gives a first look."
     return text
+
+
+def _estimate_seconds(entry: Entry, searched: Searched) -> float:
+    """Return how long this machine would take for the steps and runs of a stored search."""
+    experiment, settings = entry.plan.experiment, entry.plan.question.settings
+    runs = sum(attempt.trials + settings.final_seeds for attempt in searched.attempts)
+    return searched.samples / experiment.batch_size * timed_step(experiment) + OVERHEAD_S * runs
 
 
 def run_jobs(

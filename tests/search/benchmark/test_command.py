@@ -1,15 +1,18 @@
 """A small benchmark of a user's own, from its file to the table, the figure and the controls."""
 
 import json
+import re
 import shutil
 
 import numpy as np
 import pytest
 
 import distopt
+from distopt.runner.sweep import duration
 from distopt.schema.overrides import Overrides
-from distopt.search.benchmark import conditions
+from distopt.search.benchmark import conditions, progress, schedule
 from distopt.search.benchmark.definition import read_benchmark
+from distopt.search.benchmark.request import read_request
 from distopt.search.benchmark.stored import read_search
 from scripts.benchmark import __main__ as script
 from scripts.benchmark import controls
@@ -105,6 +108,26 @@ def test_a_method_that_misses_fails_the_command(command, copy, tmp_path):
     assert code == 1
     assert "cost: 1 search" in errors
     assert [line.split()[-2:] for line in printed.splitlines() if "1e-6" in line][-1] == ["–", "–"]
+
+
+@pytest.mark.parametrize(("quiet_s", "trials"), [(0, ["1", "2", "3", "4"]), (1e6, [])])
+def test_a_slow_search_counts_its_trials(command, copy, tmp_path, monkeypatch, quiet_s, trials):
+    monkeypatch.setattr(progress, "QUIET_S", quiet_s)
+    method = "optimizer=diloco", "optimizer.window=8"
+    errors = command("benchmark", copy, *method, f"output={tmp_path}/out", "processes=1")[2]
+    assert re.findall(r"search 1, window 8: trial (\d+) of at most 4", errors) == trials
+    assert re.search(r"search 1, window 8: \d+ updates \(4 trials\)", errors)
+
+
+def test_the_cost_ranges_from_the_cheapest_baseline_to_the_dearest(copy, monkeypatch):
+    monkeypatch.setattr(schedule, "timed_step", lambda experiment: 1.0)
+    monkeypatch.setattr(schedule, "OVERHEAD_S", 0)
+    request = read_request([str(copy), "optimizer=agn,adag"])
+    jobs = schedule.plan_jobs(request, baselines := schedule.read_baselines(request))
+    steps = {"one worker": 1, "averaging": 10, "diloco": 25}
+    batch_size = jobs[0].entry.plan.experiment.batch_size
+    baselines = [searched._replace(samples=steps[searched.optimizer] * batch_size) for searched in baselines]
+    assert f"; {duration(20)} to {duration(50)} in one process" in schedule.describe_cost(request, jobs, baselines)
 
 
 def test_stale_and_damaged_baselines_are_refused(command, copy, tmp_path):

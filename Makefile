@@ -12,7 +12,7 @@ MAIN_JOB := workers=4 local.learning_rate=0.02
 # Old libraries call what their own, newer dependencies have deprecated.
 OLD_WARNINGS := -W ignore::DeprecationWarning
 
-.PHONY: run test test-thorough test-all test-lowest run-newest fuzz chaos plots lint docs images bench thesis reproduce benchmark study clean
+.PHONY: run test test-thorough test-all test-lowest run-newest fuzz chaos plots lint docs images bench thesis reproduce benchmark clean
 
 # An existing environment stays, unless it is broken, its Python does not suit, or PYTHON= names another one.
 $(READY): pyproject.toml constraints.txt
@@ -97,9 +97,6 @@ reproduce: $(EXTRAS)  ## published results of others: makes the runs that result
 
 benchmark: $(READY)  ## the baselines that `distopt benchmark` lacks, and their controls (all: about 6 hours on two cores); resumable
 	$(BIN)/python -m scripts.benchmark
-
-study: $(READY)  ## eight optimizers over exchange time / step time: makes the searches that results/study lacks; all take 3 to 4 hours, resumable
-	$(BIN)/python -m scripts.study --processes 2
 
 clean:
 	rm -rf $(VENV) build dist *.egg-info

@@ -66,7 +66,7 @@ def test_the_installed_wheel_composes_and_validates_away_from_the_checkout(wheel
     assert lines[1] == "agn"
     assert lines[-1] == "0"
     rows = json.loads(python("-P", "-m", "distopt", "benchmark", "--format", "json", cwd=tmp_path, path=str(target)))
-    assert {(row["workload"], row["optimizer"]) for row in rows} >= {("mnist", "diloco"), ("text", "synchronous")}
+    assert {(row["workload"], row["optimizer"]) for row in rows} >= {("mnist", "diloco"), ("text", "adag")}
 
 
 def test_importing_the_package_is_light(tmp_path: Path) -> None:

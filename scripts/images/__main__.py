@@ -4,24 +4,24 @@ import argparse
 from pathlib import Path
 
 from distopt.report.figures.style import styled
+from distopt.search.benchmark.request import read_request
 from scripts import batch_statistics
+from scripts.benchmark import page
 from scripts.images import diagrams
 from scripts.images.examples import EXAMPLES
-from scripts.study import page
 from scripts.tools.manual import DOCS
 
 
-def draw_study(path: Path) -> None:
-    """Draw the study's first workload, from its committed searches."""
-    title, searches = next(iter(page.panels(DOCS.parent / "results" / "study").items()))
-    page.chart({title: searches}).savefig(path, dpi=160)
+def draw_benchmark(path: Path) -> None:
+    """Draw some baselines of the packaged benchmark, from their stored searches."""
+    page.draw_overview(read_request([])).savefig(path, dpi=160)
 
 
 DRAWN = {
     "timeline": diagrams.timeline,
     "exchange_modes": diagrams.exchange_modes,
     "batch_statistics": batch_statistics.draw,
-    "study": draw_study,
+    "benchmark": draw_benchmark,
 }
 NAMES = [*DRAWN, *EXAMPLES]
 

@@ -16,7 +16,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     """Declare the arguments that choose a workload."""
     parser.add_argument("workload", help="its name in the study file")
     parser.add_argument("--file", default=NAME, help=f"the study file; default: {NAME}")
-    parser.add_argument("--study", type=Path, help="its output; default: results/study/NAME")
+    parser.add_argument("--study", type=Path, help="its output; default: results/NAME")
 
 
 def parse(parser: argparse.ArgumentParser) -> argparse.Namespace:
@@ -25,7 +25,7 @@ def parse(parser: argparse.ArgumentParser) -> argparse.Namespace:
     asked = read(args.file)
     if args.workload not in asked.workloads:
         parser.error(f"{args.workload}: no such workload; choose from {listed(asked.workloads)}")
-    args.study = args.study or Path("results/study", asked.name)
+    args.study = args.study or Path("results", asked.name)
     return args
 
 

@@ -24,7 +24,7 @@ TIME = "time_to_target_s"
 @pytest.mark.figures
 def test_it_ends_with_a_table_a_figure_and_a_report_that_agree(capsys):
     write_sources(PAGE)
-    run, tune, plot, compare = commands(PAGE)
+    run, tune, plot, compare, _ = commands(PAGE)  # the last is tested with the benchmark
     assert main(run) == 0
     shown, printed = (
         re.search(r"validation .* accuracy (\S+)", text)[1] for text in (read(PAGE), capsys.readouterr().out)

@@ -13,9 +13,12 @@ from distopt.search.benchmark import conditions, protocol, schedule
 from distopt.search.benchmark.definition import read_benchmark
 from distopt.search.benchmark.request import read_request
 from distopt.search.benchmark.stored import RETIMED, read_search
-from scripts.tools import mnist
+from scripts.benchmark import page
+from scripts.benchmark.__main__ import RESULTS
+from scripts.tools import manual, mnist
 
 BENCHMARK = read_benchmark()
+TUTORIAL = manual.DOCS / "tutorials" / "new-optimizer.md"
 
 
 def locate_data(workload):
@@ -46,6 +49,37 @@ def test_they_are_printed_without_data(command, tmp_path, monkeypatch):
     assert all(row["speedup"] >= 4 for row in fastest if row["optimizer"] == "synchronous")
 
 
+def test_the_page_follows_from_the_stored_searches_and_controls():
+    folder = RESULTS / "benchmark"
+    assert manual.read(folder / "benchmark.md") == page.compose_page(read_request([]), folder), "run `make benchmark`"
+
+
+@pytest.mark.parametrize("workload", BENCHMARK.workloads)
+def test_the_controls_are_of_these_baselines_and_within_their_limits(workload):
+    controls = json.loads(manual.read(RESULTS / "benchmark" / f"controls-{workload}.json"))
+    (answer,) = page.compute_answers(read_request([f"workload={workload}"]))
+    steps = answer.rows.set_index(["optimizer", "cluster", "ratio"])["steps"]
+    finalists = controls["finalists"]
+    lines = [steps[row["optimizer"], row["cluster"], row["ratio"]] for row in finalists]
+    assert [row["retimed"] for row in finalists] == pytest.approx(lines), "delete the controls, and make benchmark"
+    assert np.median([abs(row["trained"] / row["retimed"] - 1) for row in finalists]) <= 0.15
+    factors = [row["from_file"] / row["stored"] for row in controls["users_file"]]
+    assert 1 / 1.25 <= min(factors) <= max(factors) <= 1.25
+
+
+@pytest.mark.thorough
+def test_the_tutorials_method_is_admitted_and_its_baselines_are_those_shown(command, tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    manual.write_sources(TUTORIAL)
+    arguments = manual.commands(TUTORIAL)[-1]
+    printed = command(*(argument for argument in arguments if not argument.startswith("optimizer=")))[1]
+    rows = [line.split() for line in printed.splitlines()]
+    shown = [line.split() for line in manual.blocks(TUTORIAL, "text")[-1].splitlines()[2:]]
+    assert [row[0] for row in shown if row not in rows] == ["damped"]
+    code, printed, errors = command(*arguments, *locate_data("mnist").to_args(), "--cost")
+    assert (code, printed[:15]) == (0, "cost: 1 search,"), errors
+
+
 def test_no_window_that_the_budget_ended_could_have_been_the_fastest():
     for searched in schedule.read_baselines(read_request([])):
         budget = int(BENCHMARK.workloads[searched.workload]["steps"])
@@ -72,8 +106,8 @@ def test_no_window_that_the_budget_ended_could_have_been_the_fastest():
 @pytest.mark.thorough
 @pytest.mark.parametrize("workload", BENCHMARK.workloads)
 def test_the_start_of_a_stored_curve_and_its_pace_come_out_again(workload, tmp_path):
-    methods = [Overrides({"optimizer": name}) for name in ("averaging", "synchronous", "sequential")]
-    method, searched = next((each, stored) for each in methods if (stored := read_search(BENCHMARK, workload, each, 0)))
+    method = Overrides({"optimizer": "averaging"})
+    searched = read_search(BENCHMARK, workload, method, 0)
     entry = protocol.enter_method(BENCHMARK, workload, method, locate_data(workload).merge({"output": str(tmp_path)}))
     assert entry.problem == searched.problem
     result = searched.results[len(searched.results) // 2]
@@ -83,7 +117,5 @@ def test_the_start_of_a_stored_curve_and_its_pace_come_out_again(workload, tmp_p
     assert final == pytest.approx(curve.y[2], rel=2e-3), (
         "the baselines are stale: raise the version, and make benchmark"
     )
-    if method["optimizer"] != "sequential":
-        one = BENCHMARK._replace(ratios=BENCHMARK.ratios[-1:])
-        paces = conditions.compute_paces(one, entry.plan, setting)
-        assert [pace.steps for pace in paces.values()] == pytest.approx([row[-1] for row in result.paces.values()])
+    paces = conditions.compute_paces(BENCHMARK._replace(ratios=BENCHMARK.ratios[-1:]), entry.plan, setting)
+    assert [pace.steps for pace in paces.values()] == pytest.approx([row[-1] for row in result.paces.values()])

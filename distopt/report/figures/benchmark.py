@@ -24,7 +24,7 @@ def draw_speedups(panels: Sequence[tuple[str, pd.DataFrame]], columns: int, capt
     Args:
         panels: row by row, a title and the `speedup` of each `optimizer` by `ratio`, with its interval and `baseline`.
         columns: panels in a row.
-        caption: below the figure.
+        caption: below the figure; it also explains the intervals, if any is drawn.
     """
     lines = -(-len(panels) // columns)
     figure = Figure(figsize=(WIDTH * columns, HEIGHT * lines), layout="constrained")
@@ -45,7 +45,8 @@ def draw_speedups(panels: Sequence[tuple[str, pd.DataFrame]], columns: int, capt
     for axes in grid[:, 0]:
         axes.set_ylabel("speed-up over one worker")
     if caption:
-        add_caption(figure, [], caption)
+        is_shaded = any(band.get_paths() for axes in grid.flat for band in axes.collections)
+        add_caption(figure, [], f"{caption} · shaded: 95 % interval" if is_shaded else caption)
     return figure
 
 

@@ -119,7 +119,7 @@ def write_answers(request: Request, answers: Sequence[Answer]) -> dict[str, Path
         if rows["cluster"].iloc[0] == cluster
     ]
     columns = len(panels) // len(request.clusters)
-    caption = f"benchmark {request.benchmark.name}, version {request.benchmark.version} · shaded: 95 % interval"
+    caption = f"benchmark {request.benchmark.name}, version {request.benchmark.version}"
     if not panels:
         return {"data": data}
     files = plots.write({NAME: lambda: draw_speedups(panels, columns, caption)}, request.output)

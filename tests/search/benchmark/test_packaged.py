@@ -7,6 +7,7 @@ import pytest
 
 import distopt
 from distopt import datasets
+from distopt.report.figures.benchmark import draw_speedups
 from distopt.report.tuning.goal import HOLD
 from distopt.schema.overrides import Overrides
 from distopt.search.benchmark import conditions, protocol, schedule
@@ -47,6 +48,15 @@ def test_they_are_printed_without_data(command, tmp_path, monkeypatch):
     fastest = [row for row in rows if (row["cluster"], row["ratio"]) == ("homogeneous", 0.1)]
     assert all(row["rounds"] >= 10 for row in fastest if row["rounds"])
     assert all(row["speedup"] >= 4 for row in fastest if row["optimizer"] == "synchronous")
+
+
+@pytest.mark.parametrize(("searches", "is_shaded"), [(1, False), (3, True)])
+def test_the_caption_explains_only_intervals_that_are_drawn(searches, is_shaded):
+    (answer,) = page.compute_answers(read_request(["workload=mnist", "cluster=homogeneous", f"searches={searches}"]))
+    figure = draw_speedups([("mnist", answer.rows)], 1, "version 1")
+    texts = figure.findobj(lambda artist: hasattr(artist, "get_text"))
+    (caption,) = {text.get_text() for text in texts if "version 1" in text.get_text()}
+    assert ("shaded" in caption) == is_shaded
 
 
 def test_the_page_follows_from_the_stored_searches_and_controls():

@@ -12,6 +12,7 @@ from distopt.report.tuning.result import TuningResult, assembled
 from distopt.runs.results import Run, load_all
 
 Source = Run | TuningResult | str | Path
+ONLY_TRIALS = "these are only trials; for their result, repeat the tune, advise or benchmark command that made them"
 
 
 class Sources(NamedTuple):
@@ -73,7 +74,7 @@ def gather(given: Sequence[Source], *, trials: bool = False, read: Callable[[Run
     runs += [run for run in loaded if run not in hidden and run.folder not in wanted]
     notes = [f"{len(hidden):,} runs of trials are not shown; --trials shows them"] if hidden else []
     if hidden and not (runs or tunings):
-        runs, notes = loaded, ["these are the trials of a tuning without a result; repeat its command to finish it"]
+        runs, notes = loaded, [ONLY_TRIALS]
     elif not trials and (part := next(filter(_of_tuning, runs), None)):
         notes.append(
             f"single runs count as ordinary ones; for their tuning's target and audit give {part.folder.parent}"

@@ -110,34 +110,53 @@ def choose_resources(request: Request) -> Resources:
 
 
 def describe_cost(request: Request, jobs: Sequence[Job], baselines: Sequence[Searched]) -> str:
-    """Return in words what the searches take: from as many steps as the cheapest baseline's to the dearest one's."""
-    runs, least_s, most_s = 0, 0.0, 0.0
-    for job in jobs:
-        settings = job.entry.plan.question.settings
-        runs += len(job.entry.windows) * (request.benchmark.trials * settings.seeds + settings.final_seeds)
-        seconds = [
-            _estimate_seconds(job.entry, searched)
-            for searched in baselines
-            if searched.workload == job.entry.workload and searched.optimizer != LABEL
-        ]
-        least_s += min(seconds, default=np.nan)
-        most_s += max(seconds, default=np.nan)
+    """Return in words what the searches take, for methods like the baselines and for one without any speed-up."""
+    runs = sum(_count_most_runs(job.entry) for job in jobs)
+    least_s, most_s, slow_s = np.sum([_estimate_range(job.entry, baselines) for job in jobs], axis=0)
     searches = "1 search" if len(jobs) == 1 else f"{len(jobs)} searches"
     text = f"cost: {searches}, with up to {runs:,} runs on the ideal cluster"
-    if np.isfinite(most_s):
+    if np.isfinite(most_s + slow_s):
         text += f"; {duration(least_s)} to {duration(most_s)} in one process for methods like the baselines"
-        text += ", and longer for one that needs more steps"
+        text += f", and about {duration(slow_s)} for one that is no faster than one worker"
     text += f". Runs in {request.output} are reused."
     if request.searches > 1:
         text += " searches=1 gives a first look."
     return text
 
 
-def _estimate_seconds(entry: Entry, searched: Searched) -> float:
-    """Return how long this machine would take for the steps and runs of a stored search."""
-    experiment, settings = entry.plan.experiment, entry.plan.question.settings
-    runs = sum(attempt.trials + settings.final_seeds for attempt in searched.attempts)
-    return searched.samples / experiment.batch_size * timed_step(experiment) + OVERHEAD_S * runs
+def _count_most_runs(entry: Entry) -> int:
+    settings = entry.plan.question.settings
+    return len(entry.windows) * (entry.benchmark.trials * settings.seeds + settings.final_seeds)
+
+
+def _count_stored_runs(entry: Entry, searched: Searched) -> int:
+    settings = entry.plan.question.settings
+    return sum(attempt.trials * settings.seeds + settings.final_seeds for attempt in searched.attempts)
+
+
+def _estimate_range(entry: Entry, baselines: Sequence[Searched]) -> tuple[float, float, float]:
+    """Return the seconds of a search like the cheapest baseline's, like the dearest one's, and without a speed-up.
+
+    In the last case every run is made, and each of its workers takes as many steps as one worker alone does.
+    A time for which no search is stored is NaN.
+    """
+    distributed_s, slow_s = [], []
+    for searched in baselines:
+        if searched.workload != entry.workload:
+            continue
+        stored_runs, most_runs = _count_stored_runs(entry, searched), _count_most_runs(entry)
+        if searched.optimizer == LABEL:
+            samples_per_run = searched.problem.workers * searched.samples / stored_runs
+            slow_s.append(_estimate_seconds(entry, most_runs * samples_per_run, most_runs))
+        else:
+            distributed_s.append(_estimate_seconds(entry, searched.samples, stored_runs))
+    return min(distributed_s, default=np.nan), max(distributed_s, default=np.nan), min(slow_s, default=np.nan)
+
+
+def _estimate_seconds(entry: Entry, samples: float, runs: int) -> float:
+    """Return how long this machine would take for some runs, which train on so many samples in all."""
+    experiment = entry.plan.experiment
+    return samples / experiment.batch_size * timed_step(experiment) + OVERHEAD_S * runs
 
 
 def run_jobs(

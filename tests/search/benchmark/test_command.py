@@ -130,6 +130,26 @@ def test_the_cost_ranges_from_the_cheapest_baseline_to_the_dearest(copy, monkeyp
     assert f"; {duration(20)} to {duration(50)} in one process" in schedule.describe_cost(request, jobs, baselines)
 
 
+def test_the_cost_without_a_speedup_has_every_worker_take_the_steps_of_one(copy, monkeypatch):
+    monkeypatch.setattr(schedule, "timed_step", lambda experiment: 1.0)
+    monkeypatch.setattr(schedule, "OVERHEAD_S", 0.5)
+    request = read_request([str(copy), "optimizer=agn", "optimizer.window=8"])
+    jobs = schedule.plan_jobs(request, baselines := schedule.read_baselines(request))
+    one_worker, *others = baselines
+    runs_of_one_worker = one_worker.attempts[0].trials + 2
+    one_worker = one_worker._replace(samples=3 * runs_of_one_worker * jobs[0].entry.plan.experiment.batch_size)
+    cost = schedule.describe_cost(request, jobs, [one_worker, *others])
+    assert "up to 6 runs" in cost  # four trials and two fresh seeds
+    assert f"about {duration(6 * (4 * 3 + 0.5))} for one that is no faster" in cost  # four workers, three steps
+    assert "in one process" not in schedule.describe_cost(request, jobs, [])
+
+
+def test_compare_says_where_the_result_of_its_runs_is(command, searched):
+    code, printed, errors = command("compare", searched / "benchmark-runs" / "bowl")
+    assert code == 0
+    assert "repeat the tune, advise or benchmark command" in " ".join((printed + errors).split())
+
+
 def test_stale_and_damaged_baselines_are_refused(command, copy, tmp_path):
     (tmp_path / "bowl.yaml").write_text(BOWL.replace("workers=4", "workers=8"))
     assert "set version: 2 to search the baselines again" in command("benchmark", copy)[2]

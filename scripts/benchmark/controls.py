@@ -17,10 +17,10 @@ from distopt.search.benchmark import conditions, protocol, schedule, speedups
 from distopt.search.benchmark.conditions import Condition
 from distopt.search.benchmark.protocol import Entry
 from distopt.search.benchmark.request import Request
-from distopt.search.benchmark.stored import Searched, read_search
+from distopt.search.benchmark.stored import RETIMED, Searched, read_search
 
 CONDITIONS = (Condition("stragglers", 0.1), Condition("homogeneous", 30.0))
-FINALISTS = 2  # under each condition, beside `APPROXIMATE`
+FINALISTS = 2  # the fastest re-timed rows under each condition, beside `APPROXIMATE`
 APPROXIMATE = "agn"  # stands for the asynchronous methods, whose re-timing is not exact
 USERS_FILE, STORED = Overrides({"optimizer": str(Path(__file__).with_name("local_sgd.py"))}), "averaging"
 
@@ -31,12 +31,13 @@ def train_finalists(request: Request, workload: str) -> Iterator[dict[str, Any]]
     baselines = schedule.read_baselines(request)
     for condition in CONDITIONS:
         rows = speedups.tabulate_speedups(baselines, [condition.cluster], benchmark.ratios, baselines[0].problem.target)
-        rows = rows[(rows["ratio"] == condition.ratio) & (rows["optimizer"] != LABEL)]
+        rows = rows[(rows["ratio"] == condition.ratio) & (rows["optimizer"] != LABEL) & (rows["basis"] == RETIMED)]
         lines = rows.set_index("optimizer")["steps"].sort_values()
+        finalists = {*lines.index[:FINALISTS], *lines.index.intersection([APPROXIMATE])}
         for method in benchmark.optimizers:
             searches = [read_search(benchmark, workload, method, search) for search in range(request.searches)]
             stored = [searched for searched in searches if searched]
-            if (label := stored[0].optimizer) not in (*lines.index[:FINALISTS], APPROXIMATE):
+            if (label := stored[0].optimizer) not in finalists:
                 continue
             shared = request.data.merge({"output": str(request.output / workload)})
             entry = protocol.enter_method(benchmark, workload, method, shared)

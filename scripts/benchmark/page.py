@@ -41,8 +41,6 @@ def compose_page(request: Request, folder: Path) -> str:
     ]
     for result in compute_answers(request._replace(clusters=[*request.benchmark.clusters])):
         parts += [f"## {result.workload}\n", " ".join(answer.list_notes(result)) + "\n"]
-        if missing := schedule.list_missing(request._replace(workloads=[result.workload])):
-            parts.append(f"**{len(missing)} searches are not stored.** Rows that lack one have no interval.\n")
         for title, table in answer.list_tables(result):
             parts += [f"{title}.\n", render(table, "markdown")]
         parts += _describe_controls(json.loads((folder / f"controls-{result.workload}.json").read_text("utf-8")))

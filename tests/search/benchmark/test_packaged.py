@@ -36,6 +36,24 @@ def test_they_take_less_than_a_megabyte():
     assert 0 < sum(path.stat().st_size for path in BENCHMARK.folder.rglob("*.json")) < 10**6
 
 
+def test_every_search_is_stored_and_every_row_has_an_interval():
+    request = read_request([])
+    assert schedule.list_missing(request) == []
+    for answer in page.compute_answers(request._replace(clusters=[*BENCHMARK.clusters])):
+        rows = answer.rows.query("optimizer != 'one worker'")
+        assert (rows["speedup_low"] < rows["speedup_high"]).all()
+
+
+def test_an_incomplete_installation_warns(command, tmp_path, monkeypatch):
+    def read_all_but_one(benchmark, workload, method, search):
+        return None if (method["optimizer"], search) == ("sgp", 1) else read_search(benchmark, workload, method, search)
+
+    monkeypatch.setattr(schedule, "read_search", read_all_but_one)
+    _, printed, errors = command("benchmark", "workload=text", f"output={tmp_path}", "--format", "json")
+    assert "text: 1 of the baselines' 24 searches are not stored" in errors
+    assert {row["optimizer"] for row in json.loads(printed) if row["searches"] < 3} == {"sgp"}
+
+
 def test_they_are_printed_without_data(command, tmp_path, monkeypatch):
     monkeypatch.setattr("distopt.datasets.builtin.sources.obtain", lambda *_: pytest.fail("data were loaded"))
     code, printed, _ = command("benchmark", f"output={tmp_path}", "--format", "json")
@@ -68,7 +86,7 @@ def test_the_page_follows_from_the_stored_searches_and_controls():
 def test_the_controls_are_of_these_baselines_and_within_their_limits(workload):
     controls = json.loads(manual.read(RESULTS / "benchmark" / f"controls-{workload}.json"))
     (answer,) = page.compute_answers(read_request([f"workload={workload}"]))
-    steps = answer.rows.set_index(["optimizer", "cluster", "ratio"])["steps"]
+    steps = answer.rows[answer.rows["basis"] == RETIMED].set_index(["optimizer", "cluster", "ratio"])["steps"]
     finalists = controls["finalists"]
     lines = [steps[row["optimizer"], row["cluster"], row["ratio"]] for row in finalists]
     assert [row["retimed"] for row in finalists] == pytest.approx(lines), "delete the controls, and make benchmark"

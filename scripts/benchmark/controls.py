@@ -25,15 +25,20 @@ APPROXIMATE = "agn"  # stands for the asynchronous methods, whose re-timing is n
 USERS_FILE, STORED = Overrides({"optimizer": str(Path(__file__).with_name("local_sgd.py"))}), "averaging"
 
 
+def choose_finalists(baselines: Sequence[Searched], ratios: Sequence[float], condition: Condition) -> dict[str, float]:
+    """Return the re-timed steps of a workload's finalists under a condition, by method."""
+    rows = speedups.tabulate_speedups(baselines, [condition.cluster], ratios, baselines[0].problem.target)
+    rows = rows[(rows["ratio"] == condition.ratio) & (rows["optimizer"] != LABEL) & (rows["basis"] == RETIMED)]
+    steps = rows.set_index("optimizer")["steps"].sort_values()
+    return {label: float(steps[label]) for label in steps.index if label in (*steps.index[:FINALISTS], APPROXIMATE)}
+
+
 def train_finalists(request: Request, workload: str) -> Iterator[dict[str, Any]]:
     """Yield the re-timed and the trained time of each finalist. Every search's setting gets seeds that none has had."""
     benchmark, request = request.benchmark, request._replace(workloads=[workload])
     baselines = schedule.read_baselines(request)
     for condition in CONDITIONS:
-        rows = speedups.tabulate_speedups(baselines, [condition.cluster], benchmark.ratios, baselines[0].problem.target)
-        rows = rows[(rows["ratio"] == condition.ratio) & (rows["optimizer"] != LABEL) & (rows["basis"] == RETIMED)]
-        lines = rows.set_index("optimizer")["steps"].sort_values()
-        finalists = {*lines.index[:FINALISTS], *lines.index.intersection([APPROXIMATE])}
+        finalists = choose_finalists(baselines, benchmark.ratios, condition)
         for method in benchmark.optimizers:
             searches = [read_search(benchmark, workload, method, search) for search in range(request.searches)]
             stored = [searched for searched in searches if searched]
@@ -44,7 +49,7 @@ def train_finalists(request: Request, workload: str) -> Iterator[dict[str, Any]]
             with Executor(request.resources, Terminal(), [entry.contender.config()]) as executor:
                 times = executor.map(_train_search, [(entry, searched, condition) for searched in stored])
             trained = float(np.median(np.concatenate(times)))
-            yield {"optimizer": label, **condition._asdict(), "retimed": lines[label], "trained": trained}
+            yield {"optimizer": label, **condition._asdict(), "retimed": finalists[label], "trained": trained}
 
 
 def _train_search(entry: Entry, searched: Searched, condition: Condition, console: Console) -> list[float]:

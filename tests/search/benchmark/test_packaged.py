@@ -16,6 +16,7 @@ from distopt.search.benchmark.request import read_request
 from distopt.search.benchmark.stored import RETIMED, read_search
 from scripts.benchmark import page
 from scripts.benchmark.__main__ import RESULTS
+from scripts.benchmark.controls import CONDITIONS, choose_finalists
 from scripts.tools import manual, mnist
 
 BENCHMARK = read_benchmark()
@@ -93,6 +94,22 @@ def test_the_controls_are_of_these_baselines_and_within_their_limits(workload):
     assert np.median([abs(row["trained"] / row["retimed"] - 1) for row in finalists]) <= 0.15
     factors = [row["from_file"] / row["stored"] for row in controls["users_file"]]
     assert 1 / 1.25 <= min(factors) <= max(factors) <= 1.25
+
+
+def test_a_trained_row_is_no_finalist():
+    baselines = schedule.read_baselines(read_request(["workload=text"]))
+    finalists = choose_finalists(baselines, BENCHMARK.ratios, CONDITIONS[0])
+    assert [*finalists] == ["sgp", "synchronous", "agn"], "ADAG is faster there, but was trained"
+
+
+def test_the_cost_of_a_workload_follows_from_its_own_baselines(tmp_path, monkeypatch):
+    monkeypatch.setattr(schedule, "timed_step", lambda experiment: 1e-3)
+    request = read_request(
+        ["optimizer=slowmo", "workload=mnist", f"output={tmp_path}", *locate_data("mnist").to_args()]
+    )
+    baselines = schedule.read_baselines(request)
+    jobs, of_both_workloads = schedule.plan_jobs(request, baselines), schedule.read_baselines(read_request([]))
+    assert schedule.describe_cost(request, jobs, of_both_workloads) == schedule.describe_cost(request, jobs, baselines)
 
 
 @pytest.mark.thorough

@@ -2,29 +2,40 @@
 PYTHON ?= python3
 VENV := .venv
 BIN := $(VENV)/bin
+INTERPRETER := $(VENV)/pyvenv.cfg
+RUNTIME := $(VENV)/.runtime
 READY := $(VENV)/.ready
 EXTRAS := $(VENV)/.extras
+INSTALL := $(BIN)/python -m pip install --quiet --constraint constraints.txt --editable
 LOWEST := build/lowest
 NEWEST := build/newest
 PEERS := build/peers
 SAME_PYTHON = $(if $(filter file,$(origin PYTHON)),true,test "$$($(PYTHON) -V)" = "$$($(BIN)/python -V)")
 MAIN_JOB := workers=4 local.learning_rate=0.02
-# Old libraries call what their own, newer dependencies have deprecated.
-OLD_WARNINGS := -W ignore::DeprecationWarning
 
-.PHONY: run test test-thorough test-all test-lowest run-newest fuzz chaos plots lint docs images bench thesis reproduce benchmark clean
+.PHONY: run test test-thorough test-all test-lowest run-newest pins check-pins fuzz chaos plots lint docs images bench thesis reproduce benchmark clean FORCE
+.DEFAULT_GOAL := $(READY)
 
 # An existing environment stays, unless it is broken, its Python does not suit, or PYTHON= names another one.
-$(READY): pyproject.toml constraints.txt
-	{ $(BIN)/python scripts/check_python.py && $(BIN)/python -m pip --version && $(SAME_PYTHON); } > /dev/null 2>&1 \
-	  || { $(PYTHON) scripts/check_python.py && $(PYTHON) -m venv --clear $(VENV); }
-	$(BIN)/python -m pip install --quiet --upgrade pip
-	$(BIN)/python -m pip install --quiet --constraint constraints.txt --editable '.[dev]'
-	touch $(READY)
+$(INTERPRETER): FORCE
+	@{ $(BIN)/python scripts/check_python.py && $(BIN)/python -c 'import pip' && $(SAME_PYTHON); } > /dev/null 2>&1 \
+	  || { $(PYTHON) scripts/check_python.py && echo "Creating $(VENV) with $$($(PYTHON) -V)" && $(PYTHON) -m venv --clear $(VENV); }
+
+$(RUNTIME): $(INTERPRETER) pyproject.toml constraints.txt
+	@echo "Installing distopt with JAX, Ray and its other dependencies into $(VENV); the first time, this takes a few minutes"
+	@$(BIN)/python -m pip install --quiet --upgrade pip
+	$(INSTALL) .
+	@touch $@
+
+$(READY): $(RUNTIME)
+	@echo "Installing the tools for tests and documentation into $(VENV); the first time, this takes a few minutes"
+	$(INSTALL) '.[dev]'
+	@touch $@
 
 $(EXTRAS): $(READY)
-	$(BIN)/python -m pip install --quiet --constraint constraints.txt --editable '.[hf]'
-	touch $(EXTRAS)
+	@echo "Installing PyTorch and transformers into $(VENV); with CUDA libraries, this downloads several GB"
+	$(INSTALL) '.[hf]'
+	@touch $@
 
 # Flower needs its own version of Ray.
 $(PEERS)/.ready: scripts/bench/peers/requirements.txt
@@ -32,7 +43,7 @@ $(PEERS)/.ready: scripts/bench/peers/requirements.txt
 	$(PEERS)/bin/python -m pip install --quiet --requirement $<
 	touch $@
 
-run: $(READY)  ## the main job: ADAG on the digits with 4 workers on real processes, at a tuned learning rate
+run: $(RUNTIME)  ## the main job: ADAG on the digits with 4 workers on real processes, at a tuned learning rate
 	$(BIN)/distopt run $(MAIN_JOB)
 
 test: $(READY)  ## the quick tests: every launcher, real Ray, a browser
@@ -48,8 +59,8 @@ test-lowest: $(READY)  ## the quick and tracker tests with every dependency at i
 	$(PYTHON) -m venv --clear $(LOWEST)
 	$(BIN)/python -m scripts.lowest > $(LOWEST)/bounds.txt
 	$(LOWEST)/bin/python -m pip install --quiet --constraint $(LOWEST)/bounds.txt --editable '.[dev]'
-	$(LOWEST)/bin/python -m pytest $(OLD_WARNINGS) -n 2 --dist loadgroup -m "not slow and not thorough"
-	$(LOWEST)/bin/python -m pytest $(OLD_WARNINGS) tests/runner/trackers
+	$(LOWEST)/bin/python -m pytest -n 2 --dist loadgroup -m "not slow and not thorough"
+	$(LOWEST)/bin/python -m pytest tests/runner/trackers
 
 run-newest:  ## the main job with the newest release of every dependency; name the newest Python, as in PYTHON=python3.14
 	@$(PYTHON) scripts/check_python.py
@@ -59,13 +70,25 @@ run-newest:  ## the main job with the newest release of every dependency; name t
 	$(NEWEST)/bin/distopt run --info defaults > /dev/null
 	$(NEWEST)/bin/distopt run $(MAIN_JOB) output=$(NEWEST)/results
 
+# The CUDA libraries stay unpinned: PyTorch's versions of them would also bind those who install only JAX's CUDA build.
+pins:  ## update constraints.txt after a change of pyproject.toml; UPGRADE=--upgrade takes the newest releases
+	@test -x $(BIN)/uv || $(MAKE) $(READY)
+	mkdir -p build && cp constraints.txt build/constraints.txt
+	$(BIN)/uv pip compile --quiet pyproject.toml --extra dev --extra hf --universal $(UPGRADE) \
+	  --python-version $$($(BIN)/python scripts/check_python.py --list | head -1) \
+	  --no-annotate --custom-compile-command 'make pins' --output-file build/constraints.txt
+	grep -vE '^(nvidia-|cuda-)' build/constraints.txt > constraints.txt
+
+check-pins: $(READY)  ## whether constraints.txt resolves for every supported Python and platform
+	$(BIN)/python -m scripts.check_pins
+
 fuzz: $(READY)  ## damaged files and strange settings, as many as there are in half an hour
 	DISTOPT_FUZZ=many $(BIN)/python -m pytest tests/fuzz
 
 chaos: $(READY)  ## every optimizer trains while its processes are killed and its messages lost; resumable
 	$(BIN)/python -m scripts.chaos --page
 
-plots: $(READY)  ## redraw the figures of the runs and tunings under results/, tuning/ and study/
+plots: $(RUNTIME)  ## redraw the figures of the runs and tunings under results/, tuning/ and study/
 	folders=$$(find $(wildcard results tuning study) -name run.json | cut -d/ -f1 | uniq); \
 	for folder in $${folders:-results}; do $(BIN)/distopt plot $$folder || failed=1; done; exit $${failed:-0}
 

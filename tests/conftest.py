@@ -8,6 +8,7 @@ import tempfile
 from collections.abc import Iterator
 from contextlib import ExitStack, nullcontext
 from functools import cache, cached_property
+from importlib.metadata import version
 from pathlib import Path
 from typing import Any
 
@@ -16,6 +17,7 @@ from xdist.scheduler import LoadGroupScheduling
 
 from distopt.launchers import reuse
 from scripts.tools.processes import ACCESS, JOINED, Cluster
+from tests import strictness
 from tests.launchers.ray import replays, threads
 from tests.processor_time import ProcessorTime
 
@@ -30,7 +32,10 @@ if FIRST:
 os.environ["JAX_PERSISTENT_CACHE_MIN_COMPILE_TIME_SECS"] = "0"
 os.environ["JAX_PERSISTENT_CACHE_MIN_ENTRY_SIZE_BYTES"] = "-1"
 # Tests compile thousands of programs and run each for a moment: what only makes programs faster is left out.
-os.environ.setdefault("XLA_FLAGS", "--xla_cpu_parallel_codegen_split_count=1 --xla_cpu_use_fusion_emitters=false")
+XLA_FLAGS = ["--xla_cpu_parallel_codegen_split_count=1", "--xla_backend_optimization_level=0"]
+if version("jaxlib").startswith("0.10."):  # XLA aborts at a flag that it does not know
+    XLA_FLAGS.append("--xla_cpu_use_fusion_emitters=false")
+os.environ.setdefault("XLA_FLAGS", " ".join(XLA_FLAGS))
 os.environ.update(WANDB_ERROR_REPORTING="false", WANDB_MODE="offline", MLFLOW_DISABLE_TELEMETRY="true")
 os.environ["RAY_worker_niceness"] = "0"  # noqa: SIM112 - or real workers wait for the tests that run beside them
 
@@ -41,7 +46,9 @@ _shared_actors = ExitStack()  # open from one test that shares actors to the nex
 
 
 def pytest_configure(config: pytest.Config) -> None:
-    """Report where the processor time goes."""
+    """Report where the processor time goes, and be strict in CI."""
+    if os.environ.get("DISTOPT_STRICT_TESTS"):
+        config.pluginmanager.register(strictness)
     config.pluginmanager.register(ProcessorTime(Path(os.environ[SHARED])))
 
 
@@ -108,8 +115,9 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
 
 
 def pytest_collection_finish() -> None:
-    """Exempt the imported modules and the collected tests from garbage collection."""
+    """Exempt the imported modules and the collected tests from garbage collection, and collect less often."""
     gc.freeze()
+    gc.set_threshold(50_000)
 
 
 @pytest.hookimpl(tryfirst=True)

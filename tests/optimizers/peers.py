@@ -14,12 +14,7 @@ from distopt.rules.peering import Peering
 from distopt.topologies import Topology, build
 
 #: these programs are compiled for a few rounds of a few numbers, so compiling must be cheap, and nothing else
-CHEAP = {
-    "xla_backend_optimization_level": 1,
-    "xla_cpu_parallel_codegen_split_count": 1,
-    "xla_cpu_use_fusion_emitters": False,
-    "xla_llvm_disable_expensive_passes": True,
-}
+CHEAP = {"xla_llvm_disable_expensive_passes": True}
 
 Updates = Callable[..., Any]  # θ of all workers, shape (n,), number of the round from 0 on → u of each
 

@@ -1,5 +1,6 @@
 """Compiled programs, shared by the runs of one process that differ only in seed, budget, cluster and the like."""
 
+import os
 from collections import OrderedDict
 from collections.abc import Callable, Hashable
 from functools import cache
@@ -19,9 +20,10 @@ def quick() -> dict[str, Any] | None:
     """Return compiler options that cut compile time without slowing the program; None: the default ones.
 
     On CPU, matrix products are library calls and the code around them is bound by memory, so the compiler's last passes
-    gain nothing.
+    gain nothing. A level in the variable XLA_FLAGS takes precedence.
     """
-    return {"xla_backend_optimization_level": 1} if jax.default_backend() == "cpu" else None
+    name = "xla_backend_optimization_level"
+    return {name: 1} if jax.default_backend() == "cpu" and name not in os.environ.get("XLA_FLAGS", "") else None
 
 
 def choose_options(experiment: Experiment, options: dict[str, Any] | None) -> dict[str, Any] | None:

@@ -1,0 +1,50 @@
+"""`make check-pins`: resolve the project under `constraints.txt` for every supported Python and platform."""
+
+import os
+import subprocess
+import sys
+from pathlib import Path
+
+from scripts.check_python import list_minor_versions
+
+ROOT = Path(__file__).parents[1]
+PATCHES = (2, 99)  # some releases need a recent patch of Python, and Debian 12 has 3.11.2
+PINNED = ("dev", "hf")  # the extras that `make pins` resolves
+#: by platform, the sets of extras that must install
+PLATFORMS = {
+    "x86_64-manylinux_2_28": (PINNED, ("cuda12", "cluster"), ("cuda13", "cluster")),
+    "aarch64-manylinux_2_28": (PINNED,),
+    "aarch64-apple-darwin": (PINNED,),
+}
+OLDEST_MACOS = "14.0"  # for which PyTorch has wheels
+WITHOUT_WHEEL = "antlr4-python3-runtime"  # pure Python; any other source distribution might need a compiler
+
+
+def find_conflict(python: str, platform: str, extras: tuple[str, ...]) -> str:
+    """Return the resolver's explanation if the pins cannot be installed from wheels; empty if they can."""
+    command = [sys.executable, "-m", "uv", "pip", "compile", "--quiet", "pyproject.toml", "-c", "constraints.txt"]
+    command += [f"--python-version={python}", f"--python-platform={platform}"]
+    command += ["--only-binary=:all:", f"--no-binary={WITHOUT_WHEEL}", *(f"--extra={extra}" for extra in extras)]
+    environment = os.environ | {"MACOSX_DEPLOYMENT_TARGET": OLDEST_MACOS, "UV_PYTHON_DOWNLOADS": "never"}
+    process = subprocess.run(command, cwd=ROOT, env=environment, capture_output=True, text=True)
+    return f"uv ended with {process.returncode}\n{process.stderr}" if process.returncode else ""
+
+
+def main() -> int:
+    """Print every conflict; return 1 if there is one."""
+    minors = list_minor_versions((ROOT / "pyproject.toml").read_text(encoding="utf-8"))
+    pythons = [f"3.{minor}.{patch}" for minor in minors for patch in PATCHES]
+    targets = [
+        (python, platform, extras) for python in pythons for platform in PLATFORMS for extras in PLATFORMS[platform]
+    ]
+    failures = 0
+    for python, platform, extras in targets:
+        if conflict := find_conflict(python, platform, extras):
+            print(f"Python {python} on {platform} with [{','.join(extras)}]: {conflict}", file=sys.stderr)
+            failures += 1
+    print(f"constraints.txt resolves for {len(targets) - failures} of {len(targets)} environments")
+    return int(failures > 0)
+
+
+if __name__ == "__main__":
+    sys.exit(main())

@@ -30,6 +30,8 @@ if TYPE_CHECKING:
 __all__ = ["compare", "load", "plot", "run", "sweep", "tunable", "tune"]
 
 sys.meta_path.insert(0, OldPaths())
+if Path(__file__).with_name("conf").is_file():  # Git for Windows checks the link to ../conf out as a text file
+    __path__.append(str(Path(__file__).parents[1]))
 
 _Factory = TypeVar("_Factory", bound=Callable[..., Any])
 

@@ -26,8 +26,11 @@ def find_conflict(python: str, platform: str, extras: tuple[str, ...]) -> str:
     command += [f"--python-version={python}", f"--python-platform={platform}"]
     command += ["--only-binary=:all:", f"--no-binary={WITHOUT_WHEEL}", *(f"--extra={extra}" for extra in extras)]
     environment = os.environ | {"MACOSX_DEPLOYMENT_TARGET": OLDEST_MACOS, "UV_PYTHON_DOWNLOADS": "never"}
-    process = subprocess.run(command, cwd=ROOT, env=environment, capture_output=True, text=True)
-    return f"uv ended with {process.returncode}\n{process.stderr}" if process.returncode else ""
+    for source in (["--offline"], []):  # uv's cache spares hundreds of requests, once it has the packages' lists
+        process = subprocess.run([*command, *source], cwd=ROOT, env=environment, capture_output=True, text=True)
+        if process.returncode == 0:
+            return ""
+    return f"uv ended with {process.returncode}\n{process.stderr}"
 
 
 def main() -> int:

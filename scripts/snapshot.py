@@ -130,6 +130,8 @@ def main() -> None:
         info = json.loads(file.read_text())
         info["host"] |= {"name": "host", "cpu": platform.machine(), "platform": platform.system()}
         file.write_text(json.dumps(info, indent=2))
+    for file in given.folder.rglob("commands.json"):
+        file.write_text(file.read_text().replace(work, "/project"))
 
 
 if __name__ == "__main__":

@@ -1,9 +1,15 @@
 """Marks for single rows of a parametrization."""
 
+import sys
 from collections.abc import Iterable
 from typing import Any
 
 import pytest
+
+
+def needs_linux(feature: str) -> pytest.MarkDecorator:
+    """Return a mark that skips a test on other systems, which lack a feature."""
+    return pytest.mark.skipif(sys.platform != "linux", reason=f"needs Linux, for {feature}")
 
 
 def slow(*values: Any, id: str | None = None) -> Any:

@@ -34,9 +34,17 @@ def wheel(tmp_path_factory: pytest.TempPathFactory) -> Path:
             shutil.copytree(ROOT / name, source / name, symlinks=True, ignore=shutil.ignore_patterns("__pycache__"))
         else:
             shutil.copy(ROOT / name, source)
+    (source / "distopt" / "conf").unlink()
+    (source / "distopt" / "conf").write_text("../conf")  # as Git for Windows checks a link out
     python("-m", "pip", "wheel", "./source", "--no-deps", "--no-build-isolation", "-w", ".", cwd=folder)
     (built,) = folder.glob("*.whl")
     return built
+
+
+def test_a_checkout_without_links_finds_its_configuration(wheel):
+    program = "from distopt import conf, config; print(config.compose('optimizer=agn').optimizer.name, conf.__file__)"
+    source = wheel.with_name("source")
+    assert python("-c", program, cwd=source).strip() == f"agn {source / 'conf' / '__init__.py'}"
 
 
 def test_every_module_and_every_configuration_is_in_the_wheel(wheel: Path) -> None:

@@ -47,10 +47,10 @@ def test_what_cannot_be_imported_is_told_with_the_way_out(
 
 
 @pytest.mark.parametrize(("kind", "name"), [("optimizers", "averaging"), ("models", "booth")])
-def test_packaged_parts_are_not_replaced(monkeypatch: pytest.MonkeyPatch, kind: str, name: str) -> None:
+def test_an_entry_point_hides_a_packaged_part_with_a_warning(monkeypatch, capsys, kind, name):
     monkeypatch.setattr(plugins, "_registered", lambda kind: {name: "sound_plugin:net"})
-    with pytest.raises(ConfigError, match=f"name={name}: sound_plugin:net is registered by the name of a packaged one"):
-        plugins.find(kind, name)
+    assert plugins.find(kind, name).__name__ == "net"
+    assert f"name={name}: the entry point sound_plugin:net hides the packaged one" in capsys.readouterr().err
 
 
 def test_a_factory_that_returns_nothing_is_refused() -> None:

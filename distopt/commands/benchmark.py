@@ -57,6 +57,8 @@ def main(args: argparse.Namespace) -> int:
     baselines, yours = schedule.read_baselines(request), list[Searched]()
     for searched in baselines:
         speedups.require_easier(searched.problem, request.targets)
+    for warning in schedule.describe_outdated(request):
+        say(warning, file=sys.stderr)
     jobs = schedule.plan_jobs(request, baselines)
     for job in jobs:
         speedups.require_easier(job.entry.problem, request.targets)

@@ -84,7 +84,7 @@ def main(arguments: list[str]) -> int:
         return _describe_request(parser, arguments)
     given, unknown = parser.parse_known_intermixed_args(arguments)
     if unknown:
-        return _inform(arguments)
+        return _inform(arguments, given.config_dir)
     from distopt.config import combine
     from distopt.runner.resources import read_resources
 
@@ -131,7 +131,7 @@ def _describe_request(parser: argparse.ArgumentParser, arguments: list[str]) -> 
     if given.cfg != "job" or unknown or given.multirun or given.info or given.hydra_help:
         options = [argument for argument in arguments if argument not in given.overrides]
         with prepare_for_hydra(given.overrides, given.config_dir, given.config_name) as overrides:
-            return _inform([*overrides, *options])
+            return _inform([*overrides, *options], given.config_dir)
     config = recorded(given.overrides) or compose(given.overrides, given.config_dir, given.config_name)
     package = "" if given.package == "_global_" else given.package
     if (selected := OmegaConf.select(config, package, default=...)) is ...:
@@ -145,7 +145,7 @@ def _describe_request(parser: argparse.ArgumentParser, arguments: list[str]) -> 
     return 0
 
 
-def _inform(arguments: list[str]) -> int:
+def _inform(arguments: list[str], config_dir: str | None) -> int:
     """Let Hydra answer options that start no run, such as `--info`."""
     if several := [argument for argument in arguments if argument in ("-m", "--multirun")]:
         raise ConfigError(f"{several[0]}: Hydra shows one configuration; leave it out and give every key one value")
@@ -166,7 +166,7 @@ def _inform(arguments: list[str]) -> int:
         return add_argument(parser, *flags, help=str(help), **options)  # Python 3.14 refuses Hydra's lazy help
 
     sys.argv = ["distopt run", *arguments]
-    with own_files.registered(), patch.object(argparse.ArgumentParser, "add_argument", add_with_text):
+    with own_files.registered(config_dir), patch.object(argparse.ArgumentParser, "add_argument", add_with_text):
         refuse()
     return 0
 

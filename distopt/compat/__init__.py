@@ -44,27 +44,6 @@ RETIRED = {
     "distopt.report.comparison.efficiency_matrix": ("functions", "Comparison.efficiency"),
     "distopt.results.find": ("functions", "distopt.runs.results.load_all"),
 }
-#: choices that were packaged after the last release: a user's own file or entry point of such a name takes precedence
-ADDED = (
-    "dataset/images",
-    "dataset/jsonl",
-    "experiment/finetune",
-    "experiment/finetune/adag",
-    "experiment/finetune/diloco",
-    "experiment/finetune/local_sgd",
-    "experiment/finetune/synchronous",
-    "experiment/mcmahan",
-    "experiment/study",
-    "experiment/study/mnist",
-    "local/keras_adam",
-    "model/hf",
-    "model/mlp_keras",
-    "optimizer/_shared/federated",
-    "optimizer/fedadagrad",
-    "optimizer/fedadam",
-    "optimizer/fedavg",
-    "optimizer/fedyogi",
-)
 _REGISTRIES: dict[str, dict[Any, Any]] = {}  # warnings already shown, by calling module
 
 

@@ -16,6 +16,7 @@ Settings = Mapping[str, Any]  # by dotted key
 #: releases that did not record their number, each with a key that it was the first to write
 FIRST_KEYS = {"0.4": "adapter", "0.3": "clients", "0.2": "schedule"}
 BEFORE_SWITCHES = ("0.1", "0.2", "0.3")
+BEFORE_CONTENTS = (*BEFORE_SWITCHES, "0.4")  # releases that recorded no hashes of a model's weights
 
 
 class Correction(NamedTuple):

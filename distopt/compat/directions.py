@@ -1,4 +1,4 @@
-"""How 0.4 guessed a metric's direction. Targets on names that it recognized keep working, with a warning."""
+"""How 0.4 guessed a metric's direction. Targets that rely on it keep working, with a warning."""
 
 import re
 from typing import Literal
@@ -10,8 +10,6 @@ HIGHER = re.compile(
 LOWER = re.compile(r"loss|err|neg")
 
 
-def guess_direction(name: str) -> Literal["higher", "lower"] | None:
-    """Return the direction that a word in the name suggests; None if 0.4 minimized it for lack of any."""
-    if LOWER.search(name.lower()):
-        return "lower"
-    return "higher" if HIGHER.search(name.lower()) else None
+def guess_direction(name: str) -> Literal["higher", "lower"]:
+    """Return the direction that a word in the name suggests; without such a word, lower is better."""
+    return "higher" if HIGHER.search(name.lower()) and not LOWER.search(name.lower()) else "lower"

@@ -3,7 +3,6 @@
 import copy
 import os
 import pickle
-import tempfile
 from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 from functools import lru_cache
@@ -14,7 +13,6 @@ from omegaconf import DictConfig, OmegaConf, open_dict
 from omegaconf.errors import OmegaConfBaseException
 
 from distopt import plugins
-from distopt.compat import ADDED
 from distopt.compat.corrections import BEFORE_SWITCHES, derive_switches
 from distopt.compat.settings import complete_request
 from distopt.config import code_choices, model_files, own_inner
@@ -22,7 +20,6 @@ from distopt.config.grammar import parse
 from distopt.config.quoting import in_grammar
 from distopt.errors import ConfigError
 from distopt.schema import GROUPS, SAMPLE_BUDGETS, Text, texts
-from distopt.schema.choices import SUFFIXES
 from distopt.settings import TUNED, flat
 from distopt.system.files import formats
 from distopt.system.files.untrusted import BROKEN, reason
@@ -121,9 +118,7 @@ def _dependencies(folder: str | None) -> list[str]:
     """Return the user's files on which the last composition depends, with those that it looked for in vain."""
     from distopt.config import own_files
 
-    if folder is None:
-        return []
-    return [*map(str, own_files.asked), *(f"{folder}/{name}{suffix}" for name in ADDED for suffix in SUFFIXES)]
+    return [] if folder is None else [*map(str, own_files.asked)]
 
 
 def _state(files: Sequence[str]) -> list[Any]:
@@ -156,7 +151,7 @@ def composing(chosen: Sequence[str], folder: str | None) -> Iterator[list[str]]:
 
 @contextmanager
 def _searching(folder: str | None) -> Iterator[None]:
-    """Let Hydra find the user's files: those with a name of `ADDED` before the packaged ones, the others after."""
+    """Let Hydra find the user's files; see `own_files` for those with the name of a packaged one."""
     from hydra.core.config_search_path import SearchPathQuery
     from hydra.core.global_hydra import GlobalHydra
 
@@ -164,16 +159,10 @@ def _searching(folder: str | None) -> Iterator[None]:
 
     with ExitStack() as stack:
         if folder is not None:
-            stack.enter_context(own_files.registered())
+            stack.enter_context(own_files.registered(folder))
             loader = GlobalHydra.instance().config_loader()
             places = loader.get_search_path()
             places.prepend("own", f"file://{Path(folder).absolute()}", SearchPathQuery(provider="schema"))  # stays last
-            if own := [name + end for name in ADDED for end in SUFFIXES if Path(folder, name + end).is_file()]:
-                first = stack.enter_context(tempfile.TemporaryDirectory(prefix="distopt-"))
-                for name in own:
-                    Path(first, name).parent.mkdir(parents=True, exist_ok=True)
-                    Path(first, name).symlink_to(Path(folder, name).absolute())
-                places.prepend("own", f"file://{first}")
             loader.repository.initialize_sources(places)
         yield
 

@@ -12,7 +12,6 @@ from omegaconf import DictConfig, OmegaConf
 from omegaconf.errors import OmegaConfBaseException
 
 from distopt import plugins
-from distopt.compat import ADDED
 from distopt.config import code_choices, model_files, own_inner
 from distopt.config.composition import as_given
 from distopt.config.grammar import parse
@@ -165,19 +164,14 @@ def choices(group: str, folder: str | None = None) -> tuple[str, ...]:
     """Return the names that a configuration group offers, including those in the user's own folder.
 
     Raises:
-        ConfigError: no such folder, an unreadable file, or a file with the name of a packaged one, which Hydra would
-            take.
+        ConfigError: no such folder, or an unreadable file.
     """
     packaged = descriptions(group)
     if folder is None:
         return tuple(packaged)
     if not Path(folder).is_dir():
         raise ConfigError(f"--config-dir={folder}: no such folder")
-    own = _own(Path(folder) / group)
-    if both := [name for name in own if name in packaged and f"{group}/{name}" not in ADDED]:
-        name = min(both)
-        raise ConfigError(f"{Path(folder) / group / name}.yaml: {group}={name} is there already; rename the file")
-    return tuple({**packaged, **own})
+    return tuple({**packaged, **_own(Path(folder) / group)})
 
 
 def _own(folder: Path) -> dict[str, str]:

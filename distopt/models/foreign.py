@@ -26,6 +26,7 @@ from distopt.models.arguments import RANDOM, takes_all
 from distopt.records import Kind
 from distopt.system.randomness import UNSEEDED
 from distopt.system.torch_devices import keep_on_cpu
+from distopt.system.torch_version import describe_outdated_torch
 from distopt.tasks import Batch, Task
 from distopt.tasks.converted import Converted
 from distopt.tasks.fields import Example, Structure
@@ -106,6 +107,8 @@ def task_of(make: Any, settings: Mapping[str, Any], use: Use) -> Any:
         (made,) = results
     if framework(made) is None:
         return arguments.builder(make, settings, sizes, sizes)[0](None)
+    if framework(made) == "torch" and (problem := describe_outdated_torch()):
+        raise ValueError(f"it {problem}")
     if framework(made) == "torch" and use.adapter.execution != "eager" and not (use.example and use.example.collate):
         print(f"converting {made.__name__} with torch.export", file=sys.stderr, flush=True)
     if framework(made) != "torch" and use.example and use.example.collate:

@@ -18,13 +18,13 @@ from pathlib import Path
 from types import ModuleType
 from typing import Any
 
-from distopt.compat import ADDED
 from distopt.errors import ConfigError, listed
 from distopt.plugins import pickled, sources
 from distopt.plugins.sources import bundle_of, file_of, frozen, held, receive
 from distopt.schema.choices import descriptions
 from distopt.system.files import bundle
 from distopt.system.files.untrusted import BROKEN, reason
+from distopt.system.terminal import warn_once
 from distopt.system.torch_devices import keep_on_cpu
 
 __all__ = [
@@ -93,12 +93,12 @@ def find(kind: str, name: str, key: str | None = None) -> Any | None:
         key: the setting that has the name; by default that of the group.
 
     Raises:
-        ConfigError: it cannot be imported, or has the name of a packaged one.
+        ConfigError: it cannot be imported.
     """
     given = f"{key or f'{kind[:-1]}.name'}={name}"
     if ":" not in name and (target := _registered(kind).get(name)):
-        if key is None and name in descriptions(kind[:-1]) and f"{kind[:-1]}/{name}" not in ADDED:
-            raise ConfigError(f"{given}: {target} is registered by the name of a packaged one; rename it")
+        if key is None and name in descriptions(kind[:-1]):
+            warn_once(f"{given}: the entry point {target} hides the packaged one; rename it to use both")
         name = target
     module, colon, attribute = name.rpartition(":")
     if not colon:

@@ -17,6 +17,7 @@ from typing import Any, NamedTuple
 
 from distopt.schema import GROUPS
 from distopt.schema.choices import SUFFIXES
+from distopt.system.files import formats
 from distopt.system.files.atomic import write_atomically
 from distopt.system.files.encodings import decoded
 from distopt.system.files.untrusted import BROKEN, read_mapping, regular
@@ -76,18 +77,34 @@ def record(folder: Path, *, reused: bool = False) -> None:
     command = _CURRENT.get()
     if command is None or (reused and (folder / FILE).exists()):
         return
-    entries = [each._asdict() for each in (*read_commands(folder), command)]
+    entries = [*_read_entries(folder), command._asdict()]
+    content = {"format": formats.VERSIONS["commands"], "commands": entries}
     with suppress(OSError):  # a full disk has been reported by the run, whose results are whole without this file
-        write_atomically(folder / FILE, json.dumps({"commands": entries}, indent=1).encode())
+        write_atomically(folder / FILE, json.dumps(content, indent=1).encode())
 
 
 def read_commands(folder: Path) -> list[Command]:
-    """Return the commands that made and resumed a run; none if it has no sound record, as before release 0.5."""
+    """Return the commands that made and resumed a run; none if it has no sound record, as before release 0.5.
+
+    Raises:
+        ResultsError: the file is of a newer distopt.
+    """
+    return [_parse_entry(entry) for entry in _read_entries(folder)]
+
+
+def _read_entries(folder: Path) -> list[dict[str, Any]]:
+    """Return the file's entries, also with keys that this release does not know."""
     try:
-        commands = [Command(**entry) for entry in read_mapping(folder / FILE)["commands"]]
+        content = read_mapping(folder / FILE)
+        formats.require_known("commands", content.get("format"), folder / FILE)
+        entries = list(content["commands"])
+        return entries if all(_is_sound(_parse_entry(entry)) for entry in entries) else []
     except BROKEN:
         return []
-    return commands if all(map(_is_sound, commands)) else []
+
+
+def _parse_entry(entry: Mapping[str, Any]) -> Command:
+    return Command(*(entry[field] for field in Command._fields))
 
 
 def _is_sound(command: Command) -> bool:

@@ -2,6 +2,7 @@
 
 import re
 import sys
+from functools import cache
 from typing import TextIO
 
 # Control characters, line separators, overrides of the writing direction, and bytes of a file name that are no UTF-8.
@@ -19,3 +20,9 @@ def say(*values: object, sep: str = " ", end: str = "\n", file: TextIO | None = 
     encoding = getattr(file, "encoding", None) or "utf-8"
     text = printable(sep.join(map(str, values)), keep="\n\t")
     print(text.encode(encoding, "backslashreplace").decode(encoding), end=end, file=file, flush=flush)
+
+
+@cache
+def warn_once(message: str) -> None:
+    """Print a warning once per process. Unlike `warnings.warn`, this raises nothing under `-W error`."""
+    say(f"warning: {message}", file=sys.stderr)

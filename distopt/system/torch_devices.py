@@ -1,6 +1,7 @@
 """Keeps the user's PyTorch code on the CPU, whatever device it asks for. The GPUs belong to JAX.
 
-This module imports no torch: the user's code may need none, or may import it halfway through a block.
+This module imports no torch: the user's code may need none, or may import it halfway through a block. A PyTorch
+that is too old for models is left alone, so that it does not disturb runs of JAX models.
 """
 
 import sys
@@ -11,6 +12,8 @@ from importlib.abc import MetaPathFinder
 from importlib.machinery import ModuleSpec
 from types import ModuleType
 from typing import Any
+
+from distopt.system.torch_version import describe_outdated_torch
 
 _thread = threading.local()  # `waiting`: the outermost open block that began before torch was imported
 
@@ -30,7 +33,7 @@ def keep_on_cpu() -> Iterator[None]:
 
 
 def _redirect(block: ExitStack) -> None:
-    if sys.modules["torch"] is not None:  # None forbids its import
+    if sys.modules["torch"] is not None and not describe_outdated_torch():  # None forbids its import
         from distopt.system.torch_redirection import redirect_to_cpu
 
         block.enter_context(redirect_to_cpu())

@@ -46,20 +46,11 @@ def describe_metric(name: str) -> Metric:
         return Metric(name, "higher")
     if name.lower() in MINIMIZED:
         return Metric(name, "lower")
-    return Metric(name, guess_direction(name) or "lower", guessed=True)
-
-
-def lacks_direction(metric: Metric) -> bool:
-    """Return whether a metric can be no target until a setting states its direction."""
-    return metric.guessed and guess_direction(metric.name) is None
-
-
-def ask_for_direction(metric: Metric) -> str:
-    """Return the settings that state a metric's direction, as a remedy."""
-    name = metric.name
-    return f"add 'evaluate.maximize=[{name}]' if higher is better, or 'evaluate.minimize=[{name}]' if lower is"
+    return Metric(name, guess_direction(name), guessed=True)
 
 
 def describe_guess(metric: Metric) -> str:
     """Return the warning for a result that depends on a guessed direction."""
-    return f"that {metric.better} {metric.name} is better is only a guess; {ask_for_direction(metric)}"
+    name = metric.name
+    remedy = f"add 'evaluate.maximize=[{name}]' if higher is better, or 'evaluate.minimize=[{name}]' if lower is"
+    return f"that {metric.better} {name} is better is only a guess; {remedy}"

@@ -105,21 +105,27 @@ def test_a_suggestive_name_is_a_target_with_a_warning(tmp_path, name):
 @pytest.mark.parametrize(
     ("overrides", "message"),
     [
-        ("stop.metric=agreed stop.target=1", r"direction is unknown; add 'evaluate.maximize=\[agreed\]'"),
         ("evaluate.maximize=[agred]", "no such metric; choose from loss, f1, agreed"),
         ("evaluate.maximize=agreed", "a list of names"),
         ("evaluate.maximize=[loss]", "lower is better for loss"),
         ("evaluate.maximize=[agreed] evaluate.minimize=[agreed]", "higher is better for agreed"),
     ],
 )
-def test_missing_and_contradictory_directions_are_refused(overrides, message):
+def test_malformed_and_contradictory_directions_are_refused(overrides, message):
     with pytest.raises(ConfigError, match=message):
         build(validate(compose([*TASK, *overrides.split()])))
 
 
-def test_a_tuning_needs_the_direction():
-    with pytest.raises(ConfigError, match="metric=agreed: its direction is unknown"):
-        build_workloads(parse_request([*TASK, "metric=agreed"]))
+def test_a_target_of_unknown_direction_is_minimized_with_a_warning(tmp_path):
+    run = train(tmp_path, "stop.metric=agreed", "stop.target=1")
+    assert run.status == "stopped"
+    assert "lower agreed is better is only a guess; add 'evaluate.maximize=[agreed]'" in run.info["warnings"][0]
+
+
+def test_a_tuning_warns_until_it_is_given_the_direction():
+    with pytest.warns(UserWarning, match="metric=agreed: that lower agreed is better is only a guess"):
+        (guessed,) = build_workloads(parse_request([*TASK, "metric=agreed"]))
+    assert guessed.goal.metric.better == "lower"
     (workload,) = build_workloads(parse_request([*TASK, "metric=s>0", "evaluate.maximize=[s>0]"]))
     assert workload.goal.metric[:2] == ("s_greater_than_0", "higher")
 

@@ -65,7 +65,8 @@ def test_a_stored_run_is_replayed_and_compared_by_its_release(tmp_path):
     replay = RUN.replace("launcher=sim launcher.width=1", f"launcher=replay launcher.trace={old.folder}")
     replayed = distopt.run(f"{replay} output={tmp_path}/again")
     np.testing.assert_array_equal(replayed.params["Dense_0/kernel"], old.params["Dense_0/kernel"])
-    assert len(distopt.compare(tmp_path / "runs")) == 2
+    labels = distopt.compare(tmp_path / "runs")["configuration"]
+    assert [label.split()[-1] for label in labels] == ["release=0.4", f"release={RELEASE}"]
 
 
 def test_the_help_shows_no_switch(capsys):

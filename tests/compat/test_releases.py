@@ -21,7 +21,7 @@ from tests.marks import thorough
 
 RELEASES = Path(__file__).with_name("releases")
 FIRST, SECOND = "7886642", "95efe95"
-NUMBERS = {FIRST: "0.1", SECOND: "0.2", "f9d0c71": "0.3", "e12a176": "0.4"}
+NUMBERS = {FIRST: "0.1", SECOND: "0.2", "f9d0c71": "0.3", "e12a176": "0.4", "9518bdf": "0.5"}
 #: old parameters of functions that `distopt.compat` translates; test_spellings.py calls them
 RENAMED = {"metric": "better", "commits": "sent"}
 keys_of = cache(snapshot.keys)  # the releases have most choices in common

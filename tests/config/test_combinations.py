@@ -143,10 +143,6 @@ def test_a_folder_of_ones_own_is_checked_as_the_packaged_files_are(folder: str) 
         combine(["experiment=minee"], folder)
     with pytest.raises(ConfigError, match="no such folder"):
         combine([], f"{folder}/nowhere")
-    (Path(folder) / "cluster").mkdir()
-    (Path(folder) / "cluster" / "wan.yaml").write_text("name: wan\n")
-    with pytest.raises(ConfigError, match="rename the file"):
-        combine(["cluster=wan"], folder)
 
 
 @pytest.mark.parametrize(

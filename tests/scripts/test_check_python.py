@@ -2,6 +2,7 @@
 
 import shutil
 import subprocess
+import time
 from pathlib import Path
 
 import pytest
@@ -14,8 +15,8 @@ PYTHON = """#!/bin/sh
 case "$*" in
   -V) echo {version} ;;
   *check_python.py) test {version} != old ;;
-  *venv*) rm -rf .venv; mkdir -p .venv/bin; cp "$0" .venv/bin/python ;;
-  *--editable*) echo {version} > installed ;;
+  *venv*) rm -rf .venv; mkdir -p .venv/bin; cp "$0" .venv/bin/python; touch .venv/pyvenv.cfg ;;
+  *--editable*) echo {version} > installed; echo "$*" >> log ;;
 esac
 """
 
@@ -48,3 +49,23 @@ def test_an_environment_is_replaced_only_if_its_python_is_wrong(tmp_path, existi
     assert (ended.returncode == 0) == (used is not None), ended.stderr
     assert [file.read_text().strip() for file in tmp_path.glob("installed")] == ([used] if used else [])
     assert (tmp_path / ".venv" / "bin" / "python").read_text() == PYTHON.format(version=used or existing)
+
+
+def test_a_run_installs_no_extra_and_again_only_for_another_python(tmp_path):
+    def install(python):
+        subprocess.run(
+            [shutil.which("make"), ".venv/.runtime", f"PYTHON=./{python}"],
+            cwd=tmp_path,
+            env={"PATH": "/usr/bin:/bin"},
+            check=True,
+        )
+        return [line.split()[-1] for line in (tmp_path / "log").read_text().splitlines()]
+
+    for name in ("Makefile", "pyproject.toml", "constraints.txt"):
+        shutil.copy2(ROOT / name, tmp_path)
+    for name in ("first", "second"):
+        (tmp_path / name).write_text(PYTHON.format(version=name))
+        (tmp_path / name).chmod(0o755)
+    assert install("first") == install("first") == ["."]
+    time.sleep(1)  # some versions of make compare whole seconds
+    assert install("second") == [".", "."]

@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 from typing import Any
 from weakref import WeakKeyDictionary
 
-from distopt.compat.corrections import find_equivalent_release
+from distopt.compat.corrections import find_equivalent_release, read_release
 from distopt.report.comparison.inputs import assume_contents, contents_of, name_inputs
 from distopt.report.comparison.samples import LeftOut, count
 from distopt.report.tuning.names import short_names
@@ -15,7 +15,7 @@ from distopt.report.tuning.result import TuningResult
 from distopt.runs.identity import identify, select_problem
 from distopt.runs.results import Run
 from distopt.schema import Affects, affects
-from distopt.schema.run import DISTILLATION, RELEASE
+from distopt.schema.run import DISTILLATION, RELEASE, RELEASES
 
 #: how a file is parsed; runs that got equally many samples, classes and features from it have read it alike
 PARSING = tuple(f"dataset.{key}" for key in ("encoding", "skip_rows", "header", "sep", "clean", "dtype"))
@@ -125,11 +125,19 @@ def _settings(run: Run) -> dict[str, str]:
 
 
 def with_names(runs: Sequence[Run]) -> list[dict[str, str]]:
-    """Return the settings of runs with the names by which readers know their inputs; see `name_inputs`."""
+    """Return the settings of runs with the names by which readers know their inputs; see `name_inputs`.
+
+    If some runs lack a correction, the others name their release too: the latest among them.
+    """
     named = []
     for run, assumed, names in zip(runs, assume_contents(runs), name_inputs(runs), strict=True):
         identified = identify(settings(run), assumed)
         named.append({key: names.get(key, value) for key, value in identified.items()})
+    up_to_date = [read_release(run.config) for run in runs if "release" not in settings(run)]
+    if 0 < len(up_to_date) < len(runs):
+        latest = next((release for release in reversed(RELEASES) if release in up_to_date), up_to_date[0])
+        for each in named:
+            each.setdefault("release", latest)
     return named
 
 

@@ -11,6 +11,7 @@ from matplotlib.image import AxesImage
 from distopt.report.comparison.grid import Profiles, over_grid, tabulate
 from distopt.report.comparison.grouping import Configuration, Group
 from distopt.report.figures.literal import Figure
+from distopt.report.figures.options import current
 from distopt.report.figures.style import COLUMN, PAGE, add_caption, more_lines, steep, wide, wrap
 
 Array = npt.NDArray[np.float64]
@@ -25,7 +26,7 @@ def efficiency_figure(configurations: Sequence[Configuration], matrix: Array, me
     Colours are symmetric in log TE, so that TE and 1 / TE are equally strong; the scale spans at least 0.95 to 1.05.
     Where labels take several lines, columns have the numbers of the rows. None if no pair has a value.
     """
-    if np.isnan(matrix[~np.eye(len(matrix), dtype=bool)]).all():
+    if np.isnan(matrix[~np.eye(len(matrix), dtype=bool)]).all() and not current().draws_empty:
         return None
     letters = int(6 * wide(PAGE))
     down = across = [wrap(configuration.label, letters) for configuration in configurations]

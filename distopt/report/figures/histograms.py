@@ -11,6 +11,7 @@ from distopt.metrics import staleness
 from distopt.report.comparison.grouping import Configuration
 from distopt.report.figures.literal import Figure
 from distopt.report.figures.looks import appearance
+from distopt.report.figures.options import current
 from distopt.report.figures.style import COLUMN, PAGE, Color, add_caption, more_lines, per_row, wide, wrap
 from distopt.runs.results import Run
 
@@ -22,9 +23,11 @@ def staleness_figure(configurations: Sequence[Configuration]) -> Figure | None:
 
     The panels share the x-axis, which ends at the largest 0.999 quantile; the dotted line marks n - 1, the mean of an
     asynchronous run whose workers never wait. Workers that meet in pairs have no such mean. Configurations without a
-    stale commit, such as synchronous ones, get no panel; None if no configuration has one.
+    stale commit, such as synchronous ones, get no panel; None if no configuration has one, unless `draws_empty`.
     """
     looks = [look for look in appearance(configurations) if any(map(_has_stale_commit, look[0].runs))]
+    if not looks and current().draws_empty:
+        looks = [look for look in appearance(configurations) if any(len(run.commits) for run in look[0].runs)]
     if not looks:
         return None
     every, configurations = configurations, [configuration for configuration, *_ in looks]

@@ -18,6 +18,7 @@ class Options(NamedTuple):
     ylim: Sequence[float] | None = None
     xscale: str | None = None  # linear or log; None: what suits the values
     yscale: str | None = None
+    draws_empty: bool = False  # also figures with nothing to show, since they were asked for by name
 
 
 DEFAULTS = Options()

@@ -159,7 +159,8 @@ def figures(
     metrics, wanted = ([each] if isinstance(each, str) else each for each in (metric, names))
     gathered = gather(sources, trials=trials).whole()
     found, every = plan_figures(gathered, x, metrics, reference, target, layout.get("split"))
-    with using(checked(found.groups, x, metrics, **layout)), matplotlib.rc_context(STYLE):
+    options = checked(found.groups, x, metrics, **layout)._replace(draws_empty=bool(wanted))
+    with using(options), matplotlib.rc_context(STYLE):
         drawn = {name: figure for name in wanted or every if name in every and (figure := every[name]())}
         if absent := [name for name in wanted or () if name not in drawn]:
             there = listed(name for name, draw in every.items() if draw())

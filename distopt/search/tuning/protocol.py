@@ -9,7 +9,6 @@ import numpy as np
 from rich.console import Console
 
 from distopt import config as configuration
-from distopt.compat import corrections
 from distopt.config.validation import CHECKS
 from distopt.datasets.dataset import Dataset, length
 from distopt.errors import ConfigError, listed
@@ -30,7 +29,7 @@ from distopt.search.tuning.stages import conclude, explore, extend
 from distopt.search.tuning.trials import earlier_space
 from distopt.search.tuning.trivial import baseline
 from distopt.settings import problem
-from distopt.tasks.metric_names import ask_for_direction, describe_guess, find_column, lacks_direction
+from distopt.tasks.metric_names import describe_guess, find_column
 from distopt.training import building
 from distopt.training.worker import devices
 
@@ -65,8 +64,6 @@ def goal_of(contenders: Sequence[Contender], settings: Settings) -> Goal:
         if settings.metric and find_column(settings.metric, known) not in known:
             raise ConfigError(f"metric={settings.metric}: no such metric; choose from {listed(known)}")
     metric = known[find_column(settings.metric or next(iter(known)), known)]
-    if lacks_direction(metric) and corrections.OWN_LOSSES.is_in(config["release"]):
-        raise ConfigError(f"metric={settings.metric}: its direction is unknown; {ask_for_direction(metric)}")
     if metric.guessed:
         warnings.warn(f"metric={settings.metric}: {describe_guess(metric)}", stacklevel=1)
     if settings.share and metric.vanishes:

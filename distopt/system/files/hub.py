@@ -13,6 +13,7 @@ from typing import Any
 from distopt.errors import ConfigError, listed, unwritten
 from distopt.system.files import digest
 from distopt.system.files.untrusted import BROKEN, reason
+from distopt.system.torch_version import describe_outdated_torch
 
 COMMIT = re.compile(r"[0-9a-f]{40}")
 SOURCE = ("name", "id", "revision")  # the settings of the group `model` that name the weights
@@ -23,6 +24,8 @@ def require_extra() -> None:
     """Refuse an installation without the extra `hf`."""
     if missing := [name for name in PACKAGES if importlib.util.find_spec(name) is None]:
         raise ConfigError(f"model=hf: needs {listed(missing)}; in distopt's folder run `pip install '.[hf]'`")
+    if problem := describe_outdated_torch():
+        raise ConfigError(f"model=hf: {problem}")
 
 
 def pinned(settings: Mapping[str, Any]) -> dict[str, Any]:

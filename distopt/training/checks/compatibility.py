@@ -20,7 +20,7 @@ from distopt.rules.layout import Layout
 from distopt.runs.schema import are_metrics
 from distopt.settings import flat
 from distopt.tasks import Task
-from distopt.tasks.metric_names import ask_for_direction, find_column, lacks_direction
+from distopt.tasks.metric_names import find_column
 from distopt.training.checks.support import conflicts, require
 from distopt.training.pipeline.averaging import metrics_of
 from distopt.training.pipeline.stages import unwrapped
@@ -256,9 +256,6 @@ def _unknown_goals(config: Mapping[str, Any], task: Task, optimizer: Distributed
     has = f"model={config['model']['name']} has {', '.join(metrics)}"
     if unknown := [f"{key}: no such metric, {has}" for key, name in wanted.items() if name not in metrics]:
         return unknown
-    for key, name in wanted.items():
-        if lacks_direction(metrics[name]) and corrections.OWN_LOSSES.is_in(config["release"]):
-            return [f"{key}: its direction is unknown; {ask_for_direction(metrics[name])}"]
     if stop["metric"] == ACCURACY.name and stop["target"] > 1:
         return [f"stop.target={stop['target']:g}: an accuracy is at most 1, for example 0.95"]
     return []

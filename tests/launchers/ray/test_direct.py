@@ -11,6 +11,9 @@ import numpy as np
 import pytest
 
 from distopt.launchers.ray.transport.direct import Address, Broken, Caller, Entrance
+from tests.marks import needs_linux
+
+pytestmark = needs_linux("abstract sockets")
 
 
 def loop() -> asyncio.AbstractEventLoop:

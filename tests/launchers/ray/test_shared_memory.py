@@ -16,6 +16,7 @@ import pytest
 
 from distopt.launchers.ray.transport import shared_memory
 from distopt.launchers.ray.transport.shared_memory import ALIGN, CENTER, DOWN, KEPT, PINNED, UP, Slots, Wire, nearby
+from tests.marks import needs_linux
 
 TREES: dict[str, Any] = {
     "odd shapes": {"a": np.arange(7, dtype=np.float32), "b": np.ones((3, 5, 1), np.float32)},
@@ -147,6 +148,7 @@ def _other(path: str, pipe: Any) -> None:
     pipe.send(slots.get(UP, 2, 1).tolist())
 
 
+@needs_linux("/dev/shm")
 def test_only_members_take_memory() -> None:
     size = 2**20
     path = Slots.create(8, size, 0, members=[2, 3])
@@ -156,6 +158,7 @@ def test_only_members_take_memory() -> None:
     Slots.forget(path)
 
 
+@needs_linux("/dev/shm")
 def test_a_broadcast_reply_takes_memory_once() -> None:
     size = 2**20
     path = Slots.create(4, size, size, broadcast=True)
@@ -187,6 +190,7 @@ os.kill(os.getpid(), 9)
 """
 
 
+@needs_linux("/proc")
 def test_nothing_is_left_of_slots_that_are_abandoned() -> None:
     """As by a process that is killed before the others have opened them."""
     ended = subprocess.run([sys.executable, "-c", ABANDONED], capture_output=True, text=True, check=False, timeout=60)

@@ -165,3 +165,14 @@ def test_a_run_alone_in_its_folder_has_each_figure_once(tmp_path: Path, capsys: 
         "loss_accuracy.png",
         "convergence_time.png",
     }
+
+
+def test_an_empty_figure_is_drawn_only_if_it_is_named(tmp_path):
+    for optimizer in ("agn", "adag"):
+        fresh = folders.commits().assign(staleness=0)
+        folders.write(
+            tmp_path / optimizer, settings=folders.config(optimizer), facts=folders.info("failed"), commit_rows=fresh
+        )
+    names = ["staleness", "temporal_efficiency"]
+    assert list(distopt.plot(tmp_path, names=names)) == names
+    assert not distopt.plot(tmp_path).keys() & names

@@ -7,6 +7,7 @@ import pytest
 
 import distopt
 from distopt import datasets
+from distopt.compat import corrections
 from distopt.report.figures.benchmark import draw_speedups
 from distopt.report.tuning.goal import HOLD
 from distopt.schema.overrides import Overrides
@@ -164,3 +165,12 @@ def test_the_start_of_a_stored_curve_and_its_pace_come_out_again(workload, tmp_p
     )
     paces = conditions.compute_paces(BENCHMARK._replace(ratios=BENCHMARK.ratios[-1:]), entry.plan, setting)
     assert [pace.steps for pace in paces.values()] == pytest.approx([row[-1] for row in result.paces.values()])
+
+
+def test_a_later_correction_warns_of_the_baselines_that_it_concerns(monkeypatch):
+    request = read_request(["workload=mnist", "searches=2"])
+    assert schedule.describe_outdated(read_request([])) == []
+    correction = corrections.Correction("0.6", lambda settings: settings["optimizer.name"] == "agn", "it was wrong")
+    monkeypatch.setattr(corrections, "CORRECTIONS", (*corrections.CORRECTIONS, correction))
+    (warning,) = schedule.describe_outdated(request)
+    assert "agn on mnist is of release 0.5, where it was wrong" in warning

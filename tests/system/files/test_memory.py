@@ -7,6 +7,7 @@ import psutil
 import pytest
 
 from distopt.system.files import memory
+from tests.marks import needs_linux
 
 MIB = 2**20
 
@@ -44,6 +45,7 @@ def test_without_control_groups_it_is_what_the_machine_has(tmp_path: Path) -> No
     assert memory.free(tmp_path, tmp_path / "none") == pytest.approx(psutil.virtual_memory().available, rel=0.2)
 
 
+@needs_linux("a limit of the address space")
 def test_the_limit_of_the_process_counts(tmp_path: Path) -> None:
     before = resource.getrlimit(resource.RLIMIT_AS)
     size = psutil.Process().memory_info().vms

@@ -1,7 +1,6 @@
 """Arrays in scratch files keep their values, leave the process's memory, and leave no file."""
 
 import os
-import sys
 from pathlib import Path
 
 import jax.numpy as jnp
@@ -10,8 +9,9 @@ import pytest
 
 from distopt.launchers.ray.transport.pieces import Assembly, Messages
 from distopt.system.files import npz, scratch
+from tests.marks import needs_linux
 
-LINUX = pytest.mark.skipif(sys.platform != "linux", reason="reads /proc")
+LINUX = needs_linux("/proc")
 
 
 def assorted():

@@ -44,6 +44,11 @@ def kind_of(key: Any) -> Any:
     return found[0]
 
 
+def describe_rows(array: Any, rows: int) -> jax.ShapeDtypeStruct:
+    """Return the shape of so many rows of an array, with the type that JAX computes with: float32 for float64."""
+    return jax.ShapeDtypeStruct((rows, *array.shape[1:]), jax.dtypes.canonicalize_dtype(array.dtype))
+
+
 def tree_bytes(tree: Any) -> int:
     """Return the bytes that the leaves of a pytree of arrays (or of their shapes) take on the wire."""
     return sum(leaf.size * leaf.dtype.itemsize for leaf in jax.tree.leaves(tree))

@@ -8,6 +8,7 @@ from typing import Any, NamedTuple
 from jax.extend.core import ClosedJaxpr, Jaxpr, JaxprEqn, Literal
 
 from distopt.tasks.layers.views import Axes, Shape, View, transform_view
+from distopt.tasks.scans import count_scan_operands
 
 
 class Kind(IntEnum):
@@ -101,7 +102,7 @@ class Recorder:
 
     def _follow_scan(self, equation: JaxprEqn, operands: list[Value]) -> list[Value]:
         body = equation.params["jaxpr"]
-        first, count = equation.params["num_consts"], equation.params["num_carry"]
+        first, count = count_scan_operands(equation)
         arguments = list(operands)
         for index in range(first + count, len(operands)):
             shape = _get_shape(equation.invars[index])

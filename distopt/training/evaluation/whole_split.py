@@ -22,7 +22,7 @@ from distopt.training.evaluation.splits import added_up, make_chunks, subset
 from distopt.training.plan.experiment import Experiment
 from distopt.training.plan.program_cache import shared
 from distopt.training.worker.worker_programs import beginning
-from distopt.trees import Chunks
+from distopt.trees import Chunks, describe_rows
 
 LARGEST = 2**25  # entries of the largest array up to which a split is evaluated as one batch
 ROUNDING, NOISE = 1e-4, 0.02  # relative differences that float32 explains, and bfloat16 or a model's own noise
@@ -123,7 +123,7 @@ def _choose_tolerance(task: Task, samples: Batch) -> float:
 
 
 def _describe_batch(samples: Batch, size: int) -> Batch:
-    return tuple(jax.ShapeDtypeStruct((size, *field.shape[1:]), field.dtype) for field in samples)
+    return tuple(describe_rows(field, size) for field in samples)
 
 
 @lru_cache(maxsize=8)

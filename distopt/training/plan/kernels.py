@@ -15,6 +15,7 @@ from distopt.training.plan.convolutions import CONVOLUTION, convolution
 
 PRODUCT = primitives.dot_general_p
 TRANSPOSED = (((1,), (1,)), ((), ()))  # the dimension numbers of x Wᵀ
+WHILE_TRACING = jax.Inline.JAX_EARLY if hasattr(jax, "Inline") else True  # since JAX has the choice, True inlines later
 LARGE = 2**18  # numbers of a matrix that no longer fits in a core's cache
 ROWS = 64  # of x, up to which reading W takes longer than transposing the result
 
@@ -28,7 +29,7 @@ def rewritten(function: Callable[..., Any], legacy: bool = False) -> Callable[..
         return function
 
     def faster(*arguments: Any) -> Any:
-        inlined = jax.jit(function, inline=True)
+        inlined = jax.jit(function, inline=WHILE_TRACING)
         traced = inlined.trace(*arguments)
         if not _changes(traced.jaxpr.jaxpr, legacy):
             return inlined(*arguments)  # not traced again

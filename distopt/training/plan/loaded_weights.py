@@ -21,7 +21,7 @@ from distopt.system.files import digest
 from distopt.tasks import Task
 from distopt.training.pipeline.factories import anew, forget, once
 from distopt.training.plan import origin
-from distopt.trees import is_key
+from distopt.trees import describe_rows, is_key
 
 
 class Inspection(NamedTuple):
@@ -70,7 +70,7 @@ def _inspect(config: Mapping[str, Any], data: Dataset, sizes: tuple[Any, ...]) -
             task = replace_task()
         return Inspection(_join(task.converted.loaded.items() if task.converted else ()))
     leaves, structure = jax.tree.flatten(data.train)
-    shapes = tuple(jax.ShapeDtypeStruct((config["batch_size"], *leaf.shape[1:]), leaf.dtype) for leaf in leaves)
+    shapes = tuple(describe_rows(leaf, config["batch_size"]) for leaf in leaves)
     second = _trace_constants(origin.build_task(config, sizes, anew), structure, shapes)
     if (first := once(_trace_constants, task, structure, shapes)) != second:
         first = once(_trace_constants, replace_task(), structure, shapes)

@@ -8,6 +8,7 @@ import jax
 import jax.numpy as jnp
 from jax.extend.core import Literal, jaxprs_in_params
 
+from distopt.tasks.scans import count_scan_operands
 from distopt.training.plan.experiment import Experiment
 from distopt.training.plan.flops import count_product, gradient, step_flops
 from distopt.training.plan.program_cache import shared
@@ -75,7 +76,7 @@ def _count_equation(equation: Any, operands: list[bool]) -> Count:
 
 def _count_scan(equation: Any, operands: list[bool]) -> Count:
     """Count a loop, in which a carried value needs a gradient as soon as it does in any iteration."""
-    first, carried = equation.params["num_consts"], equation.params["num_carry"]
+    first, carried = count_scan_operands(equation)
     body = count_passes(equation.params["jaxpr"].jaxpr, operands)
     following = list(operands)
     for i in range(carried):

@@ -25,7 +25,7 @@ from distopt.tasks.converted import Converted
 from distopt.tasks.distillation import LESSONS
 from distopt.training.pipeline import statistics
 from distopt.training.plan import loading, origin
-from distopt.trees import Chunks, paths, repeated, unnamed
+from distopt.trees import Chunks, describe_rows, paths, repeated, unnamed
 
 # settings that say which samples of a source are meant
 CHOSEN = ("name", "features", "label", "train_x", "train_y", "factory", "arguments", "validation_fraction")
@@ -110,7 +110,7 @@ def batch_shapes(data: Dataset | None, size: int) -> Any:
     """Return the shapes of a batch of `size` samples as a task gets it, with what a teacher is going to say."""
     if data is None:
         return ()
-    like = jax.tree.map(lambda leaf: jax.ShapeDtypeStruct((size, *leaf.shape[1:]), leaf.dtype), data.train)
+    like = jax.tree.map(lambda leaf: describe_rows(leaf, size), data.train)
     if data.teacher is None:
         return like
     return *like, jax.ShapeDtypeStruct((size, data.classes) if data.kind == "classes" else (size,), jnp.float32)

@@ -9,6 +9,7 @@ from pathlib import Path
 import pandas as pd
 
 from distopt.runs import results
+from scripts.bench import tools
 from scripts.bench.peers.compare import OFFLINE, ROOT
 from scripts.bench.tools import LIMITED, Measure, run
 from scripts.tools.network import Network, unavailable
@@ -26,6 +27,17 @@ def on_one_node(data: Path) -> Iterator[Measure]:
     for model in ("model.hidden=[64]", LARGE):
         commits = run(model, *OFTEN, *ALONE, data=data).commits
         yield Measure(f"an exchange of {_size(commits)} with a server on the same node", "ms", _milliseconds(commits))
+
+
+def measure_staleness(data: Path) -> Iterator[Measure]:
+    """Measure the largest staleness of a short default run beside that of its simulation, and its throughput."""
+    for workers in (16, 64):
+        overrides = "optimizer=adag", f"workers={workers}", f"epochs={40 * workers // 16}"
+        summaries = [run(*overrides, data=data).summary for _ in range(tools.TIMES)]
+        simulated = run(*overrides, "launcher=sim", data=data).summary["staleness_max"] / workers
+        largest = [summary["staleness_max"] / workers for summary in summaries]
+        yield Measure(f"largest staleness of ADAG, {workers} workers", "× workers", largest, "simulated", [simulated])
+        yield Measure(f"ADAG, {workers} workers", "updates/s", [each["updates"] / each["time_s"] for each in summaries])
 
 
 def all_reduce(data: Path) -> Iterator[Measure]:

@@ -156,7 +156,9 @@ class Driver:
         self._wait(call_all(self._workers, "attach", endpoints, experiment.speeds))
         for worker in self._workers if afar else ():  # one after the other: each alone on the lines
             self._wait(worker.call.remote("client.probe"))
-        self._wait(call_all(servers, "backend.meet", servers))
+        if afar:
+            self._wait(call_all(self._workers, "client.meet", self._workers))
+        self._wait(call_all(servers, "meet", servers))
         return center
 
     def _speeds(self) -> tuple[float, ...]:

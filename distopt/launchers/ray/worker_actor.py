@@ -56,6 +56,7 @@ class WorkerGroup:
         self._workers = workers
         self._positions: dict[int, Position] = {}  # of workers that wait; a variable would keep an old one alive
         self._failed = threading.Event()
+        self._threads = ThreadPoolExecutor(max(1, len(workers)), thread_name_prefix="worker")
         self._preparing: asyncio.Future[None] | None = None
         self._training: asyncio.Future[list[Any]] | None = None
         self._evaluator: Evaluator | None = None
@@ -81,6 +82,8 @@ class WorkerGroup:
     async def prepare(self, servers: Sequence[Any], epoch: int = 0, incarnation: int = 0) -> None:
         """Connect to the servers, and compile every program, so that no window has to."""
         await asyncio.to_thread(self._prepare, servers, epoch, incarnation)
+        started = threading.Barrier(len(self._workers))
+        await self._each(lambda _: started.wait())  # beside workers that train, a thread takes long to start
 
     def _prepare(self, servers: Sequence[Any], epoch: int, incarnation: int) -> None:
         self._built.result()
@@ -120,6 +123,7 @@ class WorkerGroup:
         """
         self._replica.release()
         self._training = self._training or asyncio.ensure_future(self._each(self._work))
+        self._training.add_done_callback(lambda _: self._threads.shutdown(wait=False))  # after a failure some may wait
         await asyncio.shield(self._training)
 
     async def replace(self, servers: Sequence[Any], epoch: int, incarnation: int, speeds: tuple[float, ...]) -> None:
@@ -143,11 +147,8 @@ class WorkerGroup:
 
     async def _each(self, task: Callable[[int], Any]) -> list[Any]:
         """Call a function for every hosted worker, each in a thread of its own."""
-        loop, pool = asyncio.get_running_loop(), ThreadPoolExecutor(len(self._workers), thread_name_prefix="worker")
-        try:
-            return await asyncio.gather(*[loop.run_in_executor(pool, task, worker) for worker in self._workers])
-        finally:
-            pool.shutdown(wait=False)  # after a failure, the others may wait for the failed one's commit
+        loop = asyncio.get_running_loop()
+        return await asyncio.gather(*[loop.run_in_executor(self._threads, task, worker) for worker in self._workers])
 
     def _work(self, worker: int) -> None:
         """Run one worker: train from one start to the next, until there is none."""

@@ -82,6 +82,15 @@ def test_every_caller_gets_its_own_answer_while_others_wait(actor: Actor) -> Non
     assert caller.receive(waiting) == ("first",)
 
 
+def test_no_connection_opens_after_those_made_in_advance(actor, monkeypatch):
+    caller = Caller(actor.address)
+    caller.connect(5)
+    assert len(actor.heard) == 5
+    monkeypatch.delattr("distopt.launchers.ray.transport.direct.Connection")
+    sent = [caller.send("tell", i) for i in range(5)]
+    assert [caller.receive(each) for each in sent] == [(i,) for i in range(5)]
+
+
 def test_errors_are_raised_and_say_where(actor: Actor) -> None:
     caller = Caller(actor.address)
     with pytest.raises(RuntimeError, match="KeyError: 'missing'") as caught:

@@ -56,7 +56,7 @@ def center(folder):
     ],
 )
 def test_a_run_survives_a_killed_worker_and_resumes_after_a_signal(tmp_path, workers, settings):
-    folder, steps = tmp_path / "results" / "run", 40 * 250
+    folder, steps = tmp_path / "results" / "run", 40 * 150
     words = [*TRAIN, f"workers={workers}", f"steps={steps}", "launcher.on_worker_loss=replace", *settings.split()]
 
     def recovered():
@@ -90,7 +90,7 @@ def test_a_run_survives_a_killed_worker_and_resumes_after_a_signal(tmp_path, wor
     ],
 )
 def test_a_killed_server_side_actor_is_restored(tmp_path, victim, settings):
-    folder, steps = tmp_path / "results" / "run", 40 * 250
+    folder, steps = tmp_path / "results" / "run", 40 * 150
     with Launched(*TRAIN, "workers=2", f"steps={steps}", *settings.split(), cwd=tmp_path) as launched:
         launched.wait_for(lambda: last_checkpoint(folder) > 0)
         launched.actors(victim)[-1].kill()

@@ -80,7 +80,7 @@ class Client:
         """Connect to the server-side actors, and compile what exchanges need."""
         chaos, seed = self._experiment.config["launcher"]["chaos"], self._workers[0] + MANY * incarnation
         self._sender, routes = (incarnation, epoch), self._routes()
-        self._channels = {i: Channel(Link(servers[i], chaos, seed).open()) for i in routes}
+        self._channels = {i: Channel(Link(servers[i], chaos, seed).open(len(routes[i]))) for i in routes}
         self._home = {k: self._channels[min(i for i in routes if k in routes[i])] for k in self._workers}
 
     def attach(self, endpoints: Sequence[Endpoint]) -> None:
@@ -88,6 +88,9 @@ class Client:
         timeout, workers = self._experiment.config["launcher"]["timeout"], self._experiment.workers
         for i, own in self._routes().items() if endpoints else ():
             self._channels[i].attach(endpoints[i], workers, own, self._sizes(i), timeout)
+
+    async def meet(self, actors: Sequence[Any]) -> None:
+        """Connect to the actors of all workers, if the mode calls them from other nodes."""
 
     def probe(self) -> None:
         """Measure the links to the servers, if there are streams."""

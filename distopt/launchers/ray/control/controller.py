@@ -12,6 +12,7 @@ from distopt.launchers.ray.control.checkpointer import Checkpointer
 from distopt.launchers.ray.control.local_state import LocalStates
 from distopt.launchers.ray.control.membership import Members, Start
 from distopt.launchers.ray.control.snapshots import Snapshots
+from distopt.launchers.ray.transport.link import ping_all
 from distopt.launchers.ray.transport.shared_memory import Files
 from distopt.records import Checkpoint, Row
 from distopt.rules import Params
@@ -60,6 +61,15 @@ class Controller:
         self._unread: Applied | None = None  # answered, but its rows are not read yet
         self.checkpoints = Checkpointer(self)
         self.backend = backend(self)
+
+    def ping(self) -> None:
+        """Answer the call with which another process opens its connection."""
+
+    async def meet(self, servers: Sequence[Any]) -> None:
+        """Connect to the actors of all servers, and give them to the backend."""
+        if len(servers) > 1:
+            await ping_all(servers)
+        self.backend.meet(servers)
 
     def open(self) -> str:
         """Return the Ray node this actor is on."""

@@ -110,6 +110,14 @@ class Caller:
         self._address = address
         self._idle: deque[Connection] = deque()
 
+    def connect(self, count: int) -> None:
+        """Open connections for so many simultaneous calls, and ping the actor on each; raises Broken.
+
+        A busy event loop accepts about one connection per pass over the open ones, so a late one waits long.
+        """
+        for connection in [self.send("ping") for _ in range(count)]:
+            self.receive(connection)
+
     def send(self, method: str, *arguments: Any) -> Connection | None:
         """Send a call; return what brings its answer, or None if the actor cannot be reached any more."""
         try:

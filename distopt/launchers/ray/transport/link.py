@@ -6,7 +6,7 @@ Calls go directly to a server of the same node, and over Ray to any other, or on
 import asyncio
 import threading
 import time
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
 from typing import Any
@@ -28,14 +28,16 @@ class Link:
         self._counting = threading.Lock()
         self.calls = self.repeated = 0
 
-    def open(self) -> "Link":
-        """Call directly from now on, if the server is on this node; return this link."""
+    def open(self, callers: int = 1) -> "Link":
+        """Call directly from now on if the server is on this node, connected for so many threads; return this link."""
         import ray
         from ray.exceptions import ActorUnavailableError
 
-        with suppress(ActorUnavailableError):
+        with suppress(ActorUnavailableError, Broken):
             address = ray.get(self.server.entrance.remote(ray.get_runtime_context().get_node_id()))
-            self._direct = Caller(address) if address else None
+            if address:
+                self._direct = Caller(address)
+                self._direct.connect(callers)
         return self
 
     def __call__(self, method: str, *arguments: Any) -> Any:
@@ -84,3 +86,8 @@ async def ask(actor: Any, method: str, *arguments: Any) -> Any:
         except ActorUnavailableError:
             await asyncio.sleep(min(0.05 * 2**attempt, LONGEST_WAIT_S))
     raise TimeoutError(f"an actor does not answer `{method}`")
+
+
+async def ping_all(actors: Sequence[Any]) -> None:
+    """Call some actors once, since Ray connects two processes only at their first call."""
+    await asyncio.gather(*(ask(actor, "ping") for actor in actors))

@@ -12,7 +12,7 @@ from distopt.launchers.ray.control.client import Client, Ended
 from distopt.launchers.ray.control.membership import Start
 from distopt.launchers.ray.modes.gossip.peers import Places, outlives
 from distopt.launchers.ray.transport.channel import Endpoint
-from distopt.launchers.ray.transport.link import Link
+from distopt.launchers.ray.transport.link import Link, ping_all
 from distopt.launchers.ray.transport.shared_memory import KEPT
 from distopt.rules import Params, Reply, Rounds
 from distopt.training.plan.experiment import Experiment
@@ -81,6 +81,12 @@ class GossipClient(Client):
         super().attach(endpoints)
         actor = ray.get_runtime_context().current_actor
         self._link("backend.enrol", self._workers, actor, self._channel.slots is not None)
+
+    async def meet(self, actors: Sequence[Any]) -> None:
+        """Connect to the actors from which messages may be fetched."""
+        if not self._outlives:
+            self._peers = actors  # Ray may disconnect from an actor to which no handle is left
+            await ping_all(actors)
 
     def go_on(self, worker: int, sequence: int) -> Start | None:
         """Ask the registry where a worker continues."""

@@ -62,7 +62,8 @@ class LeaderShard(Shard):
     def meet(self, servers: Sequence[Any]) -> None:
         """Take the actors of all shards."""
         self._actors = servers[1:]
-        self._followers, self._taken = [Link(other).open() for other in servers[1:]], 0
+        callers = min(AT_ONCE, self.control.workers)
+        self._followers, self._taken = [Link(other).open(callers) for other in servers[1:]], 0
         self._pool = ThreadPoolExecutor(AT_ONCE, thread_name_prefix="telling")
         self._calls: set[asyncio.Future[Any]] = set()  # under way
 

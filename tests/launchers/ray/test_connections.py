@@ -1,0 +1,23 @@
+"""Every worker has its connection to each of its servers before the clock starts."""
+
+import pytest
+
+import distopt
+from distopt.launchers.ray.control.controller import Controller
+from distopt.launchers.ray.transport.link import Link
+
+pytestmark = [pytest.mark.threads, pytest.mark.thorough]
+
+
+@pytest.mark.parametrize(
+    ("overrides", "connections", "pings"),
+    [("optimizer=adag", 6, 0), ("optimizer=dpsgd", 6, 0), ("optimizer=hierarchical", 6, 9)],
+)
+def test_connections_are_opened_before_the_start(tmp_path, monkeypatch, overrides, connections, pings):
+    events, start = [], Controller.start
+    monkeypatch.setattr(Link, "open", lambda link, callers: events.extend(["open"] * callers) or link)
+    monkeypatch.setattr(Controller, "ping", lambda self: events.append("ping"))
+    monkeypatch.setattr(Controller, "start", lambda *given: events.append("start") or start(*given))
+    assert distopt.run(f"model=booth dataset=none workers=6 steps=20 {overrides} output={tmp_path}").finished
+    before = events[: events.index("start")]
+    assert (before.count("open"), before.count("ping")) == (connections, pings)

@@ -88,7 +88,7 @@ fuzz: $(READY)  ## damaged files and strange settings, as many as there are in h
 chaos: $(READY)  ## every optimizer trains while its processes are killed and its messages lost; resumable
 	$(BIN)/python -m scripts.chaos --page
 
-plots: $(RUNTIME)  ## redraw the figures of the runs and tunings under results/, tuning/ and study/
+plots: $(RUNTIME)  ## the figures and the comparison table of the runs and tunings under results/, tuning/ and study/
 	folders=$$(find $(wildcard results tuning study) -name run.json | cut -d/ -f1 | uniq); \
 	for folder in $${folders:-results}; do $(BIN)/distopt plot $$folder || failed=1; done; exit $${failed:-0}
 

@@ -42,7 +42,7 @@ if sys.platform == "win32":  # an ImportError would bury this in a traceback of 
 def run(
     config: Overrides | DictConfig = (), *more: Overrides, config_dir: str | Path | None = None, **settings: Any
 ) -> TrainedRun:
-    """Run one experiment and return its results.
+    """Run one experiment and return its results. Its warnings are printed on stderr.
 
         >>> run = distopt.run("launcher=sim model=logistic epochs=2", optimizer="agn", name="first")
         >>> run.status, run.summary["updates"], len(run.commits)

@@ -110,7 +110,9 @@ def _dispatch(arguments: list[str]) -> int:
     parser.add_argument("--version", action="store_true", help="print the version and exit")
     subparsers = parser.add_subparsers(metavar="COMMAND")
     for name in COMMANDS:
-        subparsers.add_parser(name, help=importlib.import_module(f"distopt.commands.{name}").HELP)
+        module = importlib.import_module(f"distopt.commands.{name}")
+        if not getattr(module, "IS_HIDDEN", False):
+            subparsers.add_parser(name, help=module.HELP)
     if parser.parse_args(arguments).version:
         from importlib.metadata import version
 

@@ -71,6 +71,8 @@ def pytest_runtest_protocol(item: pytest.Item, nextitem: pytest.Item | None) -> 
         with pytest.MonkeyPatch.context() as patch:
             if not item.get_closest_marker("figures"):
                 patch.setattr("distopt.report.figures.literal.Figure.savefig", _save_placeholder)
+            if item.get_closest_marker("vectorized"):
+                patch.setattr("distopt.launchers.sim.are_short", lambda experiments: False)
             return (yield)
     finally:
         if not shares_actors(nextitem):

@@ -38,7 +38,7 @@ TUTORIALS, GUIDES, REFERENCE = (sorted(DOCS.glob(f"{folder}*.md")) for folder in
 PAGES = [README, *TUTORIALS, *GUIDES, *REFERENCE, ROOT / "CHANGELOG.md", ROOT / "CONTRIBUTING.md"]
 OWN, PAPER = DOCS / "own-model.md", DOCS / "paper.md"
 #: the commands of the other pages are run, here or in the tests of the tutorials
-COMPOSED = [page for page in (*GUIDES, *REFERENCE) if commands(page) and page not in (OWN, PAPER, QUICKSTART)]
+COMPOSED = [page for page in (README, *GUIDES, *REFERENCE) if commands(page) and page not in (OWN, PAPER, QUICKSTART)]
 NO_OVERRIDES = ("resume", *Resources._fields)
 NUMBER = re.compile(r"\d+\.\d+")
 
@@ -139,8 +139,7 @@ def test_the_quickstart_ends_with_a_figure_and_a_table(tmp_path, monkeypatch, ca
         printed += err + out
         if redirected:
             Path(words[-1]).write_text(out, encoding="utf-8")
-    assert [words for words in commands(README) if words not in commands(QUICKSTART)] == []
-    shown = "".join(blocks(QUICKSTART, "text") + blocks(README, "text")).replace("─", "").splitlines()
+    shown = "".join(blocks(QUICKSTART, "text")).replace("─", "").splitlines()
     assert [line for line in shown if not is_printed(line, printed)] == []
     assert all(Path(each.file).is_file() for each in EXAMPLES.values() if each.page == "quickstart")
     assert Path("paper/convergence_time.pdf").read_bytes().startswith(b"%PDF")
@@ -204,6 +203,13 @@ def test_predictions_are_what_the_command_prints(capsys, command, shown):
     assert main(shlex.split(command.replace("\\\n", " "))[1:]) == 0
     printed = capsys.readouterr().out.splitlines()
     assert [line for line in shown.splitlines() if line not in printed] == []
+
+
+@pytest.mark.thorough
+def test_the_example_of_the_readme_converges(tmp_path):
+    run = distopt.run([*commands(README)[0][1:], "launcher=sim", f"output={tmp_path}"])
+    (row,) = distopt.compare(run).to_dict("records")
+    assert (row["health"], row["final"]) == ("converged", pytest.approx(0.97, abs=0.01))
 
 
 def test_the_readme_is_short():

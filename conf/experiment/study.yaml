@@ -1,6 +1,6 @@
 # @package _global_
 # which optimizer is fastest with how many workers, on equal, unequal and straggling ones? all of them, as they are set
-# About 8 s per run on two cores, 660 runs per seed. The defaults are untuned: `distopt study` tunes each optimizer first.
+# About 8 s per run on two cores, 660 runs per seed. The defaults are untuned: `distopt tune` tunes each optimizer first.
 #   distopt run -m experiment=study seed=0,1,2,3,4
 defaults:
   - override /dataset: mnist_or_fashion

@@ -1,7 +1,7 @@
 # deterministic simulation in one process, timed by the model in cluster=
 # @alias simulation, simulated
 name: sim
-width: null  # windows per vectorized batch and device; null: by the model's size
+width: null  # windows per vectorized batch and device; null: by the model's size and the run's length
 share_programs: false  # true: on a CPU, use programs that serve all windows and seeds; for searches of short runs, as in advise
 servers: 1  # the same as cluster.server.count
 exchange: server  # allreduce is the same as cluster.network.collective=ring

@@ -42,7 +42,7 @@ def add_runs(parser: argparse.ArgumentParser, reference: str) -> None:
     parser.add_argument("paths", nargs="+", metavar="DIR", help="the folder of a run or tuning, or one above such")
     parser.add_argument("--reference", help=f"run, configuration or optimizer that {reference} relative to")
     parser.add_argument(
-        "--target", type=finite, help="value to reach; default: a tuning's, or the best that every finished run reached"
+        "--target", type=finite, help="value to reach; default: a tuning's, or the best that every healthy run held"
     )
     parser.add_argument("--trials", action="store_true", help="show all runs of a tuning, instead of its result")
 
@@ -55,7 +55,7 @@ def add_measure(parser: argparse.ArgumentParser) -> None:
 
 def add_labels(parser: argparse.ArgumentParser) -> None:
     """Declare the user's own labels."""
-    about = "show an optimizer, configuration or setting as TEXT, as in --label averaging 'Local SGD'; repeatable"
+    about = "show an optimizer, configuration, setting or axis as TEXT, as in --label averaging 'Local SGD'; repeatable"
     parser.add_argument("--label", nargs=2, action="append", default=[], metavar=("NAME", "TEXT"), help=about)
 
 
@@ -99,7 +99,7 @@ def columns(default: int | None) -> int | None:
 def remarks(format: str, lines: Sequence[str], width: int | None = None) -> str:
     """Return lines of text that go with a table of some format; in LaTeX they are comments."""
     from distopt.report.markdown import escaped
-    from distopt.report.table import wrapped
+    from distopt.system.terminal import wrapped
 
     parts = [part for line in lines for part in line.splitlines()]
     if format == "table" and width:

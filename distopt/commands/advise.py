@@ -222,7 +222,7 @@ def _print_times(args: argparse.Namespace, found: "Measured", rows: "pd.DataFram
             rows = rows.join(columns, on="optimizer")
         say(render(rows, "csv"), end="")
     else:
-        say(titled(args.format, *display.tabulate_times(found, rows), HEADERS, WIDTH).replace(" [–]", "    "))
+        say(titled(args.format, *display.tabulate_times(found, rows), HEADERS, WIDTH))
         say(_settings(args, display.add_baseline(found, rows)), end="")
         if len(easier):
             shown = display.tabulate_targets(easier, rows["optimizer"].tolist())

@@ -13,8 +13,9 @@ from distopt.config import combine, compose, python, recorded
 from distopt.config.combinations import labels
 from distopt.errors import ConfigError, listed
 from distopt.runner import run as runner
-from distopt.runner.display import Terminal
+from distopt.runner.display import Terminal, WarningsOnly
 from distopt.runs import commands, results
+from distopt.runs.unconverged import list_result_warnings
 from distopt.system import gpus
 from distopt.trained.run import TrainedRun
 
@@ -50,11 +51,21 @@ def run(parts: Sequence[Any], folder: Folder) -> TrainedRun:
     if python.is_whole(config := parts[0]):
         if any(parts[1:]) or folder:
             raise ConfigError("a whole configuration takes no overrides; change it, as in {**run.config, 'seed': 1}")
-        return TrainedRun.of(runner.run(config), trust_code=True)
+        return _train_with_warnings(config)
     given = python.command(parts, folder)
     with _recording(["run"], given):
-        finished = runner.run(recorded(given.words) or compose(*given))
+        finished = _train_with_warnings(recorded(given.words) or compose(*given))
         commands.record(finished.folder)
+    return finished
+
+
+def _train_with_warnings(config: Any) -> TrainedRun:
+    console = WarningsOnly()
+    finished = runner.run(config, console)
+    for warning in list_result_warnings(finished):
+        console.print(f"warning: {warning}")
+    if not finished.finished:
+        console.print(f"warning: {finished.status}: {finished.info['reason']}")
     return TrainedRun.of(finished, trust_code=True)
 
 

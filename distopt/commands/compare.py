@@ -2,12 +2,13 @@
 
 import argparse
 import sys
+from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from distopt.commands import add_labels, add_measure, add_runs, gathered, remarks, skipped, titled
 from distopt.errors import ResultsError
 from distopt.records import FINISHED
-from distopt.system.terminal import say
+from distopt.system.terminal import printable, say
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
@@ -23,6 +24,9 @@ HEADERS = {
     "seeds": "n",
     "final_std": "std",
     "time_to_target_s": "time to\ntarget (s)",
+    "time_to_hold_s": "time to\nhold (s)",
+    "time_resolution_s": "resolution\n(s)",
+    "lost_target": "lost\ntarget",
     "success_rate": "reached",
     "te_target": "TE\n(target)",
     "te_area": "TE\n(area)",
@@ -60,14 +64,19 @@ MAIN = (
     "seeds",
     "runs",
     "status",
+    "health",
     "final",
     "time_to_target_s",
+    "time_to_hold_s",
     "success_rate",
     "te_area",
     "difference",
     "p_value",
     APART,
 )
+BRIEF = ("configuration", "status", "health", "final", "time_to_target_s", "time_to_hold_s", "te_area")  # after a sweep
+BRIEF_WIDTH = 80
+TABLE = "comparison"  # the name of the saved table
 TIMED = ("configuration", "seeds", "status", "time_to_target_s", "slowdown", "success_rate")  # of a tuning
 UNTIMED = ("configuration", "seeds", "status", "final", "difference", "p_value")
 ABOUT = {
@@ -116,19 +125,47 @@ def main(args: argparse.Namespace) -> int:
     if args.format == "json":
         say(_json(None if found.empty else compare_runs(found, **chosen), args, [*found.problems]), end="")
     elif not found.empty:
-        say(_text(compare_runs(found, **chosen), args), end="")
+        comparison = compare_runs(found, **chosen)
+        _warn_of_presets(comparison)
+        say(_text(comparison, args), end="")
     return skipped(found.problems, f"{len(found.every)} compared")
 
 
-def _text(found: "Comparison", args: argparse.Namespace) -> str:
+def print_brief(comparison: "Comparison") -> None:
+    """Print the main columns of a comparison, for the end of a sweep."""
+    _warn_of_presets(comparison)
+    say(_text(comparison, _parse_defaults("table"), brief=True))
+
+
+def save_tables(comparison: "Comparison", folder: Path) -> str:
+    """Write a comparison into a folder as CSV and Markdown; return a line that names the files."""
+    from distopt.system.files.atomic import write_atomically
+
+    for format, suffix in (("csv", ".csv"), ("markdown", ".md")):
+        content = printable(_text(comparison, _parse_defaults(format)), keep="\n\t")
+        write_atomically(folder / f"{TABLE}{suffix}", content.encode())
+    return f"table: {folder / TABLE}.csv, and {TABLE}.md beside it"
+
+
+def _parse_defaults(format: str) -> argparse.Namespace:
+    parser = argparse.ArgumentParser()
+    add_arguments(parser)
+    return parser.parse_args([".", "--format", format])
+
+
+def _warn_of_presets(comparison: "Comparison") -> None:
     from distopt.report.comparison.presets import warn_of_group
+
+    for warning in dict.fromkeys(filter(None, map(warn_of_group, comparison.groups))):
+        say(f"warning: {warning}", file=sys.stderr)
+
+
+def _text(found: "Comparison", args: argparse.Namespace, brief: bool = False) -> str:
+    from distopt.report.comparison.legend import name_reference
     from distopt.report.comparison.samples import told
-    from distopt.report.comparison.untuned import untuned
     from distopt.report.labels import own_labels
     from distopt.report.table import WIDTH, render
 
-    for warning in dict.fromkeys(filter(None, map(warn_of_group, found.groups))):
-        say(f"warning: {warning}", file=sys.stderr)
     rows = found.rows if args.table == "configurations" else getattr(found, args.table)
     if args.table == "sensitivity" and rows.empty:
         remedy = "sweep one, as in `distopt run -m local.learning_rate=0.001,0.01`"
@@ -144,17 +181,47 @@ def _text(found: "Comparison", args: argparse.Namespace) -> str:
         return titled(args.format, ABOUT[args.table], shown, HEADERS | named)
     parts = []
     for group, rows in _spell_settings(found).tables:
-        shown = _shown(rows, "configuration", _usual(group, rows, args), args.columns, labels)
+        shown = _shown(rows, "configuration", _choose_columns(group, rows, args, brief), args.columns, labels)
         headers = HEADERS | _explicit(rows, labels) if args.format == "latex" else HEADERS
         if tuning := group.tuning:
-            over = args.reference and f"TE and differences: {_over([*dict.fromkeys(rows['reference'].dropna())])}"
+            over = args.reference and f"TE and differences: {name_reference(rows)}"
             lines = [*filter(None, [group.name, tuning.caption, *tuning.legend, over, told(group.left_out)])]
             parts.append(titled(args.format, lines, shown, headers, WIDTH))
             parts += [remarks(args.format, tuning.audit, WIDTH) + "\n"] * bool(tuning.audit)
         else:
-            lines = [*_heading(rows), *filter(None, [told(group.left_out), untuned(group)])]
-            parts.append(titled(args.format, lines, shown, headers, None if args.all or args.columns else WIDTH))
+            width = None if args.all or args.columns else BRIEF_WIDTH if brief else WIDTH
+            shown = _sort_by_workload(group, shown) if brief else shown
+            parts.append(_explain_table(group, rows, shown, headers, args.format, width))
     return "\n".join(parts)
+
+
+def _sort_by_workload(group: "Group", rows: "pd.DataFrame") -> "pd.DataFrame":
+    """Return a group's rows so that those that compete stand together."""
+    from distopt.report.comparison.grid import split_by_workload
+
+    positions = {each.runs: i for i, each in enumerate(group.configurations)}
+    workloads = split_by_workload(group.configurations).values()
+    return rows.iloc[[positions[each.runs] for members in workloads for each in members]]
+
+
+def _explain_table(
+    group: "Group",
+    rows: "pd.DataFrame",
+    shown: "pd.DataFrame",
+    headers: "Mapping[str, str]",
+    format: str,
+    width: int | None,
+) -> str:
+    """Return the `shown` part of a group's rows as a table, below its caveats and its legend."""
+    from distopt.report.comparison import legend
+    from distopt.report.comparison.caveats import find_undertraining
+
+    opening = ""
+    if undertraining := find_undertraining(group):
+        finding = remarks(format, [f"{undertraining.finding}; to train for longer:"], width)
+        opening = f"{finding}\n{remarks(format, ['  ' + undertraining.remedy])}\n"  # not wrapped, so it can be pasted
+    lines = legend.explain_table(group, rows, shown)
+    return opening + titled(format, lines, legend.mark_lost_targets(rows, shown), headers, width)
 
 
 def _spell_settings(comparison: "Comparison") -> "Comparison":
@@ -166,14 +233,18 @@ def _spell_settings(comparison: "Comparison") -> "Comparison":
     return comparison._replace(rows=comparison.rows.assign(**columns))
 
 
-def _usual(group: "Group", rows: "pd.DataFrame", args: argparse.Namespace) -> list[str]:
-    """Return the columns that are shown unless the user names others."""
-    unused = {"runs": (rows["runs"] == rows["seeds"]).all(), APART: rows[APART].isna().all()}
-    names: Sequence[str] = list(rows.columns) if args.all else MAIN
-    if group.tuning and not args.all:
+def _choose_columns(group: "Group", rows: "pd.DataFrame", args: argparse.Namespace, brief: bool) -> list[str]:
+    """Return the columns that are shown unless the user names others; none is empty."""
+    unused: dict[str, Any] = {"runs": (rows["runs"] == rows["seeds"]).all()}
+    names: Sequence[str] = list(rows.columns) if args.all else BRIEF if brief else MAIN
+    if (group.tuning or brief) and not args.all:
         unused["status"] = rows["status"].isin(FINISHED).all()
+    if group.tuning and not args.all:
         names = UNTIMED if group.tuning.goal.target is None else (*TIMED, *["te_target"] * bool(args.reference))
-    return [name for name in names if name not in HEADED and not unused.get(name)]
+    elif not args.all:
+        always_holds = rows["time_to_hold_s"].equals(rows["time_to_target_s"])
+        unused["time_to_hold_s" if always_holds else "time_to_target_s"] = True
+    return [name for name in names if name not in HEADED and not unused.get(name) and rows[name].notna().any()]
 
 
 def _shown(
@@ -199,36 +270,13 @@ def _explicit(rows: "pd.DataFrame", labels: "Mapping[str, str]") -> dict[str, st
     headers = {name: f"{name} {split}\n{metric}" for name in ("final", "best")}
     for target in rows["target"].dropna().iloc[:1]:
         headers["time_to_target_s"] = f"time (s) to\n{metric} {target:.4g}"
+        headers["time_to_hold_s"] = f"time (s) to hold\n{metric} {target:.4g}"
         headers["updates_to_target"] = f"updates to\n{metric} {target:.4g}"
     if references := [*dict.fromkeys(rows["reference"].dropna())]:
         against = f"vs. {relabel(references[0].split()[0] if references[1:] else references[0], labels)}"
         names = {"te_target": "TE (target)", "te_area": "TE (area)", "se_target": "SE", "difference": f"Δ {metric}"}
         headers |= {column: f"{name}\n{against}" for column, name in names.items()}
     return headers
-
-
-def _heading(rows: "pd.DataFrame") -> list[str]:
-    """Return lines with the group's setting, the metric and target, the reference, and the meaning of columns."""
-    first = rows.iloc[0]
-    sign = "<=" if first["better"] == "lower" else ">="
-    none = first["target"] != first["target"]
-    target = (
-        "no target, as no finished run has a value of this metric" if none else f"target {sign} {first['target']:.4g}"
-    )
-    lines = [f"{first['group']} (not comparable with the other groups)"] if first["group"] else []
-    over = _over([*dict.fromkeys(rows["reference"].dropna())])
-    return [
-        *lines,
-        f"{first['metric']}, {target}; TE, SE: temporal and statistical efficiency {over}",
-        "n seeds; ± and [ ]: 95 % confidence intervals (final: mean; time: median); TE, difference, p: paired by seed",
-        "–: no interval or test, as with equal values in most seeds, or a median of fewer than 6",
-    ]
-
-
-def _over(references: "Sequence[str]") -> str:
-    if len(references) > 1:
-        return f"over {references[0].split()[0]} on the same workload"
-    return f"over {references[0]}" if len(references) else "not available, there is no reference in this group"
 
 
 def _described(group: "Group") -> dict[str, Any]:

@@ -2,7 +2,8 @@
 
 import argparse
 
-from distopt.system.terminal import say
+from distopt.commands import columns
+from distopt.system.terminal import say, wrapped
 
 HELP = "list optimizers, models, datasets, ... with one line of explanation each"
 KINDS = {
@@ -48,10 +49,15 @@ def main(args: argparse.Namespace) -> int:
         width = max(map(len, entries), default=0)
         for name, words in entries.items():
             others = ", ".join(aliases(KINDS[kind]).get(name, ()))
-            say(f"  {name:<{width}}  {words}" + f" [also: {others}]" * bool(others))
+            _print_choice(name, words + f" [also: {others}]" * bool(others), width)
         if kind in BESIDES:
-            say(f"  {'FILE.py':<{width}}  {BESIDES[kind]}")
+            _print_choice("FILE.py", BESIDES[kind], width)
     return 0
+
+
+def _print_choice(name: str, description: str, name_width: int) -> None:
+    line = f"  {name:<{name_width}}  {description}"
+    say(*wrapped(line, columns(None) or len(line), " " * (name_width + 4)), sep="\n")
 
 
 def _third_party() -> dict[str, str]:

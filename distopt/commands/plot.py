@@ -7,6 +7,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from distopt.commands import SPLITS, add_labels, add_runs, finite, gathered, skipped
+from distopt.commands.compare import save_tables
 from distopt.errors import ResultsError, listed
 from distopt.system.terminal import say
 
@@ -42,8 +43,8 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     )
     parser.add_argument(
         "--output",
-        help="folder for the figures, without those of single runs; default: plots/ in the one DIR given, else ./plots,"
-        " and in each run if these are few",
+        help="folder for the figures, without the table and those of single runs; default: plots/ in the one DIR"
+        " given, else ./plots, and in each run if these are few",
     )
     parser.add_argument("--split", choices=SPLITS, help="plot only this split; default: both")
     parser.add_argument("--format", action="append", choices=("png", "svg", "pdf"), help="default: png and svg")
@@ -106,6 +107,8 @@ def _draw(args: argparse.Namespace, sources: "Sources", found: "Comparison", dra
         for run in sources.runs:
             plot_run(run, run.folder / "plots", args.x, written)
         say("the figures of a single run are in plots/ in its folder")
+    if not args.output:
+        say(save_tables(found, folder))
     say(f"open first: {written[0]}")
     if args.animate:
         try:

@@ -1,13 +1,16 @@
 """`distopt run`: one run, or with `-m` one run per combination, configured by Hydra overrides."""
 
 import argparse
+import os
 import shlex
 import sys
 from collections.abc import Sequence
 from contextlib import suppress
+from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from distopt.errors import ConfigError, unwritten
+from distopt.commands import columns, compare, remarks, skipped
+from distopt.errors import ConfigError, DistoptError, unwritten
 from distopt.system.terminal import say
 
 if TYPE_CHECKING:
@@ -201,8 +204,10 @@ def _run_several(
     for first, *others in hints.values():
         say(f"note: {f'in {len(others) + 1} runs, such as ' * bool(others)}{first}", file=sys.stderr)
     code = max(EXIT_CODES.get(end.status, 1) for end in carried_out)
-    _compare([str(end.folder) for end in carried_out if end.folder])
-    say(ends.table(carried_out), end="", flush=True)
+    next_steps = _compare_sweep([end.folder for end in carried_out if end.folder])
+    if failures := ends.list_failures(carried_out):
+        say(remarks("table", failures, compare.BRIEF_WIDTH))
+    say(*next_steps, ends.count_statuses(carried_out), sep="\n", flush=True)
     if code == EXIT_CODES["interrupted"]:
         say(f"interrupted; to resume: {shlex.join(['distopt', 'run', *arguments])}", file=sys.stderr)
     return code
@@ -239,7 +244,7 @@ def _show(run: "Run", arguments: list[str]) -> None:
     from distopt.system import process
 
     process.mute_unread_output()
-    say(ends.summary(run, arguments), flush=True)
+    say(ends.summary(run, arguments, columns(None)), flush=True)
     _draw(run)
     say(f"results: {run.folder}", flush=True)
 
@@ -255,15 +260,27 @@ def _draw(run: "Run") -> None:
             say(f"distopt: no figures: {unwritten(error)}", file=sys.stderr)
 
 
-def _compare(folders: list[str]) -> None:
-    """Print the comparison of a sweep's configurations."""
-    from distopt.commands import compare
+def _compare_sweep(folders: Sequence[Path]) -> list[str]:
+    """Print and save the comparison of a sweep's runs; return lines on where to look next."""
+    from distopt.report.comparison.compare import compare_runs
+    from distopt.report.comparison.sources import gather
 
-    if len(folders) > 1:
-        parser = argparse.ArgumentParser()
-        compare.add_arguments(parser)
-        try:
-            compare.main(parser.parse_args(folders))
-        except ConfigError as error:
-            say(f"distopt: no comparison: {error}", file=sys.stderr)
-        say()
+    if not folders:
+        return []
+    sources = gather(folders)
+    skipped(sources.problems, f"{len(sources.every)} compared")
+    output = Path(os.path.commonpath([folder.absolute().parent for folder in folders]))
+    output = output.relative_to(Path.cwd()) if output.is_relative_to(Path.cwd()) else output
+    quoted = shlex.quote(str(output))
+    next_steps = [f"figures: distopt plot {quoted}", f"report: distopt report {quoted}"]
+    try:
+        comparison = compare_runs(sources)
+    except DistoptError as error:
+        say(f"distopt: no comparison: {error}", file=sys.stderr)
+        return []
+    compare.print_brief(comparison)
+    try:
+        return [compare.save_tables(comparison, output), *next_steps]
+    except OSError as error:
+        say(f"distopt: the table is not saved: {unwritten(error)}", file=sys.stderr)
+        return next_steps

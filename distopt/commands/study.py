@@ -6,6 +6,7 @@ import sys
 from distopt.commands import tune
 from distopt.system.terminal import say
 
+IS_HIDDEN = True  # from `distopt --help`
 HELP = "the older spelling of `distopt tune FILE`: tune several optimizers on several workloads"
 
 

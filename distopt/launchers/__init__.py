@@ -4,7 +4,7 @@ Each module has
 
 - `launch`, which takes a list of experiments and yields news, among them the outcome of each;
 - `TOGETHER`, whether the list may hold several experiments, which then differ only in seed and numbers; if so, `room`,
-  which says how many like one of them;
+  which says how many like one of them, and `are_short`, whether some take less time to train than to compile;
 - `check`, which returns warnings about an experiment, and raises an error if it cannot run;
 - `CLOCK`, `wall` or `virtual`.
 

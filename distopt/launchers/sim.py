@@ -6,6 +6,7 @@ from collections.abc import Generator, Iterable, Sequence
 import jax
 
 from distopt.cluster import Draws, Update, schedule
+from distopt.compat import corrections
 from distopt.errors import ConfigError
 from distopt.launchers import footprint, step_time
 from distopt.launchers.inprocess.loop import NOTHING, Engine, train
@@ -128,7 +129,7 @@ def _train(experiments: Sequence[Experiment], first: int, watch: Watch, interrup
     """Train some runs together, vectorized over workers and runs where replicas are small enough to gain from it."""
     watch.enter("compile")
     replicas = [Replica(experiment, brief=True) for experiment in experiments]
-    wide, chains, count = width(experiments), chained(experiments[0]), spread(experiments[0])
+    wide, chains, count = choose_width(experiments), chained(experiments[0]), spread(experiments[0])
     # A run resumes in the engine that wrote its checkpoint: another release or device may choose the other one.
     if count == 1 and (start := experiments[0].start):
         wide = max(wide, WORTHWHILE) if "idle" in start.numbers["engine"] else 1
@@ -188,6 +189,21 @@ def replica_bytes(experiment: Experiment) -> int:
     return tree_bytes((params, jax.eval_shape(experiment.local.init, params))) + experiment.window_bytes
 
 
+def _count_windows(experiment: Experiment) -> int:
+    """Return the windows of all workers; at least `MANY` if only a time or a target ends the run."""
+    updates = experiment.config["stop"]["updates"] or MANY
+    return sum(experiment.windows) if experiment.limited else updates * experiment.quorum
+
+
+def are_short(experiments: Sequence[Experiment]) -> bool:
+    """Return whether runs on a CPU take less time window by window than vectorized programs take to compile."""
+    first = experiments[0]
+    if jax.default_backend() != "cpu" or spread(first) > 1 or not corrections.SHORT_RUNS.is_in(first.config["release"]):
+        return False
+    windows = len(experiments) * _count_windows(first)
+    return windows < MANY and windows * first.window * step_flops(first) < MANY * CHEAP_FLOPS
+
+
 def chained(experiment: Experiment) -> bool:
     """Return whether a run takes many updates in one compiled call: it has many cheap windows, of small replicas.
 
@@ -195,8 +211,7 @@ def chained(experiment: Experiment) -> bool:
     """
     if experiment.config["launcher"]["width"] or jax.default_backend() != "cpu" or experiment.workers < WORTHWHILE:
         return False
-    updates = experiment.config["stop"]["updates"] or MANY
-    windows = sum(experiment.windows) if experiment.limited else updates * experiment.quorum
+    windows = _count_windows(experiment)
     if (windows < MANY and not experiment.shares_programs) or not chainable(experiment) or spread(experiment) > 1:
         return False
     replica = replica_bytes(experiment)
@@ -205,6 +220,11 @@ def chained(experiment: Experiment) -> bool:
     small = replica * max(WORTHWHILE, experiment.quorum) <= WORTHWHILE * CACHE_BYTES
     steps = 1 if experiment.shares_programs else experiment.window
     return small and step_flops(experiment) * steps <= CHEAP_FLOPS
+
+
+def choose_width(experiments: Sequence[Experiment]) -> int:
+    """Return the `width` of the batches that runs train in; one for short runs, unless `launcher.width` is set."""
+    return 1 if not experiments[0].config["launcher"]["width"] and are_short(experiments) else width(experiments)
 
 
 def width(experiments: Sequence[Experiment]) -> int:

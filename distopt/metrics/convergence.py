@@ -151,6 +151,13 @@ def to_hold(curve: Curve, target: float, hold: float, better: Better = "higher")
     return float(curve.x[hits[0]]) if hits.size else float("inf")
 
 
+def find_best_held(curve: Curve, hold: float, better: Better = "higher") -> float:
+    """Return the best target for which `to_hold` is finite; NaN if there is none."""
+    find_worst = np.max if better == "lower" else np.min
+    ends = np.searchsorted(curve.x, hold * curve.x)
+    return best(np.array([find_worst(curve.y[i : max(i, end) + 1]) for i, end in enumerate(ends)]), better)
+
+
 def area(curve: Curve, until: Array, offset: float = 0.0) -> Array:
     """Return the integral of y - offset over [0, M] for each M of `until`, in units of y times units of x.
 

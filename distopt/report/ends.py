@@ -1,33 +1,27 @@
-"""How runs ended, in words and numbers: the summary of a run, and the table of a sweep."""
+"""How runs ended, in words and numbers: the summary of a run, and the failures of a sweep."""
 
-import json
-import re
 from collections import Counter
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any
-
-import pandas as pd
 
 from distopt.errors import listed
 from distopt.records import SHOWN, Metric
 from distopt.report.longer import longer_command
 from distopt.report.order import round_robin
-from distopt.report.table import render
+from distopt.runs import checkpoints
 from distopt.runs.results import Run
-from distopt.runs.unconverged import ended_early
+from distopt.runs.unconverged import describe_health, describe_preempted_limit
+from distopt.system.terminal import wrapped
 
 if TYPE_CHECKING:
     from distopt.runner.sweep import End
 
-HEADERS = {"time_s": "time (s)", "staleness_mean": "staleness", "folder": "folder or error"}
-COLUMNS = ("time_s", "staleness_mean")
-FINAL = re.compile(r"validation_(.+)_final")
 
-
-def summary(run: Run, arguments: Sequence[str] | None = None) -> str:
+def summary(run: Run, arguments: Sequence[str] | None = None, width: int | None = None) -> str:
     """Return how a run ended and its most important numbers, one per line; of one that never trained, only the end.
 
-    Given the arguments of its command, an undertrained run also gets a command that trains for longer.
+    Given the arguments of its command, an undertrained run also gets a command that trains for longer. Lines
+    are wrapped at a terminal's `width`.
     """
     info, numbers = run.info, run.summary
     end = f"{run.status} ({info['reason']})" if info["reason"] else run.status
@@ -50,7 +44,8 @@ def summary(run: Run, arguments: Sequence[str] | None = None) -> str:
         if f"{split}_loss_final" in numbers:
             finals = [_final(metric, numbers.get(f"{split}_{metric.name}_final")) for metric in reversed(run.metrics)]
             rows[split] = f"{', '.join(finals)} (of the {run.evaluated})"
-    rows["budget"] = ended_early(run)
+    rows["health"] = describe_health(run)
+    rows["budget"] = describe_preempted_limit(run)
     rows["devices"] = _devices(run)
     rows["parameters"] = f"{info['parameters']:,}" if info.get("parameters") else None
     if flops := info.get("step_flops"):
@@ -60,31 +55,31 @@ def summary(run: Run, arguments: Sequence[str] | None = None) -> str:
         rows["local step"] = f"{_operations(flops)}{rate}"
     rows["plots"] = str(run.folder / "plots")
     lines = [f"  {name:<11} {words}" for name, words in rows.items() if words is not None]
+    if width:
+        lines = [part for line in lines for part in wrapped(line, width, " " * 14)]
     shown = run.folder / SHOWN
     sample = _printable(shown.read_bytes().decode(errors="replace")) if shown.is_file() else []
     written = ["", f"  a sample of what it writes ({SHOWN}):", *(f"    {line}" for line in sample)] if sample else []
-    command = None if arguments is None else longer_command(run, arguments)
+    command = None if arguments is None else longer_command(run, arguments, checkpoints.exists(run.folder))
     longer = ["to train for longer:", f"  {command}"] if command else []
     return "\n".join([end, *lines, *written, *longer])
 
 
-def table(ends: Sequence["End"]) -> str:
-    """Return a table of a sweep's runs with status and final numbers, and the count of each status."""
-    rows = [{"run": end.label, "status": end.status, **_numbers(end)} for end in ends]
-    frame = pd.DataFrame(rows).dropna(axis="columns", how="all")
+def list_failures(ends: Sequence["End"]) -> list[str]:
+    """Return a line with the reason for each run of a sweep that failed or diverged."""
+    lines = []
+    for end in ends:
+        if end.status in ("failed", "diverged"):
+            reason = (end.reason or "").partition("\n")[0]
+            lines.append(f"{end.status}: {end.label}: {reason}" + (f"; see {end.folder.name}" if end.folder else ""))
+    return lines
+
+
+def count_statuses(ends: Sequence["End"]) -> str:
+    """Return how many of a sweep's runs ended in each way."""
     counts = Counter("finished before" if end.before else end.status for end in ends)
-    words = ", ".join(f"{count} {status}" for status, count in counts.items())
-    return f"{render(frame, 'table', HEADERS)}\n{len(ends)} runs: {words}\n"
-
-
-def _numbers(end: "End") -> dict[str, Any]:
-    """Return a run's row; a run that left no folder has the reason in its place."""
-    path = end.folder / "summary.json" if end.folder else None
-    found = json.loads(path.read_text(encoding="utf-8")) if path and path.is_file() else {}
-    folder = end.folder.name if end.folder else end.reason and end.reason.splitlines()[0]
-    finals = {match[1]: value for name, value in found.items() if (match := FINAL.fullmatch(name))}
-    last = {"loss": finals.pop("loss")} if "loss" in finals else {}  # the primary metric comes first
-    return finals | last | {name: found.get(name) for name in COLUMNS} | {"folder": folder}
+    statuses = ", ".join(f"{count} {status}" for status, count in counts.items())
+    return f"{len(ends)} runs: {statuses}"
 
 
 def _devices(run: Run) -> str | None:

@@ -2,6 +2,7 @@
 
 import math
 import shlex
+from collections import Counter
 from collections.abc import Sequence
 from contextlib import suppress
 from itertools import count
@@ -9,9 +10,10 @@ from pathlib import Path
 
 from distopt.errors import ConfigError
 from distopt.metrics.convergence import curve
-from distopt.runs import checkpoints
+from distopt.runs.commands import read_commands
+from distopt.runs.health import FEWEST, is_improving
 from distopt.runs.results import Run
-from distopt.runs.unconverged import FEWEST, ended_early, still_improving
+from distopt.runs.unconverged import describe_preempted_limit, find_exhausted_budget
 from distopt.schema import BUDGETS, SAMPLE_BUDGETS
 from distopt.schema.choices import packaged
 from distopt.schema.overrides import Overrides
@@ -22,7 +24,7 @@ USUAL, LEAST = 10, 3  # factors of the budget: for a cheap run, and for an expen
 CHEAP = 1e12  # floating-point operations of a run: about a minute on one core
 
 
-def longer_command(run: Run, arguments: Sequence[str]) -> str | None:
+def longer_command(run: Run, arguments: Sequence[str], has_checkpoint: bool = False) -> str | None:
     """Return a command that trains a run with a larger budget, given its arguments; None if the run needs none.
 
     A run with a checkpoint and a constant rate is continued. Any other is repeated, unless it was resumed or replayed,
@@ -34,19 +36,36 @@ def longer_command(run: Run, arguments: Sequence[str]) -> str | None:
         endings = ("-longer" if n == 1 else f"-longer-{n}" for n in count(1))
         free = next(each for each in endings if not run.folder.with_name(run.folder.name + each).exists())
         changes["name"] = f"{run.config['name']}{free}"
-    if checkpoints.exists(run.folder) and run.config["schedule"]["name"] == "constant":
+    if has_checkpoint and run.config["schedule"]["name"] == "constant":
         folder = run.folder.relative_to(Path.cwd()) if run.folder.is_relative_to(Path.cwd()) else run.folder
         return shlex.join(["distopt", "run", *Overrides({"resume": str(folder), **changes}).to_args()])
     if any(_sets(argument, "resume") for argument in arguments):
         return None
+    return _amend_command(arguments, changes)
+
+
+def suggest_longer_sweep(undertrained: Sequence[Run]) -> str:
+    """Return the sweep that made most of some runs, with a larger budget and a new folder; else only that budget."""
+    typical = sorted(undertrained, key=lambda run: run.summary["updates"])[len(undertrained) // 2]
+    changes = _larger_budget(typical)
+    calls = Counter(tuple(each.arguments) for run in undertrained for each in read_commands(run.folder)[:1])
+    for (name, *arguments), runs in calls.most_common(1):
+        if name == "run" and {"-m", "--multirun"} & set(arguments) and 2 * runs >= len(undertrained):
+            outputs = [Overrides.parse([each])["output"] for each in arguments if _sets(each, "output")]
+            output = Path(outputs[-1] if outputs else packaged("config")["output"], "longer")
+            return _amend_command(arguments, changes | {"output": str(output)})
+    return f"repeat their commands with {Overrides(changes)}"
+
+
+def _amend_command(arguments: Sequence[str], changes: dict[str, str]) -> str:
     kept = [argument for argument in arguments if not _sets(argument, *changes)]
     return shlex.join(["distopt", "run", *kept, *Overrides(changes).to_args()])
 
 
 def _larger_budget(run: Run) -> dict[str, str]:
     """Return the overrides that let a run train for longer; none if it has trained enough."""
-    improving = still_improving(run)
-    if ended_early(run) != improving:  # the default budget came before the user's own limit
+    improving = is_improving(run) and find_exhausted_budget(run)
+    if describe_preempted_limit(run):
         return {"epochs": "null"}
     settings = flat(run.config)
     budget = [key for key in SAMPLE_BUDGETS if settings[key] is not None][:1]

@@ -4,7 +4,6 @@ import json
 import math
 from collections.abc import Iterator, Mapping
 from itertools import zip_longest
-from textwrap import wrap
 from typing import Any
 
 import numpy as np
@@ -14,7 +13,7 @@ from rich.cells import cell_len
 from distopt.report import markdown
 from distopt.report.latex import tabular
 from distopt.system.files.spreadsheet import to_csv
-from distopt.system.terminal import printable
+from distopt.system.terminal import printable, wrapped
 
 HUGE = 1e9  # from here on what is no count has an exponent, as in tables of runs that diverged
 COUNTS = ("updates", "commits", "samples", "seeds", "runs", "window", "tier")
@@ -75,7 +74,7 @@ def with_interval(column: str, row: Mapping[Any, Any]) -> str:
     """Return a value of `row` as text, with its interval if the row has columns for its ends.
 
     Student's intervals, which are symmetric, are written `mean ± half` with two digits of the half; others are written
-    `value [low, high]` with three digits. A dash stands for an interval that is not available. A value of which
+    `value [low, high]` with three digits. A value without an interval stands alone. A value of which
     only a lower bound is known is written `> bound`, and the ratio of equal times `1`.
     """
     value, bound = row[column], row.get(f"{column}_bound")
@@ -88,8 +87,9 @@ def with_interval(column: str, row: Mapping[Any, Any]) -> str:
         return text(column, value)
     if column in SYMMETRIC:
         return _plus_minus(value, (high - low) / 2)
-    ends = f"{_three(low)}, {_three(high)}" if low == low and high == high else "–"
-    return f"{_three(value)} [{ends}]"
+    if math.isnan(low) or math.isnan(high):
+        return _three(value)
+    return f"{_three(value)} [{_three(low)}, {_three(high)}]"
 
 
 def text(column: str, value: Any) -> str:
@@ -121,6 +121,8 @@ def text(column: str, value: Any) -> str:
 
 
 def _plus_minus(mean: float, half: float) -> str:
+    if math.isnan(half):
+        return text("", mean)
     if half <= 1e-12 * abs(mean):  # equal values up to rounding
         half = 0.0
     if not 0 < half < math.inf:
@@ -174,13 +176,6 @@ def _lines(row: list[str], taken: list[int], room: int) -> Iterator[list[str]]:
     """Return the lines of a row: several if a cell is too long even for a table of its own."""
     parts = [wrapped(row[i], room) if i else [row[i]] for i in taken]
     return map(list, zip_longest(*parts, fillvalue=""))
-
-
-def wrapped(line: str, width: int, indent: str = "") -> list[str]:
-    """Return a line, broken at spaces if it is too long."""
-    if len(line) <= width:
-        return [line]
-    return wrap(line, width, subsequent_indent=indent, break_long_words=False, break_on_hyphens=False)
 
 
 def _padded(cell: str, length: int, right: bool) -> str:

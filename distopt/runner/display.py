@@ -13,10 +13,11 @@ from rich.text import Text
 
 from distopt.records import LOSS, Metric, News
 from distopt.system import process
-from distopt.system.terminal import printable
+from distopt.system.terminal import printable, say
 
 LOG_EVERY_S = 10.0
-RECENT = 200  # commits that loss, accuracy and staleness are averaged over
+RECENT = 200  # commits that loss, accuracy and staleness are averaged over, at most
+RECENT_SHARE = 0.1  # of the updates so far: a longer mean would lag behind a short run
 
 
 class Terminal(Console):
@@ -33,6 +34,18 @@ class Terminal(Console):
     def on_broken_pipe(self) -> None:
         """Go on without a reader; Rich would end the process."""
         process.mute_unread_output()
+
+
+class WarningsOnly(Console):
+    """Shows no progress, only warnings. They are printed, since `warnings.warn` would raise under `-W error`."""
+
+    def __init__(self) -> None:
+        super().__init__(quiet=True)
+
+    def print(self, *objects: Any, **options: Any) -> None:
+        """Print a line on stderr if it is a warning."""
+        if objects and str(objects[0]).startswith("warning: "):
+            say(*objects, file=sys.stderr)
 
 
 class Display:
@@ -66,10 +79,10 @@ class Display:
 
     def __enter__(self) -> "Display":
         """Start showing."""
+        if self._titled:  # a sweep has its own line for each run
+            self._console.print(self._title, soft_wrap=True, highlight=False)
         if self._redraws:
             self._live.start()
-        elif self._titled:  # a sweep has its own line for each run
-            self._console.print(self._title, soft_wrap=True, highlight=False)
         return self
 
     def __exit__(self, *_: object) -> None:
@@ -91,13 +104,14 @@ class Display:
     def _figures(self) -> dict[str, str]:
         """Return the current numbers; metrics are of the workers' own batches."""
         last = self._commits[-1]
+        recent = [row for row in list(self._commits) if row["update"] >= (1 - RECENT_SHARE) * last["update"]]
         seconds = last["time_s"] or float("inf")
         figures = {
             "time": f"{last['time_s']:.1f} s",
             "update": f"{last['update']:,}" + (f"/{self._updates:,}" if self._updates else ""),
             "updates/s": f"{last['update'] / seconds:,.1f}",
-            **{each.name: f"{_mean(self._commits, each.name):{each.format}}" for each in reversed(self._metrics)},
-            "staleness": f"{_mean(self._commits, 'staleness'):.1f}",
+            **{each.name: f"{_mean(recent, each.name):{each.format}}" for each in reversed(self._metrics)},
+            "staleness": f"{_mean(recent, 'staleness'):.1f}",
         }
         if self._train_samples:
             figures |= {
@@ -111,12 +125,12 @@ class Display:
 
     def _render(self) -> Table:
         figures = self._figures() if self._commits else {"": "starting"}
-        table = Table(title=self._title, title_justify="left", show_edge=False, expand=False)
+        table = Table(title=None if self._titled else self._title, title_justify="left", show_edge=False, expand=False)
         for name in figures:
             table.add_column(name, justify="right")
         table.add_row(*figures.values())
         return table
 
 
-def _mean(rows: deque[dict[str, Any]], name: str) -> float:
+def _mean(rows: Sequence[dict[str, Any]], name: str) -> float:
     return sum(row[name] for row in rows) / len(rows)

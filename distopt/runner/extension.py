@@ -61,12 +61,13 @@ def count_margin(experiment: Experiment) -> int:
 
 
 def _changes_engine(shorter: Experiment, longer: Experiment) -> bool:
-    """Return whether only the longer run is simulated in chains, which round differently; the shorter one is cheap."""
+    """Return whether only the longer run has a faster engine, which rounds differently; the shorter one is cheap."""
     if longer.config["launcher"]["name"] != "sim":
         return False
-    from distopt.launchers.sim import chained
+    from distopt.launchers.sim import WORTHWHILE, chained, choose_width
 
-    return chained(longer) != chained(shorter)
+    engines = {(chained(each), choose_width([each]) >= WORTHWHILE) for each in (shorter, longer)}
+    return len(engines) > 1
 
 
 def _find_obstacle(longer: Experiment, run: "Run", taken: np.ndarray) -> str | None:
@@ -96,7 +97,7 @@ def _find_changed_schedule(shorter: Experiment, longer: Experiment) -> str | Non
         return None
     return (
         f"schedule={schedule['name']} is stretched over the budget, so a longer run has other learning rates from its "
-        f"start; {ANEW}, and give schedule.length in steps to be able to continue that"
+        f"start; {ANEW}, and give schedule.length in steps, with a final rate above 0, to be able to continue that"
     )
 
 

@@ -179,6 +179,11 @@ def is_small(config: Mapping[str, Any]) -> bool:
     return launcher_of(config).TOGETHER and jax.default_backend() == "cpu" and room(alone) > 1
 
 
+def is_short(config: Mapping[str, Any]) -> bool:
+    """Return whether a small run, see `is_small`, takes less time to train than to compile."""
+    return bool(launcher_of(config).are_short([building.build(configuration.located(checked(config)))]))
+
+
 def room(config: Mapping[str, Any]) -> int:
     """Return how many runs like this one can train together; 1 if it cannot be made."""
     try:

@@ -80,7 +80,7 @@ class Sweep:
             ended: called with every end as soon as it is known, and with the results of a run that was just made.
             processes: number of processes that make runs in virtual time side by side; 1: this process makes all runs.
                 It always makes those on the wall clock. None: one for each GPU; without any, one for each core if
-                there are more than `FEW` small runs to make, else 1.
+                there are more than `FEW` small runs to make, else 1; short runs get at most one for every `FEW`.
             together: most runs that train together; None: as many as can.
             plugin: makes runs elsewhere, one job each, in place of this machine's processes.
             executor: makes the runs in virtual time; `processes` is then the number among which they are divided.
@@ -139,8 +139,7 @@ class Sweep:
         twins = twins_of({i: job for i, job in jobs.items() if i not in ends})
         pending = {i: self._resumed(jobs[i], history) for i in jobs if i not in ends and i not in twins}
         if self._wanted is None and not self._plugin:
-            many = len(pending) > FEW and runner.is_small(next(iter(pending.values())).plain)
-            self._processes = provenance.cores() if many else 1
+            self._processes = _count_processes(list(pending.values()))
         self._say(plan(len(jobs), [job.workload for job in pending.values()], history, self._at_once(pending)))
         try:
             while pending:
@@ -289,13 +288,13 @@ class Sweep:
 
     def _warn(self, label: str, run: "Run") -> None:
         """Print the new warnings of a run: those about its result, and all of a run in another process."""
-        from distopt.runs.unconverged import ended_early  # imports pandas
+        from distopt.runs.unconverged import list_result_warnings  # imports pandas
 
-        early = ended_early(run) if run.finished else None  # has other numbers in every run
+        of_result = list_result_warnings(run)  # these have other numbers in every run
         for warning in run.info["warnings"]:
-            if (key := kind_of(warning) if warning == early else warning) not in self._said:
+            if (key := kind_of(warning) if warning in of_result else warning) not in self._said:
                 self._said.add(key)
-                self._say(f"warning: {f'{label}, and perhaps others: ' * (warning == early)}{warning}", "yellow")
+                self._say(f"warning: {f'{label}, and perhaps others: ' * (warning in of_result)}{warning}", "yellow")
 
     @property
     def _redraws(self) -> bool:
@@ -323,6 +322,15 @@ def sweep(
         return Sweep(console, ended, processes=resources.processes).run(configs)
     with Executor(resources, console, [config for _, config in configs]) as executor:
         return Sweep(console, ended, processes=executor.slots, executor=executor).run(configs)
+
+
+def _count_processes(pending: Sequence[Job]) -> int:
+    """Return how many processes repay their start, in which each imports JAX and compiles the model for itself."""
+    if len(pending) <= FEW or not runner.is_small(pending[0].plain):
+        return 1
+    if all(runner.is_small(job.plain) and runner.is_short(job.plain) for job in (pending[0], pending[-1])):
+        return min(provenance.cores(), len(pending) // FEW)
+    return provenance.cores()
 
 
 def kind_of(warning: str) -> str:

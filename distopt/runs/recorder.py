@@ -226,8 +226,8 @@ class Recorder:
             self.info |= ended
             run.info.update(ended)
             self._write_info()
-        elif warning := unconverged.ended_early(run):
-            run.info["warnings"] = self.info["warnings"] = [*self.info.get("warnings", ()), warning]
+        elif warnings := unconverged.list_result_warnings(run):
+            run.info["warnings"] = self.info["warnings"] = [*self.info.get("warnings", ()), *warnings]
             self._write_info()
         write_atomically(self.folder / "summary.json", json.dumps(run.summary, indent=2).encode())
         self._lock.release()

@@ -1,52 +1,61 @@
-"""The warning for a run whose budget ran out too early."""
+"""The warnings for a run that did not converge, each with its remedy."""
 
-import numpy as np
-
-from distopt.metrics.convergence import curve
+from distopt.runs.health import Health, diagnose_run
 from distopt.runs.results import Run
 from distopt.schema import BUDGETS, SAMPLE_BUDGETS
 from distopt.schema.choices import packaged
 
-LAST = 0.25  # share of the updates that is looked at
-FAST = 0.05  # share of the whole decrease of the loss that happened in them
-FEWEST = 4  # evaluations
+
+def list_result_warnings(run: Run) -> list[str]:
+    """Return what a finished run's curves and budget call for."""
+    if not run.finished:
+        return []
+    diagnosis, preemption = diagnose_run(run), describe_preempted_limit(run)
+    warnings = [preemption] if preemption else []
+    if diagnosis and (remedy := suggest_remedy(run, diagnosis.health)):
+        warnings.append(f"{diagnosis.health}: {diagnosis.evidence}; {remedy}")
+    return warnings
 
 
-def ended_early(run: Run) -> str | None:
-    """Return a warning if the default budget ended a run before a limit that the user set, else `still_improving`."""
+def describe_health(run: Run) -> str | None:
+    """Return a run's health, with evidence and remedy unless it converged; None if it is unknown."""
+    if (diagnosis := diagnose_run(run)) is None:
+        return None
+    if diagnosis.health is Health.CONVERGED:
+        return str(diagnosis.health)
+    remedy = suggest_remedy(run, diagnosis.health)
+    return f"{diagnosis.health}: {diagnosis.evidence}" + (f"; {remedy}" if remedy else "")
+
+
+def suggest_remedy(run: Run, health: Health) -> str | None:
+    """Return what to change after a verdict; None if the run needs no change, or ended at its own target."""
+    rate = "local.learning_rate" if "learning_rate" in run.config.get("local", {}) else "the optimizer's learning rate"
+    if health is Health.UNSTABLE:
+        has_local_steps = run.config["optimizer"].get("window", 1) != 1
+        return f"lower {rate} or optimizer.window" if has_local_steps else f"lower {rate}"
+    if health is Health.LEARNT_NOTHING:
+        return f"tune {rate} with `distopt tune`, and check the budget and the data"
+    if health is Health.IMPROVING and (budget := find_exhausted_budget(run)) and not describe_preempted_limit(run):
+        return f"raise {budget}, or tune {rate} with `distopt tune`"
+    return None
+
+
+def describe_preempted_limit(run: Run) -> str | None:
+    """Return a warning if the default budget ended a run before a limit that the user set."""
     stop = run.config.get("stop", {}) if run.info.get("local_steps") and run.info.get("launcher") != "replay" else {}
     limits = [f"stop.{key}={stop[key]}" for key in ("updates", "seconds") if stop.get(key)]
     default, updates = f"epochs={packaged('config')['epochs']}", run.summary.get("updates")
-    if not limits or _exhausted(run) != default or updates == stop["updates"]:
-        return still_improving(run)
+    if not limits or find_exhausted_budget(run) != default or updates == stop["updates"]:
+        return None
     return (
         f"the default {default} ended the run after {updates:,} updates, before {' or '.join(limits)}: add epochs=null"
     )
 
 
-def still_improving(run: Run) -> str | None:
-    """Return a warning that names the budget to raise, or None."""
-    budget = _exhausted(run)
-    split = "validation" if "validation_loss_final" in run.summary else "train"
-    x, y = curve(run.columns, "loss", split, "updates")
-    if budget is None or x.size < FEWEST or not y[-1] < y[0]:
-        return None
-    before = float(np.interp((1 - LAST) * x[-1], x, y))
-    if before - y[-1] < FAST * (y[0] - y[-1]):
-        return None
-    if y[-1] - np.nanmin(y) > FAST * (y[0] - np.nanmin(y)):  # it oscillates, which a larger budget does not cure
-        return None
-    tuned = "local.learning_rate" if "learning_rate" in run.config["local"] else "the optimizer"
-    return (
-        f"the {split} loss was still falling fast at the end ({before:.4g} to {y[-1]:.4g} in the last quarter): "
-        f"raise {budget}, or tune {tuned} with `distopt tune`"
-    )
-
-
-def _exhausted(run: Run) -> str | None:
+def find_exhausted_budget(run: Run) -> str | None:
     """Return the budget that ended a run, with its value; None if something else did."""
     if run.status == "done":
-        key = next((key for key in SAMPLE_BUDGETS if run.config[key] is not None), None)
+        key = next((key for key in SAMPLE_BUDGETS if run.config.get(key) is not None), None)
         return key and f"{key}={run.config[key]}"
-    setting = (run.info["reason"] or "").partition(" ")[0]
+    setting = (run.info.get("reason") or "").partition(" ")[0]
     return setting if run.status == "stopped" and setting.startswith(BUDGETS) else None

@@ -3,6 +3,7 @@
 import re
 import sys
 from functools import cache
+from textwrap import wrap
 from typing import TextIO
 
 # Control characters, line separators, overrides of the writing direction, and bytes of a file name that are no UTF-8.
@@ -26,3 +27,10 @@ def say(*values: object, sep: str = " ", end: str = "\n", file: TextIO | None = 
 def warn_once(message: str) -> None:
     """Print a warning once per process. Unlike `warnings.warn`, this raises nothing under `-W error`."""
     say(f"warning: {message}", file=sys.stderr)
+
+
+def wrapped(line: str, width: int, indent: str = "") -> list[str]:
+    """Return a line, broken at spaces if it is too long."""
+    if len(line) <= width:
+        return [line]
+    return wrap(line, width, subsequent_indent=indent, break_long_words=False, break_on_hyphens=False)

@@ -28,13 +28,19 @@ PARTS = {
     "peers": Part("Beside other libraries", each(compare.beside, work.ROWS)),
     "commands": Part(
         "Whole commands",
-        each(waiting.command, waiting.COMMANDS) | {"folders": waiting.many_folders, "nodes": waiting.two_nodes},
+        each(waiting.command, waiting.COMMANDS)
+        | {"folders": waiting.many_folders, "first_sweep": waiting.measure_first_sweep, "nodes": waiting.two_nodes},
     ),
     "sim": Part("Simulation", each(sim.throughput, sim.MODELS) | {"workers": sim.many_workers, "clients": sim.sampled}),
     "scan": Part("The slowest methods, in processor time", each(scan.find_worst, scan.GROUPS)),
     "exchange": Part(
         "Communication on Ray",
-        {"local": exchange.on_one_node, "allreduce": exchange.all_reduce, "network": exchange.between_nodes},
+        {
+            "local": exchange.on_one_node,
+            "staleness": exchange.measure_staleness,
+            "allreduce": exchange.all_reduce,
+            "network": exchange.between_nodes,
+        },
     ),
     "pytorch": Part("PyTorch models", each(converted.step, converted.MODELS) | {"augmented": augmented.augmented}),
     "estimates": Part("Peak memory", each(memory.estimate, memory.RUNS)),

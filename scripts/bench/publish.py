@@ -1,4 +1,4 @@
-"""Writes results/performance/table.md, and the table of docs/benchmarks.md, from results/performance/measured.json."""
+"""Writes results/performance/table.md, and the table of docs/speed.md, from results/performance/measured.json."""
 
 import argparse
 import json
@@ -12,14 +12,14 @@ from scripts.bench.parts import PARTS
 from scripts.bench.tools import Measure
 
 ROOT = Path(__file__).parents[2]
-MEASURED, MANUAL = ROOT / "results" / "performance" / "measured.json", ROOT / "docs" / "benchmarks.md"
+MEASURED, MANUAL = ROOT / "results" / "performance" / "measured.json", ROOT / "docs" / "speed.md"
 GENERATED = re.compile(r"^\| work \| peer \|.*?^Measured on [^\n]*\n", re.MULTILINE | re.DOTALL)
 INTRODUCTION = """# Speed and memory
 
 Measured on {machine}, with `make bench`.
 
 A figure with a range in parentheses is the median of repeated runs, which alternated with those it is compared with.
-The ratio is the first figure divided by the second. [Benchmarks](../../docs/benchmarks.md) explains the rows.
+The ratio is the first figure divided by the second. [Speed](../../docs/speed.md) explains the rows.
 """
 Record = dict[str, Any]
 

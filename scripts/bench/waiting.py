@@ -1,5 +1,6 @@
 """How long whole commands take, with compiled programs cached."""
 
+import os
 import subprocess
 import sys
 import tempfile
@@ -7,12 +8,14 @@ import time
 from collections.abc import Iterator
 from functools import partial
 from pathlib import Path
+from unittest.mock import patch
 
 from scripts.bench import nodes
 from scripts.bench.tools import Measure, repeated
 from scripts.tools import folders, network
 
 RATES = ",".join(f"{0.001 * 1.2**i:.6f}" for i in range(20))
+FIRST_SWEEP = "run -m launcher=sim optimizer=adag,agn,aeasgd,downpour,dynsgd,synchronous workers=4,8,16"
 COMMANDS = {  # with a description where the command is too long to show
     "predict": ("predict optimizer=adag workers=16", None),
     "sim": ("run optimizer=adag workers=16 launcher=sim", None),
@@ -35,6 +38,20 @@ def command(name: str, data: Path) -> Iterator[Measure]:
     seconds = partial(_seconds, data.parent, *words.split())
     seconds()
     yield repeated(description or f"`distopt {words}`", "s", seconds)
+
+
+def measure_first_sweep(data: Path) -> Iterator[Measure]:
+    """Measure the README's sweep in simulation with nothing cached, beside the engine that compiles least."""
+
+    def count_processor_seconds(*overrides: str) -> float:
+        before = os.times()
+        with patch.dict(os.environ, XDG_CACHE_HOME=tempfile.mkdtemp(dir=data.parent)):
+            _seconds(data.parent, *FIRST_SWEEP.split(), *overrides)
+        after = os.times()
+        return after.children_user + after.children_system - before.children_user - before.children_system
+
+    default, one_by_one = count_processor_seconds(), count_processor_seconds("launcher.width=1")
+    yield Measure("processor time of a first sweep of 18 runs", "s", [default], "`launcher.width=1`", [one_by_one])
 
 
 def many_folders(data: Path) -> Iterator[Measure]:

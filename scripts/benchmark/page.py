@@ -14,6 +14,7 @@ from distopt.search.benchmark import answer, schedule
 from distopt.search.benchmark.answer import Answer
 from distopt.search.benchmark.request import Request
 
+TITLES = {"mnist": "MNIST, non-IID; equally fast workers", "text": "text, IID; equally fast workers"}
 SHOWN = ("synchronous", "diloco", "scaffold", "sgp", "adag")  # in the README's figure
 
 
@@ -27,7 +28,9 @@ def draw_overview(request: Request) -> Figure:
     """Draw a panel per workload on the first cluster, with a few methods."""
     answers = compute_answers(request._replace(clusters=request.clusters[:1]))
     panels = [
-        (title, rows[rows["optimizer"].isin(SHOWN)]) for each in answers for title, rows in answer.list_panels(each)
+        (TITLES[workload], rows[rows["optimizer"].isin(SHOWN)])
+        for workload, each in zip(request.workloads, answers, strict=True)
+        for _, rows in answer.list_panels(each)
     ]
     return draw_speedups(panels, len(panels))
 

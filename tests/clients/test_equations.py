@@ -14,6 +14,8 @@ from distopt.trees import named
 from tests.clients.tools import SIZES, built, trained, users
 from tests.marks import slow, thorough
 
+pytestmark = pytest.mark.vectorized
+
 RATE, MOMENTUM, ALPHA = 0.1, 0.5, 0.2
 COMMON = f"clients.share=0.34 clients.epochs=2 local.learning_rate={RATE} evaluate.clients=false"
 METHODS = {

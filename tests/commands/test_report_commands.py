@@ -34,10 +34,7 @@ def test_compare_prints_a_row_per_configuration(sweep, capsys, format):
 
 def test_compare_says_what_the_target_is(sweep, capsys):
     call(compare, sweep, "--target", "0.5", "--reference", "agn")
-    assert (
-        "validation accuracy, target >= 0.5; TE, SE: temporal and statistical efficiency over agn"
-        in capsys.readouterr().out
-    )
+    assert "validation accuracy, target >= 0.5; TE: temporal efficiency over agn" in capsys.readouterr().out
 
 
 @pytest.mark.parametrize("format", ["table", "markdown", "latex"])
@@ -65,7 +62,7 @@ def test_a_run_without_a_result_is_in_every_table(sweep, capsys, format, status)
 def test_compare_a_target_nobody_reaches(sweep, capsys):
     assert call(compare, sweep, "--target", "2") == 0
     printed = capsys.readouterr().out
-    assert printed.count("∞ [–]") == 2
+    assert printed.count("∞") == 2
     assert printed.count(" 0 %") == 2
 
 
@@ -161,7 +158,7 @@ def test_plot_writes_into_the_folder_and_into_each_run(tmp_path, capsys):
     assert call(plot, tmp_path) == 0
     printed = capsys.readouterr().out.splitlines()
     assert printed[0].endswith(f" figures in {tmp_path / 'plots'}")
-    assert printed[2:] == [f"open first: {tmp_path / 'plots' / 'convergence_time.png'}"]
+    assert printed[3:] == [f"open first: {tmp_path / 'plots' / 'convergence_time.png'}"]
     assert (tmp_path / "agn" / "plots" / "loss_accuracy.png").is_file()
     assert (tmp_path / "plots" / "temporal_efficiency.png").is_file()
 

@@ -1,5 +1,7 @@
 """Spellings of 0.1 warn with their new name, and compute what they computed."""
 
+import warnings
+
 import jax
 import jax.numpy as jnp
 import numpy as np
@@ -150,8 +152,9 @@ def test_a_warning_points_at_the_caller_and_leaves_its_globals_alone():
 
 
 def shortened(*, early):
-    worker = WorkerRule(*HALVES, **{early: early == "eager" or (lambda window, gradient, state: window.steps >= 2)})
-    return DistributedOptimizer(worker, additive(), windows=lambda window, number, speed: min(number, 3))
+    with warnings.catch_warnings(action="ignore"):  # a later test that shares its compiled steps may call it again
+        worker = WorkerRule(*HALVES, **{early: early == "eager" or (lambda window, gradient, state: window.steps >= 2)})
+        return DistributedOptimizer(worker, additive(), windows=lambda window, number, speed: min(number, 3))
 
 
 @pytest.mark.parametrize(("early", "steps"), [("ends", [1, 2, 2, 2]), ("eager", [1, 2, 3, 3])])

@@ -17,6 +17,8 @@ from distopt.runs.results import Run
 from tests.launchers.records import assert_same
 from tests.marks import slow, thorough
 
+pytestmark = pytest.mark.vectorized
+
 SETTINGS = ["workers=3", "epochs=4", "evaluate.points=2"]
 FAILING = ["cluster.failures.mean_time_s=0.3", "cluster.failures.downtime_s=0.1", "workers=3", "epochs=1"]
 REPEATED = ["worker", "staleness", "update", "steps", "loss", "commit_norm", "distance", "time_s", "sequence"]

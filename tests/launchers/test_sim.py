@@ -11,7 +11,7 @@ from distopt.runs.results import Run
 from tests.launchers.records import assert_complete, assert_same, staleness_from_order
 from tests.marks import slow
 
-pytestmark = pytest.mark.thorough
+pytestmark = [pytest.mark.thorough, pytest.mark.vectorized]
 
 SMALL = ["launcher=sim", "workers=4", "epochs=4", "evaluate.points=4", "cluster=heterogeneous"]
 

@@ -71,7 +71,7 @@ def test_a_value_and_its_interval_share_a_column():
     lines = [line.split("|")[2:4] for line in render(frame, "markdown").splitlines()]
     cells = [[cell.strip() for cell in line] for line in lines]
     assert cells[0] == ["final", "time"]
-    assert cells[2:] == [["0.9877 ± 0.0077", "12.3 [9.90, ∞]"], ["0.5000 ± –", "∞ [–]"]]
+    assert cells[2:] == [["0.9877 ± 0.0077", "12.3 [9.90, ∞]"], ["0.5000", "∞"]]
     assert render(frame, "csv").splitlines()[0] == "name,final,final_low,final_high,time,time_low,time_high"
 
 

@@ -12,6 +12,8 @@ from distopt.runner.kept import Records
 from distopt.runs import checkpoints
 from tests.marks import slow, thorough
 
+pytestmark = pytest.mark.vectorized
+
 BOOTH = "launcher=sim model=booth model.noise=1 dataset=none epochs=null local=sgd local.learning_rate=0.001 workers=2"
 BOOTH += " optimizer=averaging optimizer.window=3 evaluate.every=4 checkpoint.every=2"
 DIGITS = "launcher=sim model=logistic workers=4 optimizer=diloco optimizer.window=4 batch_size=8 evaluate.every=4"

@@ -17,6 +17,8 @@ from scripts.tools.processes import Launched
 from tests.marks import slow, thorough
 from tests.runner.test_resume import assert_equal, last_checkpoint
 
+pytestmark = pytest.mark.vectorized
+
 BOOTH = ["model=booth", "dataset=none", "local=sgd", "local.learning_rate=0.001", "model.noise=1"]
 RARELY = ["checkpoint.seconds=3600", "evaluate.points=1"]
 

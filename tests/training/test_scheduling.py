@@ -23,7 +23,7 @@ from tests.launchers.records import assert_same
 from tests.marks import slow
 from tests.small import BOOTH, SGD, experiment
 
-pytestmark = pytest.mark.thorough
+pytestmark = [pytest.mark.thorough, pytest.mark.vectorized]
 
 COSINE = {"name": "cosine", "clock": None, "length": None, "warmup": 0.25, "final": 0.1}
 RATE = SGD["learning_rate"]

@@ -16,11 +16,22 @@ from distopt.report.comparison import reference as references
 from distopt.report.comparison.grid import cells, profiles, sensitivity
 from distopt.report.comparison.grouping import Configuration, Group, group
 from distopt.report.comparison.presets import warn_of_group
-from distopt.report.comparison.rows import SUMMED, Measured, against, measure, row, seed_means
+from distopt.report.comparison.rows import (
+    HELD,
+    SUMMED,
+    Measured,
+    against,
+    judge_configuration,
+    measure,
+    row,
+    seed_means,
+)
 from distopt.report.comparison.samples import LeftOut
 from distopt.report.comparison.sources import Source, Sources, gather
 from distopt.report.comparison.tuned import tuned_groups, tuned_rows
 from distopt.report.comparison.varied import tabulate_settings
+from distopt.report.tuning.goal import HOLD
+from distopt.runs.health import has_failed
 from distopt.runs.results import Run
 from distopt.settings import TEXT, number, one_of, or_null, problem
 from distopt.tasks.metric_names import describe_guess, find_column
@@ -33,6 +44,7 @@ OWN = (
     *("implicit_momentum_high", "reference"),
 )
 PAIRED = (*(f"{name}{end}" for name in INTERVALS for end in ("", "_low", "_high")), "p_value")
+JUDGED = ("health", HELD, f"{HELD}_low", f"{HELD}_high", "time_resolution_s", "lost_target")
 
 
 class Comparison(NamedTuple):
@@ -113,6 +125,9 @@ def compare(
     `implicit_momentum` where runs on an analytic function have it (see `metrics.momentum`). Then means over seeds of
     numbers in `summary.json`. `NAME_low` and `NAME_high` are the ends of the 95 % confidence interval of column NAME,
     from order statistics for medians and by Student otherwise; NaN where not available, see `metrics.statistics`.
+    Verdicts rest on `time_to_hold_s`, the median time t from which the target holds until 1.5 t; it may be late by
+    `time_resolution_s`. `lost_target` is true if at least half of the runs reached the target, and then did not hold it
+    or ended worse. `health` is converged, still improving, unstable or learnt nothing.
     Last comes a column for each setting that varies, named as in an override: `optimizer`, `local.learning_rate`.
 
     A tuning is a group of its own, with a row per optimizer and workload. Its metric, target and times are those of
@@ -122,7 +137,7 @@ def compare(
         runs: loaded runs, results of tunings, or folders.
         reference: a run's folder or its name, a configuration's label, or an optimizer, whose configuration on the same
             workload is taken; by default each group's first optimizer with a finished run (see `reference.bases`).
-        target: the value to reach; by default the best that every finished run of the group reached.
+        target: the value to reach; by default the best that every healthy run of the group held.
         metric: one of the runs' metrics, groups without it are left out; by default the primary one of each group, such
             as accuracy.
         split: `validation` or `train`; by default validation where it exists. `test` is another name for it.
@@ -220,17 +235,19 @@ def efficiencies(configurations: Sequence[Configuration], metric: Metric, split:
 
 
 def default_target(measured: Sequence[Measured]) -> float:
-    """Return the best value that every finished run reached; NaN if none has finished."""
-    bests = [
-        convergence.best(curve.y, one.metric.better)
-        for one in measured
-        for run, curve in zip(one.configuration.runs, one.curves, strict=True)
-        if run.finished
-    ]
-    bests = [value for value in bests if not np.isnan(value)]  # a run may lack the metric
-    if not bests:
+    """Return the best value that every finished run held; NaN if none has finished.
+
+    Runs that are unstable or learnt nothing count only if there are no others.
+    """
+    held_values = {}
+    for one in measured:
+        for run, curve in zip(one.configuration.runs, one.curves, strict=True):
+            if run.finished and not np.isnan(value := convergence.find_best_held(curve, HOLD, one.metric.better)):
+                held_values[run] = value
+    values = [value for run, value in held_values.items() if not has_failed(run)] or list(held_values.values())
+    if not values:
         return float("nan")
-    return max(bests) if measured[0].metric.better == "lower" else min(bests)
+    return max(values) if measured[0].metric.better == "lower" else min(values)
 
 
 def _rows(group: Group, reference: str | None, target: float | None, metric: Metric, split: str) -> pd.DataFrame:
@@ -241,10 +258,12 @@ def _rows(group: Group, reference: str | None, target: float | None, metric: Met
     for one, base in zip(measured, references.bases(group, reference), strict=True):
         mine: dict[str, Any] = {"group": group.name, **row(one, goal)}
         mine |= against(one, by_label[base.label], goal) if base else {"reference": None}
-        found.append(mine | _summed(one.configuration))
-    kept = [name for name in dict.fromkeys([*OWN, *(found[0] if found else ()), *PAIRED]) if name not in SUMMED]
+        found.append(mine | _summed(one.configuration) | judge_configuration(one, goal))
+    kept = [
+        name for name in dict.fromkeys([*OWN, *(found[0] if found else ()), *PAIRED]) if name not in SUMMED + JUDGED
+    ]
     frame = pd.DataFrame(tuned_rows(group, found) if group.tuning else found)
-    return frame.reindex(columns=[*dict.fromkeys([*kept, *SUMMED, *frame])])
+    return frame.reindex(columns=[*dict.fromkeys([*kept, *SUMMED, *JUDGED, *frame])])
 
 
 def _summed(configuration: Configuration) -> dict[str, float]:

@@ -1,6 +1,7 @@
 """Comparison over a grid: performance profiles over workloads, and sensitivity to hyperparameters."""
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import replace
 from typing import Any, NamedTuple
 
 import numpy as np
@@ -8,7 +9,8 @@ import numpy.typing as npt
 import pandas as pd
 
 from distopt.metrics.profiles import performance_ratios, score
-from distopt.report.comparison.grouping import Configuration, Group, differing, settings, words
+from distopt.report.comparison.grouping import Configuration, Group, differing, natural_key, settings, shortened, words
+from distopt.report.comparison.rows import HELD
 
 #: settings that belong to an optimizer, except the window; with a topology it has no server
 BROUGHT = ("optimizer.", "compression.", "fold.", "local.", "topology.")
@@ -82,6 +84,30 @@ def workloads(configurations: Sequence[Configuration]) -> list[Key]:
     return every if same else without
 
 
+def split_by_workload(configurations: Sequence[Configuration]) -> dict[str, list[Configuration]]:
+    """Return the configurations of each workload, by a title such as `workers=8`, which their labels then omit.
+
+    Unless optimizers meet on at least two workloads, all configurations stay together, under an empty title.
+    """
+    if any(each.record or not each.runs for each in configurations):  # a tuning has figures for each workload
+        return {"": list(configurations)}
+    members: dict[Key, list[Configuration]] = {}
+    for key, configuration in zip(workloads(configurations), configurations, strict=True):
+        members.setdefault(key, []).append(configuration)
+    if sum(len({each.optimizer for each in some}) > 1 for some in members.values()) < 2:
+        return {"": list(configurations)}
+    varied = differing([dict(key) for key in members])
+    names = shortened(key for setting in varied for key in setting)
+    pairs = sorted(zip(varied, members.values(), strict=True), key=lambda pair: [*map(natural_key, pair[0].values())])
+    panels = {words(setting, names): some for setting, some in pairs}
+    return {title: [_omit_title(each, title) for each in some] for title, some in panels.items()}
+
+
+def _omit_title(configuration: Configuration, title: str) -> Configuration:
+    kept = [part for part in configuration.label.split(" ") if "=" not in part or part not in title.split(" ")]
+    return replace(configuration, label=" ".join(kept))
+
+
 def cells(parts: Sequence[Part]) -> dict[Key, dict[str, list[float]]]:
     """Return for each workload the median times to target of each optimizer's configurations."""
     found: dict[Key, dict[str, list[float]]] = {}
@@ -92,7 +118,7 @@ def cells(parts: Sequence[Part]) -> dict[Key, dict[str, list[float]]]:
                 found[((group.name, name),)] = {label: [time_s] for label, time_s in times}
             continue
         keys = workloads(group.configurations)
-        for configuration, key, time_s in zip(group.configurations, keys, rows["time_to_target_s"], strict=True):
+        for configuration, key, time_s in zip(group.configurations, keys, rows[HELD], strict=True):
             found.setdefault(key, {}).setdefault(configuration.optimizer, []).append(float(time_s))
     return found
 
@@ -189,16 +215,16 @@ def fastest(placed: pd.DataFrame, keys: list[str]) -> pd.DataFrame:
 
     A target that is reached before the first update says nothing about speed.
     """
-    placed = placed[placed["time_to_target_s"] > 0].dropna(subset=keys)
-    best = placed.loc[placed.groupby(keys)["time_to_target_s"].idxmin()] if len(placed) else placed
-    names = {"time_to_target_s": "time", "time_to_target_s_low": "low", "time_to_target_s_high": "high"}
+    placed = placed[placed[HELD] > 0].dropna(subset=keys)
+    best = placed.loc[placed.groupby(keys)[HELD].idxmin()] if len(placed) else placed
+    names = {HELD: "time", f"{HELD}_low": "low", f"{HELD}_high": "high"}
     return best.rename(columns=names)[[*keys, *names.values()]].reset_index(drop=True)
 
 
 def leading(group: Group, rows: pd.DataFrame) -> tuple[Configuration, ...]:
-    """Return each optimizer's configuration that reaches the target first, among equals the best at the end."""
+    """Return each optimizer's configuration that holds the target first, among equals the best at the end."""
     placed = rows.assign(optimizer=[c.optimizer for c in group.configurations], worse=shortfall(rows))
-    placed = placed.reset_index(drop=True).sort_values(["time_to_target_s", "worse"], kind="stable")
+    placed = placed.reset_index(drop=True).sort_values([HELD, "worse"], kind="stable")
     return tuple(group.configurations[i] for i in sorted(placed.drop_duplicates("optimizer").index))
 
 

@@ -7,6 +7,7 @@ from typing import Any
 from weakref import WeakKeyDictionary
 
 from distopt.compat.corrections import find_equivalent_release, read_release
+from distopt.errors import listed
 from distopt.report.comparison.inputs import assume_contents, contents_of, name_inputs
 from distopt.report.comparison.samples import LeftOut, count
 from distopt.report.tuning.names import short_names
@@ -16,6 +17,7 @@ from distopt.runs.identity import identify, select_problem
 from distopt.runs.results import Run
 from distopt.schema import Affects, affects
 from distopt.schema.run import DISTILLATION, RELEASE, RELEASES
+from distopt.settings import TUNED
 
 #: how a file is parsed; runs that got equally many samples, classes and features from it have read it alike
 PARSING = tuple(f"dataset.{key}" for key in ("encoding", "skip_rows", "header", "sep", "clean", "dtype"))
@@ -182,6 +184,7 @@ def caption(runs: Sequence[Run]) -> str:
     if "clients.epochs" in named:  # which take the window's place
         del named["optimizer.window"]
     parts += [f"{word} {common[key]}" for key, word in named.items() if key in common]
+    parts.append(listed(describe_unequal(runs), 2))
     if common.get("clock") == "virtual":
         parts.append(" ".join(["simulated time", *_law(common)]))
     elif common.get("clock") == "wall":
@@ -220,7 +223,10 @@ def _configurations(members: Sequence[Settled]) -> tuple[tuple[Configuration, ..
             del setting["topology.name"]
         name = short[every["optimizer.name"]]
         label = " ".join([name, words(setting, names)]).strip()
-        order = (label.split(" ", 1)[0], [(key, *_natural(value)) for key, value in sorted((every | setting).items())])
+        order = (
+            label.split(" ", 1)[0],
+            [(key, *natural_key(value)) for key, value in sorted((every | setting).items())],
+        )
         found.append((order, Configuration(label, runs, left_out, name)))
     return tuple(configuration for _, configuration in sorted(found, key=lambda pair: pair[0])), names
 
@@ -251,6 +257,37 @@ def differing(every: Sequence[Mapping[str, str]]) -> list[dict[str, str]]:
     return kept
 
 
+def find_unequal(every: Sequence[Mapping[str, str]]) -> dict[str, dict[str, list[str]]]:
+    """Return the hyperparameters that differ between choices but that `differing` omits, such as default windows.
+
+    Each key has the choices by their value, as in `{"optimizer.window": {"10": ["adag"], "20": ["diloco"]}}`.
+    """
+    values: dict[str, dict[str, set[str]]] = {}  # by key and choice
+    for flat in every:
+        for key, value in flat.items():
+            part, _, name = key.partition(".")
+            is_unused = key == "optimizer.window" and "clients.epochs" in flat
+            if part in TUNED and name != "name" and not is_unused:
+                values.setdefault(key, {}).setdefault(flat.get(f"{part}.name", ""), set()).add(value)
+    unequal: dict[str, dict[str, list[str]]] = {}
+    for key in sorted(values, key="optimizer.window".__ne__):
+        if len(set().union(*values[key].values())) > 1:
+            for choice, (value, *others) in values[key].items():
+                if not others:
+                    unequal.setdefault(key, {}).setdefault(value, []).append(choice)
+    return unequal
+
+
+def describe_unequal(runs: Sequence[Run]) -> list[str]:
+    """Return each setting of `find_unequal` with its values, as in `window 10 (adag), 20 (diloco)`."""
+    untuned = [run for run in runs if not run.config.get("held_out")]  # a tuning has chosen each method's own
+    descriptions = []
+    for key, choices in find_unequal([settings(run) for run in untuned]).items():
+        parts = [f"{value} ({listed(short_names(choices[value]), 4)})" for value in sorted(choices, key=natural_key)]
+        descriptions.append(f"{key.removeprefix('optimizer.')} {listed(parts, 6)}")
+    return descriptions
+
+
 def words(setting: Mapping[str, str], names: Mapping[str, str]) -> str:
     """Return settings in words, such as `workers=4 local=sgd`, given the names that `shortened` made."""
     return " ".join(f"{names.get(key, key)}={value}" for key, value in setting.items())
@@ -264,7 +301,7 @@ def shortened(keys: Iterable[str]) -> dict[str, str]:
     return {key: next((end for end in each if counts[end] == 1), key) for key, each in ends.items()}
 
 
-def _natural(value: str) -> tuple[float, str]:
+def natural_key(value: str) -> tuple[float, str]:
     """Return a key that sorts numbers by size, before words."""
     try:
         return float(value), ""

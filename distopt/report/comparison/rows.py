@@ -3,6 +3,7 @@
 Repetitions of one seed, which differ only on the wall clock, enter every number and interval as their mean.
 """
 
+from collections import Counter
 from collections.abc import Mapping, Sequence
 from operator import attrgetter
 from typing import Any, NamedTuple
@@ -15,12 +16,15 @@ from distopt.metrics.statistics import Interval
 from distopt.records import WIDE, Metric
 from distopt.report.comparison.grouping import Configuration, split_name
 from distopt.report.comparison.momentum import measured as measured_momentum
+from distopt.report.tuning.goal import HOLD, Goal
+from distopt.runs.health import diagnose_run
 
 SUMMED = (
     *("updates", "samples_per_s", "staleness_mean", "server_busy", "worker_wait", "refused_share"),
     *("consensus_distance_final", "bytes_up", "bytes_down", *WIDE),
     *("bytes_per_s_mean", "bytes_per_s_peak", "hidden_share"),
 )
+HELD = "time_to_hold_s"  # the column on which verdicts rest
 BROKEN_OFF = ("failed", "interrupted", "running")
 
 
@@ -56,6 +60,39 @@ class Measured(NamedTuple):
     def costs(self, target: float, curves: Sequence[Curve]) -> dict[int, float]:
         """Return each seed's cost to reach the target: infinite if one of its runs never does, NaN without a target."""
         return self.by_seed(dict(enumerate(self._costs(target, curves))))
+
+    def time_holding(self, target: float) -> dict[int, float]:
+        """Return each seed's time from which the target holds, as in a tuning; otherwise like `costs`."""
+        if np.isnan(target) or self._is_scored:
+            return self.costs(target, self.curves)
+        goal = Goal(self.metric, self.split, target)
+        runs = zip(self.configuration.runs, self.curves, strict=True)
+        return self.by_seed({i: goal.time_holding(curve, run.finished) for i, (run, curve) in enumerate(runs)})
+
+    def loses(self, target: float) -> bool:
+        """Return whether at least half of the runs reach the target, and then do not hold it or end worse."""
+        losses = 0
+        for curve in () if self._is_scored else self.curves:
+            if np.isfinite(first := convergence.to_target(curve, target, self.metric.better)):
+                ends_there = convergence.reached(curve.y, target, self.metric.better)[-1]
+                losses += not ends_there or convergence.to_hold(curve, target, HOLD, self.metric.better) > first
+        return 2 * losses >= len(self.curves)
+
+    def measure_resolution(self, target: float) -> float:
+        """Return the seconds by which the target may have held before an evaluation showed it, the median over runs."""
+        gaps = []
+        for timed, counted in zip(self.curves, self.updates, strict=True):
+            i = int(np.searchsorted(timed.x, convergence.to_hold(timed, target, HOLD, self.metric.better)))
+            if 0 < i < timed.x.size:
+                skips_updates = counted.x[i] - counted.x[i - 1] > 1
+                gaps.append(timed.x[i] - timed.x[i - 1] if skips_updates else 0.0)
+        return float(np.median(gaps)) if gaps else float("nan")
+
+    @property
+    def _is_scored(self) -> bool:
+        """Whether a tuning's goal gives the times, for which the target holds already."""
+        record = self.configuration.record
+        return record is not None and record.goal.target is not None
 
     def reached(self, target: float) -> float:
         """Return the share of runs that reach the target, the mean over seeds of each seed's share."""
@@ -120,6 +157,24 @@ def row(measured: Measured, target: float) -> dict[str, Any]:
         "updates_to_target": statistics.median_interval([*updates.values()]).value,
         **measured_momentum(configuration).momentum.columns("implicit_momentum"),
     }
+
+
+def judge_configuration(measured: Measured, target: float) -> dict[str, Any]:
+    """Return the columns for verdicts: health, and whether and from when the target holds."""
+    verdicts = Counter(each.health for each in map(diagnose_run, measured.configuration.runs) if each)
+    counts = ", ".join(f"{health} {count}" for health, count in verdicts.most_common())
+    is_unanimous = list(verdicts.values()) == [len(measured.curves)]
+    return {
+        "health": str(*verdicts) if is_unanimous else counts or None,
+        **statistics.median_interval([*measured.time_holding(target).values()]).columns(HELD),
+        "time_resolution_s": measured.measure_resolution(target),
+        "lost_target": measured.loses(target),
+    }
+
+
+def compare_holding(measured: Measured, base: Measured, target: float) -> Interval:
+    """Return how many times as soon as a reference a configuration holds the target, over runs paired by seed."""
+    return _cost_ratio(measured, base, [one.time_holding(target) for one in (measured, base)])
 
 
 def against(measured: Measured, base: Measured, target: float) -> dict[str, Any]:

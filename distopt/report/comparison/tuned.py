@@ -9,6 +9,7 @@ import numpy as np
 
 from distopt.metrics.statistics import UNKNOWN, paired_difference
 from distopt.report.comparison.grouping import Configuration, Group, differing
+from distopt.report.comparison.rows import HELD
 from distopt.report.comparison.sources import Sources
 from distopt.report.tuning import outcome
 from distopt.report.tuning.result import TuningResult
@@ -73,6 +74,8 @@ def tuned_rows(group: Group, rows: Sequence[Mapping[str, Any]]) -> list[dict[str
             **known.get(label, {}),
             **{str(key): value for key, value in told.items() if str(key).startswith(TAKEN)},
         }
+        if goal.target is not None:  # a tuning's times are those of a target that holds
+            row |= {HELD + end: row.get(outcome.TIME + end, np.nan) for end in ("", "_low", "_high", "_bound")}
         base = own.get(row.get("reference", ""))
         found.append(row | (_over_searches(own[label], base) if base else {}))
     return found

@@ -6,7 +6,7 @@ from typing import Any
 import pandas as pd
 
 from distopt.errors import ResultsError, listed
-from distopt.report.comparison.grouping import Group, differing, with_names
+from distopt.report.comparison.grouping import Group, differing, find_unequal, with_names
 
 OPTIMIZER = "optimizer.name"
 
@@ -37,6 +37,7 @@ def read_varied_settings(groups: Sequence[Group]) -> dict[str, list[str | None]]
     for kind in (False, True):
         of_kind = [row for row, tuned in zip(rows, is_tuned, strict=True) if tuned == kind]
         keys |= dict.fromkeys(key for row in differing(of_kind) for key in row)
+        keys |= dict.fromkeys(find_unequal(of_kind))
     return {key: [row.get(key) for row in rows] for key in keys}
 
 

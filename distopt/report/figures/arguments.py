@@ -7,6 +7,7 @@ from distopt.errors import ResultsError
 from distopt.metrics.convergence import AXES
 from distopt.report.comparison.compare import stored_split
 from distopt.report.comparison.grouping import Group
+from distopt.report.comparison.varied import find_setting, name_setting, read_varied_settings
 from distopt.report.figures.curves import is_score
 from distopt.report.figures.options import Options
 from distopt.report.figures.style import COLUMN, PAGE
@@ -57,10 +58,25 @@ def checked(
     return Options(
         width=None if width is None else inches(width),
         caption=caption,
-        labels=own_labels([*(labels or {}).items()], groups),
+        labels=_resolve_labels(labels or {}, groups, [x, *metrics]),
         split=stored_split(split),
         error=log_error,
         ylim=ylim,
         xscale=xscale,
         yscale=yscale,
     )
+
+
+def _resolve_labels(labels: Mapping[str, str], groups: Sequence[Group], axes: Sequence[str]) -> dict[str, str]:
+    """Return the user's texts by name: of the axes, of settings that vary by their whole key, and of lines."""
+    varied = read_varied_settings(groups) if labels else {}
+    optimizers = {name for group in groups for name in group.optimizers}
+    of_axes, of_lines = {}, []
+    for name, text in labels.items():
+        if name not in optimizers and (key := find_setting(name, varied)):
+            of_axes[name_setting(key)] = text
+        elif name in axes:
+            of_axes[name] = text
+        else:
+            of_lines.append((name, text))
+    return of_axes | own_labels(of_lines, groups)

@@ -6,9 +6,10 @@ import numpy as np
 import pandas as pd
 
 from distopt.report.comparison.grouping import Group
+from distopt.report.comparison.rows import HELD
 from distopt.report.comparison.varied import list_row_settings
 from distopt.report.figures.literal import Figure
-from distopt.report.figures.over_setting import TIME, Panel, draw_over_setting, read_result, select_best
+from distopt.report.figures.over_setting import Panel, draw_over_setting, read_result, select_best
 
 LEAST = 3  # fewest bandwidths for a curve
 MOST = 4  # panels; of more numbers of workers the first, the last and those between them in equal steps
@@ -20,7 +21,7 @@ def bandwidth_figure(group: Group, rows: pd.DataFrame) -> Figure | None:
     None if no optimizer ran with three bandwidths.
     """
     settings = list_row_settings([group])
-    result, points = read_result(rows, TIME)
+    result, points = read_result(rows, HELD)
     points = points.assign(
         x=[_read_bandwidth(row) for row in settings],
         line=[f"{row['optimizer.name']}, {_name_exchange(row)}" for row in settings],

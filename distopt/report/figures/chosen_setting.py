@@ -14,6 +14,7 @@ from distopt.metrics.statistics import mean_interval
 from distopt.report.comparison.compare import Comparison
 from distopt.report.comparison.grouping import Configuration, differing, shortened, words
 from distopt.report.comparison.inputs import contents_of
+from distopt.report.comparison.legend import NEED_TARGET
 from distopt.report.comparison.rows import seed_means
 from distopt.report.comparison.varied import OPTIMIZER, list_row_settings, name_setting
 from distopt.report.figures.literal import Figure
@@ -21,10 +22,10 @@ from distopt.report.figures.looks import MANY
 from distopt.report.figures.names import tags
 from distopt.report.figures.over_setting import Panel, Result, draw_over_setting, read_result, select_best
 from distopt.report.figures.progress import list_logged
+from distopt.report.figures.style import name_axis
 from distopt.report.figures.tuned import named
 
 CODE = "optimizer.code"  # versions of one optimizer's code are never joined without a word
-NEED_TARGET = ("time_to_target_s", "updates_to_target", "success_rate", "te_target", "se_target")
 
 
 def plan_over_setting(comparison: Comparison, key: str, quantity: str) -> dict[str, Callable[[], Figure | None]]:
@@ -87,7 +88,10 @@ def _measure(
         result, points = read_result(rows, quantity)
     else:
         means = [mean_interval(_average_logged(each, quantity) if each else []) for each in configurations]
-        result, points = Result(f"{quantity}, mean over commits"), pd.DataFrame(means, columns=["value", "low", "high"])
+        result, points = (
+            Result(name_axis(f"{quantity}, mean over commits", quantity)),
+            pd.DataFrame(means, columns=["value", "low", "high"]),
+        )
     if quantity not in NEED_TARGET:
         points.loc[[not (each and each.finished) for each in configurations]] = np.nan
     return result, points

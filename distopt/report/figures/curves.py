@@ -1,6 +1,7 @@
 """The convergence figure: any metric of the runs over any measure of their progress, all runs in one."""
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
+from itertools import product
 from typing import Any
 
 import numpy as np
@@ -10,20 +11,22 @@ from matplotlib.lines import Line2D
 from distopt.metrics import convergence
 from distopt.metrics.convergence import Array, Axis, Curve
 from distopt.records import CLIENT_MEAN, WORST_TENTH, Metric
+from distopt.report.comparison.grid import split_by_workload
 from distopt.report.comparison.grouping import Configuration, split_name
 from distopt.report.figures.literal import Figure
-from distopt.report.figures.looks import appearance, space_markers
+from distopt.report.figures.looks import Look, choose_method_looks, space_markers
 from distopt.report.figures.options import current
 from distopt.report.figures.progress import LOGGED, format_x_axis, run_curve, select_visible
 from distopt.report.figures.style import (
     COLUMN,
     PAGE,
-    Color,
+    PANEL,
     add_caption,
     add_legend,
     apply_y_options,
     legend_height,
     log_values,
+    name_axis,
     row_of,
     steep,
     wide,
@@ -41,6 +44,7 @@ def convergence_figure(
 ) -> Figure | None:
     """Draw each metric of the runs, or the named columns of their evaluations or commits, over x in a panel.
 
+    Workloads, such as worker counts, have panels of their own.
     Validation is solid, train dashed, shaded between the extremes over seeds. An unfinished run is a separate thin line
     that ends in a cross. A metric without a finite value gets no panel; None if no metric has one.
     """
@@ -48,23 +52,28 @@ def convergence_figure(
     shown = _choose_panels(runs, metrics, x)
     if not shown:
         return None
-    looks = [look for look in appearance(configurations) if _has_values(look[0].runs, shown, x)]
-    notes = _list_absent(configurations, [configuration for configuration, *_ in looks])
-    width, legend = PAGE if len(shown) > 1 else COLUMN, _legend(looks, max(shown.values(), key=len))
-    height = 2.3 + 0.4 * current().caption + legend_height([str(entry.get_label()) for entry in legend], wide(width))
-    figure, panels = row_of(len(shown), width, height)
+    workloads = split_by_workload(configurations)
+    drawn = [each for members in workloads.values() for each in members if _has_values(each.runs, shown, x)]
+    looks = choose_method_looks([each for members in workloads.values() for each in members])
+    notes = _list_absent(configurations, [each for each in configurations if _has_values(each.runs, shown, x)])
+    legend = _legend(drawn, looks, max(shown.values(), key=len))
+    figure, panels = _lay_out(len(shown), len(workloads), [str(entry.get_label()) for entry in legend])
     record = configurations[0].record
-    for axes, (metric, splits) in zip(panels, shown.items(), strict=True):
-        for i, (configuration, shade, mark) in enumerate(looks):
+    for axes, ((metric, splits), (title, members)) in zip(
+        panels, product(shown.items(), workloads.items()), strict=True
+    ):
+        for i, configuration in enumerate(each for each in members if each in drawn):
+            shade, mark, _ = looks[configuration.label]
             for split, line in zip(splits, LINES, strict=False):
-                look = {"color": shade, "linestyle": line, "marker": mark, "markevery": space_markers(i, len(looks))}
+                look = {"color": shade, "linestyle": line, "marker": mark, "markevery": space_markers(i, len(members))}
                 _draw(axes, configuration, metric.name, split, x, look)
+        axes.set_title(wrap(title, 30), loc="left")
         name = f"{split_name(runs, splits[0])} {metric.name}" if current().split in splits else metric.name
         name = f"1 − {name}" if _as_error(metric.name) else name
-        axes.set_ylabel(f"{name} ({metric.unit})" if metric.unit else name)
+        axes.set_ylabel(name_axis(f"{name} ({metric.unit})" if metric.unit else name, metric.name))
         format_x_axis(axes, x, runs)
         values = _fit_range(axes, runs, metric, splits, x)
-        apply_y_options(axes, values, name, with_limits=axes is panels[0])
+        apply_y_options(axes, values, name, with_limits=metric == next(iter(shown)))
         if record and record.goal.metric.name == metric.name and (target := record.goal.target) is not None:
             axes.axhline(1 - target if _as_error(metric.name) else target, color="0.3", linestyle=":", linewidth=0.8)
             notes.append(f"dotted: target {target:.4g}")
@@ -72,8 +81,22 @@ def convergence_figure(
             notes.append(f"{metric.name}: mean over commits")
     add_legend(figure, legend)
     repeated = any(len(configuration.finished) > 1 for configuration in configurations)
-    add_caption(figure, configurations, " · ".join(["shade: range over seeds"] * repeated + notes))
+    add_caption(figure, configurations, " · ".join(["shade: range over seeds"] * repeated + [*dict.fromkeys(notes)]))
     return figure
+
+
+def _lay_out(metrics: int, workloads: int, labels: Sequence[str]) -> tuple[Figure, list[Axes]]:
+    """Return a figure, and its panels by metric and then by workload. With several of both, a metric begins a row."""
+    width = PAGE if metrics * workloads > 1 else COLUMN
+    height = 2.3 + 0.4 * current().caption + legend_height(labels, wide(width))
+    if workloads == 1:
+        return row_of(metrics, width, height)
+    rows = -(-workloads // max(1, int(wide(width) / PANEL - 0.2)))  # of one metric
+    figure = Figure(figsize=(wide(width), height + 2.0 * (metrics * rows - 1)), layout="constrained")
+    grid = figure.subplots(metrics * rows, -(-workloads // rows), squeeze=False).reshape(metrics, -1)
+    for unused in grid[:, workloads:].flat:
+        unused.remove()
+    return figure, list(grid[:, :workloads].flat)
 
 
 def is_score(metric: str) -> bool:
@@ -156,11 +179,12 @@ def _fit_range(axes: Axes, runs: Sequence[Run], metric: Metric, splits: Sequence
     return values
 
 
-def _legend(looks: Sequence[tuple[Configuration, Color, str]], splits: Sequence[str]) -> list[Line2D]:
+def _legend(drawn: Sequence[Configuration], looks: Mapping[str, Look], splits: Sequence[str]) -> list[Line2D]:
     """Return the entries of the legend: configurations, then the meaning of line styles and crosses."""
-    entries = [Line2D([], [], color=shade, marker=mark, label=each.label) for each, shade, mark in looks]
+    labels = dict.fromkeys(each.label for each in drawn)
+    entries = [Line2D([], [], color=looks[label].color, marker=looks[label].marker, label=label) for label in labels]
     styles = zip(splits, LINES, strict=False) if len(splits) > 1 else []
-    runs = [run for configuration, *_ in looks for run in configuration.runs]
+    runs = [run for configuration in drawn for run in configuration.runs]
     keys = [Line2D([], [], color="0.3", linestyle=line, label=split_name(runs, split)) for split, line in styles]
     ends = sorted({run.status for run in runs if not run.finished})
     keys += [Line2D([], [], color="0.3", marker="X", linestyle="", label=", ".join(ends))] if ends else []

@@ -8,7 +8,7 @@ import pandas as pd
 from matplotlib.axes import Axes
 from matplotlib.image import AxesImage
 
-from distopt.report.comparison.grid import Profiles, over_grid, tabulate
+from distopt.report.comparison.grid import Profiles, over_grid, split_by_workload, tabulate
 from distopt.report.comparison.grouping import Configuration, Group
 from distopt.report.figures.literal import Figure
 from distopt.report.figures.options import current
@@ -24,31 +24,46 @@ def efficiency_figure(configurations: Sequence[Configuration], matrix: Array, me
     """Draw TE(row, column), an array of shape (m, m): above 1 the row is ahead of the column on average over time.
 
     Colours are symmetric in log TE, so that TE and 1 / TE are equally strong; the scale spans at least 0.95 to 1.05.
-    Where labels take several lines, columns have the numbers of the rows. None if no pair has a value.
+    Where labels take several lines, columns have the numbers of the rows. Each workload has a panel, in which
+    its own configurations meet. None if no pair has a value.
     """
     if np.isnan(matrix[~np.eye(len(matrix), dtype=bool)]).all() and not current().draws_empty:
         return None
-    letters = int(6 * wide(PAGE))
-    down = across = [wrap(configuration.label, letters) for configuration in configurations]
-    if long := any("\n" in label for label in down):
-        across = [str(i) for i in range(1, len(down) + 1)]
-        down = [wrap(f"{i}: {c.label}", letters) for i, c in zip(across, configurations, strict=True)]
-    m, longest = len(down), max(len(line) for label in down for line in label.splitlines())
-    side = wide(min(PAGE, max(COLUMN, 0.45 * m + 0.06 * longest + 0.9)))
-    height = max(side * 0.85 + 0.3, 1.0 + 0.14 * m + more_lines(down))
+    workloads = split_by_workload(configurations)
+    columns = 2 if len(workloads) > 1 and wide(PAGE) >= 2 * COLUMN else 1
+    rows = -(-len(workloads) // columns)
+    ticks = [_label_pairs(members, int(6 * wide(PAGE) / columns)) for members in workloads.values()]
+    m = max(map(len, workloads.values()))
+    longest = max(len(line) for _, down in ticks for label in down for line in label.splitlines())
+    side = wide(min(PAGE, columns * max(COLUMN, 0.45 * m + 0.06 * longest + 0.9))) / columns
+    height = max(side * 0.85 + 0.3, 1.0 + 0.14 * m + max(more_lines(down) for _, down in ticks))
     numbered = side - 0.06 * longest - 0.9 >= 0.24 * m  # else only the colours fit into the cells
-    figure = Figure(figsize=(side, height), layout="constrained")
-    axes = figure.subplots()
+    figure = Figure(figsize=(side * columns, height * rows), layout="constrained")
+    positions = {each.runs: i for i, each in enumerate(configurations)}
     logs = np.log2(np.where(matrix > 0, matrix, np.nan))
-    span = _span(logs, at_least=float(np.log2(1.05)))
-    image = _draw(axes, logs, across, down, lambda value: f"{2**value:.2f}" * numbered, (-span, span))
-    if not long:
-        axes.set_xticklabels(across, rotation=45, ha="right", rotation_mode="anchor")
-    axes.set(ylabel="efficiency of", xlabel="over")
+    indices = [[positions[each.runs] for each in members] for members in workloads.values()]
+    blocks = [logs[np.ix_(each, each)] for each in indices]
+    span = max(_span(block, at_least=float(np.log2(1.05))) for block in blocks)
+    for i, (title, block, (across, down)) in enumerate(zip(workloads, blocks, ticks, strict=True)):
+        axes = figure.add_subplot(rows, columns, i + 1)
+        image = _draw(axes, block, across, down, lambda value: f"{2**value:.2f}" * numbered, (-span, span))
+        if across == down:
+            axes.set_xticklabels(across, rotation=45, ha="right", rotation_mode="anchor")
+        axes.set(ylabel="efficiency of", xlabel="over")
+        axes.set_title(wrap(title), loc="left")
     figure.suptitle(f"temporal efficiency ({metric})", fontsize=9)
-    _bar(figure, image, [axes], lambda value: f"{2**value:.2f}")
+    _bar(figure, image, figure.axes, lambda value: f"{2**value:.2f}")
     add_caption(figure, configurations)
     return figure
+
+
+def _label_pairs(configurations: Sequence[Configuration], letters: int) -> tuple[list[str], list[str]]:
+    """Return the labels of a matrix's columns and rows; columns get numbers if a label takes several lines."""
+    labels = [wrap(configuration.label, letters) for configuration in configurations]
+    if not any("\n" in label for label in labels):
+        return labels, labels
+    numbers = [str(i) for i in range(1, len(labels) + 1)]
+    return numbers, [wrap(f"{i}: {each.label}", letters) for i, each in zip(numbers, configurations, strict=True)]
 
 
 def grid_figure(group: Group, rows: pd.DataFrame) -> Figure | None:

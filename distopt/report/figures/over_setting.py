@@ -1,6 +1,7 @@
 """The figure of any result over any setting: a point per configuration, joined into lines."""
 
 from collections.abc import Sequence
+from textwrap import fill
 from typing import Any, NamedTuple
 
 import numpy as np
@@ -11,6 +12,7 @@ from matplotlib.ticker import EngFormatter, FixedLocator, FuncFormatter, NullLoc
 
 from distopt.errors import ResultsError
 from distopt.report.comparison.grouping import Configuration
+from distopt.report.comparison.rows import HELD
 from distopt.report.figures.literal import Figure
 from distopt.report.figures.looks import Look, choose_looks
 from distopt.report.figures.options import current
@@ -23,6 +25,7 @@ from distopt.report.figures.style import (
     apply_y_options,
     fit_values,
     legend_height,
+    name_axis,
     scale_times,
     wide,
     wrap,
@@ -57,15 +60,15 @@ def read_result(rows: pd.DataFrame, column: str) -> tuple[Result, pd.DataFrame]:
     names = {column: "value", f"{column}_low": "low", f"{column}_high": "high"}
     values = rows.reindex(columns=list(names)).rename(columns=names).astype(float).reset_index(drop=True)
     metric, better = rows["metric"].iloc[0], rows["better"].iloc[0]
-    if column == TIME:
+    if column in (TIME, HELD):
         if f"{TIME}_bound" in rows:  # a tuning's miss has its lower bound as the time
             values.loc[rows[f"{TIME}_bound"].notna().to_numpy(), "value"] = np.inf
-        return Result(
-            f"time to {metric} {rows['target'].iloc[0]:.3g}\N{NO-BREAK SPACE}(s)", "lower", is_time=True
-        ), values
+        action = "time to hold" if column == HELD else "time to"
+        label = f"{action} {metric} {rows['target'].iloc[0]:.3g}\N{NO-BREAK SPACE}(s)"
+        return Result(name_axis(label, column), "lower", is_time=True), values
     if column in ("final", "best"):
-        return Result(f"{column} {metric}", better), values
-    return Result(column), values
+        return Result(name_axis(f"{column} {metric}", column, metric.partition(" ")[2]), better), values
+    return Result(name_axis(column, column)), values
 
 
 def select_best(points: pd.DataFrame, result: Result) -> pd.DataFrame:
@@ -92,7 +95,7 @@ def draw_over_setting(
         fit_values(grid[0, 0], points["value"], points[["low", "high"]], log_if_steep=result.better == "lower")
     apply_y_options(grid[0, 0], points["value"].to_numpy(float), result.label)
     for axes in grid[:, 0]:
-        axes.set_ylabel(wrap(result.label, 36))
+        axes.set_ylabel(fill(result.label, 36))
     placed = set(points.dropna(subset="x")["line"])
     entries = [
         Line2D([], [], label=line, **(look if line in placed else look._replace(marker=""))._asdict())

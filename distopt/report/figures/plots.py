@@ -8,6 +8,8 @@ from pathlib import Path
 from typing import Any
 
 import matplotlib
+import numpy as np
+import pandas as pd
 from matplotlib.figure import Figure
 
 from distopt.errors import ResultsError, listed
@@ -15,7 +17,7 @@ from distopt.metrics.convergence import AXES, Axis
 from distopt.metrics.edges import edges
 from distopt.records import ACCURACY, LOSS, Metric
 from distopt.report.comparison.compare import Comparison, compare_runs, efficiencies
-from distopt.report.comparison.grid import cells, leading, profiles
+from distopt.report.comparison.grid import cells, leading, profiles, split_by_workload
 from distopt.report.comparison.grouping import Configuration, Group, group, split_name
 from distopt.report.comparison.samples import told
 from distopt.report.comparison.sources import Source, Sources, gather
@@ -48,6 +50,7 @@ from distopt.report.figures.traffic import traffic_figure
 from distopt.report.figures.tuned import named, tuned_figures
 from distopt.runs.results import Run
 
+MOST_WORKLOADS = 6  # that get a panel
 UNDATED = {".svg": {"Date": None}, ".pdf": {"CreationDate": None}}
 OVER_SETTINGS = {
     "grid": grid_figure,
@@ -119,8 +122,8 @@ def plot_runs(
     `attackers`; with a swept hyperparameter `sensitivity`; with seeds on an analytic function, evaluated
     after every update, `momentum`; where clients are evaluated, `clients`. With several groups,
     file names end in what sets the group apart, and each file has a second name that ends in the group's number.
-    Over all groups, with two workloads that optimizers share, `profile`. With more than a dozen configurations,
-    figures with a line or panel per configuration show only the leading one of each optimizer.
+    Over all groups, with two workloads that optimizers share, `profile`. With more than a dozen methods,
+    figures with a line or panel per configuration show only each optimizer's leading one on each workload.
     """
     found, every = plan_figures(Sources(runs), x, metrics, reference, target, current().split, say)
     written = write(every, Path(folder))
@@ -207,10 +210,7 @@ def _plan_over_progress(
         if each.tuning:
             own = _of_tuning(each, found.chosen[i], x, metrics)
         else:
-            shown = leading(each, rows) if len(each.configurations) > MANY else each.configurations
-            if len(shown) < len(each.configurations):
-                few = f"figures with a line or panel per configuration show {len(shown)} of {len(each.configurations)}"
-                say(f"{few}: each optimizer's first at the target")
+            shown = _choose_shown(each, rows, say)
             lines = _of_runs(shown, found.chosen[i], x, metrics)
             overview: Drawings = {name: partial(draw, each, rows) for name, draw in OVER_SETTINGS.items()}
             one_of_many = len(shown) == 1 < len(each.configurations)
@@ -218,6 +218,25 @@ def _plan_over_progress(
         every |= {name + suffix: draw for name, draw in own.items()}
     plain = [] if any(each.tuning for each in found.groups) else [c for g in found.groups for c in g.configurations]
     return every | {"profile": lambda: profile_figure(profiles(cells(parts)), plain)}
+
+
+def _choose_shown(group: Group, rows: pd.DataFrame, say: Callable[[str], object]) -> list[Configuration]:
+    """Return the configurations that get a line or panel, and say so if these are not all."""
+    positions = {each.runs: i for i, each in enumerate(group.configurations)}
+    workloads = list(split_by_workload(group.configurations).values())
+    rules = []
+    if len(workloads) > MOST_WORKLOADS:
+        rules.append(f"{MOST_WORKLOADS} of {len(workloads)} workloads")
+        workloads = [workloads[round(i)] for i in np.linspace(0, len(workloads) - 1, MOST_WORKLOADS)]
+    if len({each.label for members in workloads for each in members}) > MANY:
+        rules.append("each optimizer's first at the target")
+        for members in workloads:
+            own_rows = rows.iloc[[positions[each.runs] for each in members]]
+            members[:] = leading(replace(group, configurations=tuple(members)), own_rows)
+    shown = [group.configurations[positions[each.runs]] for members in workloads for each in members]
+    if len(shown) < len(positions):
+        say(f"figures with a line or panel per configuration show {len(shown)} of {len(positions)}: {listed(rules)}")
+    return shown
 
 
 def _of_tuning(group: Group, chosen: tuple[Metric, str], x: Axis, metrics: Sequence[str] | None) -> Drawings:
@@ -235,20 +254,25 @@ def _of_tuning(group: Group, chosen: tuple[Metric, str], x: Axis, metrics: Seque
 def _of_runs(
     shown: Sequence[Configuration], chosen: tuple[Metric, str], x: Axis, metrics: Sequence[str] | None
 ) -> Drawings:
-    """Return the figures with a line or panel per configuration, the convergence first."""
+    """Return the figures with a line or panel per configuration, the convergence first.
+
+    If there are many, figures without panels for workloads show only the last workload.
+    """
+    *_, last = split_by_workload(shown).values()
+    few = shown if len(shown) <= MANY else last
     found: Drawings = {
         f"convergence_{x}": partial(convergence_figure, shown, x, metrics),
         "staleness": partial(staleness_figure, shown),
-        "distance": partial(distance_figure, shown),
-        "consensus": partial(consensus_figure, shown, x),
-        "clients": partial(clients_figure, shown, x),
-        "links": partial(links_figure, shown),
-        "exchanges": partial(exchanges_figure, shown),
-        "factors": partial(factors_figure, shown),
-        "rates": partial(rates_figure, shown),
-        "timeline": partial(timeline_figure, shown),
+        "distance": partial(distance_figure, few),
+        "consensus": partial(consensus_figure, few, x),
+        "clients": partial(clients_figure, few, x),
+        "links": partial(links_figure, few),
+        "exchanges": partial(exchanges_figure, few),
+        "factors": partial(factors_figure, few),
+        "rates": partial(rates_figure, few),
+        "timeline": partial(timeline_figure, few),
     }
-    if drawn := [c for c in shown if drawable(c.runs[0])]:
+    if drawn := [c for c in few if drawable(c.runs[0])]:
         found["paths"] = partial(paths_figure, drawn)
     if len(shown) > 1:
         measure = f"{split_name(shown[0].runs, chosen[1])} {chosen[0].name}"

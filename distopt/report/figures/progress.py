@@ -10,6 +10,7 @@ from matplotlib.ticker import EngFormatter, FuncFormatter, LogLocator, MaxNLocat
 from distopt.metrics import convergence
 from distopt.metrics.convergence import Axis, Curve
 from distopt.report.figures.options import current
+from distopt.report.figures.style import name_axis
 from distopt.runs.results import Columns, Run
 
 X_LABELS: dict[Axis, str] = {
@@ -35,7 +36,7 @@ def x_label(x: Axis, runs: Sequence[Run]) -> str:
 
 def format_x_axis(axes: Axes, x: Axis, runs: Sequence[Run]) -> None:
     """Set the label, scale and ticks of an axis of progress, after its curves are drawn."""
-    axes.set_xlabel(x_label(x, runs))
+    axes.set_xlabel(name_axis(x_label(x, runs), x))
     if current().xscale == "log":
         axes.set_xscale("log")
         axes.xaxis.set_major_formatter(FuncFormatter(lambda value, _: f"{value:g}"))

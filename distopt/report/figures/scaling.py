@@ -11,7 +11,7 @@ from distopt.report.comparison.grid import fastest, located, tabulate
 from distopt.report.comparison.grouping import Group
 from distopt.report.figures.literal import Figure
 from distopt.report.figures.looks import choose_looks
-from distopt.report.figures.style import PAGE, add_caption, add_legend, draw_times, row_of, scale_times
+from distopt.report.figures.style import PAGE, add_caption, add_legend, draw_times, name_axis, row_of, scale_times
 
 LEAST = 3  # fewest numbers of workers for a curve
 
@@ -40,15 +40,17 @@ def scaling_figure(group: Group, rows: pd.DataFrame) -> Figure | None:
     right.set_yscale("log", base=2)
     scale_times(left, pd.concat(curves.values()))
     target = f"{rows['metric'].iloc[0]} {rows['target'].iloc[0]:.3g}"
-    left.set(ylabel="time to target (s)", title=f"target: {target}")
+    left.set(ylabel="time to hold the target (s)", title=f"target: {target}")
     right.set(ylabel=f"speed-up over {counts[0]:g} workers")
     for axes in (left, right):
         worker_axis(axes, counts)
     right.yaxis.set_major_formatter(FuncFormatter(lambda value, _: f"{value:g}"))
     add_legend(figure, [entry for axes in (left, right) for entry in axes.get_legend_handles_labels()[0]])
-    add_caption(
-        figure, group.configurations, "bars: 95 % intervals (medians: from 6 seeds); ×: not reached by the median run"
-    )
+    points = pd.concat(curves.values())
+    notes = ["bars: 95 % intervals"] if points["low"].notna().any() else []
+    if np.isinf(points["time"]).any():
+        notes.append("×: not held by the median run")
+    add_caption(figure, group.configurations, " · ".join(notes))
     return figure
 
 
@@ -74,4 +76,4 @@ def worker_axis(axes: Axes, counts: list[float]) -> None:
     axes.xaxis.set_major_locator(FixedLocator(apart))
     axes.xaxis.set_major_formatter(FuncFormatter(lambda value, _: tabulate([value])[0]))
     axes.xaxis.set_minor_locator(NullLocator())
-    axes.set_xlabel("workers")
+    axes.set_xlabel(name_axis("workers", "workers"))

@@ -28,6 +28,7 @@ Color = tuple[float, float, float]
 
 COLUMN, PAGE = 3.4, 7.0  # widths of one and of two text columns, inches
 PANEL = 1.7  # the least width of a panel with axis labels of its own, inches
+CAPTION_LINES = 3  # for which every figure leaves room; it grows for more
 LETTERS = 42  # of a line of a title or a tick in a figure as wide as a text column
 
 STYLE: dict[str, Any] = {
@@ -159,6 +160,11 @@ def wrap(label: str, letters: int = LETTERS) -> str:
     return fill(printable(relabel(label, current().labels)), letters)
 
 
+def name_axis(default: str, *names: str) -> str:
+    """Return the user's text for an axis, if `--label` has one of its names."""
+    return next((current().labels[name] for name in names if name in current().labels), default)
+
+
 def wide(default: float) -> float:
     """Return the width of a figure in inches: the user's, or the default."""
     return current().width or default
@@ -236,8 +242,11 @@ def add_caption(figure: Figure, configurations: Sequence[Configuration], note: s
     for part in " · ".join(filter(None, [caption(runs) if runs else "", note])).split(" · "):
         longer = f"{lines[-1]} · {part}" if lines[-1] else part
         lines[-1:] = [longer] if len(longer) <= letters else [lines[-1], part]
-    lines = [piece for line in lines for piece in (re.split(r" (?=\()", line) if len(line) > letters else [line])]
-    figure.supxlabel("\n".join(fill(line, letters) for line in lines if line), fontsize=7, color="0.35")
+    remark = r"(?<!\d) (?=\()"  # a parenthesis may begin a line, unless it belongs to a value
+    lines = [piece for line in lines for piece in (re.split(remark, line) if len(line) > letters else [line])]
+    text = "\n".join(fill(line, letters) for line in lines if line)
+    figure.supxlabel(text, fontsize=7, color="0.35")
+    figure.set_figheight(figure.get_figheight() + 0.12 * max(0, len(text.splitlines()) - CAPTION_LINES))
 
 
 def steep(values: npt.NDArray[np.float64]) -> bool:
@@ -254,22 +263,21 @@ def log_values(axes: Axes, ratio: float = 1) -> None:
 
 
 def fit_values(axes: Axes, values: npt.ArrayLike, ends: npt.ArrayLike, log_if_steep: bool = False) -> None:
-    """Set the range of y by finite values, with some room for the ends of their intervals, which may be far away.
+    """Set the range of y so that it holds all finite values and ends of their intervals.
 
-    With `log_if_steep` positive values that differ by a factor above 10 get a logarithmic axis.
+    With `log_if_steep`, positive values that differ by a factor above 10 get a logarithmic axis.
     """
     points, tips = np.asarray(values, float), np.asarray(ends, float)
     points = points[np.isfinite(points)]
     if not points.size:
         return
-    low, high = points.min(), points.max()
+    shown = np.append(points, tips[np.isfinite(tips)])
     if log_if_steep and steep(points):
+        low, high = shown[shown > 0].min(), shown.max()
         room = (high / low) ** 0.05
         log_values(axes, high / low)
         axes.set_ylim(low / room, high * room)
         return
-    room = max(0.15 * (high - low), 0.05 * np.abs(points).max())  # of almost equal values intervals are seen whole
-    shown = np.clip([low, high, *tips[~np.isnan(tips)]], low - room, high + room)
     if np.ptp(shown):
         margin = 0.05 * np.ptp(shown)
         axes.set_ylim(shown.min() - margin, shown.max() + margin)

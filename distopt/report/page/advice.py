@@ -45,4 +45,4 @@ def advice_page(
 
 
 def _spell(column: str, row: Mapping[Any, Any]) -> str:
-    return with_interval(column, row).removesuffix(" [–]")
+    return with_interval(column, row)

@@ -8,15 +8,19 @@ import numpy as np
 
 from distopt.metrics.statistics import FEWEST
 from distopt.records import ACCURACY, Metric
+from distopt.report.comparison.caveats import warn_of_resolution
 from distopt.report.comparison.grid import workload
-from distopt.report.comparison.grouping import Configuration, Group
+from distopt.report.comparison.grouping import Configuration, Group, describe_unequal
 from distopt.report.comparison.presets import warn_of_group
-from distopt.report.comparison.rows import against, measure
+from distopt.report.comparison.rows import HELD, against, measure
 from distopt.report.comparison.untuned import untuned
 from distopt.report.page.race import Heat, first_by_workers, heats
 from distopt.report.table import text, with_interval
+from distopt.report.tuning.goal import HOLD
 from distopt.report.tuning.recovered import stored_audit
+from distopt.runs.health import has_failed
 from distopt.runs.results import Run
+from distopt.runs.unconverged import describe_health
 
 SHOWN = 8  # lines of evidence
 FIRST, MARGIN = "Which optimizer reaches the target first?", "By how much, and is it significant?"
@@ -45,7 +49,12 @@ def answers(group: Group, rows: Sequence[Mapping[str, Any]], metric: Metric, spl
     if found[0].contested and not won:
         first, evidence = "Undetermined: the tuning's audit names no winner.", [f"Leading: {first}", *evidence]
     warning = "the audit has findings" if findings else untuned(group)
-    confounded = warn_of_group(group)
+    unequal = describe_unequal(group.runs)
+    confounded = warn_of_group(group) or (unequal and "they also differ in these settings.")
+    if any(row[HELD] > row["time_to_target_s"] for row in rows):
+        evidence = [*evidence, f"a target reached at time t counts only if it holds until {HOLD:g} t"]
+    if coarse := warn_of_resolution(group, rows):
+        evidence = [*evidence, coarse]
     return [
         Answer(FIRST, first, evidence),
         Answer(MARGIN, *_margin(found, metric, split)),
@@ -53,7 +62,7 @@ def answers(group: Group, rows: Sequence[Mapping[str, Any]], metric: Metric, spl
         Answer(last, *_final(group, rows, metric, split)),
         Answer(FAILED, *failures(group.runs)),
         *([Answer(TUNED, f"{warning[:1].upper()}{warning[1:]}.", findings)] if warning else []),
-        *([Answer(EQUAL, f"No: {confounded}", [])] if confounded else []),
+        *([Answer(EQUAL, f"No: {confounded}", unequal)] if confounded else []),
     ]
 
 
@@ -63,7 +72,7 @@ def _first(found: Sequence[Heat], metric: str, target: float) -> tuple[str, list
     goal = f"{metric} of {target:.4g}"
     wins = Counter(name for heat in found for name in heat.winners).most_common()
     if not wins:
-        return f"None: no optimizer reaches a {goal} in more than half of its runs.", []
+        return f"None: no optimizer reaches and holds a {goal} in more than half of its runs.", []
     lines = [_heat_line(heat) for heat in found]
     if not found[0].contested:
         return ALONE, _short(lines)
@@ -80,21 +89,24 @@ def _heat_line(heat: Heat) -> str:
     first = heat.entrants[0]
     count = len(first.configuration.seeds)
     median = f", median of {count} seeds" if count > 1 else ""
-    return f"{where}{_list(heat.winners)} after {_told('time_to_target_s', first.row)} s{median}"
+    caveat = ", though it fell back after first reaching it" if first.row["lost_target"] else ""
+    if any(map(has_failed, first.configuration.runs)):
+        caveat += f" ({first.row['health']})"
+    return f"{where}{_list(heat.winners)} after {_told(HELD, first.row)} s{median}{caveat}"
 
 
 def _margin(found: Sequence[Heat], metric: Metric, split: str) -> tuple[str, list[str]]:
     raced = [(heat, heat.margin(metric, split)) for heat in found if heat.decided and heat.contested]
-    told = [(heat, margin) for heat, margin in raced if not np.isnan(margin["te_target"])]
+    told = [(heat, margin) for heat, margin in raced if not np.isnan(margin["speedup"])]
     if not told:
         return ALONE if not found[0].contested else "Undetermined: there are no times to compare.", []
     margins = [margin for _, margin in told]
     lines = [_margin_line(heat, margin) for heat, margin in told]
-    ratios = [margin["te_target"] for margin in margins]
+    ratios = [margin["speedup"] for margin in margins]
     span = dict.fromkeys("∞" if np.isinf(ratio) else f"{ratio:.3g}" for ratio in (min(ratios), max(ratios)))
     sentence = f"The first is {' to '.join(span)} times as fast as the next"
     sentence = "The first two are equally fast" if {*ratios} == {1} else sentence
-    sure = sum(margin["te_target_low"] > 1 for margin in margins)
+    sure = sum(margin["speedup_low"] > 1 for margin in margins)
     pairs = max(margin["seeds"] for margin in margins)
     if pairs < 2:
         return f"{sentence}; testing significance needs several seeds.", _short(lines)
@@ -108,7 +120,7 @@ def _margin(found: Sequence[Heat], metric: Metric, split: str) -> tuple[str, lis
 def _margin_line(heat: Heat, margin: Mapping[str, Any]) -> str:
     where = f"{heat.name}: " if heat.name else ""
     first, second = (each.optimizer for each in heat.entrants[:2])
-    return f"{where}{first} is {_told('te_target', margin)} times as fast as {second}"
+    return f"{where}{first} is {_told('speedup', margin)} times as fast as {second}"
 
 
 def _workers(found: Sequence[Heat]) -> tuple[str, list[str]]:
@@ -163,13 +175,17 @@ def _told(column: str, row: Mapping[str, Any]) -> str:
 
 
 def failures(runs: Sequence[Run]) -> tuple[str, list[str]]:
-    """Return how many runs did not finish, and a line with status and reason for each."""
+    """Return how many runs did not finish, were unstable or learnt nothing, and a line with the cause for each."""
     broken = [run for run in runs if not run.finished]
-    if not broken:
+    unhealthy = [run for run in runs if run.finished and has_failed(run)]
+    if not broken and not unhealthy:
         return "Nothing: the only run finished." if len(runs) == 1 else f"Nothing: all {len(runs)} runs finished.", []
     reasons = [f", {run.info['reason']}" if run.info.get("reason") else "" for run in broken]
     lines = [f"{run.folder.name}: {run.status}{reason}" for run, reason in zip(broken, reasons, strict=True)]
-    return f"{len(broken)} of {len(runs)} runs did not finish.", _short(lines)
+    lines += [f"{run.folder.name}: {describe_health(run)}" for run in unhealthy]
+    counts = {"did not finish": len(broken), "were unstable or learnt nothing": len(unhealthy)}
+    findings = [f"{count} of {len(runs)} runs {what}" for what, count in counts.items() if count]
+    return f"{', and '.join(findings)}.", _short(lines)
 
 
 def _list(names: Sequence[str]) -> str:

@@ -1,6 +1,7 @@
 // Charts: curves of a metric over an axis, and the effect of one setting. Names are escaped: Plotly reads some HTML.
 
 const CROWDED = 30; // more curves than this are drawn without bands and without a legend
+const MOST_PANELS = 12; // with more workloads, one chart has them all until filters choose fewer
 const escaped = (text) =>
   text.replace(/[&<>%]/g, (sign) => ({ "&": "&amp;", "<": "&lt;", ">": "&gt;", "%": "&#37;" })[sign]);
 const variable = (name) => getComputedStyle(document.documentElement).getPropertyValue(name).trim();
@@ -67,9 +68,17 @@ function drawCurves() {
   const axis = find("#axes input:checked").value;
   const metric = find("#metric").value;
   const drawn = shown.filter(curvesOf);
-  const bands = drawn.length <= CROWDED ? drawn.filter((each) => curvesOf(each).low).map(bandTrace) : [];
-  const lines = drawn.map((each) => lineTrace(curvesOf(each), each.label, each.color));
-  const broken = shown.flatMap((each) => each.broken.filter(curvesOf).map((run) => brokenTrace(run, each.color)));
+  const titles = group().panels.filter((title) => shown.some((each) => each.panel === title));
+  const isSplit = titles.length > 1 && titles.length <= MOST_PANELS;
+  const place = (each, trace) => {
+    const number = isSplit ? titles.indexOf(each.panel) + 1 : 1;
+    return number > 1 ? { ...trace, xaxis: `x${number}`, yaxis: `y${number}` } : trace;
+  };
+  const banded = drawn.length <= CROWDED ? drawn.filter((each) => curvesOf(each).low) : [];
+  const bands = banded.map((each) => place(each, bandTrace(each)));
+  const lines = drawn.map((each) => place(each, lineTrace(curvesOf(each), each.label, each.color)));
+  const broken = shown.flatMap((each) =>
+    each.broken.filter(curvesOf).map((run) => place(each, brokenTrace(run, each.color))));
   const unit = axis === "bytes" ? { ticksuffix: "B" } : {};
   const settings = layout(
     { title: { text: group().axes[axis] }, rangemode: "tozero", exponentformat: "SI", ...unit },
@@ -80,9 +89,34 @@ function drawCurves() {
   if (metric === group().metric && target !== null && !(logarithmic && target <= 0)) {
     Object.assign(settings, targetLine(target, logarithmic));
   }
-  drawLegend("#legend", shown.filter((each) => curvesOf(each) || each.broken.some(curvesOf)), drawn.length);
+  find("#chart").style.height = "";
+  if (isSplit) splitIntoPanels(settings, titles);
+  settings.height = find("#chart").clientHeight;
+  const named = shown.filter((each) => curvesOf(each) || each.broken.some(curvesOf));
+  const methods = new Map(named.map(({ method, color }) => [method, { label: method, color }]));
+  drawLegend("#legend", isSplit ? [...methods.values()] : named, drawn.length);
   const label = `${metric} over ${group().axes[axis]}, ${lines.length + broken.length} curves`;
   return draw("#chart", [...bands, ...lines, ...broken], settings, label);
+}
+
+/** Repeat the axes and the target of a layout in a grid with a titled panel for each workload. */
+function splitIntoPanels(settings, titles) {
+  const columns = Math.max(1, Math.min(titles.length, Math.floor(find("#chart").clientWidth / 320)));
+  const rows = Math.ceil(titles.length / columns);
+  if (rows > 1) find("#chart").style.height = `${18 * rows}rem`;
+  const { xaxis, yaxis, shapes = [], annotations = [] } = settings;
+  Object.assign(settings, { grid: { rows, columns, pattern: "independent", xgap: 0.12 }, shapes: [], annotations });
+  settings.margin.t = 32;
+  titles.forEach((title, i) => {
+    const suffix = i ? i + 1 : "";
+    settings[`xaxis${suffix}`] = structuredClone(xaxis);
+    settings[`yaxis${suffix}`] = { ...structuredClone(yaxis), ...(i % columns ? { title: { text: "" } } : {}) };
+    settings.shapes.push(...shapes.map((shape) => ({ ...shape, xref: `x${suffix} domain`, yref: `y${suffix}` })));
+    annotations.push({
+      text: `<b>${escaped(title)}</b>`, xref: `x${suffix} domain`, yref: `y${suffix} domain`, x: 0, y: 1,
+      xanchor: "left", yanchor: "bottom", showarrow: false,
+    });
+  });
 }
 
 /** The range of y by finished runs, so that diverged runs may leave the chart. */
@@ -141,7 +175,8 @@ function targetLine(target, logarithmic) {
 // The effect of one setting on a number of the table.
 
 const MEASURES = {
-  time_to_target_s: "time to target (s)", final: "final value", te_target: "temporal efficiency (target)",
+  time_to_hold_s: "time to hold the target (s)", time_to_target_s: "time to target (s)",
+  final: "final value", te_target: "temporal efficiency (target)",
 };
 
 /** Offer the numeric settings that have several values for the same optimizer and other settings. */
@@ -153,7 +188,7 @@ function openTrends() {
   find("#setting").replaceChildren(...options(numeric.map(([key]) => [key, key])));
   if (numeric.some(([key]) => key === "workers")) find("#setting").value = "workers";
   find("#measure").replaceChildren(...options(Object.entries(MEASURES)));
-  if (!group().configurations.some(({ numbers }) => numbers.time_to_target_s[0] > 0)) find("#measure").value = "final";
+  if (!group().configurations.some(({ numbers }) => numbers.time_to_hold_s[0] > 0)) find("#measure").value = "final";
 }
 
 /** The configurations of each line: those that differ only in the setting. */

@@ -31,9 +31,12 @@ _CONFIGURATIONS = (
     Column("seeds", "seeds", "runs that differ in nothing but the seed"),
     Column("runs", "runs", "with the repetitions of a seed on the wall clock, which count as their mean"),
     Column("status", "status", "how the runs ended", words=True),
+    Column("health", "health", "converged, still improving, unstable or learnt nothing", words=True),
     Column("final", "final", "value at the end, mean over seeds"),
     Column("best", "best", "best value, mean over seeds"),
     Column("time_to_target_s", "time to target (s)", "median over seeds; a run that never gets there is infinite"),
+    Column("time_to_hold_s", "time to hold (s)", "from which the target holds; the answers rest on it"),
+    Column("lost_target", "lost target", "half of the runs or more fell back after first reaching it", words=True),
     Column("slowdown", "slowdown", "time to target over that of the best optimizer on the same workload"),
     Column("success_rate", "reached", "share of the runs that reach the target"),
     Column("refused_share", "refused", "commits that were refused for their content, over all commits"),
@@ -62,7 +65,17 @@ _CONFIGURATIONS = (
     Column("wide_down", "between regions, down", "bytes that regional servers receive"),
 )
 MAIN = (
-    *("seeds", "status", "final", "time_to_target_s", "slowdown", "success_rate"),
+    *(
+        "seeds",
+        "status",
+        "health",
+        "final",
+        "time_to_target_s",
+        "time_to_hold_s",
+        "lost_target",
+        "slowdown",
+        "success_rate",
+    ),
     *("reference", "te_target", "te_area", "difference", "p_value"),
 )
 CONFIGURATIONS = tuple(column._replace(extra=column.key not in MAIN) for column in _CONFIGURATIONS)

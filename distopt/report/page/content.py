@@ -9,8 +9,11 @@ import pandas as pd
 
 from distopt.metrics.convergence import AXES, SPLITS, Axis
 from distopt.records import Metric
+from distopt.report.comparison.caveats import find_undertraining
 from distopt.report.comparison.compare import Comparison
+from distopt.report.comparison.grid import split_by_workload
 from distopt.report.comparison.grouping import Configuration, Group, caption, differing, split_name, with_names
+from distopt.report.comparison.rows import HELD
 from distopt.report.comparison.samples import told
 from distopt.report.figures.looks import appearance
 from distopt.report.figures.progress import has_axis, x_label
@@ -27,8 +30,8 @@ from distopt.runs.results import Run
 from distopt.tasks.metric_names import describe_guess
 
 NAMED = 6  # optimizers that fit into a heading
-INTERVALS = "± and [ ]: 95 % confidence intervals over seeds, – where the seeds give none (a median needs six)"
-MEASURES = ("time_to_target_s", "final", "te_target")  # drawn over a setting, with their intervals
+INTERVALS = "± and [ ]: 95 % confidence intervals over seeds (a median needs six)"
+MEASURES = (HELD, "time_to_target_s", "final", "te_target")  # drawn over a setting, with their intervals
 
 
 def content(found: Comparison, problems: Sequence[str], folder: Path) -> dict[str, Any]:
@@ -80,13 +83,21 @@ def _group(
     if (rows["runs"] == rows["seeds"]).all():
         rows = rows.drop(columns="runs")
     table = [{str(key): value for key, value in row.items()} for row in rows.to_dict("records")]
+    for row in table:
+        row["lost_target"] = "yes" if row["lost_target"] is True else None
     own = [_run_row(run, metric, split) for run in group.runs]
     shown, shown_runs = columns.filled(columns.CONFIGURATIONS, table), columns.filled(columns.RUNS, own)
+    if rows[HELD].equals(rows["time_to_target_s"]):
+        shown = [column for column in shown if column.key != HELD]
     tuning, listed = group.tuning, _listed(group)
     shades = [shade for _, shade, _ in appearance(listed)]
     names = [{"label": c.label, "optimizer": c.optimizer, "color": css(s)} for c, s in zip(listed, shades, strict=True)]
     order = [i for i, configuration in enumerate(listed) for _ in configuration.runs]
-    about = [tuning.caption, *tuning.legend] if tuning else [caption(group.runs), told(group.left_out), INTERVALS]
+    about = [tuning.caption, *tuning.legend] if tuning else [caption(group.runs), told(group.left_out)]
+    if not tuning and (rows["seeds"] > 1).any():
+        about.append(INTERVALS)
+    panels = split_by_workload(listed)
+    places = {each.runs: {"panel": title, "method": each.label} for title, some in panels.items() for each in some}
     if metric.guessed:
         about.append(describe_guess(metric))
     splits = [split_name(group.runs, each) for each in SPLITS]
@@ -96,6 +107,7 @@ def _group(
         "metric": table[0]["metric"],
         "pictures": pictures(tuning) if tuning else [],
         "target": text("target", table[0]["target"]) if np.isfinite(table[0]["target"]) else "",
+        "undertraining": find_undertraining(group),
         "answers": tuned_answers(tuning, group.runs) if tuning else answers(group, table, metric, split),
         "columns": shown,
         "configurations": [name | {"cells": columns.cells(shown, row)} for name, row in zip(names, table, strict=True)],
@@ -110,8 +122,9 @@ def _group(
             "target": plain(table[0]["target"]),
             "axes": {axis: x_label(axis, group.runs) for axis in axes},
             "facets": facets(group),
+            "panels": list(panels),
             "configurations": [
-                name | _drawn(configuration, row, curves)
+                name | places[configuration.runs] | _drawn(configuration, row, curves)
                 for name, configuration, row in zip(names, listed, table, strict=True)
             ],
         },
@@ -140,7 +153,7 @@ def _drawn(configuration: Configuration, row: Mapping[str, Any], curves: Curves)
         name: [plain(row[name]), *(with_infinite(row[f"{name}_{end}"]) for end in ("low", "high"))] for name in MEASURES
     }
     if np.isfinite(row.get("time_to_target_s_bound", np.nan)):
-        numbers["time_to_target_s"] = [None] * 3
+        numbers[HELD] = numbers["time_to_target_s"] = [None] * 3
     return {"curves": curves.over_axes(configuration.finished), "broken": broken, "numbers": numbers}
 
 

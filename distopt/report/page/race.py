@@ -9,7 +9,7 @@ import numpy as np
 from distopt.records import Metric
 from distopt.report.comparison.grid import Key, workloads
 from distopt.report.comparison.grouping import Configuration, Group, differing, words
-from distopt.report.comparison.rows import against, measure
+from distopt.report.comparison.rows import HELD, compare_holding, measure
 
 
 class Entrant(NamedTuple):
@@ -20,8 +20,8 @@ class Entrant(NamedTuple):
 
     @property
     def time_s(self) -> float:
-        """Seconds to the target, median over seeds: infinite if not reached, NaN without a target."""
-        return float(self.row["time_to_target_s"])
+        """Seconds until the target holds, median over seeds: infinite if not reached, NaN without a target."""
+        return float(self.row[HELD])
 
     @property
     def optimizer(self) -> str:
@@ -53,9 +53,9 @@ class Heat(NamedTuple):
         return [each.optimizer for each in self.entrants if self.decided and each.time_s == best]
 
     def margin(self, metric: Metric, split: str) -> dict[str, Any]:
-        """Return the row of the first against the second (see `rows.against`), with the number of common `seeds`."""
+        """Return the `speedup` of the first over the second with its interval, and the number of common `seeds`."""
         first, second = (measure(each.configuration, metric, split) for each in self.entrants[:2])
-        row = against(first, second, float(self.entrants[0].row["target"]))
+        row = compare_holding(first, second, float(self.entrants[0].row["target"])).columns("speedup")
         return row | {"seeds": len({*first.configuration.seeds} & {*second.configuration.seeds})}
 
 

@@ -140,10 +140,17 @@ class Goal(NamedTuple):
     def _value(self, found: Curve, sound: bool, *, pruned: bool) -> tuple[float, Ending]:
         if self.target is None:
             return (float(found.y[-1]), "scored") if sound else (self.worst, "failed")
-        time_s = to_hold(found, self.target, HOLD, self.metric.better)
-        if np.isfinite(time_s) and (sound or found.x[-1] > HOLD * time_s):  # a trial stops before a later divergence
+        if np.isfinite(time_s := self.time_holding(found, sound)):
             return time_s, "scored"
         return self.worst, "failed" if not sound else "pruned" if pruned else "missed"
+
+    def time_holding(self, timed: Curve, finished: bool) -> float:
+        """Return the time from which the target holds; infinite if it never does, or the run broke off meanwhile."""
+        assert self.target is not None
+        time_s = to_hold(timed, self.target, HOLD, self.metric.better)
+        if np.isfinite(time_s) and (finished or timed.x[-1] > HOLD * time_s):  # a trial stops before a later divergence
+            return time_s
+        return float("inf")
 
     def cost(self, scores: Sequence[Score]) -> Cost:
         """Return what ranks a setting by its runs: the share without a score, then the time, then the last value."""

@@ -70,4 +70,4 @@ def tabulate_targets(easier: pd.DataFrame, order: Sequence[str]) -> pd.DataFrame
 
 def _round(value: float) -> str:
     """Return a number with the digits that it has beside an interval."""
-    return with_interval("x", {"x": value, "x_low": np.nan, "x_high": np.nan}).removesuffix(" [–]")
+    return with_interval("x", {"x": value, "x_low": np.nan, "x_high": np.nan})

@@ -3,6 +3,7 @@
 import numpy as np
 
 from distopt.compat import corrections
+from distopt.optimizers import schedules
 from distopt.optimizers.parts.federated import unweighable, weighted
 from distopt.optimizers.robust import attackers
 from distopt.rules import Judged, Rounds, WhenFree
@@ -41,7 +42,7 @@ def warnings_of(experiment: Experiment) -> list[str]:
     words += _uncovered(experiment) + _noisy(experiment) + _unforeseen(experiment) + _unsent(experiment)
     words += _weights(experiment) + _unowned(experiment) + evaluation_budget.warnings(experiment)
     words += _departed(experiment) + _converted(experiment)
-    words += _warn_of_graph(experiment) + _warn_of_lost_classes(experiment)
+    words += _warn_of_graph(experiment) + _warn_of_lost_classes(experiment) + _warn_of_rate_zero(experiment)
     for correction in corrections.list_missing(experiment.config):
         words.append(f"release={experiment.config['release']}: {correction.former}; {correction.release} corrects that")
     if experiment.config["refit_preprocessing"] and not experiment.config["init_from"]:
@@ -225,6 +226,21 @@ def _unsent(experiment: Experiment) -> list[str]:
     return [
         f"compression.{key}={settings[key]}: in its {commits} commits a worker never sends about {never:.0%} of the "
         f"parameters; raise compression.{key} or the budget, or set compression=topk"
+    ]
+
+
+def _warn_of_rate_zero(experiment: Experiment) -> list[str]:
+    """Return a warning if a schedule ends at the learning rate 0 before the budget does."""
+    settings = experiment.config["schedule"]
+    if not (length := settings.get("length")) or not (schedule := schedules.build(settings)):
+        return []
+    clock = (experiment.schedule and experiment.schedule.clock) or "updates"
+    if experiment.reach[clock] <= length or schedule.factor(schedules.Clock(length, 1.0, length)) > 1e-6:
+        return []
+    remedy = "raise schedule.length" + ", or set schedule.final above 0" * ("final" in settings)
+    return [
+        f"schedule.length={length:g}: the learning rate is 0 from there on, so the rest of the budget trains nothing; "
+        f"in a new run, {remedy}"
     ]
 
 

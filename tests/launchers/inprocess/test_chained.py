@@ -16,6 +16,8 @@ from tests.launchers.inprocess.test_vectorized import CLOSE, FAILING, HETEROGENE
 from tests.launchers.test_checkpoints import BOOTH, train
 from tests.marks import slow, thorough
 
+pytestmark = pytest.mark.vectorized
+
 LOGISTIC = ["launcher=sim", "model=logistic", "workers=5", "epochs=4", "optimizer.window=2", "evaluate.points=2"]
 
 

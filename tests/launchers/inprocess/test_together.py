@@ -14,7 +14,7 @@ from distopt.runs.results import Run
 from tests.launchers.inprocess.test_vectorized import CLOSE, FAILING, HETEROGENEOUS, SAME
 from tests.marks import slow
 
-pytestmark = pytest.mark.thorough
+pytestmark = [pytest.mark.thorough, pytest.mark.vectorized]
 
 SEEDS = (3, 4, 9)
 SMALL = ["launcher=sim", "workers=6", "epochs=2", "evaluate.points=3"]

@@ -60,7 +60,7 @@ def test_scaling_has_a_curve_per_optimizer_and_the_line_of_linear_speed_up(found
     (part,) = found.parts
     figure = scaling_figure(*part)
     left, right = figure.axes
-    assert (left.get_xlabel(), left.get_ylabel()) == ("workers", "time to target (s)")
+    assert (left.get_xlabel(), left.get_ylabel()) == ("workers", "time to hold the target (s)")
     assert right.get_ylabel() == "speed-up over 2 workers"
     assert len(left.containers) == 2
     assert [line.get_label() for line in right.lines][-1] == "linear"
@@ -86,7 +86,7 @@ def test_a_run_that_was_never_evaluated_has_no_figure(tmp_path):
 
 def test_scaling_where_the_target_is_not_reached(found):
     (each, rows) = found.parts[0]
-    late = rows.assign(time_to_target_s=np.where(each_workers(each) == 2, np.inf, rows["time_to_target_s"]))
+    late = rows.assign(time_to_hold_s=np.where(each_workers(each) == 2, np.inf, rows["time_to_hold_s"]))
     curves = scaling(each, late)
     assert curves["adag"]["time"].tolist()[0] == np.inf
     np.testing.assert_allclose(curves["adag"]["speedup"], [0, 2, 4])
@@ -96,7 +96,7 @@ def test_scaling_where_the_target_is_not_reached(found):
 
 def test_scaling_where_nobody_arrives_or_everybody_at_once(found, tmp_path):
     (each, rows) = found.parts[0]
-    never, at_once = ({f"time_to_target_s{end}": x for end in ("", "_low", "_high")} for x in (np.inf, 0.0))
+    never, at_once = ({f"time_to_hold_s{end}": x for end in ("", "_low", "_high")} for x in (np.inf, 0.0))
     assert save(scaling_figure(each, rows.assign(**never)), tmp_path, "scaling")[0].is_file()
     assert scaling_figure(each, rows.assign(**at_once)) is None
 
@@ -146,13 +146,13 @@ def test_profile_and_sensitivity(found):
 
 
 @pytest.mark.parametrize(("draw", "column"), [(sensitivity_figure, "final"), (momentum_figure, "implicit_momentum")])
-def test_points_set_the_range_and_wide_intervals_leave_it(found, draw, column):
+def test_wide_intervals_stay_in_the_frame(found, draw, column):
     ((each, rows),) = found.parts
     values = np.linspace(0.5, 0.9, len(rows))
     wide = {column: values, f"{column}_low": values - 9, f"{column}_high": values + 9}
     low, top = draw(each, rows.assign(**wide)).axes[0].get_ylim()
-    assert -0.3 < low < 0.5
-    assert 0.9 < top < 1.2
+    assert -10 < low < -8.4
+    assert 9.8 < top < 11
 
 
 def test_sensitivity_shows_whole_intervals_of_almost_equal_values_and_a_steep_loss_on_a_logarithmic_axis(found):
@@ -187,12 +187,12 @@ def test_one_configuration_has_none_of_the_figures_over_a_grid(tmp_path):
 
 
 @pytest.mark.thorough
-def test_many_configurations_are_drawn_by_their_leaders(found, tmp_path):
+def test_many_configurations_of_few_methods_are_all_drawn(found, tmp_path):
     runs = [run for each in found.groups for run in each.runs]
     assert len(found.rows) > MANY
     said, chosen = list[str](), {"reference": "agn", "target": 0.7}
     names = {path.stem for path in plot_runs(runs, tmp_path, "updates", ["accuracy"], **chosen, say=said.append)}
-    assert ["show 3 of 13" in line for line in said] == [True]
+    assert said == []
     over_grid = {"grid", "grid_difference", "scaling", "sensitivity", "profile"}
     assert names == over_grid | {"convergence_updates", "staleness", "distance", "timeline", "temporal_efficiency"}
     assert "easgd" in (tmp_path / "convergence_updates.svg").read_text()
@@ -356,9 +356,9 @@ def test_time_over_bandwidth_has_a_panel_per_number_of_workers_and_a_curve_per_p
 @pytest.mark.parametrize(("draw", "runs"), [(scaling_figure, "found"), (bandwidth_figure, "networks")])
 def test_finite_intervals_fit_into_the_panel_and_infinite_ones_do_not_set_its_range(draw, runs, request):
     ((each, rows),) = request.getfixturevalue(runs).parts
-    times = rows["time_to_target_s"]
+    times = rows["time_to_hold_s"]
     high = np.where(times == times.max(), np.inf, 10 * times)
-    low, top = draw(each, rows.assign(time_to_target_s_low=times / 10, time_to_target_s_high=high)).axes[0].get_ylim()
+    low, top = draw(each, rows.assign(time_to_hold_s_low=times / 10, time_to_hold_s_high=high)).axes[0].get_ylim()
     assert low < times.min() / 10
     assert times.max() < top < 100 * times.max()
 
@@ -368,7 +368,7 @@ def test_two_bandwidths_make_no_curve_and_a_missed_target_a_cross(networks):
     alone = group([c.runs[0] for c in each.configurations if c.optimizer == "agn"])[0]
     own = rows[[c.optimizer == "agn" for c in each.configurations]]
     assert bandwidth_figure(alone, own) is None
-    never = {f"time_to_target_s{end}": np.inf for end in ("", "_low", "_high")}
+    never = {f"time_to_hold_s{end}": np.inf for end in ("", "_low", "_high")}
     crosses = [line for line in bandwidth_figure(each, rows.assign(**never)).axes[0].lines if line.get_marker() == "x"]
     assert sum(len(line.get_xdata()) for line in crosses) == 6
 

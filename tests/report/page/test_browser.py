@@ -9,7 +9,7 @@ from playwright.sync_api import expect
 
 from distopt.report import page as pages
 from distopt.report.comparison.compare import compare_runs
-from distopt.report.figures.looks import choose_looks
+from distopt.report.figures.style import color
 from distopt.runs.results import load_all
 from scripts.tools import folders
 from scripts.tools.browser import NAMES, executable, launched, show
@@ -147,10 +147,10 @@ def test_lines_over_a_setting_differ_in_colour_and_are_named_below_their_chart(b
 
 
 def test_the_metric_changes_and_the_target_belongs_to_one(page):
-    assert page.locator("#chart .annotation-text").count() == 1
+    assert page.locator("#chart .annotation-text", has_text="target").count() == 1
     page.locator("#metric").select_option("train loss")
     assert page.locator("#chart .ytitle").text_content() == "train loss"
-    assert page.locator("#chart .annotation-text").count() == 0
+    assert page.locator("#chart .annotation-text", has_text="target").count() == 0
     page.locator("#logarithmic").set_checked(False)
     assert page.evaluate("document.querySelector('#chart').layout.yaxis.type") == "linear"
 
@@ -195,8 +195,13 @@ def test_it_looks_like_a_chart_at_every_width(browser, file, settings):
     background, counts = np.unique(pixels, axis=0, return_counts=True)
     assert counts.max() < 0.97 * len(pixels)  # not blank
     assert (background[counts.argmax()].mean() > 128) == ("color_scheme" not in settings)
-    second = np.array(choose_looks(["adag", "adag", "aeasgd", "aeasgd", "agn", "agn", "dynsgd"])[1].color) * 255
-    assert (np.abs(pixels - second).max(axis=1) < 8).sum() > 20  # the second adag lies on the first
+    assert (np.abs(pixels - np.array(color("adag")) * 255).max(axis=1) < 8).sum() > 20
+
+
+def test_each_worker_count_has_a_panel(page):
+    traces = page.evaluate("document.querySelector('#chart').data.map((each) => [each.name, each.xaxis ?? 'x'])")
+    panels = {(name.split()[1], axis) for name, axis in traces if name.startswith("a")}
+    assert panels == {("workers=4", "x"), ("workers=16", "x2")}
 
 
 @pytest.mark.thorough

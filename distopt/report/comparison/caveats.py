@@ -1,0 +1,80 @@
+"""What limits the conclusions of a comparison; its table and its report both say it."""
+
+from collections.abc import Mapping, Sequence
+from typing import Any, NamedTuple
+
+import numpy as np
+
+from distopt.errors import ResultsError, listed
+from distopt.report.comparison.grid import Key, workloads
+from distopt.report.comparison.grouping import Group
+from distopt.report.comparison.rows import HELD
+from distopt.report.longer import suggest_longer_sweep
+from distopt.runs.health import diagnose_run, has_failed, is_improving
+from distopt.runs.unconverged import find_exhausted_budget, suggest_remedy
+
+COARSE = 0.15  # share of a time to the target by which it may be late without a warning
+DENSER = 10  # times as many evaluations that the remedy asks for
+Row = Mapping[Any, Any]
+
+
+class Undertraining(NamedTuple):
+    """The finding that most runs ended too early, and the command or setting that trains them longer."""
+
+    finding: str
+    remedy: str
+
+
+def find_undertraining(group: Group) -> Undertraining | None:
+    """Return the finding if the budget ended most healthy runs while they were still improving."""
+    healthy = [run for run in group.runs if run.finished and not has_failed(run)]
+    undertrained = [run for run in healthy if is_improving(run) and find_exhausted_budget(run)]
+    if group.tuning or len(group.configurations) < 2 or 2 * len(undertrained) <= len(healthy):
+        return None
+    finding = f"{len(undertrained)} of {len(group.runs)} runs were still improving, so this compares early progress"
+    try:
+        return Undertraining(finding, suggest_longer_sweep(undertrained))
+    except ResultsError:  # a damaged table of commits, which a comparison does not need otherwise
+        return Undertraining(finding, "repeat their commands with a larger budget")
+
+
+def list_unhealthy(group: Group) -> list[str]:
+    """Return a line for each kind of failure, with the configurations that have such a run, and the remedy."""
+    labels: dict[tuple[str, str | None], list[str]] = {}
+    for configuration in group.configurations:
+        for run in configuration.runs:
+            if (diagnosis := diagnose_run(run)) and diagnosis.health.is_failure:
+                kind = diagnosis.health, suggest_remedy(run, diagnosis.health)
+                labels.setdefault(kind, []).append(configuration.label)
+    return [f"{health}: {listed(dict.fromkeys(some), 6)}; {remedy}" for (health, remedy), some in labels.items()]
+
+
+def warn_of_resolution(group: Group, rows: Sequence[Row]) -> str | None:
+    """Return a warning if evaluations are too far apart for a row's time, or to order a workload's first two rows."""
+    timed: dict[Key, list[Row]] = {}
+    for workload, row in zip(workloads(group.configurations), rows, strict=True):
+        if 0 < row[HELD] < np.inf:
+            timed.setdefault(workload, []).append(row)
+    doubtful = []
+    for rivals in timed.values():
+        first, *others = sorted(rivals, key=lambda row: row[HELD])
+        if close := [row for row in others if row[HELD] - row["time_resolution_s"] < first[HELD]]:
+            doubtful += [first, *close]
+        doubtful += [row for row in rivals if row["time_resolution_s"] > COARSE * row[HELD]]
+    if not doubtful:
+        return None
+    labels = listed(dict.fromkeys(row["configuration"] for row in doubtful), 4)
+    share = np.nanmax([row["time_resolution_s"] / row[HELD] for row in doubtful])
+    return (
+        f"evaluations are too far apart to rank {labels}: the true times may be up to {100 * share:.0f} % shorter; "
+        f"repeat the runs with {_suggest_evaluations(group)}"
+    )
+
+
+def _suggest_evaluations(group: Group) -> str:
+    settings = group.runs[0].config.get("evaluate", {})
+    if settings.get("every"):
+        return "a smaller evaluate.every"
+    if settings.get("start"):
+        return "an evaluate.growth closer to 1"
+    return f"evaluate.points={DENSER * settings.get('points', 1)}"

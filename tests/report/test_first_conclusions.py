@@ -1,0 +1,116 @@
+"""What a sweep, its table, figures and report conclude from curves that are known."""
+
+import re
+import shlex
+from itertools import product
+
+import numpy as np
+import pandas as pd
+import pytest
+
+import distopt
+from distopt.cli import main
+from distopt.report.comparison.compare import compare_runs
+from distopt.report.comparison.sources import gather
+from distopt.report.figures.style import color
+from distopt.report.page.content import content
+from scripts.tools import folders
+
+#: accuracy after 0, 2, ..., 20 seconds
+CURVES = {
+    "downpour": [0.1, 0.9, 0.3, 0.2, 0.5, 0.3, 0.2, 0.5, 0.3, 0.4, 0.4],
+    "agn": [0.1, 0.5, 0.8, 0.9, 0.9, 0.9, 0.9, 0.9, 0.9, 0.9, 0.9],
+    "adag": [0.1, 0.3, 0.5, 0.7, 0.85, 0.8, 0.8, 0.8, 0.8, 0.8, 0.8],
+}
+
+
+@pytest.fixture
+def raced(tmp_path):
+    for window, (name, accuracy) in enumerate(CURVES.items(), start=5):
+        values = np.repeat(accuracy, 2)
+        settings = folders.config() | {"optimizer": {"name": name, "window": window}}
+        folders.write(
+            tmp_path / name,
+            settings=settings,
+            eval_rows=folders.evals(points=11).assign(accuracy=values, loss=1 - values),
+        )
+    return tmp_path
+
+
+def test_the_default_target_is_held_by_all_healthy_runs_and_a_spike_is_marked(raced):
+    assert distopt.compare(raced)[
+        ["optimizer", "health", "target", "time_to_target_s", "time_to_hold_s", "lost_target", "optimizer.window"]
+    ].to_numpy().tolist() == [
+        ["adag", "converged", 0.8, 8, 8, False, 7],
+        ["agn", "converged", 0.8, 4, 4, False, 6],
+        ["downpour", "unstable", 0.8, 2, np.inf, True, 5],
+    ]
+
+
+def test_the_table_explains_what_it_shows_and_nothing_else(raced, capsys):
+    assert main(["compare", str(raced)]) == 0
+    printed = " ".join(capsys.readouterr().out.split())
+    assert re.findall(r"(\w+) \* 1", printed) == ["downpour"]
+    assert "window 5 (downpour), 6 (agn), 7 (adag)" in printed
+    assert "unstable: downpour; lower local.learning_rate" in printed
+    assert "too far apart to rank adag, agn: the true times may be up to 50 % shorter" in printed
+    assert not re.search(r"±|\[|SE|still improving| p ", printed)
+
+
+def test_the_report_and_the_profile_crown_no_spike(raced):
+    comparison = compare_runs(gather([raced]))
+    first, margin, _, _, failed, *_ = content(comparison, [], raced)["groups"][0]["answers"]
+    assert (first.sentence, first.evidence[0]) == (
+        "agn reaches a validation accuracy of 0.8 first.",
+        "agn after 4.000 s",
+    )
+    assert margin.evidence == ["agn is 2.000 times as fast as adag"]
+    assert failed.sentence == "1 of 3 runs were unstable or learnt nothing."
+    assert comparison.profile["fastest_share"].tolist() == [0, 1, 0]
+
+
+def test_each_worker_count_has_a_panel_with_all_methods_in_their_colours(tmp_path):
+    folders.sweep(tmp_path, workers=(16, 4, 8))
+    names, labels = ["convergence_time", "temporal_efficiency"], {"time": "Seconds", "accuracy": "Top-1"}
+    curves, matrix = distopt.plot(tmp_path, names=names, metric="accuracy", split="train", labels=labels).values()
+    for figure in (curves, matrix):
+        assert [axes.get_title("left") for axes in figure.axes[:3]] == ["workers=4", "workers=8", "workers=16"]
+    for axes in curves.axes:
+        assert {line.get_label(): line.get_color() for line in axes.lines} == {
+            f"{name} (train)": color(name) for name in folders.SPEED
+        }
+        assert (axes.get_xlabel(), axes.get_ylabel()) == ("Seconds", "Top-1")
+
+
+def test_default_windows_are_an_axis_that_can_be_named(raced):
+    (figure,) = distopt.plot(raced, x="window", labels={"window": "Local steps"}).values()
+    assert figure.axes[0].get_xlabel() == "Local steps"
+
+
+def test_a_sweep_saves_its_table_and_its_suggestion_converges(tmp_path, monkeypatch, capsys):
+    monkeypatch.chdir(tmp_path)
+    problem = "model=booth dataset=none workers=2 local=sgd local.learning_rate=0.003 optimizer.window=1 steps=6"
+    assert main(["run", "-m", "launcher=sim", "optimizer=agn,averaging", *problem.split(), "output=my runs"]) == 0
+    lines = [line for line in capsys.readouterr().out.splitlines() if not line.startswith("results: ")]
+    assert lines[0].startswith("2 of 2 runs were still improving")
+    (command,) = [line for line in lines if len(line) > 80]
+    assert main(shlex.split(command)[1:]) == 0
+    saved = pd.read_csv("my runs/longer/comparison.csv")
+    assert saved["health"].tolist() == ["converged"] * 2
+    assert saved["te_area"].tolist() == pytest.approx(distopt.compare("my runs/longer")["te_area"].tolist())
+    assert main(["report", *map(str, (tmp_path / "my runs").glob("2*")), "--output", "page.html"]) == 0
+    assert "No: 2 of 2 runs were still improving" in (tmp_path / "page.html").read_text()
+    assert main(["plot", "my runs/longer"]) == 0
+    tables = [file.read_text() for file in (tmp_path / "my runs" / "longer").rglob("comparison.md")]
+    assert tables[0] == tables[1]
+
+
+def test_many_methods_are_reduced_to_the_leaders_of_each_worker_count(tmp_path):
+    for name, workers, rate in product(("adag", "agn"), (4, 8), range(1, 8)):
+        settings = folders.config(name, workers=workers, local={"name": "sgd", "learning_rate": rate})
+        rows = folders.evals(points=5, step_s=1 + abs(rate - workers / 2))
+        folders.write(tmp_path / f"{name}{workers}{rate}", settings=settings, eval_rows=rows)
+    (figure,) = distopt.plot(tmp_path, names="convergence_time", metric="loss", split="train").values()
+    assert [[line.get_label() for line in axes.lines] for axes in figure.axes] == [
+        [f"{name} learning_rate={rate} (train)" for name in ("adag", "agn")] for rate in (2, 4)
+    ]

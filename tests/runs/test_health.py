@@ -1,0 +1,63 @@
+"""The verdict on loss curves of known shape, and where a user sees it."""
+
+import numpy as np
+import pytest
+
+import distopt
+from distopt.report.ends import summary
+from distopt.runs.health import diagnose_run
+from scripts.tools import folders
+
+FALLING = [2.3, 1.0, 0.5, 0.3, 0.2, 0.15, 0.12, 0.11, 0.1]
+BOOTH = "launcher=sim model=booth dataset=none workers=2 local=sgd optimizer=averaging optimizer.window=2 steps=20"
+
+
+def judge(folder, train, validation=None, status="done"):
+    rows = folders.evals(points=len(train)).assign(loss=np.ravel([train, validation or train], order="F"))
+    facts = folders.info(status, kind="classes", classes=10)
+    diagnosis = diagnose_run(distopt.load(folders.write(folder / "run", eval_rows=rows, facts=facts)))
+    return diagnosis and diagnosis.health
+
+
+@pytest.mark.parametrize(
+    ("losses", "health"),
+    [
+        pytest.param(FALLING, "converged", id="plateau"),
+        pytest.param([2.3, 1, 0.3, 0.2, 0.5, 0.2, 0.6, 0.3, 0.2], "converged", id="noise"),
+        pytest.param([2.3, 4, 3, 0.3, 0.2, 0.1, 0.1, 0.1, 0.1], "converged", id="early overshoot"),
+        pytest.param([0, -5, -7, -8, -8, -8], "converged", id="negative"),
+        pytest.param([2.3, 2.0, 1.7, 1.4, 1.1], "still improving", id="line"),
+        pytest.param([2.5, 2.45, 2.4, 2.35, 2.31], "still improving", id="passing chance"),
+        pytest.param([2.3, 1, 0.8, 1.5, 0.5, 0.3, 0.2], "unstable", id="relapse"),
+        pytest.param([2.3, 3, 5, 9, 20], "unstable", id="growth"),
+        pytest.param([1.0, 1.02, 0.99, 1.02, 1.0], "learnt nothing", id="flat"),
+        pytest.param([2.6, 9.0, 2.31, 2.33, 2.31], "learnt nothing", id="dead units"),
+        pytest.param([2.3, 0.1], None, id="two evaluations"),
+    ],
+)
+def test_curves(tmp_path, losses, health):
+    assert judge(tmp_path, losses) == health
+
+
+def test_overfitting_is_no_instability(tmp_path):
+    assert judge(tmp_path, FALLING, [2.3, 1.2, 0.9, 1.0, 1.3, 1.6, 2.0, 2.4, 2.8]) == "converged"
+
+
+@pytest.mark.parametrize(("status", "health"), [("diverged", "unstable"), ("interrupted", None)])
+def test_runs_that_did_not_finish(tmp_path, status, health):
+    assert judge(tmp_path, FALLING, status=status) == health
+
+
+def test_python_and_the_summary_show_an_unstable_run_with_its_remedy(tmp_path, capsys):
+    run = distopt.run(f"{BOOTH} local.learning_rate=0.12 output={tmp_path}")  # above 2 / 18, the limit of stability
+    (warning,) = run.info["warnings"]
+    assert warning.startswith("unstable: the train loss rose")
+    assert warning.endswith("lower local.learning_rate or optimizer.window")
+    assert capsys.readouterr() == ("", f"warning: {warning}\n")
+    assert warning in summary(run)
+
+
+@pytest.mark.parametrize(("length", "final", "warns"), [(10, 0, True), (10, 0.1, False), (20, 0, False)])
+def test_steps_at_the_learning_rate_zero_get_a_warning(tmp_path, capsys, length, final, warns):
+    distopt.run(f"{BOOTH} schedule=wsd schedule.length={length} schedule.final={final} output={tmp_path}")
+    assert ("the learning rate is 0 from there on" in capsys.readouterr().err) == warns

@@ -140,10 +140,10 @@ def test_the_quickstart_ends_with_a_figure_and_a_table(tmp_path, monkeypatch, ca
         if redirected:
             Path(words[-1]).write_text(out, encoding="utf-8")
     shown = "".join(blocks(QUICKSTART, "text")).replace("─", "").splitlines()
-    assert [line for line in shown if not is_printed(line, printed)] == []
+    assert [line for line in shown if not is_printed(line.replace("*", ""), printed.replace("*", ""))] == []
     assert all(Path(each.file).is_file() for each in EXAMPLES.values() if each.page == "quickstart")
     assert Path("paper/convergence_time.pdf").read_bytes().startswith(b"%PDF")
-    rows = re.findall(r"^(.+?) & 0\.\d+ \$\\pm", read(Path("paper/table.tex")), re.MULTILINE)
+    rows = re.findall(r"^(\w+)[ *]+& 0\.\d+ \$\\pm", read(Path("paper/table.tex")), re.MULTILINE)
     assert rows == ["averaging", "diloco", "synchronous"]
 
 

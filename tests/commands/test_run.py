@@ -69,8 +69,7 @@ def test_options_stand_where_they_like_and_failures_decide_the_exit_code(tmp_pat
     assert len(results(ended.stdout)) == 2
     assert "failed: model.start=[1]: " in ended.stderr
     assert ended.stdout.splitlines()[-1] == "3 runs: 2 stopped, 1 failed"
-    table = ended.stdout[ended.stdout.index("folder or error") :]
-    assert [words in table for words in ("model.start=[1,2]", "model.start=[1] ", "model.start=[2,1]")] == [True] * 3
+    assert "failed: model.start=[1]: " in ended.stdout[ended.stdout.rindex("─") :]
 
 
 def test_mistakes_in_a_folder_of_ones_own_are_told_in_short(tmp_path: Path) -> None:

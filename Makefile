@@ -47,7 +47,7 @@ run: $(RUNTIME)  ## the main job: ADAG on the digits with 4 workers on real proc
 	$(BIN)/distopt run $(MAIN_JOB)
 
 test: $(READY)  ## the quick tests: every launcher, real Ray, a browser
-	$(BIN)/python -m pytest -n 2 --dist loadgroup -m "not slow and not thorough" --ignore tests/pytorch
+	DISTOPT_TESTS_XLA_LEVEL=0 $(BIN)/python -m pytest -n 2 --dist loadgroup -m "not slow and not thorough" --ignore tests/pytorch
 
 test-thorough: $(EXTRAS)  ## what the quick tests leave out because it takes long, or needs PyTorch and the hub; CI runs both
 	$(BIN)/python -m pytest -n 2 --dist loadgroup -m "thorough and not slow"

@@ -32,7 +32,9 @@ if FIRST:
 os.environ["JAX_PERSISTENT_CACHE_MIN_COMPILE_TIME_SECS"] = "0"
 os.environ["JAX_PERSISTENT_CACHE_MIN_ENTRY_SIZE_BYTES"] = "-1"
 # Tests compile thousands of programs and run each for a moment: what only makes programs faster is left out.
-XLA_FLAGS = ["--xla_cpu_parallel_codegen_split_count=1", "--xla_backend_optimization_level=0"]
+# Level 0 compiles fastest, but trains three times as slowly as level 1, so only `make test` asks for it.
+LEVEL = os.environ.get("DISTOPT_TESTS_XLA_LEVEL", "1")
+XLA_FLAGS = ["--xla_cpu_parallel_codegen_split_count=1", f"--xla_backend_optimization_level={LEVEL}"]
 if version("jaxlib").startswith("0.10."):  # XLA aborts at a flag that it does not know
     XLA_FLAGS.append("--xla_cpu_use_fusion_emitters=false")
 os.environ.setdefault("XLA_FLAGS", " ".join(XLA_FLAGS))

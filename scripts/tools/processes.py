@@ -120,7 +120,7 @@ class Launched:
         while self.process.poll() is None:
             self.processes()
             try:
-                self.process.wait(0.2)
+                self.process.wait(0.5)
             except subprocess.TimeoutExpired:
                 continue
         return self.process.returncode

@@ -78,6 +78,7 @@ def test_a_diverging_batch_keeps_the_last_finite_center(tmp_path: Path) -> None:
 
 
 @pytest.mark.thorough
+@pytest.mark.vectorized
 def test_a_run_compiles_what_an_earlier_one_could_not(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     pull, errors = Programs._pull, [MemoryError()]
 

@@ -98,14 +98,14 @@ def test_three_workers_with_unequal_budgets_repeat_their_bits_and_come_close_to_
         slow(2, 1, signal.SIGKILL, r"workers \d failed: ActorDiedError"),
         (4, 1, signal.SIGKILL, r"workers \d failed: ActorDiedError"),  # one of them is no neighbour of the lost one
         slow(2, 0, signal.SIGKILL, r"workers \d failed: ActorDiedError"),
-        slow(2, 1, signal.SIGSTOP, r"workers \d failed: silent for launcher.timeout=20 seconds"),
+        slow(2, 1, signal.SIGSTOP, r"workers \d failed: silent for launcher.timeout=40 seconds"),
     ],
 )
 def test_a_lost_worker_ends_the_run_which_says_why(
     tmp_path: Path, workers: int, which: int, how: int, why: str
 ) -> None:
     folder = tmp_path / "results" / "run"
-    many = [f"workers={workers}", "launcher.cpus_per_actor=0.25", "launcher.timeout=20"]
+    many = [f"workers={workers}", "launcher.cpus_per_actor=0.25", "launcher.timeout=40"]
     with Launched("run", *ENDLESS, *many, cwd=tmp_path) as launched:
         launched.wait_for(lambda: launched.process.poll() is None and recorded(folder) > 100)
         launched.workers()[which].send_signal(how)

@@ -158,7 +158,7 @@ def test_stale_and_damaged_baselines_are_refused(command, copy, tmp_path):
     stored = json.loads(path.read_text())
     path.write_text(json.dumps(stored | {"problem": stored["problem"] | {"data": "0123"}}))
     assert "those of the baselines 0123" in command("benchmark", copy, "optimizer=agn", "--cost")[2]
-    path.write_text(json.dumps(stored | {"format": 2}))
+    path.write_text(json.dumps(stored | {"format": 99}))
     assert "upgrade distopt" in command("benchmark", copy)[2]
     path.write_text(json.dumps(stored)[:100])
     assert "averaging-1.json: cannot be read" in command("benchmark", copy)[2]

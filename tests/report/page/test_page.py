@@ -101,7 +101,10 @@ def test_nobody_arrives_and_somebody_fails(tmp_path):
     folders.write(tmp_path / "lost", settings=folders.config("adag"), facts=facts, eval_rows=straight(0.01))
     folders.write(tmp_path / "more", settings=folders.config("adag", workers=16), eval_rows=straight(0.01))
     first, margin, workers, _, failed, _ = answers(tmp_path, target=0.99)
-    assert first.sentence == "None: no optimizer reaches and holds a validation accuracy of 0.99 in more than half of its runs."
+    assert (
+        first.sentence
+        == "None: no optimizer reaches and holds a validation accuracy of 0.99 in more than half of its runs."
+    )
     assert "Undetermined" in margin.sentence
     assert workers.sentence == "Undetermined: none reaches the target with 4 and 16 workers."
     assert failed == ("What failed?", "1 of 4 runs did not finish.", ["lost: failed, worker 1 was lost"])

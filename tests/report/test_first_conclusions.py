@@ -114,3 +114,18 @@ def test_many_methods_are_reduced_to_the_leaders_of_each_worker_count(tmp_path):
     assert [[line.get_label() for line in axes.lines] for axes in figure.axes] == [
         [f"{name} learning_rate={rate} (train)" for name in ("adag", "agn")] for rate in (2, 4)
     ]
+
+
+@pytest.mark.parametrize("accuracy", [[0.1, 0.9, 0.5, 0.9, 0.9], [0.1, 0.9, 0.9, 0.9, 0.5]])
+def test_a_dip_and_a_worse_end_each_lose_the_target(tmp_path, accuracy):
+    folders.write(tmp_path / "run", eval_rows=folders.evals(points=5).assign(accuracy=np.repeat(accuracy, 2)))
+    assert distopt.compare(tmp_path, target=0.8)["lost_target"].tolist() == [True]
+
+
+@pytest.mark.parametrize(("step_s", "warns"), [(0.102, True), (0.12, False)])
+def test_a_lead_within_one_evaluation_is_no_ranking(tmp_path, capsys, step_s, warns):
+    for name, seconds in (("adag", 0.1), ("agn", step_s)):
+        rows = folders.evals(points=21, step_s=seconds).assign(accuracy=np.repeat(np.linspace(0, 1, 21), 2))
+        folders.write(tmp_path / name, settings=folders.config(name), eval_rows=rows)
+    assert main(["compare", str(tmp_path)]) == 0
+    assert ("too far apart" in capsys.readouterr().out) == warns

@@ -24,7 +24,7 @@ def explain_table(group: Group, rows: pd.DataFrame, shown: pd.DataFrame) -> list
         group.name and f"{group.name} (not comparable with the other groups)",
         "; ".join([_describe_target(rows), *_explain_ratios(rows, shown)]),
         "; ".join(_explain_statistics(shown)),
-        f"time to hold: the first time t from which the target holds until {HOLD:g} t" if HELD in shown else None,
+        f"time to hold: the first t from which the target holds until {HOLD:g} t or the end" if HELD in shown else None,
         f"{LOST} fell back after it first reached the target" if has_target and rows["lost_target"].any() else None,
         f"rows also differ in {'; '.join(unequal)}" if unequal else None,
         told(group.left_out),

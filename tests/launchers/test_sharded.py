@@ -45,7 +45,7 @@ def assert_close(one, other, tolerance=1e-5):
     "words", [["optimizer=gem", *FAILING], ["optimizer=scaffold", "local=sgd", "workers=14", "clients.share=0.5"]]
 )
 def test_divided_workers_agree_with_one_device_hold_less_and_resume(there, words):
-    one, four = [*FLEET, *words], [*FLEET, *words, "launcher.devices=4"]
+    one, four = [*FLEET, *words, "launcher.width=4"], [*FLEET, *words, "launcher.devices=4"]
     (rows, _, _, whole), (found, _, taken, divided) = there(train, one), there(train, four)
     assert_close(whole.center, divided.center)
     assert [(row["worker"], row["staleness"]) for row in found] == [(row["worker"], row["staleness"]) for row in rows]

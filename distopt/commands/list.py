@@ -49,7 +49,7 @@ def main(args: argparse.Namespace) -> int:
         width = max(map(len, entries), default=0)
         for name, words in entries.items():
             others = ", ".join(aliases(KINDS[kind]).get(name, ()))
-            _print_choice(name, words + f" [also: {others}]" * bool(others), width)
+            _print_choice(name, f"{words} [also: {others}]" if others else words, width)
         if kind in BESIDES:
             _print_choice("FILE.py", BESIDES[kind], width)
     return 0

@@ -39,6 +39,8 @@ if version("jaxlib").startswith("0.10."):  # XLA aborts at a flag that it does n
     XLA_FLAGS.append("--xla_cpu_use_fusion_emitters=false")
 os.environ.setdefault("XLA_FLAGS", " ".join(XLA_FLAGS))
 os.environ.update(WANDB_ERROR_REPORTING="false", WANDB_MODE="offline", MLFLOW_DISABLE_TELEMETRY="true")
+# Idle threads of OpenMP and OpenBLAS would spin on the core that another test needs.
+os.environ.update(OMP_WAIT_POLICY="PASSIVE", OPENBLAS_NUM_THREADS="1")
 os.environ["RAY_worker_niceness"] = "0"  # noqa: SIM112 - or real workers wait for the tests that run beside them
 
 COLLECTED = pytest.StashKey[list[pytest.Item]]()  # all tests, before markers deselect some

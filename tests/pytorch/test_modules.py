@@ -1,8 +1,8 @@
 """`model=./model.py:Net` for PyTorch modules."""
 
 import importlib.util
-import os
 import sys
+from pathlib import Path
 
 import jax
 import numpy as np
@@ -16,6 +16,7 @@ from distopt.config import compose, validate
 from distopt.errors import ConfigError, ResultsError
 from distopt.training.building import build
 from scripts.tools.processes import distopt as command
+from tests.launchers.ray.replays import run_here
 from tests.marks import slow
 
 pytestmark = pytest.mark.thorough
@@ -129,8 +130,8 @@ def test_the_seed_of_a_run_is_pytorchs(models):
     expected = models.mlp(shape=None, classes=10)[0].weight.detach().numpy()
     assert (built("model=nets.py:mlp", "seed=3").weights["0.weight"] == expected).all()
     assert (built("model=nets.py:mlp").weights["0.weight"] != expected).any()
-    command("run", *SMALL, "model=nets.py:mlp", "steps=1", "seeds=[0,3]", cwd=".").check_returncode()
-    first = [distopt.load(f"out/{name}").evals["loss"].iloc[0] for name in os.listdir("out") if name[0] != "."]
+    run_here(["run", *SMALL, "model=nets.py:mlp", "steps=1", "seeds=[0,3]"], cwd=".").check_returncode()
+    first = [distopt.load(file.parent).evals["loss"].iloc[0] for file in Path("out").glob("*/run.json")]
     assert len(set(first)) == 2
 
 

@@ -12,7 +12,7 @@ import distopt
 from distopt.cli import main
 from distopt.config import compose, fingerprint, validate
 from distopt.errors import ConfigError, ResultsError
-from scripts.tools.processes import distopt as command
+from tests.launchers.ray.threads import command
 
 SMALL = "launcher=sim workers=2 epochs=4 evaluate.points=1 local.learning_rate=0.02 model.hidden=[16] model.norm=batch"
 

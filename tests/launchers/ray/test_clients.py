@@ -8,7 +8,8 @@ import pytest
 import distopt
 from distopt.runs import results
 from scripts.tools.processes import Launched
-from tests.launchers.ray.test_restore import last_checkpoint
+from tests.launchers.ray.replays import run_here
+from tests.launchers.ray.test_restore import has_recovered, last_checkpoint
 from tests.launchers.ray.threads import command
 from tests.launchers.records import assert_complete
 
@@ -19,20 +20,22 @@ TASK += ["workers=40", "dataset.partition=dirichlet", "clients.share=0.1", "clie
 TASK += ["clients.weighting=samples", "evaluate.points=3", "evaluate.clients=true"]
 
 
+@pytest.mark.shared_actors
 def test_a_killed_worker_and_a_resumed_run_end_where_simulation_does(tmp_path):
     folder = tmp_path / "results" / "run"
     words = ["run", *TASK, "name=run", "checkpoint.every=10", "launcher.on_worker_loss=replace"]
     with Launched(*words, cwd=tmp_path) as launched:
         launched.wait_for(lambda: last_checkpoint(folder) > 0)
         launched.workers()[-1].kill()
-        launched.wait_for(lambda: "replaced" in set(results.load(folder).events["kind"]))
+        launched.wait_for(lambda: has_recovered(folder))
         launched.process.send_signal(signal.SIGTERM)
         launched.end()
     assert results.load(folder).status == "interrupted"
-    ended = command(*words, cwd=tmp_path)
+    ended = run_here(words, cwd=tmp_path)
     assert ended.returncode == 0, ended.stderr
     real = distopt.load(folder)
     assert (real.status, real.summary["updates"], len(real.info["resumed"])) == ("done", 600, 1)
+    assert "replaced" in set(real.events["kind"])
     assert sum(len(actor["workers"]) for actor in real.info["actors"]) == 4
     assert_complete(real.commits, 4)
     simulated = distopt.run([*TASK, "launcher=sim", "launcher.width=1", f"output={tmp_path}"])

@@ -7,7 +7,6 @@ import distopt
 from distopt.launchers.ray.transport.shared_memory import spills
 from distopt.runs import checkpoints
 from distopt.system.files import scratch
-from scripts.tools.processes import distopt as command
 
 pytestmark = [pytest.mark.ray, pytest.mark.thorough]
 
@@ -30,9 +29,7 @@ def test_it_resumes_to_the_result_of_an_uninterrupted_simulation(tmp_path):
     with pytest.MonkeyPatch.context() as patch, pytest.raises(KeyboardInterrupt):  # noqa: PT012
         patch.setattr(checkpoints, "write", interrupt)
         distopt.run([*words, "name=ray"])
-    done = command("run", *words, "name=ray", cwd=tmp_path)
-    assert done.returncode == 0, done.stderr
-    found = distopt.load(tmp_path / "ray")
+    found = distopt.run([*words, "name=ray"])
     assert 0 < found.info["resumed"][0]["update"] < 12
     assert found.events.query("kind == 'returned'")["kept"].tolist() == [1, 1]
     shared = found.evals[found.evals["update"].isin(expected.evals["update"])]  # it evaluates its checkpoint too

@@ -6,16 +6,16 @@ import numpy as np
 import pytest
 
 import distopt
-from distopt.runs import results
 from scripts.tools.processes import Launched
-from tests.launchers.ray.test_restore import last_checkpoint
+from tests.launchers.ray.replays import run_here
+from tests.launchers.ray.test_restore import has_recovered, last_checkpoint
 from tests.launchers.ray.threads import command
 from tests.launchers.records import assert_complete
 from tests.marks import slow
 
 pytestmark = [pytest.mark.ray, pytest.mark.thorough]
 
-TASK = ["model.hidden=[64]", "batch_size=128", "optimizer.window=40", "evaluate.every=100", "epochs=null"]
+TASK = ["model.hidden=[64]", "batch_size=64", "optimizer.window=40", "evaluate.every=100", "epochs=null"]
 TRAIN = ["run", "launcher=ray", "name=run", *TASK, "checkpoint.every=10"]
 STREAMING = "fragments.count=2 fragments.overlap=2 fragments.blend=0.5 compression=int8"
 CHAOS = "launcher.chaos={seed:1,request:0.01,reply:0.01,late:0.01,twice:0.01}"
@@ -55,23 +55,19 @@ def center(folder):
         slow(4, f"optimizer=adpsgd {CHAOS}"),
     ],
 )
+@pytest.mark.shared_actors
 def test_a_run_survives_a_killed_worker_and_resumes_after_a_signal(tmp_path, workers, settings):
     folder, steps = tmp_path / "results" / "run", 40 * 150
     words = [*TRAIN, f"workers={workers}", f"steps={steps}", "launcher.on_worker_loss=replace", *settings.split()]
-
-    def recovered():
-        run = results.load(folder)
-        return bool(run.info.get("resumed")) or "replaced" in set(run.events["kind"])
-
     with Launched(*words, cwd=tmp_path) as launched:
         launched.wait_for(lambda: last_checkpoint(folder) > 0)
         launched.workers()[-1].kill()
-        launched.wait_for(recovered)
+        launched.wait_for(lambda: has_recovered(folder))
         before = last_checkpoint(folder)
         launched.wait_for(lambda: last_checkpoint(folder) > before)
         launched.process.send_signal(signal.SIGTERM)
         assert launched.end() == 130, launched.output
-    ended = command(*words, cwd=tmp_path)
+    ended = run_here(words, cwd=tmp_path)
     assert ended.returncode == 0, ended.stdout + ended.stderr
     run = assert_whole(folder, workers, steps)
     assert run.info["resumed"][-1]["lost_commits"] == 0

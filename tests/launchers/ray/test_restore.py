@@ -2,6 +2,7 @@
 
 import os
 import signal
+from functools import lru_cache
 from pathlib import Path
 
 import numpy as np
@@ -11,13 +12,14 @@ import distopt
 from distopt.runs import results
 from distopt.runs.results import Run
 from scripts.tools.processes import Launched
+from tests.launchers.ray.replays import run_here
 from tests.launchers.ray.threads import command
 from tests.launchers.records import assert_complete
 
 pytestmark = pytest.mark.ray
 
 TRAIN = (
-    *("run", "launcher=ray", "workers=4", "launcher.workers_per_actor=2", "name=run", "model.hidden=[256,256]"),
+    *("run", "launcher=ray", "workers=4", "launcher.workers_per_actor=2", "name=run", "model.hidden=[256]"),
     *("batch_size=128", "optimizer.window=20", "epochs=null", "stop.updates=300", "evaluate.every=75"),
     *("checkpoint.every=15", "optimizer=adag"),
 )
@@ -25,6 +27,18 @@ TRAIN = (
 
 def last_checkpoint(folder: Path) -> int:
     return max((int(path.stem) for path in folder.glob("checkpoints/*.json")), default=0)
+
+
+def has_recovered(folder: Path) -> bool:
+    """Return whether a run has resumed or replaced a worker. For polling, it loads the run only after a change."""
+    changes = tuple(path.stat().st_mtime_ns for path in (folder / "run.json", *folder.glob("events.arrow")))
+    return _has_recovered(folder, changes)
+
+
+@lru_cache(maxsize=1)
+def _has_recovered(folder: Path, changes: tuple[int, ...]) -> bool:
+    run = results.load(folder)
+    return bool(run.info.get("resumed")) or "replaced" in set(run.events["kind"])
 
 
 def assert_restored(run: Run, times: int) -> None:
@@ -46,18 +60,19 @@ def assert_restored(run: Run, times: int) -> None:
 
 
 @pytest.mark.thorough
+@pytest.mark.shared_actors
 def test_a_killed_server_and_a_killed_run_go_on_from_the_last_checkpoint(tmp_path: Path) -> None:
     folder = tmp_path / "results" / "run"
     with Launched(*TRAIN, cwd=tmp_path) as launched:
         launched.wait_for(lambda: last_checkpoint(folder) >= 30)
         launched.server().kill()
-        launched.wait_for(lambda: (folder / "run.json").is_file() and results.load(folder).info.get("resumed"))
+        launched.wait_for(lambda: has_recovered(folder))
         first = last_checkpoint(folder)
         launched.wait_for(lambda: last_checkpoint(folder) >= first + 30)
         os.killpg(launched.process.pid, signal.SIGKILL)
         launched.end()
     assert results.load(folder).status == "interrupted"  # nobody holds the folder
-    ended = command("run", f"resume={folder}", cwd=tmp_path)
+    ended = run_here(["run", f"resume={folder}"], cwd=tmp_path)
     assert ended.returncode == 0, ended.stderr
     run = distopt.load(folder)
     assert_restored(run, times=2)

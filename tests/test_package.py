@@ -85,6 +85,7 @@ def test_importing_the_package_is_light(tmp_path: Path) -> None:
 
 
 def test_windows_gets_one_sentence():
-    program = "import sys; sys.platform = 'win32'; import distopt.cli"
+    # From Python 3.12 on, shutil would ask for a module that only the real Windows has.
+    program = "import shutil, sys; sys.platform = 'win32'; import distopt.cli"
     (line,) = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True).stderr.splitlines()
     assert "WSL" in line

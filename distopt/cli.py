@@ -6,7 +6,7 @@ import importlib
 import os
 import sys
 from collections.abc import Sequence
-from contextlib import AbstractContextManager, nullcontext
+from contextlib import ExitStack
 
 from distopt.commands import completion
 from distopt.errors import DistoptError, out_of_memory, unwritten
@@ -30,7 +30,6 @@ COMMANDS = (
     "doctor",
     "completion",
 )
-TRAINING = ("run", "tune", "study", "advise", "benchmark")
 LONGEST, MOST_LINES = 1000, 30  # characters of a line, and lines, of an error
 
 
@@ -49,7 +48,7 @@ def main(argv: Sequence[str] | None = None) -> int:
     """Run the command line and return the exit code: 0 success, 1 failure, 2 wrong usage, 130 interrupted."""
     arguments = list(sys.argv[1:] if argv is None else argv)
     try:
-        with _code_read_once(arguments), _recording(arguments):
+        with _prepare_training(arguments):
             if arguments[:1] == ["run"]:  # Hydra owns the command line of `run`
                 return importlib.import_module("distopt.commands.run").main(arguments[1:])
             return _dispatch(arguments)
@@ -70,22 +69,16 @@ def main(argv: Sequence[str] | None = None) -> int:
         raise
 
 
-def _code_read_once(arguments: Sequence[str]) -> AbstractContextManager[None]:
-    """Return `plugins.frozen` for commands that make many runs; the others start faster without importing it."""
-    if not {*arguments[:1]} & {"run", "tune", "study"}:
-        return nullcontext()
-    from distopt import plugins
+def _prepare_training(arguments: Sequence[str]) -> ExitStack:
+    """Return a context in which a command that `TRAINS` reads the user's code once, and its runs record it."""
+    stack, name = ExitStack(), next(iter(arguments), None)
+    if name in COMMANDS and getattr(importlib.import_module(f"distopt.commands.{name}"), "TRAINS", False):
+        from distopt import plugins  # the other commands start faster without these
+        from distopt.runs.commands import recording
 
-    return plugins.frozen()
-
-
-def _recording(arguments: Sequence[str]) -> AbstractContextManager[None]:
-    """Return a context in which the runs that a command makes record it."""
-    if not {*arguments[:1]} & {*TRAINING}:
-        return nullcontext()
-    from distopt.runs.commands import recording
-
-    return recording(arguments)
+        stack.enter_context(recording(arguments))
+        stack.enter_context(plugins.frozen())
+    return stack
 
 
 def _refuse(message: str) -> int:

@@ -15,6 +15,7 @@ import yaml
 from distopt.config.overrides import GROUPS
 from distopt.rules.modes import ModeName
 from distopt.schema.choices import aliases, descriptions
+from distopt.schema.dataset import SCHEMES
 from distopt.settings import flat
 from distopt.training.checks.support import CONFLICTS, FEATURES, REFUSED
 from scripts import evidence
@@ -134,6 +135,9 @@ def _configuration() -> Iterator[str]:
     yield from ("## Top level", *_settings("config"))
     for group in (group for group in GROUPS if group not in ("optimizer", "experiment")):
         yield f"## {group}"
+        if group == "dataset":
+            rows = [f"| `{name}` | {scheme.description} |" for name, scheme in SCHEMES.items()]
+            yield from ("### Partitions", "\n".join(["| `dataset.partition=` | a worker gets |", "|---|---|", *rows]))
         for name in descriptions(group):
             yield from (f"### `{group}={name}`", *_settings(f"{group}/{name}"))
     rows = [f"| `{name}` | {_escaped(words)} |" for name, words in descriptions("experiment").items()]

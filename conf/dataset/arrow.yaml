@@ -12,6 +12,6 @@ context: 64  # of texts: most tokens of a sample
 validation_file: null  # table to validate on; null: part of the training table is held out
 validation_fraction: 0.2  # held-out share, equal for every class, the same samples for every seed; of documents the end
 key: null  # column of whole numbers or text, no feature unless it is named as one, by which partition=label and dirichlet divide; null: the class
-partition: iid  # iid, label (sorted, few classes per worker), pathological (two label-sorted shards each), dirichlet, key (a worker for each), or shared (every worker draws from the whole set)
+partition: iid  # how the samples are divided among the workers, such as dirichlet for non-IID shards
 alpha: 0.5  # of partition=dirichlet; smaller values make the classes of workers more different
 resident: auto  # keep all samples on the device; false: fetch each window's; auto: unless they are large and in files

@@ -4,6 +4,6 @@ file: null  # path of the folder, required; it may hold such folders called trai
 size: null  # side in pixels, or [height, width]; null: that of the images, up to 224. model=hf uses its image processor
 validation_file: null  # folder to validate on; null: val or test beside train, or else part of the images is held out
 validation_fraction: 0.2  # held-out share, equal for every class, the same samples for every seed
-partition: iid  # iid, label (sorted, few classes per worker), pathological (two label-sorted shards each), dirichlet, key (a worker for each class), or shared (every worker draws from the whole set)
+partition: iid  # how the samples are divided among the workers, such as dirichlet for non-IID shards
 alpha: 0.5  # of partition=dirichlet; smaller values make the classes of workers more different
 resident: auto  # keep all samples on the device; false: fetch each window's; auto: unless they are large and in files

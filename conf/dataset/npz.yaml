@@ -8,7 +8,7 @@ validation_x: null  # names of the arrays to validate on; null: part of the trai
 validation_y: null
 validation_fraction: 0.2  # held-out share, equal for every class, the same samples for every seed
 key: null  # array with a whole number or text per training sample by which partition=label and dirichlet divide; null: the class
-partition: iid  # iid, label (sorted, few classes per worker), pathological (two label-sorted shards each), dirichlet, key (a worker for each), or shared (every worker draws from the whole set)
+partition: iid  # how the samples are divided among the workers, such as dirichlet for non-IID shards
 alpha: 0.5  # of partition=dirichlet; smaller values make the classes of workers more different
 resident: auto  # keep all samples on the device; false: fetch each window's; auto: unless they are large and in files
 whiten: null  # ε of ZCA whitening, 0.01 to 0.1 for images; null: features as they are

@@ -9,6 +9,6 @@ key: null  # name or position of the field by which partition=key, label and dir
 vocabulary: null  # of tokens: number of different ones; null: the largest one there is, and one more
 validation_factory: null  # module:factory of an object to validate on; null: part of the samples is held out
 validation_fraction: 0.2  # held-out share, equal for every class, the same samples for every seed; of tokens the end
-partition: iid  # iid, label (sorted, few classes per worker), pathological (two label-sorted shards each), dirichlet, key (a worker for each), contiguous, or shared (every worker draws from all)
+partition: iid  # how the samples are divided among the workers, such as dirichlet for non-IID shards
 alpha: 0.5  # of partition=dirichlet; smaller values make the classes of workers more different
 resident: auto  # keep all samples on the device; false: fetch each window's; auto: unless they are large or augmented

@@ -13,6 +13,6 @@ decimal: auto  # "." or ","
 clean: true  # false: numbers, names and missing values only as pandas reads them
 validation_file: null  # table to validate on; null: part of the ratings is held out
 validation_fraction: 0.2  # held-out share of each user's ratings, never all of them, the same for every seed
-partition: iid  # iid, label (sorted by user), pathological (two label-sorted shards each), dirichlet, key (a worker for each), or shared (every worker draws from the whole set)
+partition: iid  # how the samples are divided among the workers, such as dirichlet for non-IID shards
 alpha: 0.5  # of partition=dirichlet; smaller values make the users of workers more different
 resident: auto  # keep all samples on the device; false: fetch each window's; auto: unless they are large and in files

@@ -6,6 +6,6 @@ features: null  # number of features; null: as many as the highest index says
 zero_based: auto  # whether indices start at 0 (true) or 1 (false); auto: at 0 if a file has that index
 validation_file: null  # file to validate on; null: part of the samples is held out
 validation_fraction: 0.2  # held-out share, equal for every class, the same samples for every seed
-partition: iid  # iid, label (sorted, few classes per worker), pathological (two label-sorted shards each), dirichlet, or shared (every worker draws from the whole set)
+partition: iid  # how the samples are divided among the workers, such as dirichlet for non-IID shards
 alpha: 0.5  # of partition=dirichlet; smaller values make the classes of workers more different
 resident: auto  # keep all samples on the device; false: fetch each window's; auto: unless they are large and in files

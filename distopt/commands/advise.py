@@ -22,6 +22,7 @@ if TYPE_CHECKING:
     from distopt.search.advice.timing import Build
     from distopt.training.plan.experiment import Experiment
 
+TRAINS = True
 HELP = "choose an optimizer for a model and a cluster: by predicted utilisation, or with target=X by measured time"
 ABOUT = """\
 settings of the measurement, anywhere among the overrides:
@@ -189,6 +190,8 @@ def _measured(args: argparse.Namespace, question: "Question") -> int:
     _left_out(planned.question.unfit)
     for warning in planned.experiment.dataset.warnings if planned.experiment.dataset else ():
         say(f"warning: {warning}", file=sys.stderr)
+    for guess in filter(None, (method.guessed for method in planned.question.methods)):
+        say(guess, file=sys.stderr)
     say(planned.cost, file=sys.stdout if args.cost else sys.stderr)
     if args.cost:
         return 0

@@ -16,6 +16,7 @@ if TYPE_CHECKING:
     from distopt.search.benchmark.request import Request
     from distopt.search.benchmark.schedule import Job
 
+TRAINS = True
 HELP = "compare your optimizer with tuned baselines on fixed workloads; only your optimizer trains"
 ABOUT = """\
 settings, anywhere among the overrides:
@@ -57,9 +58,9 @@ def main(args: argparse.Namespace) -> int:
     baselines, yours = schedule.read_baselines(request), list[Searched]()
     for searched in baselines:
         speedups.require_easier(searched.problem, request.targets)
-    for warning in schedule.describe_outdated(request):
-        say(warning, file=sys.stderr)
     jobs = schedule.plan_jobs(request, baselines)
+    for warning in (*schedule.describe_outdated(request), *schedule.check_baselines(request, baselines, jobs)):
+        say(warning, file=sys.stderr)
     for job in jobs:
         speedups.require_easier(job.entry.problem, request.targets)
     if args.cost and not jobs:

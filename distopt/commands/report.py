@@ -52,10 +52,11 @@ def main(args: argparse.Namespace) -> int:
 
 def _write_archive(args: argparse.Namespace, sources: "Sources", comparison: "Comparison", output: Path) -> Path:
     from distopt.report.archive import write_archive
+    from distopt.report.comparison.concealed import Concealer
     from distopt.runs.results import load_all
 
     of_tunings, _ = load_all([record.folder for tuning in sources.tunings for record in tuning.records])
-    runs = {run.folder.resolve(): run for run in (*of_tunings, *sources.every)}
+    runs = {run.folder.resolve(): run for run in (*map(Concealer(of_tunings).conceal_run, of_tunings), *sources.every)}
     chosen = {name: getattr(args, name) for name in COMPARED}
     references = comparison.rows["reference"].dropna().unique()
     if len(references) == 1 and args.reference:  # which may name a run's folder, and that gets a new name

@@ -20,6 +20,7 @@ if TYPE_CHECKING:
     from distopt.runner.sweep import End
     from distopt.runs.results import Run
 
+TRAINS = True
 HELP = "run an experiment: Hydra overrides such as optimizer=agn workers=16, -m for several"
 INFORMING = ("--cfg", "-c", "--info", "-i", "--hydra-help", "--resolve", "--package", "-p")
 EXAMPLES = """\

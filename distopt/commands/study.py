@@ -7,6 +7,7 @@ from distopt.commands import tune
 from distopt.system.terminal import say
 
 IS_HIDDEN = True  # from `distopt --help`
+TRAINS = True
 HELP = "the older spelling of `distopt tune FILE`: tune several optimizers on several workloads"
 
 

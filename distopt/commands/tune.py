@@ -16,6 +16,7 @@ if TYPE_CHECKING:
     from distopt.search.study.carry_out import Result
     from distopt.search.study.plan import Study
 
+TRAINS = True
 HELP = "tune the hyperparameters of several optimizers with equal trial budgets, and compare them"
 ABOUT = """\
 settings of the tuning, anywhere among the overrides:
@@ -154,7 +155,9 @@ def _text(result: "TuningResult", format: str) -> str:
     held_out = goal.split == "validation"
     half = "the other half" if goal.reported_on == "test" else "the same half"
     chosen, reported = ("one half of the held-out samples", half) if held_out else ("the training objective",) * 2
-    search = f"chosen on {chosen}: the best of {settings['trials']} trials with {settings['seeds']} seeds each"
+    counts = {len(search.trials) for record in result.records for search in record.searches}
+    trials = f"{min(counts)} to {max(counts)}" if len(counts) > 1 else max(counts)
+    search = f"chosen on {chosen}: the best of {trials} trials with {settings['seeds']} seeds each"
     report = [f"reported on {reported}, with other seeds", *result.legend]
     unused = ["typical_worse_by"] * bool(rows["typical_worse_by"].isna().all())
     rows, headers = rows.drop(columns=HIDDEN + unused).assign(optimizer=result.labels), {"final": goal.words, **HEADERS}

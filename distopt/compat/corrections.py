@@ -171,8 +171,10 @@ RANDOM_MASKS = Correction("0.5", _draws_masks, "random-k draws other masks, by a
 ALLREDUCE_BUCKETS = Correction(
     "0.5", _has_order_of_summation, "each array has an all-reduce of its own, which is slow and rounds differently"
 )
-#: it changes only rounding, so it is not among the `CORRECTIONS` that warn and set rows apart
+#: these change at most the rounding of sound runs, so they are not among the `CORRECTIONS` that warn and set rows apart
 SHORT_RUNS = Correction("0.6", lambda settings: False, "short simulations are vectorized")
+WRAPPED_RULES = Correction("0.6", lambda settings: False, "rules that a wrapper changes are not refused")
+ENVIRONMENT = Correction("0.6", lambda settings: False, "runs do not record which settings came from the environment")
 CORRECTIONS = (
     PARAMETER_LAYOUT,
     CLIENT_CLOCK,

@@ -80,8 +80,9 @@ def _settings(plain: Mapping[str, Any]) -> dict[str, Any]:
     found = {key: value for key, value in flat(plain).items() if key not in SETTINGS or value != SETTINGS[key].absent}
     if found.get("dataset.partition") == "key":  # the data decide it, and a run records what they gave
         found.pop("workers", None)
-    if found.get("dataset.name") == "object" and found.get("dataset.key") is None:  # earlier releases lack it there
-        found.pop("dataset.key", None)
+    for key in [key for key in found.keys() & SETTINGS.keys() if found[key] is None]:
+        if found.get(f"{key.partition('.')[0]}.name") in SETTINGS[key].null_is_absent:
+            del found[key]
     return found
 
 

@@ -7,9 +7,11 @@ from omegaconf import MISSING, DictConfig, OmegaConf
 from omegaconf.errors import OmegaConfBaseException
 
 from distopt import cluster, datasets
+from distopt.compat.corrections import WRAPPED_RULES
 from distopt.compat.settings import complete_request
 from distopt.config.overrides import GROUPS, unknown
 from distopt.errors import ConfigError, listed
+from distopt.runs import environment
 from distopt.schema import SETTINGS
 from distopt.schema.choices import descriptions, packaged
 from distopt.settings import flat, problem, shown, without_tune
@@ -62,7 +64,8 @@ def validate(config: DictConfig) -> dict[str, Any]:
     problems += _refused(plain, sound=not problems)
     if problems:
         raise ConfigError(problems)
-    return plain
+    unresolved: Any = OmegaConf.to_container(config)
+    return plain | {environment.KEY: environment.list_entries(unresolved, plain)}
 
 
 def _unchecked(key: str, group: Mapping[str, Any]) -> bool:
@@ -153,6 +156,7 @@ def _refused(plain: Mapping[str, Any], *, sound: bool) -> list[str]:
     from distopt import optimizers
     from distopt.models import hf
     from distopt.optimizers import local, schedules
+    from distopt.optimizers.parts.fragments import check_overlap
     from distopt.rules import modes
     from distopt.training.checks import support
 
@@ -162,6 +166,9 @@ def _refused(plain: Mapping[str, Any], *, sound: bool) -> list[str]:
             name = plain["optimizer"]["name"]
             if plain["local"]["name"] == local.OWN and local.is_used(optimizers.factory(name), bare):
                 raise ConfigError(f"local={local.OWN}: optimizer={name} has no inner optimizer of its own; choose one")
+            overlap = check_overlap(bare.worker, bare.synchrony.overlap, plain["optimizer"]["window"])
+            if overlap and WRAPPED_RULES.is_in(plain["release"]) and not plain["fragments"]["overlap"]:
+                raise ConfigError(f"optimizer={name}: Synchrony.{overlap}")
             support.require(plain, modes.select(plain, peers=bool(bare.peers), regions=bool(bare.above)))
         if plain["dataset"].get("partition") != "key":  # else the data tell how many workers there are
             checked = plain if sound else {**plain, **_select_known_keys(plain), "clients": None}

@@ -7,7 +7,6 @@ import numpy as np
 from distopt.errors import DataError
 from distopt.schema.dataset import SCHEMES
 
-BY_LABEL = ("label", "dirichlet", "pathological", "key")
 # Separates these random numbers from all others of the same seed.
 STREAM = 1
 SIDES: tuple[Literal["left", "right"], ...] = ("left", "right")
@@ -47,7 +46,7 @@ def partition(
         return np.array_split(np.arange(samples, dtype=np.int32), workers)
     rng = np.random.default_rng([STREAM, seed])
     order = rng.permutation(samples).astype(np.int32)
-    if scheme not in BY_LABEL:
+    if not SCHEMES[scheme].is_by_label:
         return np.array_split(order, workers)
     if labels is None:
         raise DataError(

@@ -3,10 +3,9 @@
 from collections.abc import Mapping
 from typing import Any
 
-from distopt.datasets.partition import BY_LABEL
 from distopt.schema import checks
 from distopt.schema.choices import packaged
-from distopt.schema.dataset import COLUMNS
+from distopt.schema.dataset import COLUMNS, find_scheme
 from distopt.settings import problem
 
 _CHOOSE = "choose iid, contiguous or shared"
@@ -46,7 +45,7 @@ def check_settings(settings: Mapping[str, Any], *, tokenized: bool = False) -> l
         for key in settings
         if key not in ("name", *keys)
     ]
-    if settings.get("partition") in BY_LABEL and "alpha" not in keys:
+    if find_scheme(settings).is_by_label and "alpha" not in keys:
         problems.append(f"dataset.partition={settings['partition']}: {name} has no labels; {_CHOOSE}")
     for key in keys:
         if key in settings or key in ("file", "factory"):
@@ -110,7 +109,7 @@ def _of_documents(settings: Mapping[str, Any]) -> list[str]:
         problems.append(f"{told}: documents have no features; leave out dataset.features")
     if settings.get("kind", "classes") != "classes":
         problems.append(f"{told}: the next byte is predicted; leave out dataset.kind")
-    if settings.get("partition") in BY_LABEL and settings.get("key") is None:
+    if find_scheme(settings).is_by_label and settings.get("key") is None:
         remedy = f"{_CHOOSE}, or set dataset.key to the column of the users"
         problems.append(f"dataset.partition={settings['partition']}: documents have no labels; {remedy}")
     if settings.get("context") == 1:

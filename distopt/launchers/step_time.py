@@ -1,6 +1,6 @@
 """What a cluster model assumes about steps and messages, in words, for runs, predictions and advice."""
 
-from distopt.launchers.workload import QUANTIZERS, requantizes
+from distopt.launchers.workload import requantizes
 from distopt.rules import modes
 from distopt.schema.choices import packaged
 from distopt.schema.cluster import HERE
@@ -66,7 +66,7 @@ def assumptions(experiment: Experiment) -> list[str]:
     elif settings["network"]["requantize"]:
         found.append(
             "cluster.network.requantize=true has no effect here: it needs cluster.network.collective=ring, plain "
-            f"averaging, and compression={' or '.join(QUANTIZERS)}"
+            "averaging, and a quantizer such as compression=int8"
         )
     return found
 

@@ -8,6 +8,7 @@ import jax
 from distopt.cluster import Cluster, Regions, Workload
 from distopt.cluster.schedule import queues_pulls
 from distopt.models.pipeline import bubble
+from distopt.optimizers import compression
 from distopt.rules import Params, modes
 from distopt.training.building import outline
 from distopt.training.checks.properties import apart, gathers
@@ -16,8 +17,6 @@ from distopt.training.plan.experiment import Experiment
 from distopt.training.plan.shapes import count_gradients, replies, shapes, traffic
 from distopt.training.plan.step_time import proxy_scale, step_seconds
 from distopt.trees import tree_bytes
-
-QUANTIZERS = ("bf16", "int8", "qsgd")  # whose codes keep their size when a sum of them is quantized again
 
 
 def cluster(experiment: Experiment) -> Cluster:
@@ -36,7 +35,7 @@ def requantizes(experiment: Experiment) -> bool:
     """Return whether `cluster.network.requantize` is set, and the commits are quantized ones that may be summed."""
     config = experiment.config
     summed = config["fold"]["name"] == "mean" and config["attack"]["name"] == "none"
-    return bool(config["cluster"]["network"]["requantize"] and summed and config["compression"]["name"] in QUANTIZERS)
+    return bool(config["cluster"]["network"]["requantize"] and summed and compression.quantizes(config["compression"]))
 
 
 def workload(experiment: Experiment) -> Workload:

@@ -76,7 +76,8 @@ def build(
     named = f"optimizer={plugins.short(settings['name'])}"
     try:
         inspect.signature(make).bind(**arguments)
-        optimizer = make(**arguments)
+        with plugins.watching(own):
+            optimizer = make(**arguments)
     except (TypeError, ValueError) as error:
         strange = ":" in settings["name"] and str(error).startswith("got an unexpected keyword")
         way = f"; optimizer={settings['name']} chooses it with only its own settings" * strange

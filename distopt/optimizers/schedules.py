@@ -148,6 +148,9 @@ def _span(duration: float, clock: Clock) -> Any:
     return duration if duration >= 1 else duration * clock.length
 
 
+ENDLESS = ("warmup", "inverse_sqrt", "inverse_time", "step")  # whose `_factor` needs the length only for shares
+
+
 def _factor(name: str, given: Mapping[str, Any]) -> Callable[[Clock], jax.Array]:
     """Return f of a schedule."""
     warmup, final = float(given["warmup"]), given.get("final", 1.0)

@@ -5,11 +5,12 @@ and are copied into its folder. This holds for every setting that `named` finds.
 """
 
 import importlib
+import os
 import re
 import sys
 import traceback
 from collections.abc import Callable, Hashable, Mapping
-from contextlib import suppress
+from contextlib import AbstractContextManager, nullcontext, suppress
 from functools import cache, partial
 from importlib.metadata import entry_points
 from itertools import count
@@ -22,7 +23,8 @@ from distopt.errors import ConfigError, listed
 from distopt.plugins import pickled, sources
 from distopt.plugins.sources import bundle_of, file_of, frozen, held, receive
 from distopt.schema.choices import descriptions
-from distopt.system.files import bundle
+from distopt.settings import flat
+from distopt.system.files import bundle, reads
 from distopt.system.files.untrusted import BROKEN, reason
 from distopt.system.terminal import warn_once
 from distopt.system.torch_devices import keep_on_cpu
@@ -33,6 +35,7 @@ __all__ = [
     "file_of",
     "find",
     "frozen",
+    "hash_reads",
     "held",
     "line_at",
     "line_of",
@@ -43,6 +46,7 @@ __all__ = [
     "registered",
     "short",
     "version",
+    "watching",
 ]
 
 #: the settings that may name code; optimizers and compressors may hold others, as `optimizer.server.name`
@@ -69,7 +73,7 @@ def bundles(config: Mapping[str, Any]) -> dict[str, bundle.Bundle]:
 
 
 def version(config: Mapping[str, Any]) -> Hashable:
-    """Return a key for caches, which changes when code that a configuration names is edited; raises ConfigError."""
+    """Return a key for caches, which changes with a configuration's code and the files it reads; raises ConfigError."""
 
     def one(key: str, name: str) -> Hashable:
         if (found := _bundle(name, f"{key}={name}")) and not (found.problem or found.module):
@@ -78,10 +82,35 @@ def version(config: Mapping[str, Any]) -> Hashable:
         _alive[id(made)] = made
         return id(made)  # the object need not be hashable
 
-    return tuple(one(key, name) for key, name in named(config).items())
+    return tuple((one(key, name), reads.generation) for key, name in named(config).items())
 
 
 _alive: dict[int, Any] = {}  # so that no other object gets their ids
+
+
+def watching(settings: Mapping[str, Any]) -> AbstractContextManager[None]:
+    """Return a context in which the user's factory in a group's settings is called, for `hash_reads`."""
+    if ":" not in (name := str(settings.get("name"))):
+        return nullcontext()
+    return reads.watching(_list_texts(settings), str(file[0].parent) if (file := file_of(name)) else "")
+
+
+def hash_reads(config: Mapping[str, Any]) -> dict[str, str]:
+    """Return the files that a configuration's code has read so far, as in `{"model.name:settings.json": "9f2c…"}`.
+
+    A path is relative to the code's root, so that it is the same wherever the project lies.
+    """
+    hashes, by_name = {}, bundles(config)
+    for key, name in named(config).items():
+        if code := by_name.get(name):
+            texts = _list_texts(config[key.partition(".")[0]]) | code.paths | {name.partition(":")[0]}
+            for path, content in sorted(reads.list_read(texts).items()):
+                hashes[f"{key}:{os.path.relpath(path, code.root or '.')}"] = content
+    return hashes
+
+
+def _list_texts(settings: Mapping[str, Any]) -> set[str]:
+    return {value for value in flat(settings).values() if isinstance(value, str)}
 
 
 def find(kind: str, name: str, key: str | None = None) -> Any | None:
@@ -209,7 +238,7 @@ def _registered(kind: str) -> Mapping[str, str]:
 def _imported(module: str, given: str) -> ModuleType:
     """Import a module; raise ModuleNotFoundError if it, or one that it needs, is not there."""
     try:
-        with keep_on_cpu():
+        with keep_on_cpu(), reads.watching([module], ""):
             return importlib.import_module(module)
     except ModuleNotFoundError:
         raise

@@ -54,7 +54,8 @@ def build_part(group: str, settings: Mapping[str, Any], expected: Any, **given: 
     arguments |= {key: value for key, value in optional.items() if key in signature.parameters}
     try:
         signature.bind(**arguments)
-        part = factory(**arguments)
+        with plugins.watching(settings):
+            part = factory(**arguments)
     except Exception as error:  # code of others may fail in any way
         kind = "" if isinstance(error, TypeError | ValueError) else f"{type(error).__name__}: "
         raise ValueError(f"{kind}{reason(error)}{plugins.line_of(error)}") from error

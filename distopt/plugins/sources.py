@@ -72,6 +72,8 @@ def frozen(copies: Mapping[str, Bundle] | None = None) -> Iterator[None]:
     """Read the sources of each name only once within a block, and use `copies` for the names that they have."""
     global _copies, _read, _computed
     before = _copies, _read, _computed
+    if _read is None:
+        bundle.forget_outdated()
     _read = {} if _read is None else _read
     _computed = {} if _computed is None else _computed
     _copies = _copies | (added := _needed(copies or {}))

@@ -11,6 +11,7 @@ from distopt import config as configuration
 from distopt import models
 from distopt.datasets import Dataset
 from distopt.errors import DistoptError
+from distopt.plugins import hash_reads
 from distopt.plugins.sources import compute_once
 from distopt.runner.finished import Past
 from distopt.runs.identity import (
@@ -23,6 +24,7 @@ from distopt.runs.identity import (
     hash_files,
     hash_sources,
     names_code,
+    select_reads,
 )
 from distopt.training.plan import loading, origin
 from distopt.training.plan.loaded_weights import inspect_model
@@ -34,26 +36,32 @@ DECISIVE = ("dataset", "model", "adapter", "init_from", "refit_preprocessing", "
 def hash_inputs(config: Mapping[str, Any]) -> dict[str, str]:
     """Return the contents that a run of a checked configuration would record; raises ConfigError."""
     config = configuration.located(config)
-    return hash_files(config) | hash_sources(config) | _load_once(_hash_data_and_model, config)
+    return hash_files(config) | hash_sources(config) | _load_once(_hash_data_and_model, config) | hash_reads(config)
 
 
 def hash_built(config: Mapping[str, Any], data: Dataset | None) -> dict[str, str]:
     """Return the same for a located configuration whose data are at hand."""
-    return hash_files(config) | hash_sources(config) | _hash_samples(data) | _hash_weights(config, data)
+    loaded = _hash_samples(data) | _hash_weights(config, data)
+    return hash_files(config) | hash_sources(config) | loaded | hash_reads(config)
 
 
 def select_current(earlier: Iterable[Past], config: Mapping[str, Any], code: str) -> Past | None:
     """Return the first of some runs of a configuration that had the code and the inputs that it has now."""
-    return next((past for past in earlier if past.code == code and not _find_changed_load(config, past.contents)), None)
+    return next((past for past in earlier if past.code == code and not _find_change(config, past.contents)), None)
 
 
 def describe_difference(past: Past, config: Mapping[str, Any], code: str) -> str:
     """Return why `select_current` passes over a run, as words that follow `it was computed`."""
     if past.code == code:
-        key = _find_changed_load(config, past.contents)
+        key = _find_change(config, past.contents)
     else:
         key = next(filter(names_code, find_changes(past.contents, hash_sources(config))), None)
     return f"with {describe_change(key, config)}" if key else "by other code"
+
+
+def _find_change(config: Mapping[str, Any], recorded: Contents) -> str | None:
+    changed_load = _find_changed_load(config, recorded)  # first, as it builds the model
+    return changed_load or next(iter(find_changes(select_reads(recorded), hash_reads(config))), None)
 
 
 def _find_changed_load(config: Mapping[str, Any], recorded: Contents) -> str | None:

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 
 from distopt.errors import ResultsError
-from distopt.optimizers.schedules import DURATIONS
+from distopt.optimizers.schedules import DURATIONS, ENDLESS
 from distopt.records import COLUMNS, Checkpoint
 from distopt.runs import checkpoints
 from distopt.schema import BUDGETS, SAMPLE_BUDGETS
@@ -24,7 +24,6 @@ if TYPE_CHECKING:
     from distopt.runs.results import Run
 
 ANEW = "repeat its command with the larger budget"
-WITHOUT_END = ("warmup", "inverse_sqrt", "inverse_time", "step")  # schedules that need their length only for shares
 
 
 def with_budgets_of(config: Mapping[str, Any], stored: Mapping[str, Any]) -> dict[str, Any]:
@@ -92,7 +91,7 @@ def _find_changed_schedule(shorter: Experiment, longer: Experiment) -> str | Non
     if schedule["name"] == "constant" or shorter.reach == longer.reach:
         return None
     durations = [*(schedule.get(key, 0) for key in DURATIONS), *schedule.get("milestones", ())]
-    is_absolute = schedule["name"] in WITHOUT_END and not any(0 < duration < 1 for duration in durations)
+    is_absolute = schedule["name"] in ENDLESS and not any(0 < duration < 1 for duration in durations)
     if (schedule["length"] or is_absolute) and schedule["clock"] != "share":
         return None
     return (

@@ -22,8 +22,9 @@ from distopt.runner.extension import copy_beginning, count_margin
 from distopt.runner.resume import Cut
 from distopt.runner.trackers import Tracking
 from distopt.runs import checkpoints, code, trust
-from distopt.runs.provenance import code_of, peak_memory, provenance
+from distopt.runs.provenance import code_of, list_distributions, peak_memory, provenance
 from distopt.runs.recorder import Recorder, make_folder
+from distopt.system.files import hub
 from distopt.system.files.atomic import replacing, write_atomically
 from distopt.system.files.lock import Lock
 from distopt.system.files.untrusted import reason
@@ -171,6 +172,8 @@ class Records:
 def _info(experiment: Experiment, clock: str) -> dict[str, Any]:
     """Return what `run.json` holds from the start."""
     data, converted = experiment.dataset, experiment.model.converted
+    # A pretrained model is converted in another process, so this one has not imported them.
+    frameworks = hub.PACKAGES if experiment.config["model"]["name"] == "hf" else ["torch"] if converted else []
     return {
         "fingerprint": configuration.fingerprint(experiment.config),
         "workload": configuration.workload(experiment.config),
@@ -205,7 +208,7 @@ def _info(experiment: Experiment, clock: str) -> dict[str, Any]:
         "shard_sizes": [len(shard) for shard in experiment.shards] if data else None,
         "local_steps": int(experiment.budget.sum()) if experiment.limited else None,
         "warnings": [],
-        **provenance(),
+        **provenance(list_distributions(experiment.config, frameworks)),
     }
 
 

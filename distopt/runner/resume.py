@@ -32,7 +32,7 @@ from distopt.runs.identity import (
 )
 from distopt.runs.provenance import code_of
 from distopt.runs.recorder import unfinished
-from distopt.runs.schema import INFO, check_mapping
+from distopt.runs.schema import EXTENDED, INFO, check_mapping
 from distopt.schema import Affects, affects
 from distopt.system.files import bundle, formats
 from distopt.system.files.bundle import Bundle
@@ -151,7 +151,7 @@ def pick_up(config: Mapping[str, Any], locks: ExitStack) -> Cut:
     if not continues(with_budgets_of(config, stored), stored, info.get("fingerprint")):
         raise _another_run(folder, "other settings or data files")
     if is_extended:
-        return Cut(folder, lock, {}, None, [], f"continuing {folder.name}", {}, 0, is_extended=True)
+        return Cut(folder, lock, {}, None, [], EXTENDED + folder.name, {}, 0, is_extended=True)
     kept: dict[str, Any] = {key: info[key] for key in ("started", "resumed", "fingerprint") if key in info}
     status = "killed" if info.get("status") == "running" else f"{info.get('status')}"
     words = f"the run was {status}" + (f" ({info['reason']})" if info.get("reason") else "")

@@ -2,6 +2,9 @@
 
 *Contents* map a setting to a hash of the file or code that it names, as `{"dataset.file": "9f2c…"}`. Three more keys
 stand for what code loads: `SAMPLES`, `FROZEN` and `WEIGHTS`. Every run records its contents in `run.json`.
+
+A key such as `model.name:settings.json` is a *read*: a file that the code opened by itself. Which files it opens may
+depend on its own caches, so a read tells two runs apart only if both have it.
 """
 
 import hashlib
@@ -77,6 +80,11 @@ def read_contents(folder: Path, config: Mapping[str, Any], info: Mapping[str, An
     return contents
 
 
+def select_reads(contents: Contents) -> dict[str, str]:
+    """Return the contents of the files that code opened by itself."""
+    return {key: content for key, content in contents.items() if ":" in key}
+
+
 def names_code(key: str) -> bool:
     """Return whether a setting may name the user's code."""
     return plugins.KEYS.fullmatch(key) is not None
@@ -93,25 +101,38 @@ def remove_code_folders(settings: Mapping[str, Any]) -> dict[str, Any]:
 def identify(settings: Mapping[str, str], contents: Contents) -> dict[str, str]:
     """Return settings, given by dotted key, in a form that is equal where the inputs are equal, wherever these lie.
 
-    A file becomes `@HASH`, and code loses its folder. The code of model and data defines the problem, so its hash is
-    added as `model.source_code` and `dataset.source_code`. Versions of an optimizer solve the same problem.
+    A file becomes `@HASH`, and code loses its folder. A group gets the hash of its code, as `model.source_code` if it
+    defines the problem and else as `optimizer.code`, and its reads as `model.read_files`.
     """
-    identified = remove_code_folders(settings)
+    identified, reads = remove_code_folders(settings), select_reads(contents)
     sources: dict[str, str] = {}
     for key, content in sorted(contents.items()):
-        if not names_code(key):
+        group = key.partition(".")[0]
+        if key in reads:
+            earlier, file = identified.get(f"{group}.read_files", ""), PurePath(key.partition(":")[2]).name
+            identified[f"{group}.read_files"] = f"{earlier},{file}@{content[:SHOWN]}".lstrip(",")
+        elif names_code(key):
+            name = f"{group}.source_code" if affects(key, Affects.TABLE) else f"{group}.code"
+            sources[name] = sources.get(name, "") + content
+        else:
             identified[key] = f"@{content[:SHOWN]}"
-        elif affects(key, Affects.TABLE):
-            group = key.partition(".")[0]
-            sources[group] = sources.get(group, "") + content
-    for group, joined in sources.items():
-        identified[f"{group}.source_code"] = f"@{hashlib.sha256(joined.encode()).hexdigest()[:SHOWN]}"
+    for name, joined in sources.items():
+        identified[name] = f"{identified.get(name, '')}@{hashlib.sha256(joined.encode()).hexdigest()[:SHOWN]}"
     return identified
 
 
 def select_problem(settings: Mapping[str, str]) -> dict[str, str]:
     """Return those of some identified settings that must be equal for results to be compared."""
     return {key: value for key, value in settings.items() if affects(key, Affects.TABLE)}
+
+
+def list_consequences(key: str) -> list[str]:
+    """Return the hashes among identified settings that may change because a setting of the problem does."""
+    if not affects(key, Affects.TABLE):
+        return []
+    group = key.partition(".")[0]
+    loaded = [name for name in LOADED if group in ("dataset", name.partition(".")[0])]  # data decide a model's shapes
+    return [*loaded, f"{group}.source_code"] if names_code(key) else loaded
 
 
 def name_files(identified: Mapping[str, str], settings: Mapping[str, str]) -> dict[str, str]:
@@ -121,7 +142,8 @@ def name_files(identified: Mapping[str, str], settings: Mapping[str, str]) -> di
 
 
 def find_changes(recorded: Contents, current: Contents) -> list[str]:
-    """Return the keys of the recorded inputs that have another content now, or none."""
+    """Return the keys of the recorded inputs that have another content now, or unless they are reads, none."""
+    current = {**select_reads(recorded), **current}
     return [key for key, content in recorded.items() if current.get(key) != content]
 
 
@@ -135,7 +157,10 @@ def name_source(key: str, config: Mapping[str, Any]) -> str:
 
 def describe_change(key: str, config: Mapping[str, Any]) -> str:
     """Return words for a changed input, such as `other data in dataset.file=rows.csv`."""
-    if names_code(key):
+    key, _, file = key.partition(":")
+    if file:
+        kind = f"contents of {file}, read by"
+    elif names_code(key):
         kind = "code in"
     elif key in (*WITHIN, PRETRAINED):
         kind = "weights in"

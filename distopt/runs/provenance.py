@@ -5,12 +5,13 @@ import inspect
 import math
 import os
 import platform
+import re
 import resource
 import subprocess
 import sys
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from functools import cache
-from importlib.metadata import PackageNotFoundError, version
+from importlib.metadata import PackageNotFoundError, packages_distributions, requires, version
 from itertools import islice
 from pathlib import Path
 from types import ModuleType
@@ -20,8 +21,8 @@ import psutil
 
 from distopt import plugins
 from distopt.system.files.cgroups import cpu_quota
+from distopt.system.files.reads import installed
 
-PACKAGES = ("distopt", "jax", "jaxlib", "flax", "optax", "equinox", "numpy", "ray")
 NUMERICAL = ("distopt", "jax", "jaxlib", "flax", "optax", "numpy")  # a new version may change the last bits
 #: parts of the package that start runs, watch them or read their results, and compute nothing that is recorded
 READERS = {"commands", "conf", "config", "metrics", "report", "runner", "search", "testing", "trained"}
@@ -29,10 +30,11 @@ READERS |= {"__main__.py", "choices.py", "cli.py", "provenance.py", "results.py"
 MOST = 1000  # sources of another package that are read
 
 
-def provenance() -> dict[str, Any]:
+def provenance(distributions: Iterable[str] = (*NUMERICAL, "ray")) -> dict[str, Any]:
     """Return `versions`, `git` (commit of the working folder or None) and `host` for `run.json`."""
     return {
-        "versions": {"python": platform.python_version()} | {name: v for name in PACKAGES if (v := _version(name))},
+        "versions": {"python": platform.python_version()}
+        | {name: v for name in distributions if (v := _version(name))},
         "git": _git_commit(),
         "host": {
             "name": platform.node(),
@@ -42,6 +44,34 @@ def provenance() -> dict[str, Any]:
             "platform": platform.platform(),
         },
     }
+
+
+def list_distributions(config: Mapping[str, Any], modules: Iterable[str] = ()) -> list[str]:
+    """Return distopt, what it requires, and the distributions of some modules and of those that a run's code uses."""
+    imported = {name.partition(":")[0].partition(".")[0] for name in plugins.named(config).values()}
+    for group in ("optimizer", "model"):  # which may be entry points
+        imported.add(str(getattr(plugins.find(f"{group}s", config[group]["name"]), "__module__", "")).partition(".")[0])
+    for bundle in plugins.bundles(config).values():
+        imported |= bundle.libraries
+    libraries = {name for name in imported - sys.stdlib_module_names if _is_installed(sys.modules.get(name))}
+    owners = [owner for module in sorted(libraries.union(modules)) for owner in _find_distributions(module)]
+    return ["distopt", *_list_required(), *owners]
+
+
+def _is_installed(module: ModuleType | None) -> bool:
+    places = [getattr(module, "__file__", None), *getattr(module, "__path__", ())]
+    return any(installed(Path(place)) for place in places if place)
+
+
+@cache
+def _list_required() -> list[str]:
+    required = requires("distopt") if _version("distopt") else None
+    return [re.split(r"[^\w.-]", line)[0] for line in required or () if "extra ==" not in line]
+
+
+@cache
+def _find_distributions(module: str) -> Sequence[str]:
+    return [module] if _version(module) else packages_distributions().get(module, [])  # which takes a second
 
 
 def code_of(config: Mapping[str, Any]) -> str:

@@ -18,6 +18,7 @@ MOST = 10_000_000  # workers, and updates of staleness: tables and histograms ha
 COUNTS = {"update": 2**53, "worker": MOST, "staleness": MOST, "steps": 2**53, "samples": 2**53}
 COUNTS |= {"bytes_up": 2**53, "bytes_down": 2**53, "accepted": 1, "partner": MOST}
 COUNTS |= {"lost_steps": 2**53, "sequence": 2**53, "first_step": 2**53, "owner": MOST, "kept": 1}
+EXTENDED = "continuing "  # before the name of a shorter run, in the reason of an entry of `resumed`
 TEXT = {"split", "kind", "reason"}
 
 

@@ -1,6 +1,7 @@
 """The settings of the group `dataset`; each choice has those in its file."""
 
-from typing import Any
+from collections.abc import Mapping
+from typing import Any, NamedTuple
 
 from distopt.schema.fields import COLUMN, DETAIL, FILE, NOTHING, PROBLEM, TRAINING, Setting, Text
 from distopt.settings import FLAG, NAMED, TEXT, WORD, Check, list_of, number, one_of, or_null, whole
@@ -9,15 +10,38 @@ each = dict.fromkeys
 TABLES, DELIMITED = ("csv", "parquet"), ("csv", "ratings")
 BUILTIN_IMAGES = ("digits", "mnist", "fashion_mnist", "cifar10")
 IMAGES = ("npz", *BUILTIN_IMAGES)
+
+
+class Scheme(NamedTuple):
+    """A way to partition the training samples; `distopt.datasets.partition` carries it out."""
+
+    description: str
+    is_by_label: bool  # or by key; the shards are then non-IID
+    is_uneven: bool  # the sizes of the shards depend on the samples, and not only on their number
+
+
 SCHEMES = {
-    "iid": "shuffled, then cut into equal parts",
-    "label": "sorted by label or key, then cut into equal parts: each worker sees few classes",
-    "dirichlet": "each class or key is dealt out in random proportions; the smaller alpha, the more uneven",
-    "pathological": "sorted by label or key, then cut into two parts for each worker, which are dealt out at random",
-    "key": "one worker for each key, such as a user",
-    "contiguous": "cut into equal parts as it is: each worker sees a stretch of the text or table",
-    "shared": "every worker draws from the whole set",
+    "iid": Scheme("a random shard", is_by_label=False, is_uneven=False),
+    "label": Scheme("an equal part of the samples sorted by label, so few classes", is_by_label=True, is_uneven=False),
+    "dirichlet": Scheme(
+        "a Dirichlet-distributed proportion of each class; a smaller `dataset.alpha` gives more skew",
+        is_by_label=True,
+        is_uneven=True,
+    ),
+    "pathological": Scheme(
+        "two random ones of 2 n parts of the samples sorted by label, so mostly two classes, as in McMahan et al.",
+        is_by_label=True,
+        is_uneven=False,
+    ),
+    "key": Scheme("all samples of one key; the number of keys replaces `workers`", is_by_label=True, is_uneven=True),
+    "contiguous": Scheme("a consecutive part of the text or table", is_by_label=False, is_uneven=False),
+    "shared": Scheme("all samples; for more workers than samples", is_by_label=False, is_uneven=False),
 }
+
+
+def find_scheme(settings: Mapping[str, Any]) -> Scheme:
+    """Return the partition of a data set's settings; `iid` if they have none, or one that validation refuses."""
+    return SCHEMES.get(str(settings.get("partition")), SCHEMES["iid"])
 
 
 def _is_encoding(name: Any) -> bool:
@@ -106,7 +130,9 @@ SETTINGS = {
         number(0, 1, above=True, below=True)._replace(words="a number between 0 and 1"),
         by_choice={"digits": 0.2},
     ),
-    "dataset.validation_file": Setting(PROBLEM, or_null(_FILE), text=FILE),
+    "dataset.validation_file": Setting(
+        PROBLEM, or_null(_FILE), by_choice={"text": None}, null_is_absent=("text",), text=FILE
+    ),
     "dataset.features": Setting(
         PROBLEM,
         or_null(COLUMNS)._replace(words="a list of different column names, or null for all"),
@@ -128,6 +154,7 @@ SETTINGS = {
         PROBLEM,
         or_null(TEXT._replace(words="the name of a column or an array")),
         by_choice=each((*TABLES, "npz", "object")),
+        null_is_absent=("object",),
         text=Text.NAME,
         check_by_choice={"object": or_null(_COLUMN._replace(words="the name or position of a field"))},
     ),

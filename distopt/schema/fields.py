@@ -56,6 +56,7 @@ class Setting(NamedTuple):
     absent: Any = ...  # the value that fingerprints leave out, and by default that of stored runs without the key
     formerly: Any = ...  # the value of those runs, if fingerprints have it
     by_choice: Mapping[str, Any] | None = None  # the same, by the name of its group's choice; others lack the key
+    null_is_absent: tuple[str, ...] = ()  # the choices that got the key later; their fingerprints leave out its null
     text: Text = Text(0)
     adjustable: bool = False  # may change when a run is resumed, although it affects it
     budget: Budget | None = None

@@ -1,7 +1,7 @@
 """The settings of `conf/config.yaml`."""
 
 from distopt.schema.fields import DETAIL, FILE, NOTHING, PROBLEM, RESULTS, TRAINING, Affects, Budget, Setting, Text
-from distopt.settings import FLAG, PATH, WORD, Check, count, list_of, number, one_of, or_null, whole
+from distopt.settings import FLAG, PATH, TEXT, WORD, Check, count, list_of, number, one_of, or_null, whole
 
 RELEASES = ("0.1", "0.2", "0.3", "0.4", "0.5", "0.6")
 RELEASE = RELEASES[-1]  # this one; see `distopt.compat.corrections`
@@ -43,6 +43,7 @@ SETTINGS = {
     "trackers_output": Setting(NOTHING, or_null(FOLDER), formerly=None, text=Text.PLACE),
     "resume": Setting(NOTHING, RUN, formerly=None, text=Text.SOURCE),
     "trust_code": Setting(NOTHING, FLAG, formerly=False),
+    "from_environment": Setting(NOTHING, list_of(TEXT, "a list of texts"), formerly=[], compiled=False),
     "debug": Setting(DETAIL, FLAG, absent=False),
     "diagnostics": Setting(DETAIL, formerly=None),
     "init_from": Setting(TRAINING, WEIGHTS, absent=None, text=FILE, compiled=False),

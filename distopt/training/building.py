@@ -14,6 +14,7 @@ from distopt.records import LOSS
 from distopt.rules import DistributedOptimizer, Meetings
 from distopt.rules.layout import NO_LAYOUT
 from distopt.rules.peering import Peering
+from distopt.schema.dataset import find_scheme
 from distopt.tasks import Task
 from distopt.tasks.converted import Converted
 from distopt.tasks.distillation import distilled
@@ -90,7 +91,7 @@ def outline(config: Mapping[str, Any], samples: int | None = None, parameters: i
         DataError: data that are needed and missing.
     """
     settings = config["dataset"]
-    if samples is None and settings.get("partition") in ("dirichlet", "key"):  # the samples decide the shards' sizes
+    if samples is None and find_scheme(settings).is_uneven:
         config, data = by_key(config, datasets.load(settings, tokenizer(config)))
     else:
         data = blank(settings, samples) if samples and parameters else _shaped(config)

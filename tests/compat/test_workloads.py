@@ -1,23 +1,20 @@
-"""A tuning that is repeated in a folder of an earlier release describes its workload as that release did."""
+"""A tuning's workload is that of an earlier release, whose record lacks the settings that came later."""
 
-import pytest
+from pathlib import Path
 
 from distopt.config import compose, validate
-from distopt.report.tuning.record import workload_of
-
-#: all that 0.4 recorded of these two groups for the digits
-RECORDED = {
-    "adapter": {"channels", "outputs", "classes_as_vocabulary", "bos", "id2label", "chat_template"},
-    "dataset": {"name", "validation_fraction", "partition", "alpha"},
-}
+from distopt.report.tuning.record import Record, workload_of
+from distopt.schema import SETTINGS
 
 
-@pytest.mark.parametrize(
-    ("overrides", "added"), [([], set()), (["adapter.threads=2", "dataset.normalize=true"], {"threads", "normalize"})]
-)
-def test_a_newer_setting_counts_only_where_it_is_changed(overrides, added):
-    workload = workload_of([validate(compose(["launcher=sim", *overrides]))])
-    for group, keys in RECORDED.items():
-        described = {key.removeprefix(f"{group}.") for key in workload if key.startswith(f"{group}.")}
-        assert described - added == keys
-    assert added <= {key.rpartition(".")[2] for key in workload}
+def identify(workload):
+    return Record(Path(), workload, None, []).identity
+
+
+def test_a_newer_setting_counts_only_where_it_is_changed():
+    workload = workload_of([validate(compose(["launcher=sim"]))])
+    newer = [key for key in workload if key in SETTINGS and workload[key] == str(SETTINGS[key].absent)]
+    assert {"adapter.threads", "dataset.normalize", "fragments.count"} <= {*newer}
+    for key in newer:
+        older = {other: value for other, value in workload.items() if other != key}
+        assert identify(workload) == identify(older) != identify(workload | {key: "changed"})

@@ -87,3 +87,17 @@ def test_more_shards_than_samples(scheme: str) -> None:
 def test_unknown_scheme() -> None:
     with pytest.raises(DataError, match=r"dataset\.partition=odd: unknown.*iid"):
         partition(len(LABELS), LABELS, 2, "odd", alpha=1.0, seed=0)
+
+
+def test_pathological_parts_are_paired_at_random():
+    """Each of 10 classes has 20 of the 200 parts, so a part's partner is of its class with a chance of 19 / 199."""
+    labels = np.repeat(np.arange(10), 100)
+    shards = [shard for seed in range(10) for shard in partition(1000, labels, 100, "pathological", 1.0, seed)]
+    assert np.mean([len({*labels[shard]}) == 1 for shard in shards]) == pytest.approx(19 / 199, abs=0.03)
+
+
+@pytest.mark.parametrize("name", SCHEMES)
+def test_a_scheme_is_what_it_declares(name):
+    first, second = (partition(1000, labels, 10, name, 0.5, 0) for labels in (LABELS[:1000], np.arange(1000) % 10))
+    assert SCHEMES[name].is_by_label != all(map(np.array_equal, first, second))
+    assert SCHEMES[name].is_uneven == ([*map(len, first)] != [*map(len, second)])

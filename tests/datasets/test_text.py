@@ -7,6 +7,7 @@ import numpy as np
 import pytest
 
 from distopt import datasets
+from distopt.config import compose, fingerprint, validate
 from distopt.errors import DataError
 from tests.datasets.test_own import load
 
@@ -67,3 +68,16 @@ def test_the_help_of_python_is_a_text() -> None:
     assert found.size > 4000
     assert found.content == load("pydoc", **SETTINGS).content  # of the text, however it is cut
     assert b"expression" in found.train[0][:][:, 1:].tobytes()
+
+
+def test_a_second_text_validates_and_leaves_earlier_fingerprints_alone(tmp_path):
+    train, valid = tmp_path / "train.txt", tmp_path / "valid.txt"
+    train.write_text("one two three")
+    valid.write_text("four five", encoding="utf-16")
+    overrides = [f"dataset.file={train}", "dataset.context=4"]
+    data = datasets.load(validate(compose([*overrides, f"dataset.validation_file={valid}"]))["dataset"])
+    predicted = [bytes(part[0][:][:, 1:].ravel().tolist()) for part in (data.train, data.validation)]
+    assert predicted == [b"ne two three", b"our five"]
+    config = validate(compose(overrides))
+    earlier = {key: value for key, value in config["dataset"].items() if key != "validation_file"}
+    assert fingerprint(config) == fingerprint(config | {"dataset": earlier})

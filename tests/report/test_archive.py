@@ -73,7 +73,9 @@ def repeat_elsewhere(archive, home, monkeypatch, capsys):
     shutil.unpack_archive(archive, place)
     monkeypatch.chdir(place)
     shutil.rmtree(home)
-    relay = 'distopt() { for word in "$PWD" "$@"; do printf "%s\\t" "$word"; done >&2; echo >&2; read -r done; }'
+    relay = (
+        'distopt() { for word in "$PWD" "$@"; do printf "%s\\t" "$word"; done >&2; echo >&2; read -r c; return $c; }'
+    )
     script = f"{relay}\n{(place / 'project/commands.sh').read_text()}"
     command = ["sh", "-c", script, "project/commands.sh"]
     with subprocess.Popen(command, stdin=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as shell:
@@ -81,8 +83,7 @@ def repeat_elsewhere(archive, home, monkeypatch, capsys):
             folder, *arguments = line.split("\t")[:-1]
             monkeypatch.chdir(folder)
             capsys.readouterr()
-            assert main(arguments) == 0, arguments
-            print(file=shell.stdin, flush=True)
+            print(main(arguments), file=shell.stdin, flush=True)
     assert shell.returncode == 0
     return pd.read_csv(place / "tables/table.csv"), pd.read_csv(io.StringIO(capsys.readouterr().out))
 
@@ -135,13 +136,21 @@ def test_machines_and_the_places_of_data_are_left_out(home):
         "contents": {"dataset.file": "abc123"},
         "warnings": [f"{data}: a column is constant (on the node {HOST})", f"see {home}/notes/a.txt"],
     }
-    settings = {"dataset": {"name": "csv", "file": data}, "launcher": {"name": "ray", "address": f"{HOST}:6379"}}
+    settings = {
+        "dataset": {"name": "csv", "file": data, "more": "/data/Univ of X/more.csv"},
+        "launcher": {"name": "ray", "address": f"{HOST}:6379"},
+    }
     write_recorded("results/a", f"run 'dataset.file={data}' launcher.address={HOST}:6379", facts, **settings)
     assert main(["report", "results", "--archive"]) == 0
     files = read_archive("results/archive.zip")
     assert_anonymous(files, home)
-    assert "\ndistopt run dataset.file=external/rows.csv\n" in files["project/commands.sh"]
-    assert files["data.csv"].splitlines()[1:] == ["dataset.file,external/rows.csv,abc123"]
+    assert "\n# made by: distopt run dataset.file=external/rows.csv\n" in files["project/commands.sh"]
+    assert "  file: external/rows.csv\n" in files["settings/1-a.yaml"]
+    assert "Univ" not in str(files)
+    assert files["data.csv"].splitlines()[1:] == [
+        "dataset.file,external/rows.csv,abc123",
+        "dataset.more,external/more.csv,",
+    ]
     assert "Difference Engine" in files["report.html"]
 
 
@@ -150,18 +159,18 @@ def test_what_an_archive_lacks_or_gives_away_is_said(home, capsys):
     with commands.recording(["tune", "study.yaml"]):
         for seed in (0, 1):
             commands.record(folders.write(Path(f"study/one/{seed}"), settings=folders.config(seed=seed)))
-    folders.write(Path("old"), settings=folders.config("__main__:damped"))
+    folders.write(Path("old"), settings=folders.config("__main__:damped"), facts=folders.info(status="failed"))
     assert main(["report", "study/one/0", "old", "--archive"]) == 0
     warnings = capsys.readouterr().err
     for expected in (
-        "1 of 2 runs record no command",
-        "the commands also make 1 runs that this report leaves out",
+        "1 of 2 runs failed or were interrupted",
+        "the script repeats a whole search",
         "no source file is included for damped",
         f"name {USER} occurs in project/study.yaml",
         "an absolute path occurs in your project/study.yaml",
     ):
         assert expected in warnings
-    assert "1 of 2 runs record no command" in read_archive("archive.zip")["README.md"]
+    assert "1 of 2 runs failed or were interrupted" in read_archive("archive.zip")["README.md"]
     assert main(["report", "old", "--archive", "--output", "page.html"]) == 1
 
 
@@ -182,19 +191,68 @@ def test_the_script_keeps_working_folders_and_modules_but_not_the_authors_cluste
     write_recorded("results/a", line, {"versions": {"jax": "1.0"}, "started": "1"}, optimizer="mine:mine")
     sources = bundle.Bundle(str(home / "methods"), "mine.py", {"mine.py": b"pass"}, module="mine")
     code.store({"mine:mine": sources}, Path("results/a"))
-    Path("second try").mkdir()
-    monkeypatch.chdir("second try")
+    Path("2nd try").mkdir()
+    monkeypatch.chdir("2nd try")
     write_recorded("results/b", "run --config-dir ../../conf", {"versions": {"jax": "2.0"}, "started": "2"})
     assert main(["report", "results", "../results", "--archive"]) == 0
     assert "several versions of jax (1.0 and 2.0)" in capsys.readouterr().err.replace(",", " and")
     files = read_archive("archive.zip")
     assert files["requirements.txt"] == "jax==2.0\n"
-    assert files["project/commands.sh"].splitlines()[2:] == [
+    assert [line.partition(" || ")[0] for line in files["project/commands.sh"].splitlines()[3:-1]] == [
         'export PYTHONPATH="$PWD"/external/code"${PYTHONPATH:+:$PYTHONPATH}"',
-        "distopt run -m optimizer=mine:mine",
-        "(mkdir -p ./'second try' && cd ./'second try' && distopt run --config-dir ../external/config)",
-        "distopt compare ./results './second try/results' --format csv > reproduced.csv",
+        "# made by: distopt run -m optimizer=mine:mine",
+        "distopt run -m --config-dir ../settings --config-name 1-a",
+        "# made by: distopt run --config-dir ../external/config",
+        "(mkdir -p ./'2nd try' && cd ./'2nd try' && distopt run -m --config-dir ../../settings --config-name 2-b)",
+        "distopt compare './2nd try/results' ./results --format csv > reproduced.csv",
     ]
+    fails_first = 'distopt() { echo "$6"; test "$6" != 1-a; }\n' + files["project/commands.sh"]
+    ended = subprocess.run(["sh", "-c", fails_first], capture_output=True, text=True)
+    assert (ended.returncode, ended.stdout, ended.stderr) == (1, "1-a\n2-b\n", "failed steps: 1\n")
+
+
+@pytest.mark.thorough
+def test_the_script_makes_the_runs_that_are_there_also_from_anothers_weights(home, monkeypatch, capsys):
+    first, deleted, diverged = distopt.sweep(BOOTH, "local.learning_rate=0.01,0.02,1e9", progress=False)
+    shutil.rmtree(deleted.folder)
+    second = distopt.run(BOOTH, "optimizer=averaging", init_from=str(first.folder))
+    assert main(["report", str(second.folder), "--archive"]) == 0
+    assert "does not make init_from=" in capsys.readouterr().err
+    assert main(["report", "results", "--archive"]) == 0
+    assert (diverged.status, capsys.readouterr().err) == ("diverged", "")
+    table, repeated = repeat_elsewhere(Path("results/archive.zip"), home, monkeypatch, capsys)
+    assert len(table) == 3
+    pd.testing.assert_frame_equal(repeated, table)
+
+
+@pytest.mark.thorough
+def test_text_from_the_environment_reaches_neither_archive_nor_report(home, monkeypatch, capsys):
+    source = METHOD.replace("factor=1.0", "factor=1.0, token='', header=''").replace("SCALE *", "1 / len(token) *")
+    (home / "methods/mine.py").write_text("import PIL\n" + source)
+    secret = ["optimizer.token=${oc.env:TOKEN}", "optimizer.header=key-${optimizer.token}", "output=${oc.env:OUT}"]
+    monkeypatch.setenv("OUT", "zq7out")
+    for token in ("zq7one", "zq7other"):
+        monkeypatch.setenv("TOKEN", token)
+        distopt.run(BOOTH, "optimizer=../methods/mine.py", secret)
+    shutil.move("zq7out", "results")
+    assert main(["report", "results"]) == main(["report", "results", "--archive"]) == 0
+    assert "environment variables TOKEN, TOKEN_2" in capsys.readouterr().err.replace(" and", ",")
+    files = read_archive("results/archive.zip") | {"page": Path("results/report.html").read_text()}
+    assert [name for name, text in files.items() if "zq7o" in text] == []
+    assert "\npillow==" in files["requirements.txt"].lower()
+    monkeypatch.setenv("TOKEN", "zq7one")
+    monkeypatch.setenv("TOKEN_2", "zq7other")
+    table, repeated = repeat_elsewhere(Path("results/archive.zip"), home, monkeypatch, capsys)
+    assert table["final"].nunique() == 2
+    pd.testing.assert_frame_equal(repeated, table)
+
+
+def test_the_secret_of_an_earlier_release_is_known_by_its_command(home):
+    settings = {"dataset": {"name": "object", "arguments": {"token": "zq7one"}}, "release": "0.5"}
+    write_recorded("results/a", "run 'dataset.token=${oc.env:TOKEN}'", {"warnings": ["zq7one has expired"]}, **settings)
+    assert main(["report", "results"]) == 0
+    page = Path("results/report.html").read_text()
+    assert ("zq7one" in page, "${oc.env:TOKEN} has expired" in page) == (False, True)
 
 
 def test_yaml_files_that_nothing_names_are_not_recorded(tmp_path):

@@ -13,13 +13,13 @@ from distopt.datasets.language.blocks import SEPARATOR
 from distopt.datasets.language.streams import Stream, cut, text
 from distopt.datasets.language.tokenizer import KEY
 from distopt.datasets.mapped import chunks
-from distopt.datasets.partition import BY_LABEL
 from distopt.datasets.reading import reading
 from distopt.datasets.tabular import formats
 from distopt.datasets.tabular.columns import kind, opened
 from distopt.datasets.tabular.frames import Frame, head, pieces
 from distopt.datasets.tabular.roles import documents_in, key_in
 from distopt.errors import DataError, listed
+from distopt.schema.dataset import find_scheme
 from distopt.system.files import digest
 
 FORM = "1"  # of the files that are made; another one makes them anew
@@ -39,7 +39,7 @@ def load(settings: Mapping[str, Any]) -> Dataset:
     """
     settings = {**settings, "keep_default_na": False}
     firsts = {key: outline(settings, key) for key in ("file", "validation_file") if settings.get(key)}
-    by = key_in(firsts["file"], settings) if settings.get("partition") in BY_LABEL else None
+    by = key_in(firsts["file"], settings) if find_scheme(settings).is_by_label else None
     columns = {key: column_of(first, {**settings, "file": settings[key]}, (by,)) for key, first in firsts.items()}
     if by:
         return user_documents.load(settings, columns)

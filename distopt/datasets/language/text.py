@@ -9,7 +9,7 @@ import numpy as np
 from distopt.datasets.dataset import Dataset
 from distopt.datasets.joined import joined
 from distopt.datasets.language import documents
-from distopt.datasets.language.streams import cut, text
+from distopt.datasets.language.streams import Stream, cut, text
 from distopt.datasets.mapped import Mapped
 from distopt.datasets.reading import reading
 from distopt.datasets.tabular import formats
@@ -33,24 +33,35 @@ def load(settings: Mapping[str, Any]) -> Dataset:
         form = "binary" if given == "raw" else formats.require(paths[0], "text", "svmlight", "binary", *formats.TABLES)
     if form in formats.TABLES:
         return documents.load(settings)
-    with reading(settings):
+    keys = [key for key in ("file", "validation_file") if settings.get(key)]
+    streams, encodings = zip(*(_read_stream(settings, key) for key in keys), strict=True)
+    detected, warnings = {}, []
+    for key, of_files in zip(keys, encodings, strict=True):
+        detected[key] = {"encoding": of_files[0] or "raw", "files": len(of_files)}
+        if given != "raw" and None in of_files:
+            remedy = "set dataset=tokens, or dataset.encoding=raw for its bytes"
+            warnings.append(f"dataset.{key}={settings[key]}: is no text; {remedy}")
+    return cut(settings, *streams)._replace(warnings=tuple(warnings), detected=detected)
+
+
+def _read_stream(settings: Mapping[str, Any], key: str) -> tuple[Stream, list[str | None]]:
+    """Return the text that a setting names, and the encoding of each of its files."""
+    with reading(settings, key):
+        paths, given = formats.sources(settings[key]), settings.get("encoding", "auto")
+        if given != "raw":
+            formats.require(paths[0], "text", "svmlight", "binary")
         encodings = [None if given == "raw" else texts.encoding(path, given) for path in paths]
-        as_it_is = len(paths) == 1 and (given == "raw" or _plain(paths[0], encodings[0]))
-        whole = Mapped(regular(paths[0]), np.uint8, 0, (paths[0].stat().st_size,)) if as_it_is else None
-        mark = "" if as_it_is else f"text\0{digest.of_file(settings['file'])}\0{given}"
+        if len(paths) == 1 and (given == "raw" or _plain(paths[0], encodings[0])):
+            return text(Mapped(regular(paths[0]), np.uint8, 0, (paths[0].stat().st_size,)), settings[key]), encodings
+        mark = f"text\0{digest.of_file(settings[key])}\0{given}"
 
     def converted() -> Iterator[bytes]:
-        with reading(settings):
+        with reading(settings, key):
             for path, encoding in zip(paths, encodings, strict=True):
                 yield from texts.as_utf8(path, encoding) if encoding else texts.blocks(path)
 
-    more = "" if as_it_is else f"{len(paths)} files, " * (len(paths) > 1) + f"from {encodings[0] or 'binary'}, "
-    data = cut(
-        settings, text(joined(mark, converted, "dataset.file") if whole is None else whole, settings["file"], more)
-    )
-    binary = f"dataset.file={settings['file']}: is no text; set dataset=tokens, or dataset.encoding=raw for its bytes"
-    detected = {"file": {"encoding": encodings[0] or "raw", "files": len(paths)}}
-    return data._replace(warnings=(binary,) * (given != "raw" and None in encodings), detected=detected)
+    more = f"{len(paths)} files, " * (len(paths) > 1) + f"from {encodings[0] or 'binary'}, "
+    return text(joined(mark, converted, f"dataset.{key}"), settings[key], more), encodings
 
 
 def _plain(path: Path, encoding: str | None) -> bool:

@@ -152,7 +152,10 @@ def download_weights(settings: Settings) -> Path:
     with suppress(ConfigError):  # training does not need it, and offline it may not be cached
         hub.file(settings, GENERATION)
     if (index := hub.file(settings, SINGLE, INDEX)) is None:
-        raise ValueError("has no safetensors weights, and pickles can run code; convert them, or choose another model")
+        raise ValueError(
+            "has no safetensors weights. If it has pickles, which can run code, convert them; to train it "
+            "from scratch, name the class, as in model=transformers:LlamaForCausalLM"
+        )
     if index.name == SINGLE:
         return index.parent
     for shard in sorted({*read_mapping(index)["weight_map"].values()}):

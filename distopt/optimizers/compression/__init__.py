@@ -69,6 +69,11 @@ def summable(settings: Mapping[str, Any]) -> bool:
     return settings["name"] not in ("none", *WRAPPERS) and build(settings).summable
 
 
+def quantizes(settings: Mapping[str, Any]) -> bool:
+    """Return whether settings, as for `apply`, give codes whose sum can be quantized again."""
+    return settings["name"] not in ("none", *WRAPPERS) and build(settings).quantizes
+
+
 def encodes(settings: Mapping[str, Any]) -> bool:
     """Return whether settings, as for `apply`, let commits travel encoded."""
     commits = _settings(settings, "commits") if settings["name"] == "both" else settings

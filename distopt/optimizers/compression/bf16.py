@@ -37,7 +37,7 @@ def bf16(*, rounding: str = "nearest") -> Compressor:
     def decode(code: Code, like: Params) -> Params:
         return jax.tree.map(lambda half, leaf: half.astype(leaf.dtype), code, like)
 
-    return Compressor(encode, decode, random=random)
+    return Compressor(encode, decode, random=random, quantizes=True)
 
 
 def _nearest(leaf: jax.Array) -> jax.Array:

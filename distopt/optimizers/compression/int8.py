@@ -36,4 +36,4 @@ def int8() -> Compressor:
     def decode(code: Code, like: Params) -> Params:
         return jax.tree.map(lambda leaf, n, a: n.astype(leaf.dtype) * a, like, code.level, code.scale)
 
-    return Compressor(encode, decode)
+    return Compressor(encode, decode, quantizes=True)

@@ -69,4 +69,4 @@ def qsgd(*, levels: int, bucket: int) -> Compressor:
             "is sent (Alistarh et al. 2017, lemma 3.1): error feedback is stable only below 1; raise the levels"
         ]
 
-    return Compressor(encode, decode, random=True, warnings=warnings)
+    return Compressor(encode, decode, random=True, warnings=warnings, quantizes=True)

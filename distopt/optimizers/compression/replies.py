@@ -101,6 +101,8 @@ def with_replies(optimizer: DistributedOptimizer, method: Compressor) -> Distrib
 
         before = jax.tree.map(had, state.known, commits.pulled)
         inner = server.update(commits._replace(message=message, pulled=before), state.rule, center)
+        if inner.replies is not None:  # then w stands for a reply, and not for the center that was pulled
+            inner = server.update(commits._replace(message=message), state.rule, center)
         replies = inner.center if inner.replies is None else inner.replies  # the center broadcasts
         codes = jax.vmap(encode)(jax.tree.map(jnp.subtract, replies, before), keys)
         known = jax.tree.map(jnp.add, before, jax.vmap(lambda code: method.decode(code, center))(codes))

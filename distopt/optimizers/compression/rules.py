@@ -34,6 +34,7 @@ class Compressor(NamedTuple):
     random: bool = False  # whether the keys are used
     warnings: Callable[[bool], list[str]] = _no_warnings  # error feedback → warnings
     summable: bool = False  # whether the floats in the codes of workers' n-th commits add up to a code of their sum
+    quantizes: bool = False  # whether a sum of codes can be encoded again at their size; see `network.requantize`
 
 
 def encode_by_layer(method: Compressor, layout: Layout) -> Compressor:

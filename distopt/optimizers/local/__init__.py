@@ -115,7 +115,8 @@ def build(
         elif name in DECAYING:
             arguments |= {"weight_decay": weight, "decayed": patterns}
         packaged = name in MAKERS
-        method = make(**arguments) if packaged else others.made(make, name, arguments, weight, patterns)
+        with plugins.watching(settings):
+            method = make(**arguments) if packaged else others.made(make, name, arguments, weight, patterns)
         if not packaged and SCHEDULE_FREE.is_in(release):
             method = keep_average(method)
         parts.append(method)

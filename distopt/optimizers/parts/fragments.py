@@ -134,17 +134,12 @@ def fragmented(
     require("pattern", pattern, one_of(*PATTERNS))
     require_number("blend", blend, positive=False, most=1)
     require_whole("overlap", overlap, least=0)
-    if overlap and overlap >= window:
-        raise ValueError(f"overlap={overlap}: a window has {window} steps; set it below, or optimizer.window higher")
     if count == 1 and not (blend or overlap):
         return optimizer
     if words := _unfit(optimizer):
         raise ValueError(words)
-    if overlap and optimizer.worker.steps.until is not None:
-        raise ValueError(
-            f"overlap={overlap}: windows of its workers may be shorter than that, and would be lost; set "
-            "fragments.overlap=0, or optimizer.dynamic=false where there is one"
-        )
+    if problem := check_overlap(optimizer.worker, overlap, window):
+        raise ValueError(problem)
     synchrony = optimizer.synchrony._replace(overlap=overlap)
     if count == 1 and not blend:
         return optimizer._replace(synchrony=synchrony)
@@ -164,6 +159,18 @@ def fragmented(
     sender = _sender(optimizer.worker, cut, count, blend, overlap, encoder)
     receiver = _receiver(optimizer.server, cut, encoder and encoder[0])
     return optimizer._replace(worker=sender, server=receiver, synchrony=synchrony)
+
+
+def check_overlap(worker: WorkerRule, overlap: int, window: int) -> str | None:
+    """Return why a reply would be adopted after the next commit, so that windows are lost; None if it would not."""
+    if overlap and overlap >= window:
+        return f"overlap={overlap}: a window has {window} steps; set it below, or optimizer.window higher"
+    if overlap and worker.steps.until is not None:
+        return (
+            f"overlap={overlap}: windows of its workers may be shorter than that, and would be lost; set it to 0, or "
+            "optimizer.dynamic=false where there is one"
+        )
+    return None
 
 
 def _sender(

@@ -8,6 +8,7 @@ import shlex
 import zipfile
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
+from os.path import normpath
 from pathlib import Path
 
 import pandas as pd
@@ -16,11 +17,14 @@ import yaml
 from distopt import plugins
 from distopt.errors import listed
 from distopt.report import page
-from distopt.report.archive.anonymous_page import anonymize_run, build_page_content
+from distopt.report.archive.anonymous_page import build_page_content
 from distopt.report.archive.places import Places, has_absolute_path
-from distopt.report.archive.recipe import build_recipe, list_inputs
+from distopt.report.archive.recipe import SETTINGS, Recipe, build_recipe, list_inputs
 from distopt.report.comparison.compare import Comparison
+from distopt.report.comparison.sources import is_of_tuning
 from distopt.report.table import render
+from distopt.runs import code
+from distopt.runs.commands import read_commands
 from distopt.runs.results import Run
 
 FOLDER = "project"  # of the archive, with all that the commands read and write
@@ -35,7 +39,7 @@ README = """\
 | `report.html` | findings, curves and tables; open it in a browser |
 | `tables/` | `table.csv` has a row for each configuration, as `distopt compare --format csv` prints it |
 | `project/` | `commands.sh`, with the code and the configuration files that it needs |
-| `settings/` | the whole configuration of each run |
+| `settings/` | the whole configuration of each run, from which the script repeats it |
 | `requirements.txt` | the versions of Python, distopt and the libraries |
 | `data.csv` | the data and weights, which are not included, with their hashes; check a file with `b2sum` |
 
@@ -44,8 +48,8 @@ Then run:
 
     sh project/commands.sh
 
-It writes `project/reproduced.csv`. For simulated runs that equals `tables/table.csv`, up to rounding on another
-processor. Runs on the wall clock have other times, and asynchronous ones another order of updates.
+It writes `project/reproduced.csv`, and fails if a step does. For simulated runs that file equals `tables/table.csv`, up
+to rounding. Runs on the wall clock have other times, and asynchronous ones another order of updates.
 """
 
 
@@ -61,10 +65,14 @@ def write_archive(comparison: Comparison, runs: Sequence[Run], options: Sequence
     Raises:
         ResultsError: it cannot be written, or a run's copy of the user's code is damaged.
     """
-    recipe = build_recipe(runs)
     shown = [run for group in comparison.groups for run in group.runs]
+    runs = [*dict.fromkeys([*shown, *filter(is_of_tuning, runs)])]  # without copies and superseded attempts
+    recipe = build_recipe(runs)
     requirements, version_caveats = _list_requirements(runs)
     caveats = [*recipe.caveats, *version_caveats]
+    searches = {command.arguments[0] for run in shown for command in read_commands(run.folder)} - {"run"}
+    if searches and "--trials" not in options and not any(group.tuning for group in comparison.groups):
+        caveats.append("the script repeats a whole search, of which this report shows only runs, so tables may differ")
     folders = [f"./{folder}" for folder in recipe.outputs]
     compare = shlex.join(["distopt", "compare", *folders, *map(recipe.places.anonymize, options)])
     generated = {
@@ -73,7 +81,7 @@ def write_archive(comparison: Comparison, runs: Sequence[Run], options: Sequence
         "data.csv": _list_data(shown, recipe.places),
         SCRIPT: recipe.write_script(f"{compare} --format csv > reproduced.csv"),
         **_render_tables(comparison, recipe.places),
-        **_render_settings(shown, recipe.places),
+        **_render_settings(shown, recipe),
     }
     own = {f"{FOLDER}/{name}": text for name, text in recipe.files.items()}
     files = {name: text.encode(errors="replace") for name, text in generated.items()} | own
@@ -92,14 +100,9 @@ def _render_tables(comparison: Comparison, places: Places) -> dict[str, str]:
     }
 
 
-def _render_settings(runs: Sequence[Run], places: Places) -> dict[str, str]:
-    settings: dict[str, str] = {}
-    for number, run in enumerate(runs, start=1):
-        name = f"settings/{run.folder.name}.yaml"
-        if name in settings:  # named runs in several folders
-            name = f"settings/{run.folder.name}-{number}.yaml"
-        settings[name] = yaml.safe_dump(anonymize_run(run, places.anonymize).config, sort_keys=False)
-    return settings
+def _render_settings(runs: Sequence[Run], recipe: Recipe) -> dict[str, str]:
+    files = dict(recipe.settings[run] for run in runs)
+    return {f"{SETTINGS}/{name}.yaml": yaml.safe_dump(config, sort_keys=False) for name, config in files.items()}
 
 
 def _list_requirements(runs: Sequence[Run]) -> tuple[str, list[str]]:
@@ -107,7 +110,7 @@ def _list_requirements(runs: Sequence[Run]) -> tuple[str, list[str]]:
     versions: dict[str, list[str]] = {}
     for run in sorted(runs, key=lambda run: str(run.info.get("started"))):
         for package, version in (run.info.get("versions") or {}).items():
-            versions.setdefault(package, []).append(str(version))
+            versions.setdefault(package, []).append(str(version).partition("+")[0])  # no index has a local build
     lines = [f"# {name} {used[-1]}" if name in APART else f"{name}=={used[-1]}" for name, used in versions.items()]
     mixed = [f"{name} ({listed(dict.fromkeys(used))})" for name, used in versions.items() if len(set(used)) > 1]
     caveats = [f"the runs used several versions of {listed(mixed)}"] if mixed else []
@@ -120,10 +123,15 @@ def _list_data(runs: Sequence[Run], places: Places) -> str:
     for run in runs:
         paths = list_inputs(run)
         for key, content in (run.info.get("contents") or {}).items():
-            if not plugins.KEYS.fullmatch(key):
+            setting, _, file = key.partition(":")
+            if file:
+                copy = code.read_copies(run.folder, run.config).get(plugins.named(run.config).get(setting, ""))
+                rows.append((setting, places.anonymize(normpath(Path(copy.root if copy else "", file))), content))
+            elif not plugins.KEYS.fullmatch(key):
                 group = run.config.get(key.partition(".")[0])
                 name = group.get("id") or group.get("name") if isinstance(group, dict) else None
-                rows.append((key, places.anonymize(str(paths.get(key, name))), content))
+                rows.append((key, places.anonymize(str(paths.pop(key, name))), content))
+        rows += [(key, places.anonymize(path), "") for key, path in paths.items()]
     return render(pd.DataFrame(list(dict.fromkeys(rows)), columns=["setting", "source", "hash"]), "csv")
 
 

@@ -8,7 +8,7 @@ from weakref import WeakKeyDictionary
 
 from distopt.compat.corrections import find_equivalent_release, read_release
 from distopt.errors import listed
-from distopt.report.comparison.inputs import assume_contents, contents_of, name_inputs
+from distopt.report.comparison.inputs import assume_contents, contents_of, name_inputs, select_changed_reads
 from distopt.report.comparison.samples import LeftOut, count
 from distopt.report.tuning.names import short_names
 from distopt.report.tuning.record import Record
@@ -132,8 +132,9 @@ def with_names(runs: Sequence[Run]) -> list[dict[str, str]]:
     If some runs lack a correction, the others name their release too: the latest among them.
     """
     named = []
-    for run, assumed, names in zip(runs, assume_contents(runs), name_inputs(runs), strict=True):
-        identified = identify(settings(run), assumed)
+    inputs = assume_contents(runs), select_changed_reads(runs), name_inputs(runs)
+    for run, assumed, reads, names in zip(runs, *inputs, strict=True):
+        identified = identify(settings(run), assumed | reads)
         named.append({key: names.get(key, value) for key, value in identified.items()})
     up_to_date = [read_release(run.config) for run in runs if "release" not in settings(run)]
     if 0 < len(up_to_date) < len(runs):
@@ -232,7 +233,7 @@ def _configurations(members: Sequence[Settled]) -> tuple[tuple[Configuration, ..
 
 
 def _by_code(runs: Sequence[Run]) -> list[tuple[dict[str, str], tuple[Run, ...], tuple[LeftOut, ...]]]:
-    """Return the runs that count, apart where other code computed them, each with its code if there are several."""
+    """Return the runs that count, apart by version of distopt and libraries, which is named if there are several."""
     counted = count(runs)
     by_code: dict[str, list[Run]] = {}
     for run in counted.runs:
@@ -267,7 +268,7 @@ def find_unequal(every: Sequence[Mapping[str, str]]) -> dict[str, dict[str, list
         for key, value in flat.items():
             part, _, name = key.partition(".")
             is_unused = key == "optimizer.window" and "clients.epochs" in flat
-            if part in TUNED and name != "name" and not is_unused:
+            if part in TUNED and name != "name" and "@" not in value and not is_unused:
                 values.setdefault(key, {}).setdefault(flat.get(f"{part}.name", ""), set()).add(value)
     unequal: dict[str, dict[str, list[str]]] = {}
     for key in sorted(values, key="optimizer.window".__ne__):

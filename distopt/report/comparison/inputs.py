@@ -1,23 +1,31 @@
 """The inputs of compared runs: their contents, and the names by which labels call them."""
 
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Sequence
 from weakref import WeakKeyDictionary
 
 from distopt import plugins
 from distopt.compat.corrections import BEFORE_CONTENTS, read_release
 from distopt.runs.code import remove_folder
-from distopt.runs.identity import PRETRAINED, WEIGHTS, identify, list_paths, name_files, read_contents
+from distopt.runs.identity import PRETRAINED, WEIGHTS, identify, list_paths, name_files, read_contents, select_reads
 from distopt.runs.results import Run
 
 _CONTENTS: WeakKeyDictionary[Run, dict[str, str]] = WeakKeyDictionary()
 
 
 def contents_of(run: Run) -> dict[str, str]:
-    """Return the contents of a run's inputs, see `distopt.runs.identity`."""
+    """Return the contents of a run's inputs without its reads, see `distopt.runs.identity`."""
     if run not in _CONTENTS:
-        _CONTENTS[run] = read_contents(run.folder, run.config, run.info)
+        contents = read_contents(run.folder, run.config, run.info)
+        _CONTENTS[run] = dict(sorted(contents.items() - select_reads(contents).items()))
     return _CONTENTS[run]
+
+
+def select_changed_reads(runs: Sequence[Run]) -> list[dict[str, str]]:
+    """Return those reads of each run that another run has with another content."""
+    reads = [select_reads(run.info.get("contents") or {}) for run in runs]
+    versions = Counter(key for key, _ in {(key, str(content)) for files in reads for key, content in files.items()})
+    return [{key: str(content) for key, content in files.items() if versions[key] > 1} for files in reads]
 
 
 def assume_contents(runs: Sequence[Run]) -> list[dict[str, str]]:

@@ -6,6 +6,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from distopt.errors import ResultsError
+from distopt.report.comparison.concealed import Concealer
 from distopt.report.tuning import record
 from distopt.report.tuning.recovered import recovered
 from distopt.report.tuning.result import TuningResult, assembled
@@ -57,7 +58,7 @@ def gather(given: Sequence[Source], *, trials: bool = False, read: Callable[[Run
     named = {os.path.realpath(path) for path in (*folders, *_finals(tunings))}
     below: dict[Path, list[Run]] = {}
     for run in () if trials else loaded:
-        if os.path.realpath(run.folder) not in named and _of_tuning(run):
+        if os.path.realpath(run.folder) not in named and is_of_tuning(run):
             below.setdefault(run.folder.parent, []).append(run)
     records = []
     for folder, own in sorted(below.items()):
@@ -75,13 +76,15 @@ def gather(given: Sequence[Source], *, trials: bool = False, read: Callable[[Run
     notes = [f"{len(hidden):,} runs of trials are not shown; --trials shows them"] if hidden else []
     if hidden and not (runs or tunings):
         runs, notes = loaded, [ONLY_TRIALS]
-    elif not trials and (part := next(filter(_of_tuning, runs), None)):
+    elif not trials and (part := next(filter(is_of_tuning, runs), None)):
         notes.append(
             f"single runs count as ordinary ones; for their tuning's target and audit give {part.folder.parent}"
         )
     damaged = {run: told for run in (*finals, *runs) if (told := _damage(run, read))}
-    sound = {run.folder: run for run in finals if run not in damaged}
-    return Sources([run for run in runs if run not in damaged], tunings, sound, [*problems, *damaged.values()], notes)
+    concealer = Concealer([*finals, *runs])
+    sound = {run.folder: concealer.conceal_run(run) for run in finals if run not in damaged}
+    runs = [concealer.conceal_run(run) for run in runs if run not in damaged]
+    return Sources(runs, [*map(concealer.conceal_tuning, tunings)], sound, [*problems, *damaged.values()], notes)
 
 
 def _finals(tunings: Sequence[TuningResult]) -> list[Path]:
@@ -89,7 +92,7 @@ def _finals(tunings: Sequence[TuningResult]) -> list[Path]:
     return [path for record in records for label in record.contenders for path in record.finals(label)]
 
 
-def _of_tuning(run: Run) -> bool:
+def is_of_tuning(run: Run) -> bool:
     """Return whether a tuning may have made a run: it names none, and uses half of the held-out samples or a hold."""
     searched = run.config.get("held_out") or run.config["stop"].get("hold")
     ordinary = run.config.get("name") or (not searched and "validation" in [*run.columns["split"]])

@@ -62,7 +62,7 @@ def find_setting(name: str, varied: Mapping[str, object]) -> str | None:
     Raises:
         ResultsError: it could mean several.
     """
-    exact = [key for key in varied if name in (key, name_setting(key))]
+    exact = [key for key in varied if name in (key, name_setting(key), key.replace(".arguments.", "."))]
     matches = exact or [key for key in varied if name_setting(key).endswith(f".{name}")]
     if len(matches) > 1:
         raise ResultsError(f"x={name}: several settings have this name; choose from {listed(matches)}")

@@ -13,7 +13,6 @@ from distopt.errors import ResultsError
 from distopt.metrics.statistics import mean_interval
 from distopt.report.comparison.compare import Comparison
 from distopt.report.comparison.grouping import Configuration, differing, shortened, words
-from distopt.report.comparison.inputs import contents_of
 from distopt.report.comparison.legend import NEED_TARGET
 from distopt.report.comparison.rows import seed_means
 from distopt.report.comparison.varied import OPTIMIZER, list_row_settings, name_setting
@@ -24,8 +23,7 @@ from distopt.report.figures.over_setting import Panel, Result, draw_over_setting
 from distopt.report.figures.progress import list_logged
 from distopt.report.figures.style import name_axis
 from distopt.report.figures.tuned import named
-
-CODE = "optimizer.code"  # versions of one optimizer's code are never joined without a word
+from distopt.runs.identity import list_consequences
 
 
 def plan_over_setting(comparison: Comparison, key: str, quantity: str) -> dict[str, Callable[[], Figure | None]]:
@@ -37,8 +35,9 @@ def plan_over_setting(comparison: Comparison, key: str, quantity: str) -> dict[s
         quantity: a numeric column of its rows, such as `final`, or of the runs' commits.
     """
     pools: dict[tuple[tuple[str, str], ...], list[int]] = {}
+    moving = {key, *list_consequences(key)}
     for i, group in enumerate(comparison.groups):
-        pools.setdefault(tuple(pair for pair in group.setting.items() if pair[0] != key), []).append(i)
+        pools.setdefault(tuple(pair for pair in group.setting.items() if pair[0] not in moving), []).append(i)
     examples = [replace(comparison.groups[members[0]], setting=dict(shared)) for shared, members in pools.items()]
     drawings: dict[str, Callable[[], Figure | None]] = {}
     for members, tag in zip(pools.values(), tags(examples), strict=True):
@@ -59,11 +58,10 @@ def _draw(comparison: Comparison, members: Sequence[int], key: str, quantity: st
     settings = list_row_settings(groups)
     if len({row.get(key) for row in settings}) < 2:
         return None
-    code_differs = any("code" in group.names for group in groups)  # else only the user's file may have been edited
-    for row, configuration in zip(settings, by_row, strict=True):
-        if configuration and not configuration.record:
-            run = configuration.runs[0]
-            row[CODE] = str(run.info.get("code") if code_differs else contents_of(run).get(OPTIMIZER))[:8]
+    if any("code" in group.names for group in groups):  # versions of distopt are never joined without a word
+        for row, configuration in zip(settings, by_row, strict=True):
+            if configuration and not configuration.record:
+                row["optimizer.code"] = str(configuration.runs[0].info.get("code"))[:8]
     if quantity in NEED_TARGET and rows["target"].nunique() > 1:
         raise ResultsError(f"metric={quantity}: each value of {name_setting(key)} has its own target; give --target")
     result, points = _measure(rows, by_row, quantity)

@@ -26,3 +26,11 @@ def short_names(labels: Sequence[str]) -> list[str]:
     forms = {label: (short_name(label), re.sub(r"^[^=]*/", "", label), label) for label in labels}
     counts = Counter(form for own in forms.values() for form in {*own})
     return [next((form for form in forms[label] if counts[form] == 1), label) for label in labels]
+
+
+def tell_apart(methods: Sequence[tuple[str, str]]) -> list[str]:
+    """Return the label of each pair of a short label and an `optimizer=`; with its file if another file has it too."""
+    files = [(label, choice.strip("'\"").partition(":")[0]) for label, choice in methods]
+    counts = Counter(label for label, _ in set(files))
+    is_ambiguous = [counts[label] > 1 and file != label.split()[0] for label, file in files]
+    return short_names([f"{file}:{label}" if is_ambiguous[i] else label for i, (label, file) in enumerate(files)])

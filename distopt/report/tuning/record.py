@@ -16,7 +16,7 @@ from distopt.report.tuning import outcome
 from distopt.report.tuning.audit import Finding
 from distopt.report.tuning.goal import Goal
 from distopt.report.tuning.tuned import Tuned, by_label
-from distopt.runs.identity import LOADED, Contents, identify, read_contents
+from distopt.runs.identity import LOADED, Contents, find_changes, identify, read_contents, select_reads
 from distopt.runs.results import Run
 from distopt.schema import BUDGETS, SETTINGS, Affects, affects
 from distopt.schema.overrides import Overrides
@@ -27,8 +27,6 @@ from distopt.system.files.untrusted import BROKEN, read_mapping, reason
 
 NAME, JOURNAL = "tuning.json", "tuning.journal"
 OWN = ("optimizer", "local", "topology")  # the groups that belong to a contender
-#: settings that the records of 0.4 lack; they are left out at their former value, so that workloads still match
-NEWER = ("adapter.execution", "adapter.threads", "dataset.normalize")
 
 
 @dataclass(frozen=True, eq=False)
@@ -50,7 +48,13 @@ class Record:
     def identity(self) -> dict[str, str]:
         """The workload with its inputs by content. Only records with equal ones are ranked together."""
         shared = {key: content for key, content in self.contents.items() if key in self.workload or key in LOADED}
-        return identify(self.workload, shared)
+        absent = {key: str(setting.absent) for key, setting in SETTINGS.items()}  # older records lack these keys
+        return identify({key: value for key, value in self.workload.items() if value != absent.get(key)}, shared)
+
+    @cached_property
+    def reads(self) -> dict[str, str]:
+        """The files that the workload's code has read. Records in which one differs are not ranked together either."""
+        return {key: value for key, value in select_reads(self.contents).items() if key.split(":")[0] in self.workload}
 
     @cached_property
     def contenders(self) -> dict[str, list[Tuned]]:
@@ -126,7 +130,6 @@ def workload_of(configs: Sequence[Mapping[str, Any]]) -> dict[str, str]:
         key: str(value)
         for key, value in first.items()
         if value is not None and all(other.get(key) == value for other in others)
-        if not (key in NEWER and value == SETTINGS[key].absent)
         if key in (*BUDGETS, "launcher.name") or (affects(key, Affects.ROW) and key.partition(".")[0] not in skipped)
     }
 
@@ -149,7 +152,7 @@ def write(record: Record) -> None:
 
 
 def _without(old: Record, new: Record) -> Record:
-    if (old.identity, old.asked) != (new.identity, new.asked):
+    if (old.identity, old.asked) != (new.identity, new.asked) or find_changes(old.reads, new.reads):
         return old
     searches = [each for each in old.searches if each.label not in new.contenders]
     return replace(old, searches=searches, findings=[f for f in old.findings if f.optimizer not in new.contenders])

@@ -11,7 +11,7 @@ from distopt.errors import listed
 from distopt.report.tuning.audit import Finding, compare_trials
 from distopt.report.tuning.goal import HOLD, Goal
 from distopt.report.tuning.record import OWN, Record
-from distopt.runs.identity import name_files
+from distopt.runs.identity import find_changes, identify, name_files
 from distopt.schema import BUDGETS
 
 
@@ -121,7 +121,7 @@ class TuningResult:
     @property
     def shared(self) -> dict[str, str]:
         """The settings that all workloads have, with files by name and content."""
-        first, *others = (each.identity for each in self.records)
+        first, *others = (identify(each.identity, each.reads) for each in self.records)
         shared = {key: value for key, value in first.items() if all(other.get(key) == value for other in others)}
         return name_files(shared, self.records[0].workload)
 
@@ -175,7 +175,8 @@ def _merged(records: Iterable[Record]) -> list[Record]:
 def _can_join(old: Record, new: Record) -> bool:
     mine, theirs = ((record.folder, record.identity, record.goal, record.repetitions) for record in (old, new))
     seeds = {old.seeds, new.seeds} - {0}
-    return mine == theirs and len(seeds) < 2 and old.contenders.keys().isdisjoint(new.contenders)
+    is_same = mine == theirs and not find_changes(old.reads, new.reads)
+    return is_same and len(seeds) < 2 and old.contenders.keys().isdisjoint(new.contenders)
 
 
 def _join(records: Sequence[Record]) -> Record:
@@ -201,4 +202,4 @@ def _beside(one: Record, other: Record) -> bool:
         (each.goal.measure, each.goal.target, {k: v for k, v in each.identity.items() if not k.startswith(free)})
         for each in (one, other)
     )
-    return mine == theirs and _place(one) != _place(other)
+    return mine == theirs and not find_changes(one.reads, other.reads) and _place(one) != _place(other)

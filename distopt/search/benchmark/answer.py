@@ -11,6 +11,7 @@ import pandas as pd
 from distopt.report.figures import plots
 from distopt.report.figures.benchmark import draw_speedups
 from distopt.report.table import records
+from distopt.report.tuning.names import tell_apart
 from distopt.search.advice.baseline import LABEL
 from distopt.search.advice.speedups import SPEEDUP
 from distopt.search.benchmark import speedups
@@ -37,6 +38,8 @@ class Answer(NamedTuple):
 
 def compute_answer(request: Request, workload: str, baselines: Sequence[Searched], yours: Sequence[Searched]) -> Answer:
     """Return the answer for a workload, on which one worker has been searched."""
+    baselines = _label_searches(baselines)
+    yours = _label_searches(yours, taken=[searched.optimizer for searched in baselines])
     searches = [searched for searched in (*baselines, *yours) if searched.workload == workload]
     problem = searches[0].problem
 
@@ -47,6 +50,13 @@ def compute_answer(request: Request, workload: str, baselines: Sequence[Searched
     rows = pd.concat([*map(tabulate, request.targets or [problem.target])], ignore_index=True)
     easier = [] if request.targets else speedups.list_easier_targets(searches)
     return Answer(workload, problem, rows, [*map(tabulate, easier)])
+
+
+def _label_searches(searches: Sequence[Searched], taken: Sequence[str] = ()) -> list[Searched]:
+    """Return searches whose labels are equal only for one method, and are none of the baselines' `taken` ones."""
+    labels = tell_apart([(searched.optimizer, searched.choice) for searched in searches])
+    labels = [f"{label} (yours)" if label in taken else label for label in labels]
+    return [searched._replace(optimizer=label) for searched, label in zip(searches, labels, strict=True)]
 
 
 def describe_goal(problem: Problem, target: float) -> str:

@@ -12,6 +12,7 @@ from rich.console import Console
 from distopt.config import fingerprint, validate
 from distopt.config.identity import compute_former_fingerprint
 from distopt.errors import ResultsError, listed
+from distopt.plugins import hash_reads
 from distopt.report.comparison.presets import warn_of_presets
 from distopt.report.tuning import record
 from distopt.report.tuning.audit import Finding, audit
@@ -170,11 +171,12 @@ def _marks(workload: Workload) -> Marks:
     spaces = [
         (each.label, sorted(each.space.items()), [r for r in each.includes if "${" not in str(r.set)]) for each in every
     ]
+    reads = {read for config in configs for read in hash_reads(config).items()}
     fingerprints = [[*map(compute, configs)] for compute in (fingerprint, compute_former_fingerprint)]
     return {
         "asked": [_hashed((spaces, hashes, workload.settings.identity)) for hashes in fingerprints],
         "code": [_hashed([*map(code_of, configs)])],
-        "loaded": [_hashed([workload.contents.get(key) for key in LOADED]), None],
+        "loaded": [_hashed([*map(workload.contents.get, LOADED), *sorted(reads)]), None],
     }
 
 

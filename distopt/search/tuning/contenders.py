@@ -46,7 +46,10 @@ class Contender(NamedTuple):
 
     def accepts(self, setting: Mapping[str, Any]) -> bool:
         """Return whether a setting gives a valid configuration."""
-        return not _list_problems(self.config(setting))
+        try:
+            return not _list_problems(self.config(setting))
+        except ConfigError:  # it chooses a file that lacks one of the user's keys
+            return False
 
     def permits(self, setting: Overrides) -> bool:
         """Return whether a setting leaves the user's single values and lists alone."""
@@ -59,9 +62,12 @@ class Contender(NamedTuple):
 
     def has(self, setting: Overrides, wanted: Overrides) -> bool:
         """Return whether a setting already has what some overrides would set; a group counts by its choice."""
-        before, after = self.config(setting), self.config(setting, wanted)
-        keys = [f"{key}.name" if key in GROUPS else key for key in wanted]
-        return all(OmegaConf.select(before, key) == OmegaConf.select(after, key) for key in keys)
+        before, choices = self.config(setting), wanted.filter(GROUPS.__contains__)
+        chosen = request.apply_request(choices, self.folder)  # alone: the user's settings may not suit another choice
+        if any(before[group].name != chosen[group].name for group in choices):
+            return False
+        after = self.config(setting, values := wanted.subtract(choices))
+        return all(OmegaConf.select(before, key) == OmegaConf.select(after, key) for key in values)
 
     def is_special(self, key: str, value: str) -> bool:
         """Return whether a value is one that turns the method into a special case."""

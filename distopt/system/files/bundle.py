@@ -7,7 +7,6 @@ import ast
 import hashlib
 import importlib
 import sys
-import sysconfig
 from collections.abc import Mapping, Sequence
 from functools import lru_cache
 from importlib.abc import MetaPathFinder, SourceLoader
@@ -17,6 +16,8 @@ from pathlib import Path
 from types import ModuleType
 from typing import NamedTuple
 
+from distopt.system.files import reads
+from distopt.system.files.reads import installed as installed
 from distopt.system.files.untrusted import regular
 from distopt.system.torch_devices import keep_on_cpu
 
@@ -34,6 +35,17 @@ class Bundle(NamedTuple):
     module: str | None = None  # by which the user named the entry; None: by its path
     checksum: str | None = None  # of a pickled entry, whose bytes differ from process to process
     problem: str | None = None  # why the entry could not be pickled
+
+    @property
+    def paths(self) -> set[str]:
+        """Those of its files."""
+        return {str(Path(self.root, file)) for file in self.files}
+
+    @property
+    def libraries(self) -> set[str]:
+        """The top-level modules that it may import."""
+        sources = (source for file, source in self.files.items() if file.endswith(".py"))
+        return {parts[0] for source in sources for parts in _imports(source, ("",))}
 
     @property
     def digest(self) -> str:
@@ -66,12 +78,6 @@ def of_module(module: str) -> Bundle | None:
                 found = of(file, root)
                 return found._replace(module=module) if len(found.files) <= MOST_FILES else None
     return None
-
-
-def installed(path: Path) -> bool:
-    """Return whether a file belongs to Python, to distopt or to an installed library."""
-    homes = Path(sysconfig.get_path("stdlib")), Path(__file__).parents[2]
-    return bool({"site-packages", "dist-packages"} & {*path.parts}) or any(map(path.is_relative_to, homes))
 
 
 def importable(bundle: Bundle) -> bool:
@@ -135,7 +141,8 @@ class _Importer(MetaPathFinder, SourceLoader):  # type: ignore[misc]
         return spec
 
     def exec_module(self, module: ModuleType) -> None:
-        with keep_on_cpu():  # also where unpickling imports it
+        watching = reads.watching([self.get_filename(module.__name__)], self.bundle.root)
+        with keep_on_cpu(), watching:  # also where unpickling imports it
             super().exec_module(module)
 
     def get_filename(self, fullname: str) -> str:
@@ -175,6 +182,14 @@ def forget(bundle: Bundle) -> None:
                 parent, _, last = name.rpartition(".")
                 if getattr(sys.modules.get(parent), last, None) is sys.modules.pop(name):
                     delattr(sys.modules[parent], last)  # `from package import module` looks there first
+
+
+def forget_outdated() -> None:
+    """Forget the bundles that read a file during their import which has changed since."""
+    changed = reads.forget_changed()
+    for importer in _importers():
+        if importer.bundle.paths & changed:
+            forget(importer.bundle)
 
 
 def imported(bundle: Bundle) -> ModuleType:

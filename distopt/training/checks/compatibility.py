@@ -23,7 +23,6 @@ from distopt.tasks import Task
 from distopt.tasks.metric_names import find_column
 from distopt.training.checks.support import conflicts, require
 from distopt.training.pipeline.averaging import metrics_of
-from distopt.training.pipeline.stages import unwrapped
 from distopt.training.plan import per_client
 from distopt.training.plan.experiment import Experiment
 from distopt.training.plan.shapes import shapes
@@ -52,23 +51,12 @@ def require_replies(whole: Experiment) -> None:
     config = whole.config
     if whole.schedule is None and config["schedule"]["name"] != "constant":
         _check_replies(whole)
-    count, blend = config["fragments"]["count"], config["fragments"]["blend"]
-    if (count > 1 or blend) and whole.optimizer.local and _replaces_local(whole):
-        raise ConfigError(
-            f"fragments.count={count} fragments.blend={blend} optimizer={plugins.short(config['optimizer']['name'])}: "
-            "it replaces the inner optimizer's state, and fragments adopt only parameters; leave fragments out"
-        )
     if whole.guarded and sampled(config) and isinstance(shapes(whole).reply, Seat):
         raise ConfigError(
             f"on_bad_commit={config['on_bad_commit']} clients.share={config['clients']['share']:g}: a refused commit "
             "would lose the state of its client; set on_bad_commit=stop, or choose fedavg without compression, whose "
             "clients have none"
         )
-
-
-def _replaces_local(experiment: Experiment) -> bool:
-    """Return whether the optimizer's own `adopt` replaces the state of the inner optimizer."""
-    return shapes(experiment._replace(optimizer=unwrapped(experiment.config, experiment.layout))).replaces_local
 
 
 def _check_ends(experiment: Experiment) -> None:

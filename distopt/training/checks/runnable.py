@@ -1,6 +1,6 @@
 """The checks of a built experiment that hold on every machine; `run`, `tune`, `predict` and `advise` share them."""
 
-from distopt.training.checks import contract, properties, shape_check
+from distopt.training.checks import assumptions, contract, properties, shape_check
 from distopt.training.plan.experiment import Experiment
 
 
@@ -11,6 +11,7 @@ def require_runnable(experiment: Experiment) -> None:
     """
     shape_check.check(experiment)
     contract.check(experiment)
+    assumptions.require_assumptions(experiment)
     properties.require_aggregation(experiment)
     if experiment.config["launcher"]["name"] == "ray":  # a simulation keeps the center whole in every mode
         properties.require_mode(experiment)

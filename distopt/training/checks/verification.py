@@ -14,7 +14,7 @@ import numpy as np
 from distopt.adapters import HASTY
 from distopt.optimizers.compression import Compressor
 from distopt.rules import Commits, DistributedOptimizer, Message, Params, State, Update
-from distopt.training.pipeline.trial import trial_commit
+from distopt.training.pipeline.trial import adopt_reply, landing, trial_commit, trial_window
 from distopt.training.plan.program_cache import quick
 from distopt.trees import repeated
 
@@ -33,6 +33,11 @@ def refutes_mean_only(rules: DistributedOptimizer, params: Params, workers: int)
 def refutes_elementwise(rules: DistributedOptimizer, params: Params, workers: int) -> bool:
     """Return whether updates differ from those made shard by shard; raises what the rule raises."""
     return _differ(_sharded, rules, workers, *_shrunk(params))
+
+
+def refutes(trial: Callable[..., Any], rules: DistributedOptimizer, params: Params, workers: int) -> bool:
+    """Return whether the two results of a trial, such as `adopt_randomly`, differ; raises what the rule raises."""
+    return _differ(trial, rules, workers, *_shrunk(params))
 
 
 def refutes_summable(method: Compressor, params: Params) -> bool:
@@ -135,3 +140,41 @@ def _sharded(rules: DistributedOptimizer, like: Params, workers: int, scale: Any
     parts = [_updates(rules, shard(params, i, 0), workers, shard(messages, i, 2), stale=True) for i in (0, 1)]
     expected = [(shard(single.center, i, 1), shard(single.replies, i, 2)) for i in (0, 1)]
     return expected, [(part.center, part.replies) for part in parts]
+
+
+def reply_randomly(rules: DistributedOptimizer, like: Params, workers: int, scale: Any) -> tuple[Any, Any]:
+    """Return the center for each commit of some updates, and the rule's replies."""
+    params = _drawn(0, like, scale)
+    messages = _messages(rules, params, rules.synchrony.quorums(workers)[-1], scale)
+    updates = _updates(rules, params, workers, messages, stale=True)
+    centers = jax.tree.map(lambda c, reply: jnp.broadcast_to(c[:, None], reply.shape), updates.center, updates.replies)
+    return centers, updates.replies
+
+
+def adopt_randomly(rules: DistributedOptimizer, like: Params, workers: int, scale: Any) -> tuple[Any, Any]:
+    """Return a center with a worker's state, and what `adopt` makes of them; counts become floats, to be compared."""
+    start, end, center = (_drawn(seed, like, scale) for seed in range(3))
+    window, state = trial_window(rules, start)._replace(end=end), _drawn(3, rules.worker.init(start), scale)
+    adopted, after = adopt_reply(rules, center, landing(window), window.local, state)
+    return jax.tree.map(jnp.float32, ((center, state), (adopted.params, after)))
+
+
+def commit_randomly(rules: DistributedOptimizer, like: Params, workers: int, scale: Any) -> tuple[Any, Any]:
+    """Return the arrays of a worker's state, without scalars, before and after a commit."""
+    start, end = (_drawn(seed, like, scale) for seed in range(2))
+    state = rules.worker.init(start)
+    _, committed = rules.worker.commit(trial_window(rules, start)._replace(end=end), state)
+    before, after = ([leaf for leaf in jax.tree.leaves(tree) if jnp.ndim(leaf)] for tree in (state, committed))
+    return before, after
+
+
+def update_flat(rules: DistributedOptimizer, like: Params, workers: int, scale: Any) -> tuple[Any, Any]:
+    """Return the centers of some updates of a tree, and of the same numbers as one flat array."""
+
+    def flatten(tree: Any, axes: int) -> jax.Array:
+        return jnp.concatenate([leaf.reshape(*leaf.shape[:axes], -1) for leaf in jax.tree.leaves(tree)], axis=axes)
+
+    params = _drawn(0, like, scale * CLOSE)
+    messages = _messages(rules, params, rules.synchrony.quorums(workers)[-1], scale)
+    of_tree = _updates(rules, params, workers, messages, stale=False).center
+    return flatten(of_tree, 1), _updates(rules, flatten(params, 0), workers, flatten(messages, 2), stale=False).center

@@ -13,7 +13,7 @@ import jax
 import numpy as np
 from jax.extend.core import Literal
 
-from distopt import models
+from distopt import models, plugins
 from distopt.adapters.jaxprs import walk_equations
 from distopt.datasets import Dataset
 from distopt.plugins.sources import compute_once
@@ -46,7 +46,8 @@ def inspect_model(config: Mapping[str, Any], data: Dataset | None) -> Inspection
         return Inspection()
     sizes = origin.sizes_of(config, data)
     settings = json.dumps([config[key] for key in ("model", "adapter", "release", "batch_size")], sort_keys=True)
-    return compute_once((inspect_model, settings, sizes), lambda: _inspect(config, data, sizes))
+    with plugins.watching(config["model"]):  # a Flax module runs its code only when it is traced
+        return compute_once((inspect_model, settings, sizes), lambda: _inspect(config, data, sizes))
 
 
 def refresh_model(config: Mapping[str, Any], data: Dataset | None) -> bool:

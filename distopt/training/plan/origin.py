@@ -9,7 +9,7 @@ from typing import Any
 
 import numpy as np
 
-from distopt import models
+from distopt import models, plugins
 from distopt.compat import corrections
 from distopt.datasets import Dataset
 from distopt.errors import ConfigError
@@ -83,7 +83,7 @@ def build_task(config: Mapping[str, Any], sizes: tuple[Any, ...], build: Build) 
     needs_seeds = models.is_foreign(config["model"]["name"]) and corrections.OWN_MODELS.is_in(adapter.release)
 
     def build_with(adapter: Adapter) -> Task:
-        with randomness.seed_globals(0) if needs_seeds else nullcontext():
+        with randomness.seed_globals(0) if needs_seeds else nullcontext(), plugins.watching(config["model"]):
             task: Task = build(models.build, config["model"], *sizes[:4], *((adapter, example) if sizes[0] else ()))
         return task
 

@@ -10,10 +10,11 @@ import numpy as np
 
 from distopt.datasets import Dataset
 from distopt.datasets.dataset import length
-from distopt.datasets.partition import BY_LABEL, held_out_owners
+from distopt.datasets.partition import held_out_owners
 from distopt.metrics.clients import worst_tenth
 from distopt.records import CLIENT_MEAN, WORST_TENTH, Metric
 from distopt.rules import DistributedOptimizer, Params
+from distopt.schema.dataset import SCHEMES
 from distopt.tasks import Batch, ModelState, Sums, Task
 from distopt.trees import Chunks
 
@@ -52,7 +53,10 @@ def owners(data: Dataset, shards: list[np.ndarray], scheme: str) -> dict[str, np
     if keys is not None and held_out is None and data.kind == "classes" and np.array_equal(keys[:], data.train[1][:]):
         held_out = data.validation[1]
     if keys is None or held_out is None:  # they are cut in proportion, unless shards differ by what is not known
-        keys, held_out = np.zeros(data.size, np.int32), np.full(size, -1 if scheme in BY_LABEL else 0, np.int32)
+        keys, held_out = (
+            np.zeros(data.size, np.int32),
+            np.full(size, -1 if SCHEMES[scheme].is_by_label else 0, np.int32),
+        )
     return {"train": train, "validation": held_out_owners(shards, keys[:], held_out[:])}
 
 

@@ -6,6 +6,7 @@ from pathlib import Path
 import numpy as np
 import pandas as pd
 import pytest
+from rich.console import Console
 
 import distopt
 from distopt.cluster import Cluster, Law, Workload, predict
@@ -150,3 +151,10 @@ def test_one_worker_has_all_data_and_nothing_distributed(tmp_path, overrides, le
     assert (config["workers"], config["steps"], config["local"]["on_pull"]) == (1, 40, "keep")
     assert "local.learning_rate" in contender.space
     assert {each.config().local.name for each in (contender, *contender.variants)} - {"adam"} == {*inner}
+
+
+def test_one_worker_straggles_like_any_other(tmp_path):
+    stragglers = "cluster.stragglers.chance=0.25 cluster.stragglers.factor=5"
+    planned = plan(ask(f"{QUESTION} {stragglers} trials=1 target=0.5 output={tmp_path}".split()))
+    alone = baseline.measure_baseline(planned, {}, range(1), np.inf, Console(quiet=True))
+    assert alone.step_s == pytest.approx(0.75 * 0.02 + 0.25 * 5 * 0.02)

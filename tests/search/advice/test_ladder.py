@@ -25,14 +25,14 @@ def searched(folder, *words):
     ("words", "order"),
     [
         ("workers=2", [2, 8, 32, 128]),
-        ("workers=32", [32, 2, 8, 128]),
-        ("workers=32 cluster.failures.mean_time_s=1", [32, 2, 8, 128]),
+        ("workers=32", [32, 8, 2, 128]),
+        ("workers=32 cluster.failures.mean_time_s=1", [32, 8, 2, 128]),
         ("workers=32 optimizer.window=5,10", [10, 5]),
     ],
 )
 def test_only_asynchronous_methods_begin_with_a_window_of_the_worker_count(words, order):
     planned = plan(ask([*BOWL, "steps=400", "optimizer=agn,averaging", *words.split()]))
-    assert planned.windows == {"agn": order, "averaging": sorted(order)}
+    assert planned.windows == {"agn": order, "averaging": [32, 8, 2, 128] if 128 in order else order}
 
 
 def test_the_stable_window_prunes_the_unstable_ones(tmp_path):
@@ -101,3 +101,29 @@ def test_a_longer_window_may_take_as_much_longer_as_the_slowest_network_repays(r
     shorter = ladder.Rung(16, (), Overrides(), (Score(10.0, "scored"),), 0)
     deadline = ladder._limits(64, [shorter], None, 0.01, ratio)["stop.deadline"]
     assert float(deadline) == pytest.approx(10 * saving / 1.2, rel=0.005)
+
+
+def test_a_declared_space_is_searched_unless_the_setting_is_fixed(tmp_path):
+    words = "optimizer=diloco", "workers=2", "optimizer.window=8", "steps=80", "local.learning_rate=0.02", "trials=3"
+    (rung,) = searched(tmp_path, *words, "optimizer.momentum=0.5")["diloco"]
+    assert len({trial.setting["optimizer.learning_rate"] for trial in rung.trials}) == 3
+    assert not any("optimizer.momentum" in trial.setting for trial in rung.trials)
+
+
+@pytest.mark.parametrize(
+    ("updates", "expected"),
+    [
+        ({32: None, 8: None, 2: None}, 128),
+        ({32: 10}, 8),
+        ({32: 10, 8: None}, 128),
+        ({32: 2, 8: None}, None),
+        ({32: 10, 8: 15, 2: 50}, None),
+        ({32: 10, 8: 17, 2: 50}, 128),
+    ],
+)
+def test_the_next_window_is_one_that_may_gain(updates, expected):
+    planned = plan(ask([*BOWL, "steps=400", "optimizer=averaging"]))
+    scores = {window: (Score(1.0, "scored", updates=count),) if count else () for window, count in updates.items()}
+    rungs = [ladder.Rung(window, (), Overrides(), scores[window], 0) for window in updates]
+    method, order, timing = (part["averaging"] for part in (planned.ideal, planned.windows, planned.timings))
+    assert ladder.choose_window(method, order, rungs, timing) == expected

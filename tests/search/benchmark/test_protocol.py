@@ -7,9 +7,11 @@ from distopt.report.tuning.goal import Score
 from distopt.report.tuning.tuned import Trial
 from distopt.schema.overrides import Overrides
 from distopt.search.advice.ladder import Rung
-from distopt.search.benchmark import protocol
+from distopt.search.benchmark import conditions, protocol
 from distopt.search.benchmark.definition import read_benchmark
 from distopt.search.benchmark.stored import RETIMED, Attempt, LearningCurve, Result, Searched
+from scripts.tools import folders
+from tests.search.tuning.made_up import TIME
 
 
 @pytest.fixture
@@ -74,3 +76,12 @@ def test_a_search_starts_from_one_worker_and_its_special_case(search):
     ]
     assert task.contender.given == {"optimizer.learning_rate", "optimizer.momentum"}
     assert (bounds.trials, bounds.ratio) == (4, 30)
+
+
+def test_a_run_that_diverged_has_met_no_target(tmp_path):
+    folder = folders.write(tmp_path / "run")
+    sound, diverged = conditions.read_curves(
+        TIME, [Score(1.0, end, folder=str(folder)) for end in ("scored", "failed")]
+    )
+    assert sound.find_crossing(0.01, "higher") == sound.x[0]
+    assert diverged.find_crossing(0.01, "higher") == float("inf")

@@ -9,6 +9,8 @@ import yaml
 import distopt
 from distopt.config.spaces import declared
 from distopt.schema.overrides import Overrides
+from distopt.search.tuning.contenders import build_contenders
+from distopt.search.tuning.special import reduced
 from tests.marks import quick, thorough
 
 SETUP = "experiment=study/functions workers=4 steps=12 evaluate.points=1 launcher.width=1 optimizer.window=3"
@@ -51,3 +53,13 @@ def test_a_method_is_its_special_case(key, tmp_path):
             return np.concatenate([each.ravel() for each in model.values()])
 
     assert final(name, relation.set) == pytest.approx(final(relation.other, relation.when), abs=2e-5)
+
+
+@pytest.mark.parametrize("key", quick(RELATIONS, ["averaging-synchronous"], thorough))
+def test_a_special_case_is_recognized_beside_the_users_inner_settings(key):
+    name, other = key.split("-")
+    (method,) = build_contenders(Overrides.parse(f"optimizer={name} local=adam local.b2=0.95"))
+    (relation,) = (relation for relation in method.includes if relation.other == other)
+    setting = reduced(method, Overrides(), relation)
+    assert method.accepts(setting)
+    assert (other in method.reduces_to(setting)) == ("local" not in relation.when)

@@ -125,7 +125,7 @@ def test_with_fragments_a_step_starts_from_the_center_that_it_last_received():
     [
         (DAMPED, ", local=local", "", r"pass it on as DistributedOptimizer\(local=local\)"),
         (DAMPED, "keep * m", "m[0]", r"change the inner optimizer's state: .* \(line 8 of damped.py\)"),
-        (f"{DAMPED} fragments.count=2", "keep", "keep", "fragments adopt only parameters; leave fragments out"),
+        (f"{DAMPED} fragments.count=2", "keep", "keep", "fragments adopt only parameters; set fragments.count=1"),
         ("optimizer=rarely.py", ', sends="periodic"', "", r'needs WorkerRule\(sends="periodic"\) \(line 8 of'),
         ("optimizer=rarely.py", ", server, BARRIER", ", server", "give it the synchrony BARRIER"),
         ("optimizer=extragradient.py", "step.gradient_at", "dict", "must call `step.gradient_at`"),

@@ -21,7 +21,6 @@ from distopt.report.archive.anonymous_page import build_page_content
 from distopt.report.archive.places import Places, has_absolute_path
 from distopt.report.archive.recipe import SETTINGS, Recipe, build_recipe, list_inputs
 from distopt.report.comparison.compare import Comparison
-from distopt.report.comparison.sources import is_of_tuning
 from distopt.report.table import render
 from distopt.runs import code
 from distopt.runs.commands import read_commands
@@ -66,12 +65,12 @@ def write_archive(comparison: Comparison, runs: Sequence[Run], options: Sequence
         ResultsError: it cannot be written, or a run's copy of the user's code is damaged.
     """
     shown = [run for group in comparison.groups for run in group.runs]
-    runs = [*dict.fromkeys([*shown, *filter(is_of_tuning, runs)])]  # without copies and superseded attempts
+    runs = [*dict.fromkeys([*shown, *filter(_is_of_search, runs)])]  # without copies and superseded attempts
     recipe = build_recipe(runs)
     requirements, version_caveats = _list_requirements(runs)
     caveats = [*recipe.caveats, *version_caveats]
-    searches = {command.arguments[0] for run in shown for command in read_commands(run.folder)} - {"run"}
-    if searches and "--trials" not in options and not any(group.tuning for group in comparison.groups):
+    shows_result = "--trials" in options or any(group.tuning for group in comparison.groups)
+    if not shows_result and any(map(_is_of_search, shown)):
         caveats.append("the script repeats a whole search, of which this report shows only runs, so tables may differ")
     folders = [f"./{folder}" for folder in recipe.outputs]
     compare = shlex.join(["distopt", "compare", *folders, *map(recipe.places.anonymize, options)])
@@ -89,6 +88,10 @@ def write_archive(comparison: Comparison, runs: Sequence[Run], options: Sequence
     files["report.html"] = page.fill(build_page_content(comparison, recipe)).encode(errors="replace")
     page.save(_compress(files), output, "archive.zip")
     return warnings
+
+
+def _is_of_search(run: Run) -> bool:
+    return any(command.arguments[0] != "run" for command in read_commands(run.folder)[:1])
 
 
 def _render_tables(comparison: Comparison, places: Places) -> dict[str, str]:

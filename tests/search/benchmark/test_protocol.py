@@ -74,7 +74,8 @@ def test_a_search_starts_from_one_worker_and_its_special_case(search):
     assert [(relation.other, str(setting)) for relation, setting in known.simpler] == [
         ("averaging", "local.learning_rate=0.0625")
     ]
-    assert task.contender.given == {"optimizer.learning_rate", "optimizer.momentum"}
+    searched = protocol.ladder.select_searched(task.contender, task.contender.space)
+    assert {*searched} == {"local.learning_rate", "optimizer.learning_rate", "optimizer.momentum"}
     assert (bounds.trials, bounds.ratio) == (4, 30)
 
 

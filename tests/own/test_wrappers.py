@@ -10,7 +10,7 @@ import distopt
 from distopt.errors import ConfigError
 from distopt.rules.modes import ModeName
 from distopt.training.checks.support import FEATURES
-from tests.own.sources import center
+from tests.own.sources import center, edit
 
 RULES = """\
 import jax
@@ -158,6 +158,16 @@ def test_an_overlap_only_delays_the_adoption(part):
 def test_a_refusal_gives_its_reason(part, settings, reason):
     with pytest.raises(ConfigError, match=reason):
         train(part, settings)
+
+
+@pytest.mark.parametrize(
+    "worker",
+    ["DELTA._replace(steps=steps)", "DELTA._replace(commit=lambda w, s: (each(lambda x: w.rate * x, w.end), s))"],
+)
+def test_a_refusal_names_what_the_server_of_a_region_lacks(worker):
+    edit("rules.py", "Above(DistributedOptimizer(DELTA", f"Above(DistributedOptimizer({worker}")
+    with pytest.raises(ConfigError, match="a region only commits and adopts"):
+        train("steps", "optimizer.regions=true")
 
 
 def test_fragments_refuse_an_update_by_layer_except_in_a_run_of_an_earlier_release():

@@ -16,8 +16,9 @@ import pytest
 
 import distopt
 from distopt.cli import main
+from distopt.config import compose, validate
 from distopt.report.archive.places import Places
-from distopt.runs import code, commands
+from distopt.runs import code, commands, environment
 from distopt.system.files import bundle
 from scripts.tools import folders
 
@@ -245,6 +246,14 @@ def test_text_from_the_environment_reaches_neither_archive_nor_report(home, monk
     table, repeated = repeat_elsewhere(Path("results/archive.zip"), home, monkeypatch, capsys)
     assert table["final"].nunique() == 2
     pd.testing.assert_frame_equal(repeated, table)
+
+
+def test_a_number_or_a_choice_among_names_is_no_secret(monkeypatch):
+    for variable, value in {"ROOT": "data", "PART": "test", "COUNT": "3"}.items():
+        monkeypatch.setenv(variable, value)
+    overrides = ["dataset.root=${oc.env:ROOT}", "held_out=${oc.env:PART}", "workers=${oc.decode:${oc.env:COUNT}}"]
+    config = validate(compose(["launcher=sim", "dataset=mnist", *overrides]))
+    assert environment.read_expressions(config) == {"dataset.root": "${oc.env:ROOT}"}
 
 
 def test_the_secret_of_an_earlier_release_is_known_by_its_command(home):

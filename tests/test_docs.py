@@ -175,7 +175,9 @@ def test_a_method_goes_through_a_papers_experiments_to_its_archive(tmp_path, mon
     assert Path("results/clip/plots/kept_norm_over_optimizer-clip.png").is_file()
     with zipfile.ZipFile("results/archive.zip") as archive:
         assert archive.read("project/clipped.py") == Path("clipped.py").read_bytes()
-        assert archive.read("project/commands.sh").count(b"\ndistopt run -m ") == 3
+        script = archive.read("project/commands.sh")
+    assert script.count(b"\n# made by: distopt run -m ") == 3
+    assert script.count(b"\ndistopt run -m ") == len([*Path("results").glob("*/*/run.json")])
 
 
 @pytest.mark.thorough

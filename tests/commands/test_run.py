@@ -23,7 +23,7 @@ def results(output: str) -> list[str]:
 
 
 def statuses(folder: Path) -> list[str]:
-    return sorted(json.loads(path.read_text())["status"] for path in folder.glob("*/run.json"))
+    return sorted(json.loads(path.read_text())["status"] for path in folder.glob("[!.]*/run.json"))
 
 
 @pytest.mark.slow

@@ -290,7 +290,8 @@ def test_ctrl_c_ends_a_sweep_of_several_processes(tmp_path: Path, moment: str) -
 @pytest.mark.thorough
 def test_a_killed_sweep_leaves_no_process_and_its_runs_go_on(tmp_path: Path) -> None:
     def told() -> list[str]:
-        return [load(path.parent).status for path in tmp_path.glob("*/run.json")]
+        # A new run's folder has a hidden name until it is complete.
+        return [load(path.parent).status for path in tmp_path.glob("[!.]*/run.json")]
 
     words = ("run", "-m", *SMALL, "stop.updates=10_000_000", "seed=0,1,2", "launcher.width=1", "processes=2")
     with Launched(*words, f"output={tmp_path}", cwd=tmp_path) as launched:

@@ -13,13 +13,15 @@ step:
   spread: 0.0  # std over mean of the workers' mean step times; 0: equally fast workers
 stragglers:
   chance: 0.0  # probability that a window straggles
+  per: window  # step: each step straggles with that chance instead, so that a stall is as long at every window
   factor: 1.0  # a straggling window takes this many times as long
   workers: []  # ids of workers whose windows always straggle
 network:  # a message takes latency_s + bytes / bytes_per_s
   up: {latency_s: 0.0, bytes_per_s: null}  # worker to server; null: no limit
   down: {latency_s: 0.0, bytes_per_s: null}  # server to worker
   workers: {latency_s: null, bytes_per_s: null}  # lists with each worker's own link, both ways; a short list repeats; null: up and down
-  shared: false  # true: messages under way share the server's port, as TCP connections do; each way by itself
+  shared: false  # true: messages under way share the server's port, as TCP connections do; each way by itself;
+  # in gossip, a worker's messages always share its link
   collective: server  # aggregation at a barrier: server, or an all-reduce algorithm: ring,
   # doubling, halving, tree or hierarchical; their links are up and down, and server and shared have no effect
   requantize: false  # true: quantized commits take the time of an all-reduce that quantizes every partial sum; false: of an all-gather

@@ -81,6 +81,7 @@ class Draws:
         self.cluster = cluster
         self.load = load
         self.streams = Streams(load.seed)
+        self._window_chance = 0.0 if cluster.straggles_per_step else cluster.straggler_chance
         self.slowness = self._slowness().tolist()
         self.speeds = self._speeds() if plan_of(load.until) else [1.0] * load.workers
 
@@ -96,7 +97,7 @@ class Draws:
     def _speeds(self) -> list[float]:
         """Return the workers' mean local steps per second relative to the fastest one, in (0, 1]."""
         chance, factor = self.cluster.straggler_chance, self.cluster.straggler_factor
-        always = set(self.cluster.straggler_workers)
+        always = set(() if self.cluster.straggles_per_step else self.cluster.straggler_workers)
         means = [own if k in always else own * (1 + chance * (factor - 1)) for k, own in enumerate(self.slowness)]
         if self.cluster.trace is not None:
             recorded = [np.mean(self.cluster.trace.get(k, self.cluster.step.seconds)) for k in range(len(means))]
@@ -113,6 +114,9 @@ class Draws:
                 seconds = np.add.reduceat(part, np.cumsum(counts) - counts)
             else:
                 seconds = totals(self.cluster.step, counts, self.streams.at(STEP, worker, chunk))
+            if self.cluster.straggles_per_step:
+                stalls = self.streams.at(STRAGGLER, worker, chunk).binomial(counts, self.cluster.straggler_chance)
+                seconds = seconds * (1 + (self.cluster.straggler_factor - 1) * stalls / counts)
             first += counts.sum()
             yield from zip(counts.tolist(), seconds.tolist(), strict=True)
 
@@ -136,7 +140,7 @@ class Draws:
         """Yield the factor on each of a worker's windows in order, without end: its own, by chance the straggler's."""
         if self.load.cohorts:
             return self._of_clients(self.load.cohorts, worker)
-        own, chance = self.slowness[worker], self.cluster.straggler_chance
+        own, chance = self.slowness[worker], self._window_chance
         if not chance or worker in self.cluster.straggler_workers:
             return repeat(own)
         chunks = (self.streams.at(STRAGGLER, worker, chunk).random(CHUNK) < chance for chunk in count())
@@ -144,7 +148,7 @@ class Draws:
 
     def _of_clients(self, cohorts: Cohorts, worker: int) -> Iterator[float]:
         """Yield the same for a worker that is as slow as its client of each round."""
-        chance, always = self.cluster.straggler_chance, set(self.cluster.straggler_workers)
+        chance, always = self._window_chance, set(self.cluster.straggler_workers)
         for block in count():
             slow = self.streams.at(STRAGGLER, worker, block).random(BLOCK) < chance
             for client, late in zip(cohorts.block(block)[:, worker].tolist(), slow.tolist(), strict=True):

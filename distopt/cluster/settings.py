@@ -37,7 +37,8 @@ class Cluster(NamedTuple):
     and come back downtime_s later. start_s: fixed time before the first local step. queued_pull: the pull after a
     commit is a second message; see `schedule.queues_pulls`. links: of single workers, in place of up and down.
     colocated: each worker holds a shard of the server; see `place_servers`. typical_speeds: the workers' mean step
-    times are quantiles of their distribution, and the seed decides only who gets which.
+    times are quantiles of their distribution, and the seed decides only who gets which. straggles_per_step: the
+    chance is that of each step, and not of each window. gradients: that a step takes, each in an equal part of it.
     """
 
     step: Law
@@ -61,6 +62,8 @@ class Cluster(NamedTuple):
     links: WorkerLinks = WorkerLinks()
     colocated: bool = False
     typical_speeds: bool = False
+    straggles_per_step: bool = False
+    gradients: int = 1
 
     @classmethod
     def from_settings(cls, settings: Mapping[str, Any]) -> "Cluster":
@@ -93,13 +96,19 @@ class Cluster(NamedTuple):
             queued_pull=given["server.pull"] == "queued",
             links=links,
             colocated=bool(given["server.colocated"]) and network["collective"] == "server",
+            straggles_per_step=given["stragglers.per"] == "step",
         )
 
     @property
+    def plain_step_s(self) -> float:
+        """The time of a step with one gradient. It is the workload's, and so the unit in which methods are compared."""
+        return self.step.seconds / self.gradients
+
+    @property
     def mean_step_s(self) -> float:
-        """The mean time per step of a worker of average speed, with chance stragglers and the downtime of failures."""
+        """The mean of `plain_step_s` for a worker of average speed, with chance stragglers and downtime."""
         straggling = 1 + self.straggler_chance * (self.straggler_factor - 1)
-        return self.step.seconds * straggling * (1 + self.downtime_s / self.failure_s)
+        return self.plain_step_s * straggling * (1 + self.downtime_s / self.failure_s)
 
     def place_servers(self, workers: int) -> "Cluster":
         """Return the cluster with the servers and links that a colocated server has; any other cluster as it is.
@@ -197,6 +206,8 @@ def check_settings(settings: Mapping[str, Any]) -> list[str]:
     some = given.get("stragglers.chance") or given.get("stragglers.workers")
     if not problems and some and given.get("stragglers.factor") == 1:
         problems.append("cluster.stragglers.factor=1 makes nobody slower; set it above 1")
+    if given["stragglers.per"] == "step" and given.get("stragglers.chance") == 0:
+        problems.append("cluster.stragglers.per=step needs cluster.stragglers.chance > 0, as in cluster=stragglers")
     if given.get("step.law") == "trace" and given.get("step.trace") is None:
         problems.append("cluster.step.law=trace needs cluster.step.trace=FILE.csv with the columns worker,step_s")
     if given.get("step.law") != "trace" and given.get("step.trace") is not None:

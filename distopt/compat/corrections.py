@@ -116,6 +116,12 @@ def _has_order_of_summation(settings: Settings) -> bool:
     return settings.get("launcher.name") == "ray" and all_reduces and settings.get("workers") not in (1, 2)
 
 
+def _gossips_on_slow_links(settings: Settings) -> bool:
+    is_simulated = settings.get("launcher.name") == "sim" and settings.get("topology.name", "none") != "none"
+    has_limit = any(settings.get(f"cluster.network.{link}.bytes_per_s") for link in ("up", "down", "workers"))
+    return is_simulated and has_limit and not settings.get("cluster.network.shared")
+
+
 SWITCHES = {
     "legacy_kernels": Switch(_has_large_kernels, True),
     "clients.legacy": Switch(_has_unequal_clients, True),
@@ -171,6 +177,9 @@ RANDOM_MASKS = Correction("0.5", _draws_masks, "random-k draws other masks, by a
 ALLREDUCE_BUCKETS = Correction(
     "0.5", _has_order_of_summation, "each array has an all-reduce of its own, which is slow and rounds differently"
 )
+GOSSIP_LINKS = Correction(
+    "0.6", _gossips_on_slow_links, "a simulated gossip worker sends any number of messages in the time of one"
+)
 #: these change at most the rounding of sound runs, so they are not among the `CORRECTIONS` that warn and set rows apart
 SHORT_RUNS = Correction("0.6", lambda settings: False, "short simulations are vectorized")
 WRAPPED_RULES = Correction("0.6", lambda settings: False, "rules that a wrapper changes are not refused")
@@ -187,6 +196,7 @@ CORRECTIONS = (
     HONEST_SHARDS,
     RANDOM_MASKS,
     ALLREDUCE_BUCKETS,
+    GOSSIP_LINKS,
 )
 
 

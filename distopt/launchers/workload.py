@@ -7,6 +7,7 @@ import jax
 
 from distopt.cluster import Cluster, Regions, Workload
 from distopt.cluster.schedule import queues_pulls
+from distopt.compat.corrections import GOSSIP_LINKS
 from distopt.models.pipeline import bubble
 from distopt.optimizers import compression
 from distopt.rules import Params, modes
@@ -22,13 +23,14 @@ from distopt.trees import tree_bytes
 def cluster(experiment: Experiment) -> Cluster:
     """Return the cluster model of an experiment."""
     found = Cluster.from_settings(modes.cluster_settings(experiment.config)).scaled(proxy_scale(experiment))
-    if experiment.peering:  # there is no server
-        found = found._replace(colocated=False)
+    if experiment.peering:  # there is no server, and the ports are those of the workers
+        found = found._replace(colocated=False, shared=found.shared or GOSSIP_LINKS.is_in(experiment.config["release"]))
     if found.collective:
         gathered = gathers(experiment) and not requantizes(experiment)
         found = found._replace(collective=found.collective._replace(gathers=gathered))
-    seconds = count_gradients(experiment) * step_seconds(experiment) / (1 - bubble(experiment.config))
-    return found if found.trace else found._replace(step=found.step._replace(seconds=seconds))
+    gradients = count_gradients(experiment)
+    seconds = gradients * step_seconds(experiment) / (1 - bubble(experiment.config))
+    return found if found.trace else found._replace(step=found.step._replace(seconds=seconds), gradients=gradients)
 
 
 def requantizes(experiment: Experiment) -> bool:

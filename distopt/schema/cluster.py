@@ -57,6 +57,7 @@ SETTINGS = {
     "cluster.step.trace": Setting(RESULTS, or_null(WORD._replace(words="a path")), text=FILE),
     "cluster.step.spread": Setting(RESULTS, _NOT_NEGATIVE),
     "cluster.stragglers.chance": Setting(RESULTS, _sane(number(0, 1)._replace(words="a probability"))),
+    "cluster.stragglers.per": Setting(RESULTS, one_of("window", "step"), absent="window"),
     "cluster.stragglers.factor": Setting(RESULTS, _sane(number(1)._replace(words="a number of at least 1"))),
     "cluster.stragglers.workers": Setting(RESULTS, list_of(whole(0), "a list of worker ids")),
     "cluster.network.up.latency_s": Setting(RESULTS, _NOT_NEGATIVE),

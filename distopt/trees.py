@@ -77,6 +77,11 @@ def repeated(tree: Any, times: int) -> Any:
     return jax.tree.map(lambda leaf: jnp.broadcast_to(leaf, (times, *jnp.shape(leaf))), tree)
 
 
+def mean_rows(tree: Any) -> Any:
+    """Return a pytree whose leaves are the means over their leading axis."""
+    return jax.tree.map(lambda leaf: jnp.mean(leaf, axis=0, dtype=leaf.dtype), tree)
+
+
 class InPlace(NamedTuple):
     """A large part of a server's state, of which an update writes the rows of its committers and no others."""
 

@@ -20,6 +20,7 @@ from distopt.rules.periodic import Periodic
 from distopt.rules.synchrony import ALL, ASYNCHRONOUS, BARRIER, Synchrony
 from distopt.rules.windows import Judged, Planned, Until, WhenFree
 from distopt.topologies import Topology
+from distopt.trees import mean_rows
 
 __all__ = [
     "ALL",
@@ -316,6 +317,7 @@ class Rounds(NamedTuple):
     decode: Callable[[Message, Params], Any] | None = None  # message, like θ → what it encodes, whose norm is recorded
     push_sum: bool = False  # messages are mass: what is sent leaves its worker, also while nothing arrives yet
     doubts: Needs = any_graph  # like `needs`, but its words are a warning, and the run goes ahead
+    average: Callable[[State], Params] | None = None  # set by `evaluate.average`: from a worker's state, its own one
 
 
 class Meetings(NamedTuple):
@@ -459,3 +461,9 @@ class DistributedOptimizer(NamedTuple):
         if self.carried is None and self.average is None:
             return params
         return Evaluated(params, self.carried and self.carried.of(state), self.average and self.average(state))
+
+    def evaluate_replicas(self, params: Params, read_states: Callable[[], State]) -> Params | Evaluated:
+        """Return what is evaluated of gossip without a `result`, given all workers' parameters and rule states."""
+        if not isinstance(self.peers, Rounds) or self.peers.average is None:
+            return params
+        return Evaluated(params, average=mean_rows(self.peers.average(read_states())))

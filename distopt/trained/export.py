@@ -27,6 +27,8 @@ def export(saved: Saved, path: str | Path | None, *, average: bool, member: int 
         raise ResultsError(f"{run.folder}: has no adapter; leave out --adapter, or train model=hf with model.lora.rank")
     if average and not saved.average:
         raise ResultsError(f"{run.folder}: has no average of the center; train with evaluate.average=ema")
+    if average and member is not None:
+        raise ResultsError(f"member={member}: the averages of an ensemble are exported together; leave it out")
     params = saved.average if average else saved.params
     state = saved.state_at(params) if average and saved.state else saved.state
     arrays = params | {f"{STATE}{name}": array for name, array in state.items()}

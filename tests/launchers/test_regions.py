@@ -110,7 +110,7 @@ def test_regions_that_do_not_wait_lose_no_time_between_them() -> None:
         (["optimizer.regions=9"], "regions=9 must be at most workers=5"),
         (["optimizer.regions=0"], "regions=0 must be a whole number >= 1"),
         (["optimizer.period=0"], "period=0 must be a whole number >= 1"),
-        (["evaluate.average=ema"], "evaluate.average=ema optimizer=halos: its regions have centers of their own"),
+        (["evaluate.average=ema"], "evaluate.average=ema optimizer=halos: its global server does not count local"),
         (
             ["schedule=cosine", "schedule.clock=updates"],
             "updates optimizer=halos: it has regional servers",

@@ -1,4 +1,4 @@
-"""Averages of the center: their values, what is evaluated beside the center, and who has none."""
+"""Averages of the center: their values, and what is evaluated beside the center in each exchange mode."""
 
 from pathlib import Path
 from typing import Any
@@ -8,11 +8,11 @@ import numpy as np
 import pytest
 
 import distopt
-from distopt.errors import ConfigError
+from distopt.errors import ResultsError
 from distopt.optimizers.downpour import downpour
 from distopt.optimizers.parts.averaged import averaged
 from distopt.rules import NOBODY, Commits
-from tests.small import experiment
+from tests.marks import thorough
 
 SMALL = ["launcher=sim", "model=logistic", "local=sgd", "local.learning_rate=0.3", "workers=3", "epochs=1"]
 
@@ -37,7 +37,8 @@ def test_values() -> None:
     np.testing.assert_allclose(averages("ema", 0.5, [1, 1], steps=2), [0.75, 1.6875])  # as much as two steps forget
     np.testing.assert_allclose(averages("ema", 0, [1, 1]), [1, 2])
     assert averages("ema", 0.5, [0, 0]) == [0, 0]
-    for kind in ("ema", "polyak"):
+    np.testing.assert_allclose(averages("polynomial", 0.5, [1, 1, 1]), [1, 1.9, 2.8])
+    for kind in ("ema", "polyak", "polynomial"):
         assert averages(kind, 0.5, [1], worker=NOBODY) == [0]  # an update without commits does not count
 
 
@@ -64,15 +65,68 @@ def test_the_average_is_evaluated_beside_the_center_and_changes_nothing(tmp_path
         }
 
 
+def train_on_bowl(folder: Path, *overrides: str) -> tuple[np.ndarray, np.ndarray, Any]:
+    """Return the evaluated points of a run, its saved average, and its evaluations."""
+    task = "launcher=sim model=booth model.noise=3 dataset=none workers=4 steps=12 optimizer.window=2 evaluate.every=1"
+    run = distopt.run(task, "local=sgd local.learning_rate=0.02", *overrides, output=str(folder))
+    with np.load(run.folder / "model.npz") as arrays:
+        return run.evals[["x0", "x1"]].to_numpy(), arrays["average/x"], run.evals
+
+
 @pytest.mark.parametrize(
-    ("optimizer", "top", "word"),
+    "method",
     [
-        ("ensemble", {}, "evaluate.average=ema optimizer=ensemble: it evaluates an ensemble"),
-        ("dpsgd", {"topology": {"name": "ring"}, "workers": 3}, "has no center"),
+        "optimizer=sgp optimizer.overlap=1",
+        "optimizer=sgp launcher.width=4",
+        thorough("optimizer=gradient_tracking"),
+        thorough("optimizer=adpsgd cluster.failures.mean_time_s=0.05"),
+        thorough("optimizer=adpsgd launcher.width=4"),
+        thorough("optimizer=fedbuff optimizer.buffer=1"),
     ],
 )
-def test_without_a_center_there_is_no_average(optimizer: str, top: dict[str, Any], word: str) -> None:
-    evaluate = {"points": 1, "every": 1, "samples": 10, "average": "ema", "decay": 0.9}
-    settings = {"order": "atc"} if optimizer == "dpsgd" else {}
-    with pytest.raises(ConfigError, match=word):
-        experiment(optimizer, settings=settings, evaluate=evaluate, **top)
+def test_the_polynomial_average_is_that_of_what_is_evaluated(tmp_path: Path, method: str) -> None:
+    points, saved, evals = train_on_bowl(tmp_path, method, "evaluate.average=polynomial")
+    average, losses = points[0], []
+    for t, point in enumerate(points):
+        average = average + 9 / (t + 8) * (point - average) if t else point
+        losses.append((average[0] + 2 * average[1] - 7) ** 2 + (2 * average[0] + average[1] - 5) ** 2)
+    np.testing.assert_allclose(saved, average, rtol=1e-5)
+    np.testing.assert_allclose(evals["average_loss"], losses, rtol=1e-3)
+    assert evals["average_loss"].iloc[-1] != evals["loss"].iloc[-1]
+
+
+@pytest.mark.thorough
+def test_the_moving_average_of_gossip_counts_the_steps_of_all_workers(tmp_path: Path) -> None:
+    points, saved, evals = train_on_bowl(tmp_path, "optimizer=dpsgd evaluate.average=ema evaluate.decay=0.9")
+    average = points[0]
+    for point in points[1:]:
+        average = point + 0.9 ** (4 * 2) * (average - point)
+    np.testing.assert_allclose(saved, average, rtol=1e-5)
+    assert "worst_replica_loss" in evals
+
+
+@pytest.mark.thorough
+def test_regions_average_the_global_center(tmp_path: Path) -> None:
+    points, saved, _ = train_on_bowl(tmp_path, "optimizer=hierarchical optimizer.period=2 evaluate.average=polyak")
+    centers = points[[True, *(np.diff(points, axis=0) != 0).any(axis=1)]]
+    assert 2 < len(centers) < len(points)
+    np.testing.assert_allclose(saved, centers.mean(axis=0), rtol=1e-5)
+
+
+@pytest.mark.thorough
+def test_each_member_of_an_ensemble_is_averaged(tmp_path: Path) -> None:
+    run = distopt.run(SMALL, "optimizer=ensemble evaluate.average=ema evaluate.decay=0", output=str(tmp_path))
+    np.testing.assert_allclose(run.evals["average_loss"], run.evals["loss"], rtol=1e-5)
+    with pytest.raises(ResultsError, match="exported together"):
+        run.export(average=True, member=0)
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize("width", [1, 4])
+def test_gossip_resumes_with_its_averages(tmp_path: Path, width: int) -> None:
+    method = f"optimizer=sgp evaluate.average=polynomial launcher.width={width}"
+    _, whole, _ = train_on_bowl(tmp_path / "whole", method)
+    train_on_bowl(tmp_path, method, "name=short checkpoint.every=1 steps=6")
+    longer = distopt.run(f"resume={tmp_path / 'short'} steps=12")
+    with np.load(longer.folder / "model.npz") as arrays:
+        assert arrays["average/x"].tolist() == whole.tolist()

@@ -97,9 +97,15 @@ class Single:
         if self._rules.peers is None or self._rules.result is not None:
             return self._server.result
         left = [each for worker, each in enumerate(self._positions) if worker not in self._away]
-        whole = self._replica.devices.whole
-        replicas = [self._replica.params if each is None else whole(each.params) for each in left]
-        return jax.tree.map(lambda *leaves: jnp.stack(leaves), *replicas)
+        whole, initial = self._replica.devices.whole, self._replica.params
+
+        def stack(trees: list[Any]) -> Any:
+            return jax.tree.map(lambda *leaves: jnp.stack(leaves), *trees)
+
+        return self._rules.evaluate_replicas(
+            stack([initial if each is None else whole(each.params) for each in left]),
+            lambda: stack([self._rule.init(initial) if each is None else whole(each.rule) for each in left]),
+        )
 
     def steady(self, coming: Foreseen) -> bool:
         """Return whether no commit waits for its quorum."""

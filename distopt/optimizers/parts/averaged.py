@@ -1,63 +1,127 @@
 """An average of the center over the updates, beside the rules of any optimizer; it is evaluated, and never sent.
 
-    ema:      ē ← βᵐ ē + (1 − βᵐ) θ̃,       m the local steps in the commits of an update
-    polyak:   ē ← ē + (θ̃ − ē) / (t + 1),    the mean of θ̃₀, …, θ̃ₜ
+    ema:          ē ← βᵐ ē + (1 − βᵐ) θ̃,         m the local steps in the commits of an update
+    polyak:       ē ← ē + (θ̃ − ē) / (t + 1),      the mean of θ̃₀, …, θ̃ₜ
+    polynomial:   ē ← ē + 9 (θ̃ − ē) / (t + 8),    whose weights grow like t⁸, so that it lags by a tenth of training
 
-Both begin at θ̃₀. As β counts steps, the number of workers and the window do not change over how much training `ema`
+All begin at θ̃₀. As β counts steps, the number of workers and the window do not change over how much training `ema`
 averages. It costs the server a copy of the parameters. Of an optimizer that evaluates something else than the center,
-as `Result` says, that is averaged.
+that is averaged: a `Result`, each member of an ensemble, the workers' mean in gossip, the global center of regions.
 
-Sources: B. Polyak, A. Juditsky, "Acceleration of Stochastic Approximation by Averaging", 1992. The moving average has
+Sources: B. Polyak, A. Juditsky, "Acceleration of Stochastic Approximation by Averaging", 1992. O. Shamir, T. Zhang,
+"Stochastic Gradient Descent for Non-smooth Optimization", 2013, for polynomial-decay averaging. The moving average has
 no single source.
 """
 
+from collections.abc import Callable
+from functools import partial
+from operator import attrgetter
 from typing import NamedTuple
 
 import jax
 import jax.numpy as jnp
 
-from distopt.rules import NOBODY, Commits, DistributedOptimizer, Params, State, Update
+from distopt.rules import (
+    NOBODY,
+    Adopted,
+    Commits,
+    DistributedOptimizer,
+    Message,
+    Params,
+    Reply,
+    Rounds,
+    State,
+    Update,
+    Window,
+    WorkerRule,
+)
+from distopt.trees import mean_rows
 
-KINDS = ("ema", "polyak")
+POWER = 8  # of t in the weights of `polynomial`
+Share = Callable[[jax.Array, jax.Array], jax.Array]  # t, and the local steps of that update → the weight of its result
 
 
 class Averaged(NamedTuple):
-    """State of a server that averages."""
+    """State of a server or a worker that averages."""
 
     rule: State
     average: Params  # ē
     updates: jax.Array  # t, int32, shape ()
 
+    def include(self, rule: State, point: Params, share: jax.Array, counts: jax.Array | int = 1) -> "Averaged":
+        """Return the state after an update, whose result gets a share of the average."""
+        average = jax.tree.map(lambda e, c: e + (share * (c - e)).astype(e.dtype), self.average, point)
+        return Averaged(rule, average, self.updates + counts)
 
-def averaged(optimizer: DistributedOptimizer, kind: str, decay: float) -> DistributedOptimizer:
-    """Return the optimizer with an average of its center.
+
+def _begin_average(rule: State, point: Params) -> Averaged:
+    return Averaged(rule, jax.tree.map(jnp.copy, point), jnp.zeros((), jnp.int32))
+
+
+def _compute_share(kind: str, decay: float, updates: jax.Array, steps: jax.Array) -> jax.Array:
+    if kind == "ema":
+        return 1 - jnp.float32(decay) ** steps
+    return 1 / (updates + 1) if kind == "polyak" else (POWER + 1) / (updates + POWER)
+
+
+def averaged(optimizer: DistributedOptimizer, kind: str, decay: float, workers: int = 1) -> DistributedOptimizer:
+    """Return the optimizer with an average of what it evaluates.
 
     Args:
-        optimizer: any with a server, but for an ensemble.
-        kind: `ema` or `polyak`.
+        optimizer: any.
+        kind: `ema`, `polyak` or `polynomial`.
         decay: 0 ≤ β < 1 of `ema`.
+        workers: n, all of whom take a window in a round of gossip.
 
     Raises:
-        ValueError: nobody has a center to average.
+        ValueError: `ema` cannot count the optimizer's local steps.
     """
+    share = partial(_compute_share, kind, decay)
+    if above := optimizer.above:
+        if kind == "ema":
+            raise ValueError("its global server does not count local steps; set evaluate.average=polynomial")
+        return optimizer._replace(above=above._replace(rules=_average_at_server(above.rules, share)))
+    if isinstance(optimizer.peers, Rounds) and optimizer.result is None:  # the mean of averages is that of the means
+        peers = optimizer.peers._replace(average=attrgetter("average"))
+        return optimizer._replace(worker=_average_at_worker(optimizer.worker, share, workers), peers=peers)
+    return _average_at_server(optimizer, share)
+
+
+def _average_at_server(optimizer: DistributedOptimizer, share: Share) -> DistributedOptimizer:
     server, result = optimizer.server, optimizer.result
-    if result and result.members:
-        raise ValueError("it evaluates an ensemble, and no center")
+
+    def select_point(center: Params, state: State) -> Params:
+        point = center if result is None else result.of(state)
+        return mean_rows(point) if optimizer.peers else point
 
     def init(center: Params, workers: int) -> State:
-        return Averaged(server.init(center, workers), jax.tree.map(jnp.copy, center), jnp.zeros((), jnp.int32))
+        state = server.init(center, workers)
+        return _begin_average(state, select_point(center, state) if result and result.members else center)
 
     def update(commits: Commits, state: State, center: Params) -> Update:
         inner = server.update(commits, state.rule, center)
-        point = inner.center if result is None else result.of(inner.state)
         counts = jnp.any(commits.worker != NOBODY).astype(jnp.int32)  # 0 if nobody commits
-        updates = state.updates + counts
-        if kind == "ema":
-            steps = jnp.sum(jnp.where(commits.worker == NOBODY, 0, commits.steps))
-            share = 1 - jnp.float32(decay) ** steps
-        else:
-            share = counts / (updates + 1)
-        average = jax.tree.map(lambda e, c: e + (share * (c - e)).astype(e.dtype), state.average, point)
-        return inner._replace(state=Averaged(inner.state, average, updates))
+        steps = jnp.sum(jnp.where(commits.worker == NOBODY, 0, commits.steps))
+        weight = counts * share(state.updates + counts, steps)
+        return inner._replace(state=state.include(inner.state, select_point(inner.center, inner.state), weight, counts))
 
-    return optimizer.wrapped(server.around(init, update), average=lambda state: state.average)
+    return optimizer.wrapped(server.around(init, update), average=attrgetter("average"))
+
+
+def _average_at_worker(rule: WorkerRule, share: Share, workers: int) -> WorkerRule:
+    def commit(window: Window, state: Averaged) -> tuple[Message, State]:
+        message, inner = rule.commit(window, state.rule)
+        return message, state._replace(rule=inner)
+
+    def adopt(reply: Reply, window: Window, state: Averaged) -> tuple[Params, State]:
+        adopted, inner = rule.adopt(reply, window, state.rule)
+        params = adopted.params if isinstance(adopted, Adopted) else adopted
+        return adopted, state.include(inner, params, share(state.updates + 1, workers * window.steps))
+
+    return rule._replace(
+        commit=commit,
+        adopt=adopt,
+        init=lambda params: _begin_average(rule.init(params), params),
+        steps=rule.steps.within(attrgetter("rule")),
+        rejoin=lambda params, state: state._replace(rule=rule.rejoin(params, state.rule)),
+    )

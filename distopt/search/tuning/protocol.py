@@ -13,6 +13,7 @@ from distopt.config.validation import CHECKS
 from distopt.datasets.dataset import Dataset, length
 from distopt.errors import ConfigError, listed
 from distopt.launchers import reuse
+from distopt.records import AVERAGE
 from distopt.report.tuning.goal import Goal
 from distopt.report.tuning.names import resolved
 from distopt.report.tuning.tuned import Tuned
@@ -71,15 +72,16 @@ def goal_of(contenders: Sequence[Contender], settings: Settings) -> Goal:
             f"target={settings.target}: {metric.name} goes to 0, of which there is no share; give a value"
         )
     value = None if settings.share else settings.target
-    if metric.name in SHARES and (told := problem(f"metric={metric.name} target", value, CHECKS["stop.accuracy"])):
+    measured = metric.name.removeprefix(AVERAGE)
+    if measured in SHARES and (told := problem(f"metric={metric.name} target", value, CHECKS["stop.accuracy"])):
         raise ConfigError(told)
     target = None if value is None else float(value)
-    if metric.name in NON_NEGATIVE and target is not None and target <= 0:
+    if measured in NON_NEGATIVE and target is not None and target <= 0:
         raise ConfigError(f"target={value}: no run can reach it, as {metric.name} is positive; give a value > 0")
     split = "validation" if built.dataset and length(built.dataset.validation) else "train"
     within = None if isinstance(settings.within, str) else settings.within
     goal = Goal(metric, split, target, within, reported_on=contenders[0].overrides.get("held_out", "test"))
-    own_loss = built.model.reduction and metric.name != "accuracy"  # of which a trivial predictor says nothing
+    own_loss = built.model.reduction and measured != "accuracy"  # of which a trivial predictor says nothing
     return goal._replace(trivial=None if own_loss else baseline(built.dataset, goal))
 
 

@@ -4,6 +4,7 @@ import numpy as np
 
 from distopt.datasets import divided
 from distopt.datasets.dataset import Dataset, Samples, length
+from distopt.records import AVERAGE
 from distopt.report.tuning.goal import Goal
 
 MOST = 100_000  # samples that are looked at
@@ -26,7 +27,7 @@ def trivial(data: Dataset | None, metric: str) -> tuple[float, str] | None:
     held_out = data.validation if length(data.validation) else data.train
     train, test = (_pairs(it) if data.kind == "tokens" else np.asarray(it[1][:MOST]) for it in (data.train, held_out))
     predictor, name = PREDICTORS[data.kind]
-    value = predictor(train, test, data.classes).get(metric)
+    value = predictor(train, test, data.classes).get(metric.removeprefix(AVERAGE))
     return None if value is None else (float(value), name)
 
 

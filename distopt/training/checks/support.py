@@ -46,7 +46,7 @@ FEATURES = {
     "quorum": Feature("quorum.size=3 quorum.grace=0.1", {"quorum.size": None, "quorum.grace": 0}),
     "robust": Feature("fold=median", {"fold.name": "mean"}),
     "attack": Feature("attack=sign_flip attack.attackers=1", {"attack.name": "none"}),
-    "average": Feature("evaluate.average=ema", {"evaluate.average": None}),
+    "average": Feature("evaluate.average=polynomial", {"evaluate.average": None}),
     "statistics": Feature("model.norm=batch model.statistics=average", {"model.statistics": "recompute"}),
     "sampling": Feature("clients.share=0.75", {"clients.share": 1}),
     "weighting": Feature("clients.weighting=samples", {"clients.weighting": "equal"}),
@@ -83,7 +83,7 @@ REFUSED: dict[ModeName, dict[str, Refusal]] = {
         "overlap": Refusal("regional servers overlap their own exchanges; those of workers are local"),
         "quorum": Refusal("the optimizer sets the quorums of both levels"),
         "robust": Refusal("its updates are of one group of workers each"),
-        "average": Refusal("its regions have centers of their own, and the global one moves with few updates"),
+        "average": Refusal("only a simulation averages the global center", simulated=True),
         "statistics": Refusal("it has a server in each region, and none has the statistics of all"),
         "clock": Refusal("it has regional servers and no global step count"),
         "sampling": Refusal("its regions have no common rounds to sample for"),
@@ -97,7 +97,9 @@ REFUSED: dict[ModeName, dict[str, Refusal]] = {
         "quorum": Refusal("it is decentralized, and a worker waits for its neighbours alone"),
         "robust": Refusal("it is decentralized, and there is no server to aggregate"),
         "attack": Refusal("it is decentralized, and attacks are applied at the server"),
-        "average": Refusal("it is decentralized and has no center to average"),
+        "average": Refusal(
+            "it is decentralized, and only a simulation sees all replicas at every update", simulated=True
+        ),
         "statistics": Refusal("it is decentralized, and no server keeps them"),
         "clock": Refusal("it is decentralized and has no global step count"),
         "sampling": Refusal("it is decentralized, and has no server to sample clients for its rounds"),

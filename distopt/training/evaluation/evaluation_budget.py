@@ -59,4 +59,4 @@ def _models(experiment: Experiment) -> int:
     several = (rules.result and rules.result.members) or (rules.carried and rules.carried.each)
     replicas = bool(rules.peers) and experiment.config["evaluate"]["replicas"]
     beside: int = experiment.workers * replicas + per_client.wanted(experiment.config, rules)
-    return (experiment.workers if several else 1) * (2 if rules.average else 1) + beside
+    return (experiment.workers if several else 1) * (2 if experiment.config["evaluate"].get("average") else 1) + beside

@@ -58,7 +58,7 @@ class Evaluator:
         result = experiment.optimizer.result
         self._ensemble = result is not None and result.members
         self._carried = experiment.optimizer.carried
-        self._averages = experiment.optimizer.average is not None
+        self._averages = experiment.config["evaluate"].get("average") is not None
         self._each = bool(self._carried and self._carried.each) and not self._ensemble
         refreshes = bool(model_state) and task.refresh is not None and not self._carried
         what = "member statistics" if self._ensemble else "statistics"
@@ -131,7 +131,8 @@ class Evaluator:
                 measured = {name: np.mean(values) for name, values in measured.items()}
             if self._averages:
                 beside = self._measured(average, averaged, split)
-                single = {f"{AVERAGE}{name}": np.mean(value) for name, value in beside.items()}
+                beside = self._with_best(beside) if self._ensemble else beside
+                single |= {f"{AVERAGE}{name}": np.mean(value) for name, value in beside.items()}
             rows.append(
                 {
                     "update": update,

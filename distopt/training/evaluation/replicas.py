@@ -7,18 +7,18 @@ import jax
 import jax.numpy as jnp
 
 from distopt.records import MEAN_REPLICA, WORST_REPLICA
-from distopt.rules import DistributedOptimizer, Params
+from distopt.rules import DistributedOptimizer, Evaluated, Params
 from distopt.tasks import ModelState, Sums, Task
 from distopt.training.pipeline import statistics
 from distopt.training.plan.experiment import Experiment
 from distopt.training.plan.program_cache import shared
-from distopt.trees import norms, repeated
+from distopt.trees import mean_rows, norms, repeated
 
 
 @jax.jit
 def mean_replica(replicas: Params) -> Params:
     """Return the mean of parameters with a leading axis of workers."""
-    return jax.tree.map(lambda leaf: jnp.mean(leaf, axis=0, dtype=leaf.dtype), replicas)
+    return mean_rows(replicas)
 
 
 @jax.jit
@@ -27,9 +27,13 @@ def consensus_distance(replicas: Params, mean: Params) -> jax.Array:
     return jnp.sqrt(jnp.mean(jnp.square(norms(jax.tree.map(jnp.subtract, replicas, mean)))))
 
 
-def merged(optimizer: DistributedOptimizer, result: Params) -> Params:
+def merged(optimizer: DistributedOptimizer, result: Params | Evaluated) -> Params | Evaluated:
     """Return what is kept of what is evaluated: of the parameters of workers without a server, their mean."""
-    return result if optimizer.peers is None else mean_replica(result)
+    if optimizer.peers is None:
+        return result
+    return (
+        result._replace(params=mean_replica(result.params)) if isinstance(result, Evaluated) else mean_replica(result)
+    )
 
 
 class Replicas:

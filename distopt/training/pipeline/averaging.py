@@ -16,13 +16,13 @@ def with_average(
     """Return the optimizer with an average of its center, if the configuration asks for one.
 
     Raises:
-        ConfigError: it has no center.
+        ConfigError: that kind of average does not suit it.
     """
     settings = config["evaluate"]
     if (kind := settings.get("average")) is None:
         return optimizer
     try:
-        return build(averaged, optimizer, kind, settings["decay"])
+        return build(averaged, optimizer, kind, settings["decay"], config["workers"])
     except ValueError as error:
         raise ConfigError(f"evaluate.average={kind} optimizer={config['optimizer']['name']}: {error}") from None
 

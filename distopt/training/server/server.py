@@ -175,7 +175,8 @@ class Server:
         self.admission.pull(worker)
         self.pulled[worker] = self.center
         if self.peering and self.peering.meetings:
-            return jax.tree.map(lambda leaf: leaf[worker], self.result)
+            values = self.result
+            return jax.tree.map(lambda leaf: leaf[worker], values.params if isinstance(values, Evaluated) else values)
         visits = self.optimizer.visits
         return (visits and visits.seat(self.state, worker)) or self.center
 

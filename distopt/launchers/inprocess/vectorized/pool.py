@@ -6,6 +6,7 @@ wait. Once all of them wait, the pool computes all requests together.
 
 from collections.abc import Hashable, Iterable, Iterator, Mapping, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor, wait
+from functools import partial
 from typing import Any, NamedTuple
 
 import jax
@@ -144,7 +145,12 @@ class Pool:
             return self._devices.whole(_row(central.before, np.int32(run)))
         if self._peered and rules.result is None:
             own = slice(run * self._workers, (run + 1) * self._workers)
-            return jax.tree.map(lambda leaf: leaf[own], self._devices.whole(self._fleet.position.params))
+
+            def select_rows(tree: Any) -> Any:
+                return jax.tree.map(lambda leaf: leaf[own], self._devices.whole(tree))
+
+            position = self._fleet.position
+            return rules.evaluate_replicas(select_rows(position.params), partial(select_rows, position.rule))
         needed = central.center, central.state if rules.keeps_more else ()
         return self._devices.whole(rules.evaluated(*_row(needed, np.int32(run))))
 

@@ -15,12 +15,13 @@
 #   The notebook names its outer optimizer `nesterov`, but this cell builds it with heavy-ball momentum, which is
 #   `slowmo` with a quorum of one. There, a worker waits up to 0.5 s for other commits before it pulls, and takes the
 #   least visited of the IID shards. This is the first of its ten evaluations, as all would take most of an hour for each seed.
+#   The row therefore says little: our seeds have a standard deviation of 0.014, against a tolerance of 0.013.
 # seconds: 300
 # seeds: [42, 43, 44]
 # metric: loss
 # cells:
 #   - name: outer momentum, no barrier
-#     results: [{name: loss after 800 local steps, at: 40, value: 1.3053, tolerance: 0.013}]
+#     results: [{name: "loss after 800 local steps (weak evidence)", at: 40, value: 1.3053, tolerance: 0.013}]
 defaults:
   - override /local: adamw
   - override /optimizer: slowmo

@@ -10,12 +10,13 @@
 #   A 512-65000-4 network on the notebook's samples; 4 workers; 20 steps on batches of 32; AdamW at 2e-4 with cosine
 #   decay, reset in every round; outer SGD at 0.5 without momentum.
 # tolerance: The source has one seed. The tolerance is the range of its last three evaluations.
+# differences: None, but the notebook's cell has no outer momentum, so this row does not test that part of DiLoCo.
 # seconds: 160
 # seeds: [42, 43, 44]
 # metric: loss
 # cells:
 #   - name: DiLoCo
-#     results: [{name: loss after 5 rounds, at: 5, value: 1.2988, tolerance: 0.009}]
+#     results: [{name: "loss after 5 rounds (no outer momentum)", at: 5, value: 1.2988, tolerance: 0.009}]
 defaults:
   - override /local: adamw
   - override /optimizer: diloco

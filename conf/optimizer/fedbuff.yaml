@@ -7,7 +7,7 @@ exponent: 0.5  # weight 1/sqrt(1 + delay), the usual choice
 tune:
   window: tag(log,interval(1,50))
   buffer: tag(log,interval(1,16))
-  learning_rate: tag(log,interval(0.1,4))
+  learning_rate: tag(log,interval(0.01,4))
   local: sgd
   min_rounds: 20
   includes:

@@ -44,7 +44,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def main(args: argparse.Namespace) -> int:
-    """Print the speed-ups; return 1 if a method of the user's never reaches a target, 130 if interrupted."""
+    """Print verdicts and speed-ups; return 1 if a method of the user's never reaches a target, 130 if interrupted."""
     from distopt.system import process
 
     process.set_up()
@@ -55,11 +55,16 @@ def main(args: argparse.Namespace) -> int:
     from distopt.search.tuning.search import Interrupted
 
     request = read_request(args.overrides, args.config_dir)
-    baselines, yours = schedule.read_baselines(request), list[Searched]()
+    baselines, corrected = schedule.correct_clocks(request, schedule.read_baselines(request))
+    yours: list[Searched] = []
     for searched in baselines:
         speedups.require_easier(searched.problem, request.targets)
     jobs = schedule.plan_jobs(request, baselines)
-    for warning in (*schedule.describe_outdated(request), *schedule.check_baselines(request, baselines, jobs)):
+    for warning in (
+        *corrected,
+        *schedule.describe_outdated(request),
+        *schedule.check_baselines(request, baselines, jobs),
+    ):
         say(warning, file=sys.stderr)
     for job in jobs:
         speedups.require_easier(job.entry.problem, request.targets)
@@ -75,7 +80,7 @@ def main(args: argparse.Namespace) -> int:
         except Interrupted:
             say("interrupted; repeat the command to resume", file=sys.stderr)
             return 130
-    answers = [answer.compute_answer(request, workload, baselines, yours) for workload in request.workloads]
+    answers = answer.compute_answers(request, baselines, yours)
     _print_answers(args.format, answers)
     lines = [f"{name}: {path}" for name, path in answer.write_answers(request, answers).items()]
     say(*_describe_gaps(request), *lines, sep="\n", file=sys.stdout if args.format == "table" else sys.stderr)
@@ -105,17 +110,22 @@ def _describe_gaps(request: "Request") -> list[str]:
 def _print_answers(format: str, answers: Sequence["Answer"]) -> None:
     import pandas as pd
 
+    from distopt.report.benchmark import LEGEND, MARKS, list_tables, list_verdicts
     from distopt.report.table import WIDTH, render
-    from distopt.search.benchmark.answer import LEGEND, MARKS, list_notes, list_records, list_tables
+    from distopt.search.benchmark.answer import list_notes, list_records
 
     if format == "json":
         say(json.dumps(list_records(answers), indent=1))
         return
+    rows = pd.concat([answer.rows for answer in answers], ignore_index=True)
     if format == "csv":
-        say(render(pd.concat([answer.rows for answer in answers]), "csv"), end="")
+        say(render(rows, "csv"), end="")
         return
+    for sentences, (title, table) in list_verdicts(rows):
+        say(remarks(format, [" ".join(sentences)], WIDTH) + "\n")
+        say(titled(format, [title], table, {}, WIDTH))
     say(remarks(format, [LEGEND, MARKS], WIDTH) + "\n")
     for answer in answers:
-        for title, table in list_tables(answer):
+        for title, table in list_tables(answer.rows):
             say(titled(format, [title], table, {}, WIDTH))
         say(remarks(format, [" ".join(list_notes(answer))], WIDTH) + "\n")

@@ -36,9 +36,15 @@ def main(args: argparse.Namespace) -> int:
     """Write the page or the archive and print its path; return 1 if a folder could not be read or there is no run."""
     from distopt.report import page
     from distopt.report.comparison.compare import compare_runs
+    from distopt.report.page.benchmark import render_benchmark
 
     if args.archive and args.output and args.output.suffix != ".zip":
         raise ResultsError(f"output={args.output}: an archive is a zip file; give a name that ends in .zip")
+    if _asks_for_benchmark(args):
+        output = args.output or Path(args.paths[0], "report.html")
+        page.save(render_benchmark(Path(args.paths[0])).encode(), output, "report.html")
+        say(output)
+        return 0
     found = gathered(args, lambda run: run.sent)
     if not found.empty:
         comparison = compare_runs(found, **{name: getattr(args, name) for name in COMPARED})
@@ -48,6 +54,14 @@ def main(args: argparse.Namespace) -> int:
         else:
             say(page.write(comparison, found.problems, args.output or folder / "report.html"))
     return skipped(found.problems, f"{len(found.every)} in the report")
+
+
+def _asks_for_benchmark(args: argparse.Namespace) -> bool:
+    """Return whether the folder of a benchmark is given, and no option that concerns its runs."""
+    from distopt.report.benchmark import NAME
+
+    concerns_runs = args.trials or args.archive or any(getattr(args, name) is not None for name in COMPARED)
+    return len(args.paths) == 1 and Path(args.paths[0], f"{NAME}.json").is_file() and not concerns_runs
 
 
 def _write_archive(args: argparse.Namespace, sources: "Sources", comparison: "Comparison", output: Path) -> Path:

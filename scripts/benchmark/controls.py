@@ -7,6 +7,7 @@ from typing import Any
 import numpy as np
 from rich.console import Console
 
+from distopt.report.benchmark import RETIMED
 from distopt.report.tuning.tuned import SEARCHES
 from distopt.runner.display import Terminal
 from distopt.runner.executor.interface import Executor
@@ -17,7 +18,7 @@ from distopt.search.benchmark import conditions, protocol, schedule, speedups
 from distopt.search.benchmark.conditions import Condition
 from distopt.search.benchmark.protocol import Entry
 from distopt.search.benchmark.request import Request
-from distopt.search.benchmark.stored import RETIMED, Searched, read_search
+from distopt.search.benchmark.stored import Searched, read_search
 
 CONDITIONS = (Condition("stragglers", 0.1), Condition("homogeneous", 30.0))
 FINALISTS = 2  # the fastest re-timed rows under each condition, beside `APPROXIMATE`
@@ -65,7 +66,7 @@ def _train_search(entry: Entry, searched: Searched, condition: Condition, consol
     pace = conditions.compute_paces(benchmark, plan, setting)[condition]
     seed = plan.experiment.seed + SEARCHES * searched.search + FRESH
     runs = conditions.train_setting(plan, conditions.spell_condition(benchmark, condition, pace), choice.steps, seed)
-    return [run.value / pace.timing.model.step.seconds for run in runs]
+    return [run.value / pace.timing.model.plain_step_s for run in runs]
 
 
 def search_users_file(request: Request, workload: str) -> list[dict[str, Any]]:

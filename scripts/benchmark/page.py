@@ -7,6 +7,7 @@ from pathlib import Path
 import numpy as np
 import pandas as pd
 
+from distopt.report.benchmark import LEGEND, MARKS, list_tables
 from distopt.report.figures.benchmark import draw_speedups
 from distopt.report.figures.literal import Figure
 from distopt.report.table import render
@@ -20,8 +21,7 @@ SHOWN = ("synchronous", "diloco", "scaffold", "sgp", "adag")  # in the README's 
 
 def compute_answers(request: Request) -> list[Answer]:
     """Return the answers of the stored baselines."""
-    baselines = schedule.read_baselines(request)
-    return [answer.compute_answer(request, workload, baselines, []) for workload in request.workloads]
+    return answer.compute_answers(request, schedule.read_baselines(request))
 
 
 def draw_overview(request: Request) -> Figure:
@@ -39,12 +39,12 @@ def compose_page(request: Request, folder: Path) -> str:
     """Return the page, with the controls that are stored in a folder."""
     parts = [
         "# The benchmark's baselines\n",
-        f"{answer.LEGEND} [The reference](../../docs/reference/benchmark.md) has the protocol.\n",
-        answer.MARKS.replace("*", r"\*") + "\n",
+        f"{LEGEND} [The reference](../../docs/reference/benchmark.md) has the protocol.\n",
+        MARKS.replace("*", r"\*") + "\n",
     ]
     for result in compute_answers(request._replace(clusters=[*request.benchmark.clusters])):
         parts += [f"## {result.workload}\n", " ".join(answer.list_notes(result)) + "\n"]
-        for title, table in answer.list_tables(result):
+        for title, table in list_tables(result.rows):
             parts += [f"{title}.\n", render(table, "markdown")]
         parts += _describe_controls(json.loads((folder / f"controls-{result.workload}.json").read_text("utf-8")))
     return "\n".join(parts)

@@ -10,6 +10,7 @@ import pandas as pd
 from distopt.config import validate
 from distopt.launchers.step_time import assumptions, describe_spread
 from distopt.metrics.statistics import UNKNOWN
+from distopt.records import AVERAGE
 from distopt.report.figures import plots
 from distopt.report.figures.crossover import crossover_figure
 from distopt.report.figures.options import current
@@ -106,6 +107,17 @@ def findings(found: Measured, rows: pd.DataFrame) -> list[Finding]:
     return told
 
 
+def describe_scoring(found: Measured) -> list[str]:
+    """Return the limit of speed-ups that neither decay nor weight averaging has been applied to, if these are such."""
+    name = found.plan.goal.metric.name
+    if name.startswith(AVERAGE) or found.plan.experiment.config["schedule"]["name"] != "constant":
+        return []
+    return [
+        "Speed-ups hold for a constant learning rate without weight averaging, where one worker suffers most from "
+        f"gradient noise; evaluate.average=polynomial metric={AVERAGE}{name} scores averaged weights."
+    ]
+
+
 def confirmation(found: Measured, rows: pd.DataFrame) -> Overrides | None:
     """Return the overrides of the best setting's final run that is nearest to the median; None without one.
 
@@ -127,7 +139,7 @@ def write(found: Measured, rows: pd.DataFrame, audited: list[Finding], easier: p
     plan, folder, timing = found.plan, found.plan.folder, next(iter(found.plan.timings.values()))
     grid = crossover.grid(plan.question, timing, found.candidates, final_seeds(plan))
     notes = [*assumptions(plan.experiment), *describe_spread(plan.experiment, plan.question.overrides)]
-    notes += [*describe_servers(plan.timings.values()), *map(str, audited)]
+    notes += [*describe_servers(plan.timings.values()), *describe_scoring(found), *map(str, audited)]
     network, alone_s = crossover.own_network(timing), found.baseline.seconds if found.baseline else np.nan
     searched = [
         {
@@ -152,7 +164,7 @@ def write(found: Measured, rows: pd.DataFrame, audited: list[Finding], easier: p
         (folder / f"crossover.{format}").unlink(missing_ok=True)
     if len(grid):
         large = plan.experiment.config["cluster"]["proxy_for"]
-        caption = f"{plan.experiment.clients} workers · {timing.model.step.seconds:.3g} s per step"
+        caption = f"{plan.experiment.clients} workers · {timing.model.plain_step_s:.3g} s per step"
         caption += f" · a proxy for {large:,.0f} parameters" if large else ""
         measured = rows[rows["basis"] == RUN]
         figure = {"crossover": lambda: crossover_figure(grid, measured, network, plan.goal.words, caption, alone_s)}

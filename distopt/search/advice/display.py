@@ -45,7 +45,7 @@ def tabulate_times(found: Measured, rows: pd.DataFrame) -> tuple[list[str], pd.D
     lines = [f"Simulated {found.plan.goal.words}{proxy}; measured: the median over fresh seeds [95 % interval]."]
     if (rows["basis"] == answer.RETIMED).any():
         lines.append(RETIMED)
-    lines += describe_servers(found.plan.timings.values())
+    lines += describe_servers(found.plan.timings.values()) + answer.describe_scoring(found)
     shown = add_baseline(found, rows)
     shown = shown.assign(optimizer=[*map(_name_method, shown["optimizer"], shown["special_case"])])
     hidden = ["setting", "special_case", "best_value"] if np.isfinite(rows[TIME]).all() else ["setting", "special_case"]

@@ -1,30 +1,22 @@
-"""The answer of a benchmark: its tables as readers see them, what limits them, and its files."""
+"""The answer of a benchmark: its rows, what limits them, and its files."""
 
 import json
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from pathlib import Path
 from typing import Any, NamedTuple
 
-import numpy as np
 import pandas as pd
 
+from distopt.report.benchmark import NAME, ONE_WORKER, shorten_label
 from distopt.report.figures import plots
 from distopt.report.figures.benchmark import draw_speedups
 from distopt.report.table import records
 from distopt.report.tuning.names import tell_apart
-from distopt.search.advice.baseline import LABEL
 from distopt.search.advice.speedups import SPEEDUP
-from distopt.search.benchmark import speedups
+from distopt.search.benchmark import speedups, verdict
 from distopt.search.benchmark.request import Request
-from distopt.search.benchmark.stored import TRAINED, Problem, Searched
+from distopt.search.benchmark.stored import Problem, Searched
 from distopt.system.files.atomic import write_atomically
-
-NAME = "benchmark"  # of its files
-LEGEND = (
-    "Speed-up over one tuned worker by exchange time / step time: the median over fresh seeds [95 % interval], with "
-    "each method at its best window. Times are simulated, and re-timed from learning curves unless marked."
-)
-MARKS = "* trained under that condition, since the setting cannot be re-timed; –: the target is missed."
 
 
 class Answer(NamedTuple):
@@ -36,16 +28,28 @@ class Answer(NamedTuple):
     easier: Sequence[pd.DataFrame]  # for each of some easier targets, unless the user has given one
 
 
-def compute_answer(request: Request, workload: str, baselines: Sequence[Searched], yours: Sequence[Searched]) -> Answer:
-    """Return the answer for a workload, on which one worker has been searched."""
+def compute_answers(request: Request, baselines: Sequence[Searched], yours: Sequence[Searched] = ()) -> list[Answer]:
+    """Return the answer for each workload, on which one worker has been searched."""
     baselines = _label_searches(baselines)
     yours = _label_searches(yours, taken=[searched.optimizer for searched in baselines])
+    defined = {searched.workload: searched.problem.target for searched in baselines}
+    targets = [dict.fromkeys(defined, target) for target in request.targets] or [defined]
+    grids = [verdict.Grid(each, request.clusters, request.benchmark.ratios) for each in targets]
+    verdicts = verdict.tabulate_verdicts(yours, baselines, grids)
+    answers = [_compute_speedups(request, workload, baselines, yours) for workload in request.workloads]
+    return [answer._replace(rows=answer.rows.merge(verdicts, how="left", on=verdict.KEYS)) for answer in answers]
+
+
+def _compute_speedups(
+    request: Request, workload: str, baselines: Sequence[Searched], yours: Sequence[Searched]
+) -> Answer:
     searches = [searched for searched in (*baselines, *yours) if searched.workload == workload]
     problem = searches[0].problem
 
     def tabulate(target: float) -> pd.DataFrame:
         rows = speedups.tabulate_speedups(searches, request.clusters, request.benchmark.ratios, target)
-        return rows.assign(baseline=~rows["optimizer"].isin([searched.optimizer for searched in yours]))
+        is_baseline = ~rows["optimizer"].isin([searched.optimizer for searched in yours])
+        return rows.assign(baseline=is_baseline, goal=problem.describe_goal(target))
 
     rows = pd.concat([*map(tabulate, request.targets or [problem.target])], ignore_index=True)
     easier = [] if request.targets else speedups.list_easier_targets(searches)
@@ -54,47 +58,9 @@ def compute_answer(request: Request, workload: str, baselines: Sequence[Searched
 
 def _label_searches(searches: Sequence[Searched], taken: Sequence[str] = ()) -> list[Searched]:
     """Return searches whose labels are equal only for one method, and are none of the baselines' `taken` ones."""
-    labels = tell_apart([(searched.optimizer, searched.choice) for searched in searches])
+    labels = tell_apart([(searched.optimizer, searched.method["optimizer"]) for searched in searches])
     labels = [f"{label} (yours)" if label in taken else label for label in labels]
     return [searched._replace(optimizer=label) for searched, label in zip(searches, labels, strict=True)]
-
-
-def describe_goal(problem: Problem, target: float) -> str:
-    """Return a target in words."""
-    return f"{problem.metric} {'<=' if problem.better == 'lower' else '>='} {target:g}"
-
-
-def list_tables(answer: Answer) -> Iterator[tuple[str, pd.DataFrame]]:
-    """Yield a title and a table for each target and cluster, with a column per ratio; the best methods come first."""
-    problem = answer.problem
-    for (_, cluster), rows in answer.rows.groupby(["target", "cluster"], sort=False):
-        is_alone = rows["optimizer"] == LABEL
-        steps = rows["steps"][is_alone].iloc[0]
-        unit = f"one worker takes the time of {steps:,.0f} steps" if np.isfinite(steps) else "one worker misses it"
-        title = f"{answer.workload}, {cluster}: {describe_goal(problem, rows['target'].iloc[0])}; {unit}"
-        if (rows := rows[~is_alone]).empty:
-            yield title, rows[["optimizer"]]
-            continue
-        order = np.log(rows["steps"]).groupby(rows["optimizer"], sort=False).mean().sort_values(kind="stable").index
-        cells = rows.assign(cell=[*map(_spell_cell, rows.to_dict("records"))], ratio=rows["ratio"].map("{:g}".format))
-        table = cells.pivot(index="optimizer", columns="ratio", values="cell").loc[order, cells["ratio"].unique()]
-        yield title, table.rename_axis(columns=None).reset_index()
-
-
-def _spell_cell(row: dict[Any, Any]) -> str:
-    if not row[SPEEDUP] > 0:
-        return "–"
-    text = _spell_number(row[SPEEDUP])
-    if not np.isnan(row[f"{SPEEDUP}_low"]):
-        text += f" [{_spell_number(row[f'{SPEEDUP}_low'])}, {_spell_number(row[f'{SPEEDUP}_high'])}]"
-    return f"{text}*" if row["basis"] == TRAINED else text
-
-
-def _spell_number(number: float) -> str:
-    """Return two digits, which is all that the intervals allow."""
-    if np.isinf(number):
-        return "∞"
-    return f"{number:.0f}" if number >= 9.95 or not number else f"{number:.1f}" if number >= 0.995 else f"{number:.2f}"
 
 
 def list_notes(answer: Answer) -> list[str]:
@@ -138,8 +104,6 @@ def write_answers(request: Request, answers: Sequence[Answer]) -> dict[str, Path
 
 def list_panels(answer: Answer) -> list[tuple[str, pd.DataFrame]]:
     """Return the title and the rows of a figure's panel for each cluster and target, without one worker."""
-    rows = answer.rows[answer.rows["optimizer"] != LABEL]
-    return [
-        (f"{answer.workload}, {cluster}: {describe_goal(answer.problem, group['target'].iloc[0])}", group)
-        for (cluster, _), group in rows.groupby(["cluster", "target"], sort=False)
-    ]
+    rows = answer.rows[answer.rows["optimizer"] != ONE_WORKER]
+    panels = rows.assign(optimizer=rows["optimizer"].map(shorten_label)).groupby(["cluster", "goal"], sort=False)
+    return [(f"{answer.workload}, {cluster}: {goal}", group) for (cluster, goal), group in panels]

@@ -10,6 +10,7 @@ from distopt.config import validate
 from distopt.errors import ConfigError
 from distopt.launchers.workload import cluster
 from distopt.metrics.convergence import curve
+from distopt.report.benchmark import RETIMED, TRAINED
 from distopt.report.tuning.goal import Goal, Score
 from distopt.runs import results
 from distopt.schema.overrides import Overrides
@@ -21,7 +22,7 @@ from distopt.search.advice.plan import Plan
 from distopt.search.advice.timing import Network, Timing
 from distopt.search.benchmark.definition import Benchmark
 from distopt.search.benchmark.progress import Progress
-from distopt.search.benchmark.stored import RETIMED, TRAINED, LearningCurve, Result
+from distopt.search.benchmark.stored import LearningCurve, Result
 from distopt.search.tuning.search import Search, Task
 from distopt.training.plan.experiment import Experiment
 
@@ -48,7 +49,7 @@ class Pace(NamedTuple):
 
 def compute_network(experiment: Experiment, ratio: float) -> Network:
     """Return the links on which a worker sends the uncompressed model and receives it in the time of `ratio` steps."""
-    bytes_per_s = 2 * BYTES * experiment.parameters / (ratio * cluster(experiment).step.seconds)
+    bytes_per_s = 2 * BYTES * experiment.parameters / (ratio * cluster(experiment).plain_step_s)
     return Network(float(f"{bytes_per_s:.6g}"), 0.0)
 
 
@@ -69,7 +70,7 @@ def _count_steps(timing: Timing) -> float:
     load = timing.load
     if not (timing.model.trace or timing.experiment.config["clients"]["epochs"]):  # whose steps are given
         timing = timing._replace(load=load._replace(steps=np.full(load.workers, COMMITS * load.window)))
-    return float(f"{timing.seconds(ENDLESS, 0, COMMITS) / ENDLESS / timing.model.step.seconds:.4g}")
+    return float(f"{timing.seconds(ENDLESS, 0, COMMITS) / ENDLESS / timing.model.plain_step_s:.4g}")
 
 
 def read_curves(goal: Goal, runs: Sequence[Score], step_s: float | None = None) -> list[LearningCurve]:
@@ -107,7 +108,7 @@ def time_one_worker(benchmark: Benchmark, plan: Plan, rung: Rung) -> Result:
     steps: dict[Condition, float] = {}
     for name, overrides in benchmark.clusters.items():
         model = cluster(plan.build(validate(plan.question.methods[0].config(overrides))))
-        pace = float(f"{rung.window * model.mean_step_s / model.step.seconds:.4g}")
+        pace = float(f"{rung.window * model.mean_step_s / model.plain_step_s:.4g}")
         steps |= {Condition(name, ratio): pace for ratio in benchmark.ratios}
     curves = read_curves(plan.goal, rung.final or rung.runs)
     return Result(rung.window, str(rung.setting), RETIMED, _tabulate_paces(benchmark, steps), curves)
@@ -140,10 +141,20 @@ def time_method(
             pace = paces[rung.window][condition]
             setting = spell_condition(benchmark, condition, pace)
             runs = train_setting(plan, setting, rung.updates * pace.steps, first_seed)
-            curves = read_curves(plan.goal, runs, pace.timing.model.step.seconds)
+            curves = read_curves(plan.goal, runs, pace.timing.model.plain_step_s)
             timed.append(Result(rung.window, str(setting), TRAINED, _tabulate_paces(benchmark, {condition: 1}), curves))
             samples += sum(run.samples for run in runs)
     return timed, samples
+
+
+def retime_results(benchmark: Benchmark, plan: Plan, results: Sequence[Result]) -> list[Result]:
+    """Return stored results with the paces of today's cluster model, without those that cannot be re-timed."""
+    retimed = []
+    for result in (result for result in results if result.basis == RETIMED):
+        paces = compute_paces(benchmark, plan, Overrides.parse(result.setting))
+        steps = {key: pace.steps for key, pace in paces.items() if pace.candidate.accuracy != "unknown"}
+        retimed.append(result._replace(paces=_tabulate_paces(benchmark, steps)))
+    return retimed
 
 
 def _list_promising(

@@ -9,7 +9,7 @@ import pandas as pd
 
 from distopt.errors import ConfigError
 from distopt.metrics.convergence import Curve
-from distopt.metrics.statistics import UNKNOWN, median_ratio_interval
+from distopt.metrics.statistics import UNKNOWN, Array, median_ratio_interval
 from distopt.search.advice.baseline import LABEL
 from distopt.search.advice.speedups import SPEEDUP
 from distopt.search.advice.targets import CLEAR, choose_targets
@@ -23,6 +23,9 @@ class Crossings(NamedTuple):
 
     result: Result
     x: list[float]
+
+
+ByMethod = dict[str, list[list[Crossings]]]  # by label, those of each search in order
 
 
 class Choice(NamedTuple):
@@ -66,19 +69,34 @@ def tabulate_speedups(
 
     A method's time is the median over the runs of each search's fastest setting under that condition.
     """
-    by_label = dict[str, list[list[Crossings]]]()
-    for searched in sorted(searches, key=lambda searched: searched.search):
-        by_label.setdefault(searched.optimizer, []).append(find_crossings(searched, target))
-    rows = []
+    rows, crossings = [], collect_crossings(searches, target)
     for cluster, (index, ratio) in product(clusters, enumerate(ratios)):
-        choices = {
-            label: [choose_setting(crossings, cluster, index) for crossings in by_search]
-            for label, by_search in by_label.items()
-        }
+        choices = choose_settings(crossings, cluster, index)
         for label in choices:
             about = {"optimizer": label, "workload": searches[0].workload, "cluster": cluster, "ratio": ratio}
             rows.append(about | {"target": target} | _describe_choices(choices[label], choices[LABEL]))
     return pd.DataFrame(rows)
+
+
+def collect_crossings(searches: Sequence[Searched], target: float) -> ByMethod:
+    """Return the crossings of the searches on one workload."""
+    by_method: ByMethod = {}
+    for searched in sorted(searches, key=lambda searched: searched.search):
+        by_method.setdefault(searched.optimizer, []).append(find_crossings(searched, target))
+    return by_method
+
+
+def choose_settings(crossings: ByMethod, cluster: str, index: int) -> dict[str, list[Choice]]:
+    """Return the fastest setting of each search of each method on a cluster, at the ratio with an index."""
+    return {
+        label: [choose_setting(settings, cluster, index) for settings in by_search]
+        for label, by_search in crossings.items()
+    }
+
+
+def stack_times(choices: Sequence[Choice], runs: int) -> Array:
+    """Return a method's times, shape (searches, runs). A search that missed has one run, and counts as any other."""
+    return np.stack([np.resize(choice.times, runs) for choice in choices])
 
 
 def find_crossings(searched: Searched, target: float) -> list[Crossings]:
@@ -102,8 +120,7 @@ def choose_setting(settings: Sequence[Crossings], cluster: str, index: int) -> C
 def _describe_choices(choices: Sequence[Choice], alone: Sequence[Choice]) -> dict[str, Any]:
     """Return the columns of a method. Its setting is that of the search with the median time."""
     runs = max(len(choice.times) for choice in (*choices, *alone))
-    # A search that missed the target has one run, and counts as much as any other.
-    times, unit = (np.concatenate([np.resize(choice.times, runs) for choice in side]) for side in (choices, alone))
+    times, unit = (stack_times(side, runs).ravel() for side in (choices, alone))
     steps, speedup = float(np.median(times)), UNKNOWN
     if np.isfinite(np.median(unit)):
         speedup = UNKNOWN._replace(value=float(np.median(unit)) / steps)

@@ -133,12 +133,17 @@ def unpacked_size(name: str | Path, most: float) -> int:
     return size
 
 
-def read_mapping(path: Path) -> dict[str, Any]:
-    """Return the mapping in a JSON or YAML file; raises one of `BROKEN`."""
+def read_text(path: Path) -> str:
+    """Return the text of a JSON or YAML file, unless it is too large for one; raises one of `BROKEN`."""
     size, largest = regular(path).stat().st_size, LARGEST[path.suffix.lower()]
     if size > largest:
         raise ValueError(f"it has {in_words(size)}, such a file at most {in_words(largest)}")
-    text = decoded(path.read_bytes()).replace("\r\n", "\n")
+    return decoded(path.read_bytes()).replace("\r\n", "\n")
+
+
+def read_mapping(path: Path) -> dict[str, Any]:
+    """Return the mapping in a JSON or YAML file; raises one of `BROKEN`."""
+    text = read_text(path)
     content = json.loads(text) if path.suffix == ".json" else _parse_yaml(text)
     if not isinstance(content, dict) or not all(isinstance(key, str) for key in content):
         raise ValueError("it holds no settings by name")

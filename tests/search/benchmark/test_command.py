@@ -15,7 +15,7 @@ from distopt.search.benchmark.definition import read_benchmark
 from distopt.search.benchmark.request import read_request
 from distopt.search.benchmark.stored import read_search
 from scripts.benchmark import __main__ as script
-from scripts.benchmark import controls
+from scripts.benchmark import controls, placebos
 from tests.search.benchmark.conftest import BOWL
 
 pytestmark = [pytest.mark.thorough, pytest.mark.xdist_group("benchmark")]
@@ -162,6 +162,26 @@ def test_stale_and_damaged_baselines_are_refused(command, copy, tmp_path):
     assert "upgrade distopt" in command("benchmark", copy)[2]
     path.write_text(json.dumps(stored)[:100])
     assert "averaging-1.json: cannot be read" in command("benchmark", copy)[2]
+
+
+def test_baselines_with_the_clocks_of_release_0_5_are_retimed(command, copy, tmp_path):
+    folder = tmp_path / "bowl" / "version-1" / "bowl"
+    stored = json.loads((folder / "averaging-1.json").read_text()) | {"release": "0.5"}
+    for result in stored["results"]:
+        result["setting"] = f"optimizer.window={result['window']}"
+    (folder / "averaging-1.json").write_text(json.dumps(stored))
+    (folder / "placebo_rules.py%3Atwice-1.json").write_text(json.dumps(stored | {"optimizer": "twice"}))
+    (tmp_path / "bowl.yaml").write_text(BOWL.replace("diloco]", f"'{placebos.RULES}:twice']"))
+    _, printed, errors = command("benchmark", copy, f"output={tmp_path}/out", "--format", "json")
+    steps = {row["optimizer"]: row["steps"] for row in json.loads(printed) if row["ratio"] == 0.1}
+    assert steps["twice"] == pytest.approx(2 * steps["averaging"], rel=0.05)
+    assert re.findall(r"the baseline (\w+) on bowl is of release 0.5", errors) == ["twice"]
+
+
+def test_a_renamed_baseline_is_not_called_faster(command, copy, tmp_path):
+    code, printed, _ = command("benchmark", copy, f"optimizer={placebos.COPY}", f"output={tmp_path}/out", "processes=1")
+    assert code == 0
+    assert re.match("local_sgd: (undecided|slower) ", printed)
 
 
 def test_the_controls_agree_with_the_table(searched, monkeypatch):

@@ -8,19 +8,21 @@ import pytest
 import distopt
 from distopt import datasets
 from distopt.compat import corrections
+from distopt.report.benchmark import RETIMED
 from distopt.report.figures.benchmark import draw_speedups
 from distopt.report.tuning.goal import HOLD
 from distopt.schema.overrides import Overrides
 from distopt.search.benchmark import conditions, protocol, schedule
 from distopt.search.benchmark.definition import read_benchmark
 from distopt.search.benchmark.request import read_request
-from distopt.search.benchmark.stored import RETIMED, read_search
-from scripts.benchmark import page
+from distopt.search.benchmark.stored import read_search
+from scripts.benchmark import page, placebos
 from scripts.benchmark.__main__ import RESULTS
 from scripts.benchmark.controls import CONDITIONS, choose_finalists
 from scripts.tools import manual, mnist
 
 BENCHMARK = read_benchmark()
+NEXT = RESULTS / "benchmark" / "next" / "small.yaml"
 TUTORIAL = manual.DOCS / "tutorials" / "new-optimizer.md"
 
 
@@ -81,7 +83,7 @@ def test_the_caption_explains_only_intervals_that_are_drawn(searches, is_shaded)
 
 def test_the_page_follows_from_the_stored_searches_and_controls():
     folder = RESULTS / "benchmark"
-    assert manual.read(folder / "benchmark.md") == page.compose_page(read_request([]), folder), "run `make benchmark`"
+    assert manual.read(folder / "benchmark.md") == page.compose_page(read_request([]), folder), "run scripts.benchmark"
 
 
 @pytest.mark.parametrize("workload", BENCHMARK.workloads)
@@ -95,6 +97,13 @@ def test_the_controls_are_of_these_baselines_and_within_their_limits(workload):
     assert np.median([abs(row["trained"] / row["retimed"] - 1) for row in finalists]) <= 0.15
     factors = [row["from_file"] / row["stored"] for row in controls["users_file"]]
     assert 1 / 1.25 <= min(factors) <= max(factors) <= 1.25
+
+
+def test_the_controls_of_the_next_version_pass_and_are_published():
+    rows = json.loads(manual.read(NEXT.with_name("controls.json")))
+    assert [(row["control"], row["passed"]) for row in rows] == [(control.name, True) for control in placebos.CONTROLS]
+    assert manual.read(NEXT.with_name("controls.md")) == placebos.compose_page(rows), "run `make benchmark`"
+    assert schedule.read_baselines(read_request([str(NEXT)])), "the file has changed since its searches were stored"
 
 
 def test_a_trained_row_is_no_finalist():

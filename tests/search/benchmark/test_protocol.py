@@ -3,13 +3,14 @@
 import pytest
 from rich.console import Console
 
+from distopt.report.benchmark import RETIMED
 from distopt.report.tuning.goal import Score
 from distopt.report.tuning.tuned import Trial
 from distopt.schema.overrides import Overrides
 from distopt.search.advice.ladder import Rung
 from distopt.search.benchmark import conditions, protocol
 from distopt.search.benchmark.definition import read_benchmark
-from distopt.search.benchmark.stored import RETIMED, Attempt, LearningCurve, Result, Searched
+from distopt.search.benchmark.stored import Attempt, LearningCurve, Result, Searched
 from scripts.tools import folders
 from tests.search.tuning.made_up import TIME
 

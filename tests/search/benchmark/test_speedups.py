@@ -5,13 +5,16 @@ from itertools import pairwise
 import numpy as np
 import pytest
 
+from distopt.report.benchmark import RETIMED, TRAINED, list_tables
 from distopt.report.figures.benchmark import draw_speedups
 from distopt.schema.overrides import Overrides
-from distopt.search.benchmark import answer, conditions, protocol, speedups
+from distopt.search.benchmark import conditions, protocol, speedups
 from distopt.search.benchmark.conditions import Condition
 from distopt.search.benchmark.definition import read_benchmark
-from distopt.search.benchmark.stored import RETIMED, TRAINED, LearningCurve, Problem, Result, Searched
+from distopt.search.benchmark.stored import LearningCurve, Problem, Result, Searched
+from scripts.benchmark.placebos import RULES
 
+TWICE = f"{RULES}:twice"
 PROBLEM, RATIOS = Problem("loss", "lower", 1.0, 4, 10, None), (1.0, 30.0)
 
 
@@ -58,8 +61,8 @@ def test_a_search_that_missed_counts_as_much_as_one_that_did_not():
 
 def test_a_trained_setting_counts_only_under_its_condition():
     trained = make_search("buffered", 0, make_result(4, [None, 1], [300, 300, 300], basis=TRAINED))
-    rows = tabulate([ALONE[0], trained]).assign(baseline=True)
-    ((title, table),) = answer.list_tables(answer.Answer("toy", PROBLEM, rows, []))
+    rows = tabulate([ALONE[0], trained]).assign(goal=PROBLEM.describe_goal(1))
+    ((title, table),) = list_tables(rows)
     assert title == "toy, equal: loss <= 1; one worker takes the time of 1,200 steps"
     assert table.to_numpy().tolist() == [["buffered", "–", "4.0*"]]
 
@@ -86,7 +89,13 @@ def test_labels_of_lines_that_end_together_do_not_overlap():
 
 @pytest.mark.parametrize(
     ("optimizer", "models_sent"),
-    [("averaging", 2 * 3 / 4), ("scaffold", 2 * 2 * 3 / 4), ("sgp", 1)],  # a ring sends 2 (n - 1) / n models
+    [
+        ("averaging", 2 * 3 / 4),  # a ring sends 2 (n - 1) / n models
+        ("scaffold", 2 * 2 * 3 / 4),
+        ("sgp", 1),
+        ("dpsgd", 2),
+        pytest.param(TWICE, 2 * 3 / 4, id="twice"),
+    ],
 )
 def test_a_pace_is_the_window_and_what_a_link_carries(bowl, tmp_path, monkeypatch, optimizer, models_sent):
     monkeypatch.setattr(conditions, "COMMITS", 80)
@@ -94,8 +103,11 @@ def test_a_pace_is_the_window_and_what_a_link_carries(bowl, tmp_path, monkeypatc
     benchmark, output = read_benchmark(bowl), Overrides({"output": str(tmp_path)})
     entry = protocol.enter_method(benchmark, "bowl", Overrides({"optimizer": optimizer}), output)
     paces = conditions.compute_paces(benchmark, entry.plan, Overrides({"optimizer.window": 8}))
+    computing = 16 if optimizer == TWICE else 8
     for ratio in benchmark.ratios:
-        assert paces[Condition("homogeneous", ratio)].steps == pytest.approx(8 + models_sent * ratio / 2, rel=0.01)
+        assert paces[Condition("homogeneous", ratio)].steps == pytest.approx(
+            computing + models_sent * ratio / 2, rel=0.01
+        )
 
 
 def test_the_interval_is_of_ratios_of_equal_seeds():

@@ -1,0 +1,143 @@
+"""Gains, scores and their sentences from made-up curves, against numbers worked out by hand."""
+
+import json
+
+import numpy as np
+import pytest
+
+from distopt.metrics.gains import SEARCH_SPREAD
+from distopt.report.benchmark import NOT_AVERAGED, list_verdicts
+from distopt.schema.overrides import Overrides
+from distopt.search.benchmark import answer, protocol, schedule, verdict
+from distopt.search.benchmark.definition import read_benchmark
+from distopt.search.benchmark.request import read_request
+from tests.search.benchmark.test_speedups import PROBLEM, RATIOS, make_result, make_search
+
+
+def make_method(label, paces, crossings=(100, 200, 400), overrides=(), workload="toy"):
+    """Two searches whose times under the two conditions are `crossings` times `paces`."""
+    method = Overrides({"optimizer": label}).merge(dict(overrides))
+    searches = [make_search(label, search, make_result(1, paces, crossings)) for search in range(2)]
+    return [searched._replace(method=method, workload=workload) for searched in searches]
+
+
+BASELINES = [
+    *make_method("one worker", [12, 12]),
+    *make_method("sync", [2, 32]),
+    *make_method("int8", [4, 8], overrides={"compression": "int8"}),
+]
+
+
+@pytest.fixture
+def request_of_toy(bowl, tmp_path):
+    request = read_request([str(bowl), f"output={tmp_path}"])
+    return request._replace(benchmark=request.benchmark._replace(ratios=RATIOS), workloads=["toy"], clusters=["equal"])
+
+
+def judge(request, *methods, baselines=BASELINES):
+    (result,) = answer.compute_answers(request, baselines, [searched for method in methods for searched in method])
+    sentences = [" ".join(sentences) for sentences, _ in list_verdicts(result.rows)]
+    return result.rows[~result.rows["baseline"]], sentences
+
+
+def test_each_condition_has_its_best_baseline_and_the_score_is_their_geometric_mean(request_of_toy):
+    rows, (text,) = judge(request_of_toy, make_method("mine", [2, 2]))
+    assert rows["best_baseline"].tolist() == ["sync", "int8"]
+    np.testing.assert_allclose(rows["gain"], [1, 4])
+    np.testing.assert_allclose(rows[["score", "score_uncompressed"]], [[2, 6**0.5]] * 2)  # one worker beats sync
+    half = 1.959964 * SEARCH_SPREAD / 2**0.5  # seeds differ by a factor of four, which pairing removes
+    np.testing.assert_allclose(rows[["score_low", "score_high"]].iloc[0], 2 * np.exp([-half, half]), rtol=1e-6)
+    assert text.startswith("mine: faster than the best baselines. Its score is 2.00 [1.74, 2.30]")
+    assert "It leads significantly on toy, equal at 30." in text
+    assert "do not compress, its score is 2.45" in text
+    assert text.endswith(NOT_AVERAGED)
+
+
+def test_a_copy_of_the_best_baselines_is_undecided(request_of_toy):
+    averaged = PROBLEM._replace(metric="average_loss")
+    baselines = [searched._replace(problem=averaged) for searched in BASELINES[:4]]
+    rows, (text,) = judge(request_of_toy, make_method("mine", [2, 12]), baselines=baselines)
+    assert {*rows["verdict"]} == {"undecided"}
+    assert text.endswith("in no condition. The smallest score that these runs detect is 1.22.")
+
+
+def test_a_miss_counts_as_twice_the_slowest_run_and_a_missed_condition_as_slower(request_of_toy):
+    unsteady, missing = make_method("unsteady", [2, 8], (100, 200, None)), make_method("missing", [1, None])
+    rows, (_, text) = judge(request_of_toy, unsteady, missing)
+    np.testing.assert_allclose(rows.query("optimizer == 'unsteady'")["gain"], 0.5 ** (1 / 3))
+    assert rows.query("optimizer == 'missing'")[["gain", "score", "verdict"]].to_numpy().tolist() == [
+        [2, 0, "slower"],
+        [0, 0, "slower"],
+    ]
+    assert "It misses the target in 1 of them." in text
+
+
+def test_each_target_has_a_verdict(request_of_toy):
+    sprinter = [make_search("mine", n, make_result(1, [2, 8], [200, 400, 800], easy=10)) for n in range(2)]
+    sprinter = [searched._replace(method=Overrides({"optimizer": "mine"})) for searched in sprinter]
+    _, texts = judge(request_of_toy._replace(targets=[1.0, 2.0]), sprinter)
+    assert [text.partition(" than")[0] for text in texts] == ["mine, loss <= 1: slower", "mine, loss <= 2: faster"]
+
+
+def test_workloads_weigh_the_same_and_only_equal_searches_are_paired():
+    baselines = [*make_method("sync", [2, 2]), *make_method("sync", [2, 2], workload="other")]
+    baselines += make_method("unfinished", [0.1, 0.1])[:1]
+    method = [*make_method("mine", [1, 1]), *make_method("mine", [16, 16], workload="other")]
+    grid = verdict.Grid({"toy": 1.0, "other": 1.0}, ["equal"], RATIOS)
+    assert verdict.compute_score([*verdict.list_duels(method, baselines, grid)]).interval.value == pytest.approx(0.5)
+
+
+def test_another_inner_optimizer_gets_gains_and_no_verdict(request_of_toy):
+    method = [searched._replace(has_other_inner=True) for searched in make_method("mine", [1, 1])]
+    rows, (text,) = judge(request_of_toy, method)
+    assert rows[["verdict", "score"]].isna().all(axis=None)
+    assert rows["gain"].tolist() == pytest.approx([2, 8])
+    assert text.startswith("mine: no verdict, since its inner optimizer")
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize(
+    ("settings", "inners"),
+    [
+        ("", {"adam", "sgd"}),  # the baseline `averaging` declares SGD
+        ("local.learning_rate=0.1 local.on_pull=reset", {"adam", "sgd"}),
+        ("local=sgd", set()),
+        ("local.b2=0.95", set()),
+        ("local.b2=0.999,0.95", set()),
+    ],
+)
+def test_the_inner_optimizers_of_the_baselines_are_comparable(bowl, tmp_path, settings, inners):
+    bowl.write_text(bowl.read_text().replace(" local=sgd local.on_pull=keep", ""))
+    method, output = Overrides.parse(["optimizer=agn", *settings.split()]), Overrides({"output": str(tmp_path)})
+    entry = protocol.enter_method(read_benchmark(bowl), "bowl", method, output)
+    assert {*entry.comparable_inners} == inners
+    assert any("no verdict" in note for note in entry.notes) == (not inners)
+
+
+def test_searches_of_the_packaged_baselines_agree_as_well_as_the_interval_assumes():
+    request = read_request([])
+    baselines, variances = schedule.read_baselines(request), []
+    for workload, target in {searched.workload: searched.problem.target for searched in baselines}.items():
+        grid = verdict.Grid({workload: target}, request.clusters, request.benchmark.ratios)
+        for label in {searched.optimizer for searched in baselines}:
+            method, others = ([each for each in baselines if (each.optimizer == label) == side] for side in (1, 0))
+            logarithms = np.mean([duel.logarithms for duel in verdict.list_duels(method, others, grid)], axis=0)
+            within = logarithms.var(axis=1, ddof=1).mean() / logarithms.shape[1]
+            variances.append(logarithms.mean(axis=1).var(ddof=1) - within)
+    assert np.mean(variances) <= SEARCH_SPREAD**2
+
+
+def test_report_shows_verdict_and_tables_also_of_release_0_5(request_of_toy, command, tmp_path):
+    answers = answer.compute_answers(request_of_toy, BASELINES, make_method("<b>mine", [2, 2]))
+    answer.write_answers(request_of_toy, answers)
+    assert command("report", tmp_path)[:2] == (0, f"{tmp_path / 'report.html'}\n")
+    page = (tmp_path / "report.html").read_text()
+    assert "&lt;b&gt;mine: faster than the best baselines" in page
+    assert "<td>sync</td><td>6.0 [6.0, 6.0]</td><td>0.38 [0.38, 0.38]</td>" in page
+    rows = json.loads((path := tmp_path / "benchmark.json").read_text())
+    kept = [*rows[0]][: [*rows[0]].index("goal")]
+    path.write_text(json.dumps([{key: row[key] for key in kept} for row in rows]))
+    assert command("report", tmp_path)[0] == 0
+    assert "toy, equal: target 1; one worker takes" in (tmp_path / "report.html").read_text()
+    path.write_text(json.dumps([{"optimizer": "sync"}]))
+    assert "benchmark.json: cannot be read" in command("report", tmp_path)[2]

@@ -8,7 +8,7 @@ import pytest
 import distopt
 from scripts.tools.processes import Launched
 from tests.launchers.ray.replays import run_here
-from tests.launchers.ray.test_restore import has_recovered, last_checkpoint
+from tests.launchers.ray.test_restore import has_recovered, hold_back, last_checkpoint
 from tests.launchers.ray.threads import command
 from tests.launchers.records import assert_complete
 from tests.marks import slow
@@ -16,7 +16,7 @@ from tests.marks import slow
 pytestmark = [pytest.mark.ray, pytest.mark.thorough]
 
 TASK = ["model.hidden=[64]", "batch_size=64", "optimizer.window=40", "evaluate.every=100", "epochs=null"]
-TRAIN = ["run", "launcher=ray", "name=run", *TASK, "checkpoint.every=10"]
+TRAIN = ["run", "launcher=ray", "name=run", *TASK, "checkpoint.every=10", hold_back(rounds=150)]
 STREAMING = "fragments.count=2 fragments.overlap=2 fragments.blend=0.5 compression=int8"
 CHAOS = "launcher.chaos={seed:1,request:0.01,reply:0.01,late:0.01,twice:0.01}"
 

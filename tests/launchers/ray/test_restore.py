@@ -18,11 +18,17 @@ from tests.launchers.records import assert_complete
 
 pytestmark = pytest.mark.ray
 
+SHORTEST_RUN_S = 7.0  # a test learns of a checkpoint up to two seconds late
 TRAIN = (
     *("run", "launcher=ray", "workers=4", "launcher.workers_per_actor=2", "name=run", "model.hidden=[256]"),
     *("batch_size=128", "optimizer.window=20", "epochs=null", "stop.updates=300", "evaluate.every=75"),
     *("checkpoint.every=15", "optimizer=adag"),
 )
+
+
+def hold_back(rounds: int) -> str:
+    """Return an override with which so many exchanges outlast a test's kills and signals, however fast the machine."""
+    return f"launcher.chaos={{latency:{SHORTEST_RUN_S / rounds:.3f}}}"
 
 
 def last_checkpoint(folder: Path) -> int:
@@ -63,7 +69,7 @@ def assert_restored(run: Run, times: int) -> None:
 @pytest.mark.shared_actors
 def test_a_killed_server_and_a_killed_run_go_on_from_the_last_checkpoint(tmp_path: Path) -> None:
     folder = tmp_path / "results" / "run"
-    with Launched(*TRAIN, cwd=tmp_path) as launched:
+    with Launched(*TRAIN, hold_back(rounds=75), cwd=tmp_path) as launched:
         launched.wait_for(lambda: last_checkpoint(folder) >= 30)
         launched.server().kill()
         launched.wait_for(lambda: has_recovered(folder))

@@ -98,5 +98,6 @@ def test_a_process_joins_an_authenticated_cluster_after_a_local_one(monkeypatch,
 @pytest.mark.parametrize("variable", [("RAY_AUTH_MODE", "disabled"), ("RAY_AUTH_TOKEN", "x" * 64)], ids=["no", "wrong"])
 def test_a_rejected_token_is_named_as_the_cause(variable, monkeypatch):
     monkeypatch.setenv(*variable)
+    monkeypatch.setattr("ray._private.ray_constants.NUM_REDIS_GET_RETRIES", 2)  # Ray would ask for twenty seconds
     with pytest.raises(DistoptError, match="token authentication failed"), nodes.joined(os.environ["RAY_ADDRESS"]):
         pass

@@ -3,10 +3,12 @@
 import contextlib
 import os
 import secrets
+import shutil
 import signal
 import socket
 import subprocess
 import sys
+import tempfile
 import time
 from collections.abc import Callable, Iterable, Sequence
 from pathlib import Path
@@ -150,6 +152,9 @@ class Cluster:
         """Start the cluster and wait until it is ready."""
         ray = str(Path(sys.executable).with_name("ray"))
         options = f"--head --block --port={self._port} --num-cpus=2 --include-dashboard=false --disable-usage-stats"
+        # Ray notes its address in its temporary folder, where that of the user's cluster or another user's may lie.
+        self._temporary = tempfile.mkdtemp(prefix="ray-", dir="/tmp")  # short, for the names of sockets
+        options += f" --temp-dir={self._temporary}"
         with self._log.open("w") as file:
             command = [ray, "start", *options.split(), *self._options, "--object-store-memory=200000000"]
             self._process = subprocess.Popen(command, stdout=file, stderr=subprocess.STDOUT, env=self._environment)
@@ -165,6 +170,7 @@ class Cluster:
         self._process.terminate()
         self._process.wait(LIMIT_S)
         kill(psutil.wait_procs(below, timeout=10)[1])
+        shutil.rmtree(self._temporary, ignore_errors=True)
 
 
 def kill(processes: Iterable[psutil.Process]) -> None:

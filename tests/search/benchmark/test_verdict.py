@@ -135,7 +135,7 @@ def test_report_shows_verdict_and_tables_also_of_release_0_5(request_of_toy, com
     assert "&lt;b&gt;mine: faster than the best baselines" in page
     assert "<td>sync</td><td>6.0 [6.0, 6.0]</td><td>0.38 [0.38, 0.38]</td>" in page
     rows = json.loads((path := tmp_path / "benchmark.json").read_text())
-    kept = [*rows[0]][: [*rows[0]].index("goal")]
+    kept = [*[*rows[0]][: [*rows[0]].index("goal")], "targets"]
     path.write_text(json.dumps([{key: row[key] for key in kept} for row in rows]))
     assert command("report", tmp_path)[0] == 0
     assert "toy, equal: target 1; one worker takes" in (tmp_path / "report.html").read_text()

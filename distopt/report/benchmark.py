@@ -84,7 +84,7 @@ def _describe_verdict(name: str, duels: pd.DataFrame) -> Iterator[str]:
 
 def _describe_leads(duels: pd.DataFrame) -> str:
     leads = duels[duels["gain_low"] > 1].groupby(["workload", "cluster"], sort=False)["ratio"]
-    places = [f"{', '.join(map(str, key))} at {listed([f'{ratio:g}' for ratio in ratios])}" for key, ratios in leads]
+    places = [f"{', '.join(map(str, key))} at ratio {listed(ratios.map('{:g}'.format))}" for key, ratios in leads]
     return f"It leads significantly on {'; '.join(places)}." if places else "It leads significantly in no condition."
 
 

@@ -48,7 +48,7 @@ def test_each_condition_has_its_best_baseline_and_the_score_is_their_geometric_m
     half = 1.959964 * SEARCH_SPREAD / 2**0.5  # seeds differ by a factor of four, which pairing removes
     np.testing.assert_allclose(rows[["score_low", "score_high"]].iloc[0], 2 * np.exp([-half, half]), rtol=1e-6)
     assert text.startswith("mine: faster than the best baselines. Its score is 2.00 [1.74, 2.30]")
-    assert "It leads significantly on toy, equal at 30." in text
+    assert "It leads significantly on toy, equal at ratio 30." in text
     assert "do not compress, its score is 2.45" in text
     assert text.endswith(NOT_AVERAGED)
 

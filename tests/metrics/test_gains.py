@@ -35,6 +35,14 @@ def test_searches_that_disagree_widen_the_interval():
     assert simulate([MNIST, TEXT], 1.5 * gains.SEARCH_SPREAD)[0] <= 0.05
 
 
+def test_the_variance_between_searches_counts_if_it_exceeds_the_assumed_one():
+    logarithms = np.array([[-0.1, 0.1], [0.9, 1.1]])
+    of_seeds, of_searches = 1.04 / 3 / 4, (0.5 - 0.02 / 2) / 2
+    variance = of_seeds + of_searches
+    half = stats.t.ppf(0.975, 3 * (variance / of_seeds) ** 2) * variance**0.5
+    np.testing.assert_allclose(np.log(estimate_gain([logarithms]).interval), [0.5, 0.5 - half, 0.5 + half])
+
+
 def test_the_detectable_gain_is_detected():
     _, detectable = simulate([MNIST, TEXT], gains.SEARCH_SPREAD)
     assert simulate([MNIST, TEXT], gains.SEARCH_SPREAD, 1.25)[0] >= gains.POWER

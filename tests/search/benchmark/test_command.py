@@ -184,6 +184,12 @@ def test_a_renamed_baseline_is_not_called_faster(command, copy, tmp_path):
     assert re.match("local_sgd: (undecided|slower) ", printed)
 
 
+def test_another_inner_optimizer_gets_no_verdict(command, copy, tmp_path):
+    method = "optimizer=averaging", "optimizer.window=8", "local=momentum"
+    rows = read_rows(command, copy, *method, f"output={tmp_path}/out").values()
+    assert {(row["gain"] > 0, row["verdict"]) for row in rows if not row["baseline"]} == {(True, None)}
+
+
 def test_the_controls_agree_with_the_table(searched, monkeypatch):
     monkeypatch.setattr(controls, "CONDITIONS", controls.CONDITIONS[1:])
     script.main(["--file", str(searched / "bowl.yaml"), "--results", str(searched), "--processes", "1"])

@@ -185,7 +185,7 @@ def test_a_renamed_baseline_is_not_called_faster(command, copy, tmp_path):
 
 
 def test_another_inner_optimizer_gets_no_verdict(command, copy, tmp_path):
-    method = "optimizer=averaging", "optimizer.window=8", "local=momentum"
+    method = "optimizer=averaging", "optimizer.window=8", "local=momentum", "local.momentum=0.01"
     rows = read_rows(command, copy, *method, f"output={tmp_path}/out").values()
     assert {(row["gain"] > 0, row["verdict"]) for row in rows if not row["baseline"]} == {(True, None)}
 

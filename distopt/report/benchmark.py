@@ -15,7 +15,7 @@ from distopt.records import AVERAGE
 from distopt.system.files.untrusted import BROKEN, read_text, reason
 
 NAME = "benchmark"  # of its files
-ONE_WORKER = "one worker"
+ONE_WORKER_LABEL = "one worker"
 RETIMED, TRAINED = "re-timed", "trained"
 LEGEND = (
     "Speed-up over one tuned worker by exchange time / step time: the median over fresh seeds [95 % interval], with "
@@ -91,7 +91,7 @@ def _describe_leads(duels: pd.DataFrame) -> str:
 def list_tables(rows: pd.DataFrame) -> Iterator[Table]:
     """Yield the speed-ups for each workload, target and cluster, with a column per ratio and the best first."""
     for (workload, goal, cluster), group in rows.groupby(["workload", "goal", "cluster"], sort=False):
-        is_alone = group["optimizer"] == ONE_WORKER
+        is_alone = group["optimizer"] == ONE_WORKER_LABEL
         steps = group["steps"][is_alone].iloc[0]
         unit = f"one worker takes the time of {steps:,.0f} steps" if np.isfinite(steps) else "one worker misses it"
         title = f"{workload}, {cluster}: {goal}; {unit}"

@@ -9,7 +9,7 @@ from rich.console import Console
 
 from distopt.config import validate
 from distopt.config.request import reset_groups
-from distopt.report.benchmark import ONE_WORKER
+from distopt.report.benchmark import ONE_WORKER_LABEL
 from distopt.report.tuning.goal import Score
 from distopt.schema.choices import packaged
 from distopt.schema.overrides import Overrides
@@ -22,7 +22,7 @@ from distopt.search.tuning.search import Search, Task
 from distopt.search.tuning.starts import WINDOW
 from distopt.training.checks.runnable import require_runnable
 
-LABEL = ONE_WORKER
+LABEL = ONE_WORKER_LABEL
 SEQUENTIAL = Overrides({"optimizer": "sequential"})
 #: the choices with which a run is not distributed, and the sections of settings that only distributed runs have
 CHOICES = {**SEQUENTIAL, "topology": "none", "compression": "none", "fold": "mean", "attack": "none"}

@@ -7,7 +7,7 @@ from typing import Any, NamedTuple
 
 import pandas as pd
 
-from distopt.report.benchmark import NAME, ONE_WORKER, shorten_label
+from distopt.report.benchmark import NAME, ONE_WORKER_LABEL, shorten_label
 from distopt.report.figures import plots
 from distopt.report.figures.benchmark import draw_speedups
 from distopt.report.table import records
@@ -104,6 +104,6 @@ def write_answers(request: Request, answers: Sequence[Answer]) -> dict[str, Path
 
 def list_panels(answer: Answer) -> list[tuple[str, pd.DataFrame]]:
     """Return the title and the rows of a figure's panel for each cluster and target, without one worker."""
-    rows = answer.rows[answer.rows["optimizer"] != ONE_WORKER]
+    rows = answer.rows[answer.rows["optimizer"] != ONE_WORKER_LABEL]
     panels = rows.assign(optimizer=rows["optimizer"].map(shorten_label)).groupby(["cluster", "goal"], sort=False)
     return [(f"{answer.workload}, {cluster}: {goal}", group) for (cluster, goal), group in panels]

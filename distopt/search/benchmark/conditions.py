@@ -98,6 +98,10 @@ def _round_value(goal: Goal, value: float) -> float:
     return float(value) if crosses else rounded
 
 
+def _select_retimable(paces: Mapping[Condition, Pace]) -> dict[Condition, float]:
+    return {condition: pace.steps for condition, pace in paces.items() if pace.candidate.accuracy != "unknown"}
+
+
 def _tabulate_paces(benchmark: Benchmark, steps: Mapping[Condition, float]) -> dict[str, list[float | None]]:
     names = dict.fromkeys(condition.cluster for condition in steps)
     return {name: [steps.get(Condition(name, ratio)) for ratio in benchmark.ratios] for name in names}
@@ -129,8 +133,7 @@ def time_method(
     paces = {rung.window: compute_paces(benchmark, plan, rung.setting) for rung in rungs}
     timed, samples = [], 0
     for rung in rungs:
-        steps = {key: pace.steps for key, pace in paces[rung.window].items() if pace.candidate.accuracy != "unknown"}
-        if steps:
+        if steps := _select_retimable(paces[rung.window]):
             curves = read_curves(plan.goal, rung.final or rung.runs)
             experiment = next(iter(paces[rung.window].values())).timing.experiment
             table, per_round = _tabulate_paces(benchmark, steps), experiment.workers // experiment.quorum
@@ -151,8 +154,7 @@ def retime_results(benchmark: Benchmark, plan: Plan, results: Sequence[Result]) 
     """Return stored results with the paces of today's cluster model, without those that cannot be re-timed."""
     retimed = []
     for result in (result for result in results if result.basis == RETIMED):
-        paces = compute_paces(benchmark, plan, Overrides.parse(result.setting))
-        steps = {key: pace.steps for key, pace in paces.items() if pace.candidate.accuracy != "unknown"}
+        steps = _select_retimable(compute_paces(benchmark, plan, Overrides.parse(result.setting)))
         retimed.append(result._replace(paces=_tabulate_paces(benchmark, steps)))
     return retimed
 

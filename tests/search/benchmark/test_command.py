@@ -176,6 +176,9 @@ def test_baselines_with_the_clocks_of_release_0_5_are_retimed(command, copy, tmp
     steps = {row["optimizer"]: row["steps"] for row in json.loads(printed) if row["ratio"] == 0.1}
     assert steps["twice"] == pytest.approx(2 * steps["averaging"], rel=0.05)
     assert re.findall(r"the baseline (\w+) on bowl is of release 0.5", errors) == ["twice"]
+    (tmp_path / "bowl.yaml").write_text(BOWL.replace("diloco]", "./placebo_rules.py:twice]"))
+    (tmp_path / "placebo_rules.py").write_text("def twice():\n    raise ValueError('edited')\n")
+    assert "twice on bowl keeps the times of release 0.5" in command("benchmark", copy, f"output={tmp_path}/out")[2]
 
 
 def test_a_renamed_baseline_is_not_called_faster(command, copy, tmp_path):

@@ -114,7 +114,14 @@ class Chunks:
 
 def fetched(tree: Any) -> Any:
     """Return a pytree with NumPy arrays for its leaves; of many small ones `jax.device_get` makes much more work."""
-    return jax.tree.map(np.asarray, tree)
+    return jax.tree.map(_fetch_leaf, tree)
+
+
+def _fetch_leaf(leaf: Any) -> np.ndarray:
+    """Return a NumPy array. If other processes hold shards of it, all of them have to call this."""
+    if not getattr(leaf, "is_fully_addressable", True) and not leaf.is_fully_replicated:
+        leaf = jax.device_put(leaf, leaf.sharding.update(spec=jax.sharding.PartitionSpec()))
+    return np.asarray(leaf)
 
 
 def apart(stacked: jax.Array) -> list[jax.Array]:

@@ -5,6 +5,7 @@ workers_per_actor: null  # workers hosted as threads by one actor; null: one act
 gpus_per_actor: null  # GPUs of one actor, fractions allowed; null: 1 if there are GPUs, else 0
 cpus_per_actor: 1  # cores of one actor, also its number of compute threads
 devices_per_worker: 1  # over which each worker's replica lies: GPUs, or virtual CPU devices; see model.sharding
+actors_per_worker: 1  # over which these devices are divided, so that a worker can span nodes
 servers: 1  # parameter servers, each with a shard of the parameters
 consistency: snapshot  # of several servers: all parts of a reply are of the same version, or per_shard: each has its own
 exchange: server  # server (parameter server) or allreduce

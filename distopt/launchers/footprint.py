@@ -4,6 +4,7 @@ import math
 
 from distopt.datasets import Dataset
 from distopt.datasets.dataset import in_memory
+from distopt.launchers.ray.hosts.layout import count_team
 from distopt.launchers.ray.memory import Memory, count_device_bytes, memory
 from distopt.runs.checkpoints import wanted
 from distopt.runs.provenance import cores
@@ -27,20 +28,26 @@ def activation_bytes(experiment: Experiment) -> int:
 def on_ray(experiment: Experiment, data: Dataset | None, activations: int, servers: int = 1, nodes: int = 1) -> Memory:
     """Return `memory` with what comes on top; the fullest node is the driver's.
 
-    On one node workers share as many actors as this machine has cores; on several each has its own.
+    On one node workers share as many actors as this machine has cores; on several each has its own, or its
+    team of `launcher.actors_per_worker`, whose actors divide its activations.
     """
     arrays, params = memory(experiment, servers, nodes), tree_bytes(shapes(experiment).params)
     workers = math.ceil(experiment.workers / nodes)
-    each = experiment.config["launcher"].get("workers_per_actor") or (experiment.mode == "allreduce")
+    each = experiment.config["launcher"].get("workers_per_actor") or experiment.mode == "allreduce"
+    each = each or experiment.devices > 1
     actors = math.ceil(workers / each) if each else min(workers, cores()) if nodes == 1 else workers
     evaluates = wanted(experiment.config) or bool(experiment.goals)
-    worker, server = {"activations": activations, "runtime": ACTOR}, {"runtime": ACTOR}
+    team_size = count_team(experiment.config)
+    worker, server = {"activations": activations, "runtime": team_size * ACTOR}, {"runtime": ACTOR}
     node = {"driver": DRIVER + RAY, "evaluator": ACTOR * evaluates, "store": (STORED + evaluates) * params}
     node["data"] = 2 * _data_bytes(data)  # the driver's, and that in the store
     parts = {"server": arrays.parts.get("server", {}) | server, "worker": arrays.parts["worker"] | worker, "node": node}
     hosts = math.ceil(servers / nodes)
     idle = (workers - actors) * arrays.parts["worker"]["gradients"]  # an actor computes one window at a time
-    return Memory(parts, arrays.node - idle + actors * sum(worker.values()) + hosts * ACTOR + sum(node.values()))
+    if team_size > 1:
+        actors = math.ceil(experiment.workers * team_size / nodes)
+    computing = actors * sum(worker.values()) // team_size
+    return Memory(parts, arrays.node - idle + computing + hosts * ACTOR + sum(node.values()))
 
 
 def simulated(experiment: Experiment, data: Dataset | None, activations: int) -> int:

@@ -11,6 +11,8 @@ from distopt.launchers.ray.hosts.host import EvaluatorHost, Host, WorkerHost, pa
 from distopt.launchers.ray.hosts.idle import Idle
 from distopt.launchers.ray.hosts.layout import Layout
 from distopt.launchers.ray.hosts.nodes import on_node
+from distopt.launchers.ray.hosts.placement import assign_bundles, plan_bundles
+from distopt.launchers.ray.team.members import TOPICS, Membership
 from distopt.rules import modes
 from distopt.runs.provenance import cores
 from distopt.system.gpus import build_environment
@@ -20,6 +22,7 @@ from distopt.trees import LARGE, tree_bytes
 SERVER = "distopt.launchers.ray.control.controller:Controller"
 WORKER = "distopt.launchers.ray.worker_actor:WorkerGroup"
 CALLS = 1000  # that a server takes at a time at least, so that it suits the next run too
+WORKER_CALLS = 4  # that a worker actor takes at a time from the driver
 NO_RETRIES = {"max_restarts": 0, "max_task_retries": 0}  # a retried call would apply a commit twice; see `exchange`
 
 
@@ -39,14 +42,15 @@ class Actors:
         self._weights, self._converted = ray.put(experiment.weights), ray.put(experiment.model.converted)
         own = plugins.bundles(experiment.config)  # last, in case their modules have the names of others
         self._code = ray.put({name: each for name, each in plugins.held().items() if name not in own} | own)
-        bundle = {"CPU": layout.cpus} | ({"GPU": layout.gpus} if layout.gpus else {})
+        needs = {"CPU": layout.cpus} | ({"GPU": layout.gpus} if layout.gpus else {})
         strategy = experiment.config["launcher"]["placement"]
+        self._bundles = plan_bundles(strategy, layout, ray.nodes())
         self._idle, self._keys = idle or Idle(ray), dict[Any, Hashable]()
         self._arrivals: list[Any] | None = []
         computing = experiment.devices, experiment.config["matmul_precision"]
-        self._shape = (len(layout.hosted), *layout[1:], strategy, *computing) if _reusable(experiment) else None
+        self._shape = (len(layout.hosted), *layout[1:], strategy, *computing) if _reusable(experiment, layout) else None
         self._places = self._idle.places(self._shape) or placement_group(
-            [bundle] * len(layout.hosted), strategy=strategy
+            [{name: actors * amount for name, amount in needs.items()} for actors in self._bundles], strategy=strategy
         )
 
     def arrivals(self) -> list[Any]:
@@ -58,12 +62,13 @@ class Actors:
         """Return a reference that is ready once all places for workers are reserved."""
         return self._places.ready()
 
-    def nodes(self) -> list[str]:
-        """Return the node of each worker actor's place, once they are reserved."""
+    def assign_places(self) -> list[list[str]]:
+        """Give each worker actor a place, once they are reserved; return the nodes of each team's actors."""
         from ray.util import placement_group_table
 
-        found = placement_group_table(self._places)["bundles_to_node_id"]
-        return [found[index] for index in range(len(self._layout.hosted))]
+        nodes = placement_group_table(self._places)["bundles_to_node_id"]
+        self._assigned = assign_bundles(self._bundles, nodes, self._layout.team_size)
+        return [[nodes[bundle] for bundle in team] for team in self._assigned]
 
     def server(self, spec: ServerSpec, epoch: int) -> Any:
         """Create a server-side actor on its node and on no other: Ray ignores a mere wish of an actor without cores."""
@@ -76,25 +81,32 @@ class Actors:
         self._first = self._first or server
         return server
 
-    def worker(self, hosted: list[int]) -> Any:
-        """Create the worker actor that hosts some workers, in the place reserved for it."""
+    def create_team(self, hosted: list[int]) -> list[Any]:
+        """Create the actor that hosts some workers, or all actors of one worker, leader first, in their places."""
         from ray.util.scheduling_strategies import PlacementGroupSchedulingStrategy
 
-        index, layout = self._layout.hosted.index(hosted), self._layout
-        place = PlacementGroupSchedulingStrategy(self._places, placement_group_bundle_index=index)
-        return self._group(WorkerHost, index, hosted, cpus=layout.cpus, gpus=layout.gpus, scheduling_strategy=place)
+        layout, team = self._layout, list[Any]()
+        calls = WORKER_CALLS + len(TOPICS) * (layout.team_size - 1)  # followers wait at their leader for each topic
+        for rank, bundle in enumerate(self._assigned[layout.hosted.index(hosted)]):
+            membership = Membership(layout.team_size, rank, team[0] if team else None)
+            place = PlacementGroupSchedulingStrategy(self._places, placement_group_bundle_index=bundle)
+            options = {"cpus": layout.cpus, "gpus": layout.gpus, "scheduling_strategy": place, "max_concurrency": calls}
+            team.append(self._group(WorkerHost, bundle, hosted, membership, **options))
+        return team
 
     def evaluator(self) -> Any:
         """Create an actor that only evaluates: on a GPU that no worker has, else on the CPU of the driver's node."""
         if self._layout.spare:
-            return self._group(EvaluatorHost, None, [], gpus=self._layout.gpus)
+            return self._group(EvaluatorHost, None, [], Membership(), gpus=self._layout.gpus)
         here = self._ray.get_runtime_context().get_node_id()
-        return self._group(EvaluatorHost, here, [], scheduling_strategy=on_node(here))
+        return self._group(EvaluatorHost, here, [], Membership(), scheduling_strategy=on_node(here))
 
-    def _group(self, host: type[Host], place: Hashable, hosted: list[int], **options: Any) -> Any:
-        options["devices"] = self._experiment.devices
+    def _group(
+        self, host: type[Host], place: Hashable, hosted: list[int], membership: Membership, **options: Any
+    ) -> Any:
+        options["devices"] = self._experiment.devices // membership.size
         given: tuple[Any, ...] = self._client, self._experiment.config, self._data, hosted, self._first
-        given += self._weights, self._converted
+        given += self._weights, self._converted, membership
         return self._actor(host, place, WORKER, *given, **options)
 
     def _actor(
@@ -110,7 +122,7 @@ class Actors:
         **options: Any,
     ) -> Any:
         """Return an actor in a place, which dies with the driver and is never restarted."""
-        options = {"max_concurrency": 4} | NO_RETRIES | options
+        options = {"max_concurrency": WORKER_CALLS} | NO_RETRIES | options
         idle = cores() // 2 if self._layout.gpus else 0  # for actors that have none of their own, beside GPUs
         precision = self._experiment.config["matmul_precision"]
         variables = build_environment(cpus or idle or threads, gpus, devices)
@@ -148,13 +160,14 @@ def list_packages(experiment: Experiment) -> tuple[str, ...]:
     return ("torch",) if names else ()
 
 
-def _reusable(experiment: Experiment) -> bool:
+def _reusable(experiment: Experiment, layout: Layout) -> bool:
     """Return whether a run leaves its processes fit for another one.
 
     JAX's collectives are set up once in a process, injected faults may deliver calls late, and the compiled programs of
     a converted model hold its weights.
     """
-    return not (experiment.together or experiment.config["launcher"]["chaos"] or experiment.model.converted)
+    has_collectives = experiment.together or layout.team_size > 1
+    return not (has_collectives or experiment.config["launcher"]["chaos"] or experiment.model.converted)
 
 
 def _idle_cores(experiment: Experiment) -> int:

@@ -13,7 +13,7 @@ from distopt.launchers.ray.evaluation import Evaluation
 from distopt.launchers.ray.hosts.calls import POLL_S, Calls, Lost, call_all
 from distopt.launchers.ray.hosts.idle import Idle
 from distopt.launchers.ray.hosts.layout import layout, nvidia_gpus, unlike, unused
-from distopt.launchers.ray.hosts.liveness import Attendance, Group
+from distopt.launchers.ray.hosts.liveness import Attendance, Group, make_group
 from distopt.launchers.ray.hosts.nodes import lacking_cuda, require_same_versions
 from distopt.launchers.ray.hosts.placement import Placement, require_room
 from distopt.launchers.ray.modes import MODES
@@ -56,7 +56,7 @@ class Driver:
         self._wait, self._ask = calls.wait, calls.ask
         self._on_loss = experiment.config["launcher"]["on_worker_loss"]
         self._actors: Any = None
-        self._workers: list[Any] = []
+        self._teams: list[list[Any]] = []  # the actors of each group of workers, leader first
         self._mode = MODES[experiment.mode](experiment, calls.ask)
         self.lost = False  # whether a server is gone
         self.restarts = False  # whether all actors are to restart, which replaces a lost worker
@@ -69,6 +69,16 @@ class Driver:
         self._rows = self._events = self._version = 0
         self._checkpointed = 0  # snapshots before the last checkpoint
         self._replacements: dict[int, int] = {}  # of each worker since its last commit
+
+    @property
+    def _leaders(self) -> list[Any]:
+        """Return the worker actors that exchange and evaluate."""
+        return [team[0] for team in self._teams]
+
+    @property
+    def _workers(self) -> list[Any]:
+        """Return all worker actors."""
+        return [actor for team in self._teams for actor in team]
 
     def start(self) -> None:
         """Create the actors, let all of them compile at the same time, and start the clock.
@@ -90,8 +100,8 @@ class Driver:
             # The server's first snapshot was evaluated before the checkpoint.
             self._evaluation.done, self._evaluation.last = 1, self.checkpoint.update
         self._attendance = Attendance(self._ray, self._timeout)
-        for worker, hosted in zip(self._workers, self.layout.hosted, strict=True):
-            self._attendance.enter(Group(worker, hosted, ("train",)))
+        for team, hosted in zip(self._teams, self.layout.hosted, strict=True):
+            self._attendance.enter(make_group(team, hosted, ("train",)))
 
     def _send(self, server: Any, saved: Checkpoint) -> Checkpoint:
         """Send a server the arrays of its checkpoint, and return the rest."""
@@ -114,20 +124,20 @@ class Driver:
         require_room(strategy, self.layout, self._ray.nodes())
         self._actors = Actors(self._ray, experiment, self.layout, self._mode.client, self._idle)
         self._wait(self._actors.reserved(), "free resources on the cluster")
-        here, nodes = self._ray.get_runtime_context().get_node_id(), self._actors.nodes()
-        homes = [node for node, hosted in zip(nodes, self.layout.hosted, strict=True) for _ in hosted]
+        here, places = self._ray.get_runtime_context().get_node_id(), self._actors.assign_places()
+        nodes = [node for team in places for node in team]
+        homes = [team[0] for team, hosted in zip(places, self.layout.hosted, strict=True) for _ in hosted]
         specs = self._mode.servers(here, homes, [node["NodeID"] for node in self._ray.nodes() if node["Alive"]])
         require_same_versions(self._ray, {*nodes, *(spec.node for spec in specs)} - {here}, self._wait)
         if packages := list_packages(experiment):
             require_same_versions(self._ray, {*nodes} - {here}, self._wait, more=packages)
         self._mode.actors = [self._actors.server(spec, self._epoch) for spec in specs]
-        self._workers = [self._actors.worker(hosted) for hosted in self.layout.hosted]
+        self._teams = [self._actors.create_team(hosted) for hosted in self.layout.hosted]
         targets = Targets(experiment)
         meanwhile = bool(targets) or self._saves  # needed during training
         self._evaluation = Evaluation(self._ray, self._actors, self._mode, targets, self._timeout)
         if meanwhile:  # on a GPU if workers have them, if need be on one of theirs
-            shares = self.layout.gpus and not self.layout.spare
-            self._evaluation.actor = self._workers[0] if shares else self._actors.evaluator()
+            self._evaluation.actor = self._leaders[0] if self.layout.evaluates_on_worker else self._actors.evaluator()
         self._wait(self._actors.arrivals())
         opened = self._wait(call_all(self._mode.actors, "open"), "the server to start on the driver's node")
         preload.now()
@@ -136,7 +146,9 @@ class Driver:
         self._placement.check()
         if self.layout.gpus:
             kinds = self._wait(call_all(self._workers, "device"))
-            self.warnings += unlike(self.layout.hosted, kinds)
+            self.warnings += unlike(
+                [hosted for hosted in self.layout.hosted for _ in range(self.layout.team_size)], kinds
+            )
         return opened
 
     def _prepare(self, nodes: list[str]) -> Any:
@@ -154,7 +166,7 @@ class Driver:
         addresses = self._wait(call_all(servers, "backend.listen")) if afar else [None] * len(servers)
         endpoints = [Endpoint(*each) for each in zip(nodes, paths, addresses, strict=True)]
         self._wait(call_all(self._workers, "attach", endpoints, experiment.speeds))
-        for worker in self._workers if afar else ():  # one after the other: each alone on the lines
+        for worker in self._leaders if afar else ():  # one after the other: each alone on the lines
             self._wait(worker.call.remote("client.probe"))
         if afar:
             self._wait(call_all(self._workers, "client.meet", self._workers))
@@ -242,7 +254,7 @@ class Driver:
 
     def _lose(self, group: Group, reason: str, own: bool) -> str | None:
         """Apply `launcher.on_worker_loss` to a lost group; return why the run cannot continue, or None."""
-        self._workers.remove(group.actor)
+        self._teams.remove([member.actor for member in group.members])
         leaves_work = self._mode.lose(group.hosted, group.incarnation, reason)
         if not (own or leaves_work):
             return None
@@ -253,16 +265,16 @@ class Driver:
         return None if self._attendance.groups else f"no worker is left: {group.name} failed: {reason}"
 
     def _replace(self, group: Group, reason: str) -> str | None:
-        """Host the workers of a lost group in a new actor; return why the run cannot continue, or None."""
+        """Host the workers of a lost group in new actors; return why the run cannot continue, or None."""
         again = min(self._replacements.get(worker, 0) for worker in group.hosted)
         if again >= REPLACEMENTS:
             return f"{group.name} failed {again + 1} times in a row: {reason}"
         self._replacements |= dict.fromkeys(group.hosted, again + 1)
-        actor = self._actors.worker(group.hosted)
+        team = self._actors.create_team(group.hosted)
         incarnation = group.incarnation + 1
         call = ("replace", self._mode.actors, self._epoch, incarnation, self._experiment.speeds)
-        self._workers.append(actor)
-        self._attendance.enter(Group(actor, group.hosted, call, incarnation))
+        self._teams.append(team)
+        self._attendance.enter(make_group(team, group.hosted, call, incarnation))
         return None
 
     def evaluate(self) -> Generator[News, None, None]:
@@ -271,7 +283,7 @@ class Driver:
         Raises:
             Lost: no actor can evaluate, or the server is lost meanwhile.
         """
-        for news in () if self.lost else self._evaluation.finish(self._workers):
+        for news in () if self.lost else self._evaluation.finish(self._leaders):
             yield news
             saved = self.checkpoint
             if saved and saved.update == self._version and self._evaluation.done == self._checkpointed:

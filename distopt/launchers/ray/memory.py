@@ -12,6 +12,7 @@ import jax
 from distopt.errors import ConfigError
 from distopt.launchers.ray.control import local_state
 from distopt.launchers.ray.control.snapshots import SNAPSHOT_MEMORY
+from distopt.launchers.ray.hosts.layout import count_team
 from distopt.launchers.ray.modes.gossip.peers import Places
 from distopt.launchers.ray.transport.shared_memory import Wire, room, spills
 from distopt.rules.synchrony import Synchrony
@@ -51,7 +52,13 @@ def memory(experiment: Experiment, servers: int = 1, nodes: int = 1) -> Memory:
     worker = _worker(experiment, layout, slots if nodes > 1 else 0)
     here = ceil(servers / nodes)
     common = worker["slots"] * here // servers  # lies in the slots of the servers on this node
-    hosted = ceil(workers / nodes) * (sum(worker.values()) - common)
+    team_size = count_team(experiment.config)
+    on_devices = sum(worker.values()) - worker["slots"]
+    actors = ceil(workers * team_size / nodes)
+    leaders = ceil(actors / team_size)
+    if team_size > 1:  # the leader joins the shards of what it sends
+        worker["gathered"] = tree_bytes(layout.message) + tree_bytes(local_state.layout(experiment))
+    hosted = actors * on_devices // team_size + leaders * (sum(worker.values()) - on_devices - common)
     return Memory({"server": server, "worker": worker}, here * sum(server.values()) + hosted + frozen)
 
 

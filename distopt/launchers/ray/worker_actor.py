@@ -16,6 +16,7 @@ from distopt.datasets import Dataset
 from distopt.launchers.ray.control.client import Client, Ended, PendingReply
 from distopt.launchers.ray.control.membership import Place, Start
 from distopt.launchers.ray.memory import count_device_bytes
+from distopt.launchers.ray.team.members import DECISIONS, Membership, make_team
 from distopt.launchers.ray.transport.channel import Endpoint
 from distopt.rules import Params
 from distopt.rules.windows import WhenFree
@@ -51,7 +52,9 @@ class WorkerGroup:
         server: Any,
         weights: Weights | None = None,
         converted: Converted | None = None,
+        membership: Membership | None = None,
     ) -> None:
+        self.team = make_team(membership or Membership())
         group = client.rendezvous(server, config, workers) if workers else None  # before JAX is used
         self._workers = workers
         self._positions: dict[int, Position] = {}  # of workers that wait; a variable would keep an old one alive
@@ -62,19 +65,22 @@ class WorkerGroup:
         self._evaluator: Evaluator | None = None
         # Whatever compiles has a thread, since that may take minutes, in which the actor must answer pings.
         builder = ThreadPoolExecutor(1, thread_name_prefix="builder")
+        self._joined = builder.submit(self.team.join, config)
         self._built = builder.submit(self._build, client, group, config, data, weights, converted)
         builder.shutdown(wait=False)
 
     def _build(self, client: type[Client], group: Any, config: Mapping[str, Any], *inputs: Any) -> None:
+        self._joined.result()
         devices.choose_default(config)
         experiment = building.build(config, *inputs)
-        devices.claim(experiment)
+        devices.claim(experiment, self.team.size)
+        placement = self.team.open_devices(experiment, self._measure)
         if self._workers:
             capacity.require_on_device(experiment, count_device_bytes(experiment, len(self._workers)))
         (self._experiment,) = building.taught([experiment])
         self._rule = self._experiment.optimizer.worker
-        self._replica = Replica(self._experiment, brief=True)
-        self.client = client(self._experiment, self._replica, self._workers, group)
+        self._replica = Replica(self._experiment, brief=True, devices=placement)
+        self.client = client(self._experiment, self._replica, self._workers, group, self.team)
         self._traffic = traffic(shapes(self._experiment), self._experiment.optimizer.synchrony)
         if not self._workers:
             self._replica.release()
@@ -114,7 +120,7 @@ class WorkerGroup:
     def attach(self, endpoints: Sequence[Endpoint], speeds: tuple[float, ...]) -> None:
         """Open the servers' slots, and set the workers' speeds."""
         self._experiment = self._experiment._replace(speeds=speeds)
-        self.client.attach(endpoints)
+        self.client.attach(endpoints if self.team.leads else ())
 
     async def train(self) -> None:
         """Run all hosted workers to the end of training; raises what the first failing one raised.
@@ -141,8 +147,9 @@ class WorkerGroup:
 
         return ray.get_runtime_context().get_node_id(), os.getpid()
 
-    def device(self) -> str:
+    async def device(self) -> str:
         """Return what the hosted workers compute on, such as `NVIDIA H100 80GB HBM3`."""
+        await asyncio.wrap_future(self._joined)
         return str(jax.local_devices()[0].device_kind)
 
     async def _each(self, task: Callable[[int], Any]) -> list[Any]:
@@ -164,8 +171,8 @@ class WorkerGroup:
                 start = None
                 if self._experiment.config["launcher"]["on_worker_loss"] == "continue" and not self._failed.is_set():
                     start, waited_s = self._go_on(worker, sequence)
-        except Ended:
-            pass
+        except Ended as ended:
+            self.team.end(ended)
         except BaseException:
             self._failed.set()
             raise
@@ -183,7 +190,8 @@ class WorkerGroup:
     def _go_on(self, worker: int, sequence: int) -> tuple[Start | None, float]:
         """Ask the server where to continue, and return the answer and the seconds waited for it."""
         asked = time.perf_counter()
-        return self.client.go_on(worker, sequence), time.perf_counter() - asked
+        start = self.client.go_on(worker, sequence) if self.team.leads else None
+        return self.team.broadcast(DECISIONS, start), time.perf_counter() - asked
 
     def _train(self, worker: int, start: Start, waited_s: float) -> int:
         """Compute windows, exchange and adopt, until the budget is used up or one window taken over is done."""
@@ -204,7 +212,7 @@ class WorkerGroup:
             sequence += 1
             if rule.pull:
                 flight = self.client.pull(worker, sequence, flight)
-            flight = flight._replace(message=self._replica.devices.whole(flight.message))
+            flight = flight._replace(message=self.team.gather(flight.message))
             steps, last = itinerary.last, place.taken or itinerary.remaining <= 0
             samples = steps * self._experiment.batch_size if self._experiment.dataset else 0
             head = Delivery(
@@ -237,7 +245,7 @@ class WorkerGroup:
         for steps in range(1, itinerary.last + 1):
             progress = self._replica.step(position, progress, batches._replace(steps=np.int32(steps)))
             jax.block_until_ready(progress.loss)
-            if self.client.free(worker):
+            if self.team.broadcast(DECISIONS, self.team.leads and self.client.free(worker)):
                 break
         itinerary.stop(steps)
         return self._replica.arrive(position, progress, batches)
@@ -253,12 +261,15 @@ class WorkerGroup:
 
     def _evaluate(self, snapshot: tuple[dict[str, Any], Params], *parts: tuple[Any, Params]) -> list[dict[str, Any]]:
         self._built.result()
-        self._evaluator = self._evaluator or Evaluator(self._experiment, self._replica.model_state)
         head, center = snapshot
         if parts:
             center = join([center, *(part for _, part in parts)], shapes(self._experiment).params)
-        placed = jax.device_put(self._replica.devices.place_evaluated(center))
-        return self._replica.devices.serialize(self._evaluator)(placed, **head)
+        return self.team.evaluate(head, center)
+
+    def _measure(self, head: dict[str, Any], center: Params) -> list[dict[str, Any]]:
+        self._built.result()
+        self._evaluator = self._evaluator or Evaluator(self._experiment, self._replica.model_state)
+        return self._evaluator(center, **head)
 
     def describe(self) -> dict[str, Any]:
         """Return where and on what this actor runs."""
@@ -269,7 +280,8 @@ class WorkerGroup:
             "node": ray.get_runtime_context().get_node_id(),
             "pid": os.getpid(),
             **devices.told(),
-            "devices": self._experiment.devices,
+            "devices": self._experiment.devices // self.team.size,
+            **self.team.describe([position[:2] for position in self._positions.values()]),
             "threads": int(os.environ.get("PJRT_NPROC", "0")),
             "product_flops_per_s": product_rate(self._experiment.precision),
             **self.client.describe(),

@@ -12,7 +12,7 @@ What must be in one piece, such as the initial parameters and a simulated server
 
 import threading
 from collections.abc import Callable, Iterator, Mapping
-from contextlib import contextmanager, suppress
+from contextlib import AbstractContextManager, contextmanager, suppress
 from functools import partial
 from typing import Any, NamedTuple
 
@@ -148,8 +148,12 @@ def differentiated(task: Task, micro: int | None, stages: int) -> Callable[..., 
 
 
 def mesh_of(count: int) -> Mesh:
-    """Return the mesh of the first devices of this process; the compiler places what programs leave open."""
-    return Mesh(np.array(jax.local_devices()[:count]), (AXIS,), axis_types=(AxisType.Auto,))
+    """Return the mesh of the first devices of this process, or of all processes if it has too few.
+
+    The compiler places what programs leave open.
+    """
+    devices = jax.local_devices() if count <= jax.local_device_count() else jax.devices()
+    return Mesh(np.array(devices[:count]), (AXIS,), axis_types=(AxisType.Auto,))
 
 
 def along(mesh: Mesh, axis: int | None) -> NamedSharding:
@@ -217,10 +221,11 @@ def told() -> dict[str, Any]:
     return {"device": device.device_kind, "peak_device_bytes": _reported if _reported > before else None}
 
 
-def claim(experiment: Experiment) -> None:
-    """Raise ConfigError if this process has fewer devices than a run asks for."""
+def claim(experiment: Experiment, processes: int = 1) -> None:
+    """Raise ConfigError if this process, with the others of its worker, has fewer devices than a run asks for."""
     for key in COUNTS:
-        if (count := experiment.config["launcher"].get(key, 1)) > 1 and (have := jax.local_device_count()) < count:
+        count = experiment.config["launcher"].get(key, 1)
+        if count > 1 and (have := processes * jax.local_device_count()) < count:
             platform = jax.default_backend()
             way = f"start Python with JAX_NUM_CPU_DEVICES={count}" if platform == "cpu" else "set JAX_PLATFORMS=cpu"
             told = f"JAX has {have} here ({platform}); set {have}, or {way} for as many virtual CPU devices"
@@ -238,10 +243,16 @@ class Devices:
         self._count, self._sharding, self._mesh = experiment.devices, experiment.sharding, None
         self._layout = experiment.layout
         if self._count > 1 or experiment.together:
-            self._mesh = mesh_of(self._count)
+            self._mesh = self._choose_mesh()
         self._near = jax.default_backend() == "cpu"  # programs then read the host's arrays where they are
-        self._turn = threading.Lock()
+        self._turn: AbstractContextManager[Any] = threading.Lock()
         self._copy = self.serialize(jax.jit(self.pinned(lambda tree: jax.tree.map(jnp.copy, tree))))
+
+    def _choose_mesh(self) -> Mesh:
+        return mesh_of(self._count)
+
+    def _put(self, tree: Any, shardings: Any) -> Any:
+        return jax.device_put(tree, shardings)
 
     def serialize(self, function: Callable[..., Any]) -> Callable[..., Any]:
         """Return a function that waits for the calls of other threads, such as an evaluation's beside training.
@@ -261,18 +272,22 @@ class Devices:
         """Return arrays on the devices, each split as its shape says."""
         if self._mesh is None:
             return tree if self._near else jax.device_put(tree)
-        return jax.device_put(tree, jax.tree.map_with_path(self._of, tree))
+        return self._put(tree, self.find_shardings(tree))
 
     def place_evaluated(self, tree: Any) -> Any:
-        """Return what is to be evaluated, split if the replica is. No pipeline evaluates, so it has no stages."""
+        """Return what is to be evaluated, split if the replica is."""
         if self._count == 1 or self._sharding == "none":
             return tree
-        sharding = "fsdp" if self._sharding == "pipeline" else self._sharding
-        return jax.device_put(tree, jax.tree.map_with_path(partial(self._of, sharding=sharding), tree))
+        return self._put(tree, self.find_shardings(tree, evaluated=True))
+
+    def find_shardings(self, tree: Any, *, evaluated: bool = False) -> Any:
+        """Return where each array of a tree is placed. No pipeline evaluates, so what is evaluated has no stages."""
+        sharding = "fsdp" if evaluated and self._sharding == "pipeline" else self._sharding
+        return jax.tree.map_with_path(partial(self._of, sharding=sharding), tree)
 
     def spread(self, tree: Any) -> Any:
         """Return arrays with a whole copy on every device."""
-        return tree if self._mesh is None else jax.device_put(tree, NamedSharding(self._mesh, PartitionSpec()))
+        return tree if self._mesh is None else self._put(tree, NamedSharding(self._mesh, PartitionSpec()))
 
     def own(self, tree: Any) -> Any:
         """Return copies on the devices in memory of their own, which may be donated: that of `place` may be shared."""
@@ -287,7 +302,7 @@ class Devices:
         if self._mesh is None or self._sharding == "tensor" or batches.indices.shape[1] % self._count:
             return batches
         dealt = NamedSharding(self._mesh, PartitionSpec(None, AXIS))
-        indices, samples = jax.device_put((batches.indices, batches.samples), dealt)
+        indices, samples = self._put((batches.indices, batches.samples), dealt)
         return batches._replace(indices=indices, samples=samples)
 
     def pinned(self, function: Callable[..., Any]) -> Callable[..., Any]:

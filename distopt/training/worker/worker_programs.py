@@ -32,15 +32,16 @@ class Replica:
     Args:
         experiment: the run.
         brief: leave out of flights where their windows began and ended, unless a rule or a record asks for that.
+        devices: on which it lies; None: those of this process.
     """
 
-    def __init__(self, experiment: Experiment, brief: bool = False) -> None:
+    def __init__(self, experiment: Experiment, brief: bool = False, devices: Devices | None = None) -> None:
         self.experiment = experiment
         process.expect_model(tree_bytes(experiment.model.initial[0]))
         self.worker = worker = Worker(experiment)
         self._held, self.model_state, self.step_key = beginning(experiment)
         self._remember(self._held)
-        self.devices = Devices(experiment)
+        self.devices = devices or Devices(experiment)
         if (converted := experiment.model.converted) and is_sharded(experiment.config):
             converted.move_frozen(self.devices.place)  # also for evaluations
         self.step_key = self.devices.spread(self.step_key)

@@ -10,6 +10,7 @@ import numpy as np
 
 from distopt.launchers.ray.control import local_state
 from distopt.launchers.ray.control.membership import Start
+from distopt.launchers.ray.team.members import Solo
 from distopt.launchers.ray.transport.channel import Channel, Endpoint
 from distopt.launchers.ray.transport.link import Link
 from distopt.launchers.ray.transport.shared_memory import Wire
@@ -56,9 +57,13 @@ class Client:
         replica: the compiled functions of the workers.
         workers: that the process hosts.
         group: what `rendezvous` returned.
+        team: the actors of these workers, of which only the leader calls servers.
     """
 
-    def __init__(self, experiment: Experiment, replica: Replica, workers: Sequence[int], group: Any = None) -> None:
+    def __init__(
+        self, experiment: Experiment, replica: Replica, workers: Sequence[int], group: Any, team: Solo
+    ) -> None:
+        self._team = team
         self._experiment, self._replica, self._workers, self._group = experiment, replica, workers, group
         self._layout, self._synchrony = shapes(experiment), experiment.optimizer.synchrony
         self._params, self.kept = Wire(self._layout.params), Wire(local_state.layout(experiment))

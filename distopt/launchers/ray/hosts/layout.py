@@ -18,10 +18,21 @@ OTHER_VENDOR = re.compile(r"accelerator_type:(M\d(?!\d)|Apple|AMD|Intel|MXC)", r
 class Layout(NamedTuple):
     """The actors of a run."""
 
-    hosted: list[list[int]]  # workers of each actor
-    cpus: float
+    hosted: list[list[int]]  # workers of each actor, or of each team of actors
+    cpus: float  # of one actor
     gpus: float
-    spare: bool = False  # whether GPUs are left for one more such actor
+    spare: bool = False  # whether GPUs are left for one more such actor, which can evaluate by itself
+    team_size: int = 1  # actors that share the devices of one worker
+
+    @property
+    def actors(self) -> int:
+        """Return the number of worker actors."""
+        return len(self.hosted) * self.team_size
+
+    @property
+    def evaluates_on_worker(self) -> bool:
+        """Return whether evaluations during training share the first worker's GPUs."""
+        return bool(self.gpus) and not self.spare
 
 
 def layout(experiment: Experiment, cpus: float, gpus: float | None, lacking: Sequence[str] | None = None) -> Layout:
@@ -37,6 +48,7 @@ def layout(experiment: Experiment, cpus: float, gpus: float | None, lacking: Seq
         ConfigError: the actors need more cores or GPUs than are available, or their settings contradict each other.
     """
     settings, n, devices = experiment.config["launcher"], experiment.workers, experiment.devices
+    team_size = count_team(experiment.config)
     if alone := devices > 1 or experiment.together:
         _check_alone(experiment)
     without = without_gpus(lacking)
@@ -44,18 +56,20 @@ def layout(experiment: Experiment, cpus: float, gpus: float | None, lacking: Seq
     if per_actor and per_actor > 1 and per_actor % 1:
         raise ConfigError(f"launcher.gpus_per_actor={per_actor} must be a whole number, or a share of one GPU")
     if per_actor is None:
-        per_actor = devices if gpus and not without else 0
+        per_actor = devices // team_size if gpus and not without else 0
     elif per_actor and without:
         raise ConfigError(f"launcher.gpus_per_actor={per_actor}: {without}")
     places = int(cpus / settings["cpus_per_actor"])
     if per_actor and gpus is not None:
         places = min(places, gpu_places(gpus, per_actor))
     each = settings["workers_per_actor"] or alone
-    actors = math.ceil(n / each) if each else max(1, min(n, places))
+    teams = math.ceil(n / each) if each else max(1, min(n, places))
+    actors = teams * team_size
     if actors > places and not (per_actor and gpus is None):
         need = f"{actors * settings['cpus_per_actor']:g} CPU" + (f" + {actors * per_actor:g} GPU" if per_actor else "")
         have = f"{cpus:g} CPU" + (f" + {gpus:g} GPU" if per_actor else "")
         more = ", launcher.cpus_per_actor or launcher.devices_per_worker"
+        more = f", launcher.actors_per_worker{more}" if team_size > 1 else more
         ways = (
             f"lower workers{more if devices > 1 else ' or launcher.cpus_per_actor'}"
             if alone
@@ -65,9 +79,21 @@ def layout(experiment: Experiment, cpus: float, gpus: float | None, lacking: Seq
         if alone and per_actor and actors <= cpus / settings["cpus_per_actor"]:
             ways += ", or train on CPUs with launcher.gpus_per_actor=0"
         raise ConfigError(f"launcher: {n} workers in {actors} actors need {need}, there are {have}: {ways}")
-    ends = [min(n, i * each if each else math.ceil(i * n / actors)) for i in range(actors + 1)]
-    spare = bool(per_actor and gpus) and gpu_places(gpus or 0, per_actor) > actors
-    return Layout([list(range(*pair)) for pair in pairwise(ends)], settings["cpus_per_actor"], per_actor, spare)
+    ends = [min(n, i * each if each else math.ceil(i * n / teams)) for i in range(teams + 1)]
+    spare = bool(per_actor and gpus) and team_size == 1 and gpu_places(gpus or 0, per_actor) > actors
+    hosted = [list(range(*pair)) for pair in pairwise(ends)]
+    return Layout(hosted, settings["cpus_per_actor"], per_actor, spare, team_size)
+
+
+def count_team(config: Mapping[str, Any]) -> int:
+    """Return the number of actors of each worker; raises ConfigError unless they divide its devices."""
+    actors, devices = (config["launcher"].get(key, 1) for key in ("actors_per_worker", "devices_per_worker"))
+    if devices % actors:
+        raise ConfigError(
+            f"launcher.actors_per_worker={actors}: must divide launcher.devices_per_worker={devices}, the devices of "
+            f"all these actors together; set launcher.devices_per_worker={actors * math.ceil(devices / actors)}"
+        )
+    return int(actors)
 
 
 def nvidia_gpus(nodes: Sequence[Mapping[str, Any]]) -> float:
@@ -83,9 +109,7 @@ def unused(planned: Layout, settings: Mapping[str, Any], gpus: float, lacking: S
     if not planned.gpus:
         return [f"training on CPUs, although Ray has {gpus:g} GPUs: {without_gpus(lacking)}"]
     used = (
-        math.ceil(len(planned.hosted) / gpu_places(1, planned.gpus))
-        if planned.gpus < 1
-        else len(planned.hosted) * planned.gpus
+        math.ceil(planned.actors / gpu_places(1, planned.gpus)) if planned.gpus < 1 else planned.actors * planned.gpus
     )
     if used >= gpus:
         return []
@@ -119,9 +143,9 @@ def unlike(hosted: Sequence[Sequence[int]], kinds: Sequence[str]) -> list[str]:
         return [f"{kinds.count('cpu')} of {len(kinds)} actors hold a GPU that JAX does not find; see `distopt doctor`"]
     if len({*kinds}) < 2:
         return []
-    by_kind: dict[str, list[int]] = {}
+    by_kind: dict[str, set[int]] = {}
     for workers, kind in zip(hosted, kinds, strict=True):
-        by_kind.setdefault(kind, []).extend(workers)
+        by_kind.setdefault(kind, set()).update(workers)
     told = ", ".join(f"{len(workers)} on {kind}" for kind, workers in by_kind.items())
     way = "CUDA_VISIBLE_DEVICES can leave some of them out"
     return [f"workers are on different GPUs ({told}), which differ in speed and rounding: {way}"]
@@ -134,6 +158,7 @@ def _check_alone(experiment: Experiment) -> None:
     if (each := settings["workers_per_actor"]) not in (None, 1):
         why = "workers that share devices could deadlock" if devices > 1 else "all-reduce needs a process per worker"
         raise ConfigError(f"{given} launcher.workers_per_actor={each}: {why}; set launcher.workers_per_actor=null")
-    if (gpus := settings["gpus_per_actor"]) and (gpus != devices if devices > 1 else gpus < 1):
+    actors_devices = devices // count_team(experiment.config)
+    if (gpus := settings["gpus_per_actor"]) and (gpus != actors_devices if devices > 1 else gpus < 1):
         why = "an actor needs a GPU for each device" if devices > 1 else "NCCL needs a GPU for each process"
         raise ConfigError(f"{given} launcher.gpus_per_actor={gpus}: {why}; set launcher.gpus_per_actor=null, or 0")

@@ -3,8 +3,9 @@
 import os
 import signal
 import time
+from collections.abc import Sequence
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Any
 
 from distopt.system import model_errors
@@ -14,7 +15,7 @@ PING_S = 1.0
 
 @dataclass
 class Group:
-    """A worker actor as its driver knows it."""
+    """A worker actor as its driver knows it. The leader of a team stands for all its actors: they are lost together."""
 
     actor: Any
     hosted: list[int]
@@ -24,6 +25,12 @@ class Group:
     ping: Any = None  # reference to the answer of a ping
     asked: float = 0.0  # when the first ping was sent since it last answered
     pid: int | None = None  # its process, if that is on this machine
+    followers: list["Group"] = field(default_factory=list)
+
+    @property
+    def members(self) -> list["Group"]:
+        """Return itself and its followers."""
+        return [self, *self.followers]
 
     def train(self) -> None:
         """Start its training, or ask again for the end of it."""
@@ -33,6 +40,13 @@ class Group:
     def name(self) -> str:
         """Return which workers it hosts."""
         return f"workers {', '.join(map(str, self.hosted))}"
+
+
+def make_group(team: Sequence[Any], hosted: list[int], call: tuple[Any, ...], incarnation: int = 0) -> Group:
+    """Return the group of the first of some actors, with the others as its followers."""
+    leader, *followers = (Group(actor, hosted, call, incarnation) for actor in team)
+    leader.followers = followers
+    return leader
 
 
 class Attendance:
@@ -46,7 +60,8 @@ class Attendance:
 
     def enter(self, group: Group) -> None:
         """Start a group's training, and watch the group."""
-        group.train()
+        for member in group.members:
+            member.train()
         self.groups.append(group)
 
     def dismiss(self) -> None:
@@ -56,19 +71,45 @@ class Attendance:
 
     def look(self, wait_s: float) -> list[tuple[Group, str, bool]]:
         """Wait up to `wait_s` seconds; return the lost groups, why, and whether they raised the error themselves."""
-        ends = [group.training for group in self.groups]
+        ends = [member.training for group in self.groups for member in group.members if member.training is not None]
         ready = set(self._ray.wait(ends, num_returns=len(ends), timeout=wait_s)[0]) if ends else set()
         gone = []
         for group in list(self.groups):
-            reason, own = self._end(group) if group.training in ready else (None, False)
-            if group.training is not None and reason is None and (reason := self._silence(group)):
-                _kill(group)
+            reason, own = self._find_failure(group, ready)
             if reason is not None:
                 gone.append((group, reason, own))
-                self._ray.kill(group.actor)
-            if reason is not None or group.training is None:
+                for member in group.members:
+                    self._ray.kill(member.actor)
+            if reason is not None or all(member.training is None for member in group.members):
                 self.groups.remove(group)
         return gone
+
+    def _find_failure(self, group: Group, ready: set[Any]) -> tuple[str | None, bool]:
+        """Return why a group failed and whether it raised that itself; None if it has not."""
+        for member in group.members:
+            reason, own = self._end(member) if member.training in ready else (None, False)
+            if member.training is not None and reason is None and (reason := self._silence(member)):
+                _kill(member)
+            if reason is not None:
+                others = [other for other in group.members if other is not member]
+                loss = self._call_roll(others) if own else None
+                for other in others:  # one may be suspended, which has ended this member
+                    _kill(other)
+                return (loss, False) if loss else (reason, own)
+        return None, False
+
+    def _call_roll(self, members: Sequence[Group]) -> str | None:
+        """Return why one of some actors is lost, or None. An error of their team is then only a consequence."""
+        from ray.exceptions import RayError
+
+        for member in members:
+            try:
+                self._ray.get(member.actor.call.remote("ping"), timeout=self._timeout)
+            except TimeoutError:
+                return f"silent for launcher.timeout={self._timeout:g} seconds"
+            except RayError as error:
+                return cause(error)
+        return None
 
     def _end(self, group: Group) -> tuple[str | None, bool]:
         """Return why a group failed and whether it raised that itself; None if it is done, or if an answer got lost."""

@@ -23,6 +23,20 @@ def place(host: str) -> str:
         return f"[{host}]:{probe.getsockname()[1]}" if ":" in host else f"{host}:{probe.getsockname()[1]}"
 
 
+def join_processes(address: str, rank: int, size: int, timeout: int, silence: int) -> None:
+    """Start JAX's distributed runtime; see `Group` for the arguments."""
+    jax.config.update("jax_enable_preemption_service", False)  # it would keep the process when it is told to end
+    jax.distributed.initialize(
+        *(address, size, rank),
+        cluster_detection_method="deactivate",  # Slurm and others would choose among the devices, as Ray has done
+        initialization_timeout=timeout,
+        heartbeat_timeout_seconds=silence,
+        shutdown_timeout_seconds=timeout,
+        coordinator_bind_address=address,
+    )
+    _listen_at(_own_address(address))
+
+
 class Group:
     """A process's place in a group.
 
@@ -40,15 +54,7 @@ class Group:
     """
 
     def __init__(self, address: str, rank: int, size: int, timeout: int = 60, silence: int = 30) -> None:
-        jax.distributed.initialize(
-            *(address, size, rank),
-            cluster_detection_method="deactivate",  # Slurm and others would choose among the devices, as Ray has done
-            initialization_timeout=timeout,
-            heartbeat_timeout_seconds=silence,
-            shutdown_timeout_seconds=timeout,
-            coordinator_bind_address=address,
-        )
-        _listen_at(_own_address(address))
+        join_processes(address, rank, size, timeout, silence)
         first = {device.process_index: device for device in reversed(jax.devices())}
         self.size = size
         self.mesh = Mesh(np.array([first[process] for process in range(size)]), AXIS, axis_types=(AxisType.Auto,))

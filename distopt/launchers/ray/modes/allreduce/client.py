@@ -53,7 +53,6 @@ class AllReduceClient(Client):
 
         (worker,), seconds = workers, math.ceil(config["launcher"]["timeout"])
         address = place(ray.util.get_node_ip_address()) if worker == 0 else None
-        jax.config.update("jax_enable_preemption_service", False)  # it would keep the process when it is told to end
         address, size = ray.get(server.call.remote("backend.rendezvous", address))
         return Group(address, worker, size, timeout=seconds, silence=LATER * seconds)
 

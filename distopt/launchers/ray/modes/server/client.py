@@ -8,9 +8,10 @@ import numpy as np
 
 from distopt.launchers.ray.control.client import Client, Ended, PendingReply
 from distopt.launchers.ray.modes.server.backend import Ack, wires
+from distopt.launchers.ray.team.members import DECISIONS, REPLIES
 from distopt.launchers.ray.transport.channel import Channel
 from distopt.launchers.ray.transport.shared_memory import CENTER, DOWN, KEPT, UP, Wire
-from distopt.rules import Message, Reply
+from distopt.rules import Message, Params, Reply
 from distopt.training.server.messages import Delivery
 from distopt.training.worker.worker import Flight, Position
 
@@ -47,24 +48,36 @@ class ServerClient(Client):
 
     def pull(self, worker: int, sequence: int, flight: Flight) -> Flight:
         """Fetch the center and make the commit that waited for it."""
+        center = self._fetch_center(worker, sequence) if self._team.leads else None
+        return self._replica.commit(flight, self._team.scatter(DECISIONS, center, self._layout.center))
+
+    def _fetch_center(self, worker: int, sequence: int) -> Params:
         channel = self._home[worker]
         ack = _ask(channel, "pull", worker, sequence, not channel.reaches(worker), *self._sender)
         buffer = channel.take(CENTER, worker, sequence, ack.payload)
         if buffer is None:
             buffer = _ask(channel, "pull", worker, sequence, True, *self._sender).payload
         assert buffer is not None, "by value a pull is answered by value"
-        return self._replica.commit(flight, self._wires[CENTER].read(buffer))
+        return self._wires[CENTER].read(buffer)
 
     def exchange(self, head: Delivery, flight: Flight, opened: Any) -> tuple[Position, bool]:
         """Send a commit until its outcome is known, and return the position after it; the server says when to stop."""
-        kept = self._home[head.worker].lay(KEPT, self.kept, flight.kept, head.worker, head.sequence)
+        state = self._team.gather(flight.kept) if self.kept.payload_bytes else ()
+        channel = self._home[head.worker]
+        kept = channel.lay(KEPT, self.kept, state, head.worker, head.sequence) if self._team.leads else None
         if self._synchrony.overlap:
-            self.pending[head.worker] = PendingReply(self._pool.submit(self._commit, head, flight.message, kept))
+            self.pending[head.worker] = PendingReply(self._pool.submit(self._settle, head, flight.message, kept))
             return self._replica.stay(flight), False
-        refused, reply = self._commit(head, flight.message, kept)
+        refused, reply = self._settle(head, flight.message, kept)
         if refused:
             return self._replica.start_over(reply, flight), False
         return self._replica.stay(flight) if reply is None else self._replica.land(reply, flight), False
+
+    def _settle(self, head: Delivery, message: Message, kept: np.ndarray | None) -> tuple[bool, Reply]:
+        """Let the team's leader send a commit, and return the outcome of `_commit` in all its actors."""
+        refused, reply = self._commit(head, message, kept) if self._team.leads else (False, None)
+        refused = self._team.broadcast(REPLIES, refused)
+        return refused, self._team.scatter(REPLIES, reply, self._layout.params if refused else self._layout.reply)
 
     def _commit(self, head: Delivery, message: Message, kept: np.ndarray | None) -> tuple[bool, Reply]:
         """Return whether a commit was refused, and views of its reply or of the center; None: it gets no reply."""

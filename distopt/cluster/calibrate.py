@@ -105,7 +105,7 @@ class Line(NamedTuple):
 
 def line(actors: Sequence[Mapping[str, Any]]) -> Line | None:
     """Return the mean line that a run's worker actors measured, as `run.json` has them; None: some did not."""
-    found = [actor.get("line") for actor in actors]
+    found = [actor.get("line") for actor in actors if not actor.get("rank")]  # followers have no line to the server
     if not found or not all(found):
         return None
     slopes = [[fit(each[way])[1] for way in ("up", "down")] for each in found if each]

@@ -34,8 +34,8 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         metavar="T",
         type=partial(finite, least=0),
         help="relative L2 distance of the final centers to accept; default: 0, which means every bit, and "
-        f"{ROUNDED} for runs of other releases or library versions, on GPUs, with launcher.exchange=allreduce, and of "
-        "small models in simulation",
+        f"{ROUNDED} for runs of other releases or library versions, on GPUs, with launcher.exchange=allreduce, of "
+        "workers with several actors and over two devices, and of small models in simulation",
     )
     parser.add_argument(
         "--trust-code", action="store_true", help="run the unpackaged code (module:attribute) that a foreign run names"
@@ -145,7 +145,7 @@ def _compare(
     if all(a.tobytes() == b.tobytes() for a, b in pairs):
         return Verdict(True, f"identical: {commits} commits replayed, every bit of the final center is the same")
     devices = [_devices(run) for run in (recorded, replayed)]
-    reordered = _is_vectorized(recorded) or recorded.all_reduced or devices[0] - {"cpu"}
+    reordered = _is_vectorized(recorded) or _sums_in_another_order(recorded) or devices[0] - {"cpu"}
     upgraded = recorded.info.get("code") != replayed.info["code"]
     upgraded |= any("previous" in entry for entry in recorded.info.get("resumed", []))
     tolerance = most if most is not None else ROUNDED if reordered or upgraded else 0
@@ -161,6 +161,15 @@ def _compare(
     if most is None and (doubt := _explain_rounding(recorded, on_gpu=bool((devices[0] | devices[1]) - {"cpu"}))):
         return Verdict(False, f"inconclusive: {told}{note}; {doubt}")
     return Verdict(False, f"different: {told}{note}")
+
+
+def _sums_in_another_order(run: "Run") -> bool:
+    """Return whether collectives between a run's processes add as one process does not; two terms have one order."""
+    launcher = run.config["launcher"]
+    if launcher["name"] != "ray" or launcher.get("devices_per_worker", 1) <= 2:
+        return run.all_reduced
+    may_have_had_teams = launcher.get("actors_per_worker", 1) > 1 or bool(run.info.get("resumed"))
+    return run.all_reduced or may_have_had_teams
 
 
 def _explain_rounding(recorded: "Run", *, on_gpu: bool) -> str | None:

@@ -60,6 +60,7 @@ SETTINGS = {
     "launcher.address": Setting(DETAIL, adjustable=True),
     "launcher.trace": Setting(DETAIL, text=FILE),
     "launcher.workers_per_actor": Setting(RESULTS, or_null(whole(1))),
+    "launcher.actors_per_worker": Setting(RESULTS, DEVICES, absent=1, by_choice={"ray": 1}, adjustable=True),
     "launcher.gpus_per_actor": Setting(RESULTS, or_null(number(0))),
     "launcher.cpus_per_actor": Setting(RESULTS, POSITIVE),
     "launcher.servers": Setting(RESULTS, whole(1), absent=1, by_choice=each(TIMED, 1)),

@@ -5,7 +5,7 @@ from functools import partial
 from pathlib import Path
 from typing import NamedTuple
 
-from scripts.bench import augmented, converted, exchange, memory, readers, scan, sim, waiting
+from scripts.bench import augmented, converted, exchange, memory, readers, scan, sim, team, waiting
 from scripts.bench.peers import compare, work
 from scripts.bench.tools import Measure
 
@@ -39,6 +39,7 @@ PARTS = {
             "local": exchange.on_one_node,
             "staleness": exchange.measure_staleness,
             "allreduce": exchange.all_reduce,
+            "team": team.measure_two_actors,
             "network": exchange.between_nodes,
         },
     ),

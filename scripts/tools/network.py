@@ -162,6 +162,14 @@ class Network:
                 found.append(" ".join(psutil.Process(pid).cmdline()))
         return found
 
+    def find_actor(self, host: int, kind: str) -> psutil.Process:
+        """Return the process of a host's actor of a class of `Host`."""
+        for pid in self._pids(host):
+            with suppress(psutil.Error):
+                if " ".join((process := psutil.Process(pid)).cmdline()).startswith(f"ray::{kind}"):
+                    return process
+        raise LookupError(f"host {host} has no {kind}")
+
     def kill(self, host: int) -> int:
         """Kill every process of a host at once; return their number."""
         for pid in (pids := self._pids(host)):

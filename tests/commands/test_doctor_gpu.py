@@ -37,7 +37,7 @@ class CpuDevices(Machine):
         return True
 
     def execute(self, arguments, *, on_cpu):
-        needs_collectives = "launcher.exchange=allreduce" in arguments
+        needs_collectives = {"launcher.exchange=allreduce", "launcher.actors_per_worker=2"} & {*arguments}
         actors = in_place_of_ray() if "launcher=ray" in arguments and not needs_collectives else nullcontext()
         with actors, nullcontext() if on_cpu else self.fault(), patch("distopt.commands.run._draw"):
             ended = run_here(arguments, self.folder)

@@ -86,6 +86,7 @@ WITHOUT_NEUTRAL = {
     "gossip": "its rules are no wrapped server rules",
     "replacement": "it acts only after a failure",
     "shrinking": "it acts only after a failure",
+    "team": "it changes no rule",
     "statistics": "it needs a model with batch statistics",
     "sampling": "test_methods.py has its equations",
     "overlap": "it has its equations below",

@@ -241,7 +241,7 @@ class WorkerGroup:
             if flight.ended is not None:
                 itinerary.stop(int(flight.window.steps))
             return flight
-        progress = self._replica.depart(position)
+        progress, batches = self._replica.depart(position), self._replica.devices.deal(batches)
         for steps in range(1, itinerary.last + 1):
             progress = self._replica.step(position, progress, batches._replace(steps=np.int32(steps)))
             jax.block_until_ready(progress.loss)

@@ -146,6 +146,13 @@ def _check_sharding(machine: Machine) -> Finding:
     return _check_synchronous(machine, "fsdp", *ONE_BY_ONE, "launcher.devices_per_worker=2", "model.sharding=fsdp")
 
 
+def _check_team(machine: Machine) -> Finding:
+    team = ("launcher.devices_per_worker=2", "launcher.actors_per_worker=2", "model.sharding=fsdp")
+    overrides = (*SMALL, "optimizer=diloco", "workers=1")
+    (run,) = machine.train("team", [*overrides, *ON_RAY, *team, "checkpoint.every=2"])  # evaluates beside training
+    return compare(run, _simulate_on_cpu(machine, "team", overrides))
+
+
 def _check_divided(machine: Machine) -> Finding:
     return _check_asynchronous(machine, "divided", "launcher=sim", "launcher.devices=2")
 
@@ -186,6 +193,7 @@ CHECKS = (
     Check("PyTorch model", _check_torch, package="torch"),
     Check("all-reduce", _check_allreduce, gpus=2),
     Check("sharded model", _check_sharding, gpus=2),
+    Check("worker over two actors", _check_team, gpus=2),
     Check("workers over two GPUs", _check_divided, gpus=2),
     Check("sweep over two GPUs", _check_sweep, gpus=2),
 )

@@ -54,6 +54,7 @@ FEATURES = {
     "clock": Feature(
         "schedule=cosine schedule.clock=updates", {"schedule.clock": None}, {"updates", "samples"}.__contains__
     ),
+    "team": Feature("launcher.devices_per_worker=2 launcher.actors_per_worker=2", {"launcher.actors_per_worker": 1}),
 }
 SHARDED = {"launcher.servers": 1, "cluster.server.count": 1}
 ALL_REDUCED = {"launcher.exchange": "server", "cluster.network.collective": "server"}
@@ -74,6 +75,7 @@ REFUSED: dict[ModeName, dict[str, Refusal]] = {
         "quorum": Refusal("all-reduce needs a barrier over all workers"),
         "sampling": Refusal("no server keeps the center and the state of absent clients"),
         "weighting": Refusal("all-reduce sums commits with equal weights"),
+        "team": Refusal("a process joins one group of collectives, that of all workers or that of its own worker"),
     },
     "regions": {
         "shrinking": Refusal(
@@ -105,6 +107,7 @@ REFUSED: dict[ModeName, dict[str, Refusal]] = {
         "sampling": Refusal("it is decentralized, and has no server to sample clients for its rounds"),
         "weighting": Refusal("it is decentralized, and its topology sets the weights"),
         "epochs": Refusal("it is decentralized, and neighbours take equally long windows"),
+        "team": Refusal("it is decentralized, and neighbours mix whole replicas within one process"),
     },
 }
 #: the other way to exchange that a mode excludes on Ray; in simulation the cluster model checks that

@@ -18,6 +18,7 @@ from distopt.system.files.untrusted import BROKEN
 from distopt.tasks.optima import Objective, Optimum, vector
 from distopt.training.plan.experiment import Experiment
 from distopt.training.plan.loading import derived
+from distopt.trees import fetched
 
 DECIDE = ("model", "label_smoothing")  # the settings that say what is minimized
 _found: dict[str, Optimum] = {}
@@ -45,7 +46,7 @@ class Known:
 
     def __call__(self, params: Params) -> dict[str, float]:
         """Return f(θ) − f* and ‖θ − θ*‖₂, by the names of the metrics."""
-        theta = vector(params)
+        theta = vector(fetched(params))
         away = self._objective.value(theta) - self.optimum.value
         return {"suboptimality": away, "distance_to_optimum": self.optimum.distance(theta)}
 

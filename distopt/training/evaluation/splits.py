@@ -14,7 +14,7 @@ from distopt.tasks import Batch, ModelState
 from distopt.training.evaluation.spool import Spool
 from distopt.training.plan.experiment import RESIDENT, Experiment
 from distopt.training.plan.flops import forward_flops
-from distopt.trees import Chunks, tree_bytes
+from distopt.trees import Chunks, fetched, tree_bytes
 
 FEW = 8  # batches of which one program is still compiled quickly
 CHEAP_FLOPS = 10**8  # of an evaluation up to which its calls from Python count
@@ -52,7 +52,7 @@ def make_chunks(samples: Batch, experiment: Experiment, resident: bool) -> Itera
 
 def added_up(sums: Iterable[Any]) -> Any:
     """Return the total of the sums over several batches, in float64."""
-    doubles = (jax.tree.map(lambda value: np.asarray(value, np.float64), each) for each in sums)
+    doubles = (jax.tree.map(lambda value: np.asarray(value, np.float64), fetched(each)) for each in sums)
     return reduce(lambda total, more: jax.tree.map(np.add, total, more), doubles)
 
 

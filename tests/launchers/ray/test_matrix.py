@@ -18,6 +18,7 @@ MODES = {  # all-reduce needs processes: see test_features.py
     "regions": "optimizer=halos optimizer.period=3",
     "gossip": "optimizer=dpsgd",
 }
+IN_THREADS = [name for name in FEATURES if name != "team"]  # which needs processes too: see team/
 FAULTS = "launcher.chaos={seed:1,request:0.05,reply:0.05,late:0.05,twice:0.05,latency:0.02}"
 DISTURBED = [
     *MODES.values(),
@@ -37,7 +38,7 @@ def assert_replayed(run):
     assert told.stdout.startswith("identical"), told.stdout + told.stderr
 
 
-@pytest.mark.parametrize(("mode", "name"), [(m, name) for m in MODES for name in FEATURES if name not in REFUSED[m]])
+@pytest.mark.parametrize(("mode", "name"), [(m, name) for m in MODES for name in IN_THREADS if name not in REFUSED[m]])
 def test_a_supported_feature_trains(tmp_path, mode, name):
     run = distopt.run(f"{TASK} {MODES[mode]} {FEATURES[name].example} output={tmp_path}")
     assert run.info["mode"] == mode

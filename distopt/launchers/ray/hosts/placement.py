@@ -47,11 +47,11 @@ def require_room(strategy: str, layout: Layout, nodes: Sequence[Mapping[str, Any
     """
     actors = layout.actors
     resources = [node["Resources"] for node in nodes if node["Alive"]]
-    if layout.team_size > 1 and (room := sum(_count_room(layout, nodes))) < actors:
+    if (layout.team_size > 1 or layout.gpus > 1) and (room := sum(_count_room(layout, nodes))) < actors:
         raise ConfigError(
             f"launcher.actors_per_worker={layout.team_size}: {len(layout.hosted)} workers need {actors} actors with "
             f"{_name_resources(layout.cpus, layout.gpus)} each, and the {len(resources)} nodes have room for {room}: "
-            "lower workers or launcher.cpus_per_actor, or divide the devices over more actors"
+            "lower workers or launcher.cpus_per_actor, or divide each worker's devices over more actors"
         )
     if strategy not in ("STRICT_PACK", "STRICT_SPREAD"):
         return

@@ -49,6 +49,9 @@ def test_enough_gpus_on_nodes_that_are_too_small_are_refused(monkeypatch):
     require_room("PACK", layout, list_nodes(4, 4, 3))
     with pytest.raises(ConfigError, match=r"need 2 actors with 1 CPU \+ 4 GPU each, and the 3 nodes have room for 1"):
         require_room("PACK", layout, list_nodes(5, 3, 3))
+    alone = planned(monkeypatch, 1, 48, 11, devices_per_worker=8)
+    with pytest.raises(ConfigError, match=r"actors_per_worker=1: .* 8 GPU each.* room for 0.*over more actors"):
+        require_room("PACK", alone, list_nodes(4, 4, 3))
     with pytest.raises(ConfigError, match=r"2 worker actors need 2 nodes"):
         require_room("STRICT_SPREAD", layout, list_nodes(11))
 

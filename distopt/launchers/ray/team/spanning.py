@@ -2,7 +2,7 @@
 
 import math
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from contextlib import AbstractContextManager
 from typing import Any
 
@@ -48,7 +48,7 @@ class SpanningDevices(Devices):
 def cut_shards(array: Any, sharding: NamedSharding, process: int) -> Shards:
     """Return views of what the devices of a process get of an array that is whole in this one."""
     values = np.asarray(_unwrap_keys(array))
-    indices = sharding.devices_indices_map(values.shape)
+    indices: Mapping[Any, Any] = sharding.devices_indices_map(values.shape)
     wanted = [index for device, index in indices.items() if device.process_index == process]
     return {_name_region(index): np.asarray(values[index]) for index in wanted}
 

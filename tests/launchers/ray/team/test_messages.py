@@ -4,12 +4,15 @@ import asyncio
 import signal
 import threading
 from queue import SimpleQueue
+from types import SimpleNamespace
 
 import pytest
 from ray.exceptions import ActorDiedError, GetTimeoutError, RayTaskError
 
+from distopt.launchers.ray.control.client import Ended
 from distopt.launchers.ray.hosts.liveness import Attendance, make_group
-from distopt.launchers.ray.team.mailbox import Mailbox
+from distopt.launchers.ray.team.mailbox import Mailbox, RemoteMailbox
+from distopt.launchers.ray.team.members import DECISIONS, REPLIES, TURNS, Follower, Leader, Membership
 from distopt.launchers.ray.team.turns import FollowingTurns
 
 RAISED = RayTaskError("train", "ValueError: gloo", ValueError("gloo"))
@@ -26,6 +29,41 @@ def test_repeated_calls_of_followers_take_effect_once():
         mailbox.send("down", 1, message)
     assert [asyncio.run(mailbox.fetch(("down", 1), number)) for number in (0, 0, 1, 2, 2)] == [*"aabcc"]
     assert len(mailbox._messages) == 1, "only the last answer is kept"
+
+
+@pytest.mark.parametrize("topic", [DECISIONS, REPLIES])
+def test_the_end_of_training_reaches_a_follower_after_what_was_sent_before(topic):
+    leader, follower = Leader(Membership(2, 0)), Follower(Membership(2, 1))
+    leader.broadcast(topic, "decision")
+    leader.end(Ended())
+
+    def fetch(method, *arguments):
+        return asyncio.run(asyncio.wait_for(leader.mailbox.fetch(*arguments), 5))
+
+    follower._mailbox = RemoteMailbox(fetch, 1)
+    assert follower.broadcast(topic, None) == "decision"
+    with pytest.raises(Ended):
+        follower.broadcast(topic, None)
+
+
+def test_a_leader_announces_no_window_during_an_evaluation():
+    leader, order = Leader(Membership(2, 0)), []
+
+    def train():
+        with leader._turns:
+            order.append("window")
+
+    def measure(head, center):
+        training.start()
+        training.join(0.05)
+        order.append("evaluation")
+
+    training = threading.Thread(target=train)
+    leader.devices, leader._measure = SimpleNamespace(find_shardings=lambda tree, evaluated: {}), measure
+    leader.evaluate({"update": 3}, {})
+    training.join()
+    announced = [asyncio.run(leader.mailbox.fetch((TURNS, 1), number)) for number in range(2)]
+    assert (order, announced) == (["evaluation", "window"], [({"update": 3}, {}, []), None])
 
 
 def test_a_follower_starts_programs_in_the_leaders_order():

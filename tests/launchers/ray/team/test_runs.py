@@ -121,6 +121,23 @@ def test_teams_follow_their_leaders_and_are_replayed(tmp_path, settings, verdict
     assert_replayed(run, verdict)
 
 
+@pytest.mark.slow
+def test_a_team_starts_over_from_the_center_after_a_refused_commit(tmp_path):
+    overflowing = "optimizer=downpour compression=both local.learning_rate=1e38 on_bad_commit=drop"
+    run = distopt.run(merge(SHARDED, TEAM, MLP, f"workers=1 steps=9 {overflowing} output={tmp_path}"))
+    assert run.info["reason"].startswith("all 3 commits were refused")
+
+
+@pytest.mark.slow
+def test_a_team_finds_the_distance_of_sharded_weights_to_the_optimum(tmp_path):
+    generator = np.random.default_rng(0)
+    samples = {"x": generator.normal(size=(64, 400)).astype(np.float32), "y": generator.integers(4, size=64)}
+    np.savez(tmp_path / "data.npz", **{f"{part}_{k}": samples[k] for part in ("train", "validation") for k in samples})
+    convex = f"dataset=npz dataset.file={tmp_path}/data.npz model=logistic model.l2=1 model.optimum=true local=sgd"
+    overrides = f"{SHARDED} {convex} optimizer=averaging optimizer.window=2 workers=1 steps=4"
+    assert_equals_simulation(distopt.run(merge(overrides, TEAM, f"output={tmp_path}")), overrides)
+
+
 def start_training(tmp_path, *overrides):
     fixed = "name=run optimizer=downpour workers=2 steps=300 evaluate.every=100"
     return Launched("run", *merge(SHARDED, TEAM, MLP, fixed, hold_back(rounds=60), *overrides), cwd=tmp_path)

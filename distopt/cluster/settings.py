@@ -35,7 +35,7 @@ class Cluster(NamedTuple):
     its port and its work then take no time. local: links inside a region that has a server of its own, where up and
     down lead to the one above; None: as these. Workers fail after an exponential time of computing with mean failure_s
     and come back downtime_s later. start_s: fixed time before the first local step. queued_pull: the pull after a
-    commit is a second message; see `schedule.queues_pulls`. links: of single workers, in place of up and down.
+    commit is a second message; see `served.queues_pulls`. links: of single workers, in place of up and down.
     colocated: each worker holds a shard of the server; see `place_servers`. typical_speeds: the workers' mean step
     times are quantiles of their distribution, and the seed decides only who gets which. straggles_per_step: the
     chance is that of each step, and not of each window. gradients: that a step takes, each in an equal part of it.

@@ -6,7 +6,7 @@ from typing import Any
 import jax
 
 from distopt.cluster import Cluster, Regions, Workload
-from distopt.cluster.schedule import queues_pulls
+from distopt.cluster.served import queues_pulls
 from distopt.compat.corrections import GOSSIP_LINKS
 from distopt.models.pipeline import bubble
 from distopt.optimizers import compression

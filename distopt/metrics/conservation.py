@@ -12,12 +12,13 @@ import pandas as pd
 
 from distopt.metrics import staleness
 from distopt.metrics.tables import Table
+from distopt.records import RESTARTS
 
 PROBES = ("start_probe", "end_probe", "center_probe", "center_sampled")
 TOLERANCE = 1e-4  # relative to the size of the probed weights; rounding is about 1e-6
 
 
-def drift(commits: Table, *, pulls: bool = False) -> pd.Series:
+def drift(commits: Table, *, pulls: bool = False, events: Table | None = None) -> pd.Series:
     """Return for each update the center's gain minus what its committers gave away, over the size of the weights.
 
         (θ̃ₜ − θ̃ₜ₋₁ − Σₖ (endᵏ − nextᵏ)) / ‖θ̃‖,      nextᵏ: where committer k opened its next window
@@ -28,6 +29,7 @@ def drift(commits: Table, *, pulls: bool = False) -> pd.Series:
     Args:
         commits: in the order applied.
         pulls: workers may have started over from the center; updates right before such a restart are left out.
+        events: of the run. They also tell the restarts that a pull before the next commit hides.
     """
     if not set(PROBES) <= set(commits) or (commits := pd.DataFrame(commits)).empty:
         return pd.Series(dtype=float)
@@ -41,6 +43,9 @@ def drift(commits: Table, *, pulls: bool = False) -> pd.Series:
         pulled = own["update"].shift(-1) - 1 - own["staleness"].shift(-1)
         restarted = (following - pulled.map(center)).abs() <= TOLERANCE * commits["center_sampled"]
         following = following.mask(restarted)
+    if events is not None and len(restarts := pd.DataFrame(events)[np.isin(events["kind"], RESTARTS)]):
+        windows = pd.MultiIndex.from_frame(commits[["worker", "sequence"]])
+        following = following.mask(windows.isin(pd.MultiIndex.from_frame(restarts[["worker", "sequence"]])))
     given = (applied["end_probe"] - following[applied.index]).groupby(applied["update"]).sum(skipna=False)
     gained = center.diff()
     gained.iloc[0] = center.iloc[0] - commits["start_probe"].iloc[0]  # all windows open at the initial center
@@ -48,9 +53,9 @@ def drift(commits: Table, *, pulls: bool = False) -> pd.Series:
     return ((gained - given) / sizes.cummax()).dropna()
 
 
-def violations(commits: Table, *, pulls: bool = False) -> int:
+def violations(commits: Table, *, pulls: bool = False, events: Table | None = None) -> int:
     """Return how many updates changed the conserved sum; 0 unless a launcher or a rule is wrong."""
-    return int((np.abs(drift(commits, pulls=pulls).to_numpy()) > TOLERANCE).sum())
+    return int((np.abs(drift(commits, pulls=pulls, events=events).to_numpy()) > TOLERANCE).sum())
 
 
 def equilibrium(commits: Table) -> pd.Series:

@@ -217,7 +217,7 @@ class Recorder:
         status, reason = "failed", None
         if wrong := staleness.contradictions(commits, events, pulls=pulls, fetch=fetch):
             reason = f"the staleness of {wrong} commits contradicts their order: the launcher is wrong"
-        elif wrong := conservation.violations(commits, pulls=pulls or restarted):
+        elif wrong := conservation.violations(commits, pulls=pulls or restarted, events=events if restarted else None):
             reason = f"{wrong} updates changed what elastic averaging conserves: a commit was lost, or applied twice"
         elif self.info["status"] in FINISHED:
             status, reason = "diverged", _divergence(commits, evals, outcome.center or {}, evaluated)

@@ -19,6 +19,7 @@ FINISHED = ("done", "stopped")  # the statuses of runs that trained to their end
 KINDS = {
     "lost": "the worker is gone, or was silent for too long",
     "orphaned": "nobody continues the worker: what is left of its budget is given to the others",
+    "suspended": "the others go on without the worker, until it returns",
     "replaced": "a new process hosts the worker, and has pulled the center",
     "returned": "the worker has pulled the center again",
     "taken over": "the worker goes on with a window of another one's budget",

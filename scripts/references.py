@@ -80,17 +80,23 @@ def _support() -> Iterator[str]:
     lines = [f"| setting | {' | '.join(TITLES.values())} |", "|---" * (1 + len(TITLES)) + "|"]
     for name, feature in FEATURES.items():
         found = [REFUSED[mode].get(name) for mode in TITLES]
-        cells = ["yes" if each is None else "simulated" if each.simulated else "no" for each in found]
+        cells = [
+            "yes" if each is None else "simulated" if each.simulated else "on Ray" if each.real else "no"
+            for each in found
+        ]
         lines.append(f"| `{feature.example}` | {' | '.join(cells)} |")
     yield "\n".join(lines)
     for mode, title in TITLES.items():
         if reasons := [f"| `{FEATURES[name].example}` | {each.reason} |" for name, each in REFUSED[mode].items()]:
             yield from (f"## {title.capitalize()}", "\n".join(["| refused | reason |", "|---|---|", *reasons]))
-    rows = [
-        f"| `{each.example}` | {', '.join(f'`{feature.example}`' for feature in each.excludes)} | {each.reason} |"
-        for each in CONFLICTS
-    ]
-    yield from ("## In every mode", "\n".join(["| with | refused | reason |", "|---|---|---|", *rows]))
+    rows = []
+    for each in CONFLICTS:
+        refused = (", ".join(f"`{feature.example}`" for feature in some) for some in (each.excludes, each.simulated))
+        rows.append(f"| `{each.example}` | {' | '.join(refused)} | {each.reason} |")
+    yield from (
+        "## In every mode",
+        "\n".join(["| with | refused | only simulated | reason |", "|---" * 4 + "|", *rows]),
+    )
 
 
 def _optimizers() -> Iterator[str]:

@@ -40,3 +40,5 @@ server:
 failures:
   mean_time_s: null  # mean seconds of compute between failures of a worker; null: never
   downtime_s: 0.0  # seconds until a failed worker returns
+  trace: null  # table of absences, with the columns worker,start_s,end_s or worker,start_round,end_round; an empty end: never returns
+  detection_s: 0.1  # seconds until the others notice a failure, if they go on without the worker or replace its client

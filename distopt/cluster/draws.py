@@ -54,6 +54,7 @@ class Workload(NamedTuple):
     cohorts: Cohorts | None = None  # the client of each worker in each round; None: always itself, for λ steps
     own_replies: bool = False  # the rule makes its replies; else they are the center
     periodic: tuple[PeriodicBytes, PeriodicBytes] = ((), ())  # what of a commit and of a reply is not always sent
+    has_client_state: bool = False  # the server keeps a state for each sampled client
 
     def count_bytes(self, sequence: int) -> tuple[int, int]:
         """Return the size of a worker's commit number `sequence`, and of its reply."""
@@ -64,6 +65,18 @@ class Workload(NamedTuple):
     def clients(self) -> int:
         """Return the number of clients, each with a speed of its own."""
         return self.cohorts.clients if self.cohorts else self.workers
+
+
+def suspends_workers(cluster: Cluster, load: Workload) -> bool:
+    """Return whether updates go on without an absent worker. A round cannot wait for one that is absent from it."""
+    in_rounds = cluster.absences is not None and cluster.absences.in_rounds
+    samples_freely = load.clients > load.workers and not load.synchrony.barrier(load.workers)
+    return (cluster.continues and cluster.can_fail) or in_rounds or samples_freely
+
+
+def draws_clients(cluster: Cluster, load: Workload) -> bool:
+    """Return whether the simulation samples the clients, since those of the cohorts may be absent or training."""
+    return load.clients > load.workers and (cluster.absences is not None or suspends_workers(cluster, load))
 
 
 def _compute_quantiles(spread: float, count: int) -> NDArray[np.float64]:
@@ -105,12 +118,15 @@ class Draws:
         least = min(means)
         return [least / mean for mean in means]
 
-    def windows(self, worker: int) -> Iterator[tuple[int, float]]:
-        """Yield the local steps and the compute seconds of a worker's windows in order, without `factors`."""
+    def windows(self, worker: int, clients: Iterator[int] | None = None) -> Iterator[tuple[int, float]]:
+        """Yield the local steps and the compute seconds of a worker's windows in order, without `factors`.
+
+        `clients` is asked for the client of each window when that opens; None: those of the cohorts.
+        """
         first = 0
-        for chunk, counts in enumerate(self._counts(worker)):
+        for chunk, counts in enumerate(self._counts(worker, clients)):
             if self.cluster.trace is not None:
-                part = self.cluster.trace[worker][first : first + counts.sum()]
+                part = self.cluster.trace[worker].take(first + np.arange(counts.sum()), mode="wrap")
                 seconds = np.add.reduceat(part, np.cumsum(counts) - counts)
             else:
                 seconds = totals(self.cluster.step, counts, self.streams.at(STEP, worker, chunk))
@@ -120,10 +136,12 @@ class Draws:
             first += counts.sum()
             yield from zip(counts.tolist(), seconds.tolist(), strict=True)
 
-    def _counts(self, worker: int) -> Iterator[NDArray[np.int64]]:
+    def _counts(self, worker: int, clients: Iterator[int] | None) -> Iterator[NDArray[np.int64]]:
         """Yield the local steps of a worker's windows, `CHUNK` windows at a time."""
         until, window, budget = self.load.until, self.load.window, int(self.load.steps[worker])
         if (cohorts := self.load.cohorts) and cohorts.windows is not None:
+            if clients:
+                yield from (cohorts.windows[[client]] for client in clients)
             for block, first in enumerate(range(0, cohorts.rounds, BLOCK)):
                 yield cohorts.windows[cohorts.block(block)[: cohorts.rounds - first, worker]]
             return
@@ -136,22 +154,23 @@ class Draws:
         while some := list(islice(each, CHUNK)):
             yield np.array(some, np.int64)
 
-    def factors(self, worker: int) -> Iterator[float]:
+    def factors(self, worker: int, clients: Iterator[int] | None = None) -> Iterator[float]:
         """Yield the factor on each of a worker's windows in order, without end: its own, by chance the straggler's."""
-        if self.load.cohorts:
-            return self._of_clients(self.load.cohorts, worker)
+        if cohorts := self.load.cohorts:
+            planned = chain.from_iterable(cohorts.block(block)[:, worker].tolist() for block in count())
+            return self._of_clients(worker, clients or planned)
         own, chance = self.slowness[worker], self._window_chance
         if not chance or worker in self.cluster.straggler_workers:
             return repeat(own)
         chunks = (self.streams.at(STRAGGLER, worker, chunk).random(CHUNK) < chance for chunk in count())
         return (self.cluster.straggler_factor * own if slow else own for slow in chain.from_iterable(chunks))
 
-    def _of_clients(self, cohorts: Cohorts, worker: int) -> Iterator[float]:
+    def _of_clients(self, worker: int, clients: Iterator[int]) -> Iterator[float]:
         """Yield the same for a worker that is as slow as its client of each round."""
         chance, always = self._window_chance, set(self.cluster.straggler_workers)
         for block in count():
             slow = self.streams.at(STRAGGLER, worker, block).random(BLOCK) < chance
-            for client, late in zip(cohorts.block(block)[:, worker].tolist(), slow.tolist(), strict=True):
+            for late, client in zip(slow.tolist(), clients, strict=False):
                 yield self.slowness[client] * (self.cluster.straggler_factor if late and client not in always else 1)
 
     def services(self, worker: int) -> Iterator[float]:

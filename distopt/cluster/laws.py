@@ -8,7 +8,7 @@ from numpy.typing import NDArray
 
 #: laws a duration can follow; `trace` is for local steps alone and is not drawn
 #: purposes of random numbers: a change to one purpose leaves the draws of the others unchanged
-STEP, STRAGGLER, SERVER, FAILURE, SPEED = range(5)
+STEP, STRAGGLER, SERVER, FAILURE, SPEED, CLIENT = range(6)
 
 
 class Law(NamedTuple):

@@ -13,6 +13,7 @@ import numpy as np
 
 from distopt.cluster.draws import Draws, Workload
 from distopt.cluster.links import Link, WorkerLinks
+from distopt.cluster.ports import NEVER
 from distopt.cluster.settings import Cluster, slower
 from distopt.cluster.workers import Commit, Update, Workers
 from distopt.rules.peering import Peering
@@ -26,7 +27,8 @@ def schedule(cluster: Cluster, load: Workload, peering: Peering) -> Iterator[Upd
     In rounds, an update is a round, at the time at which the last worker has heard its neighbours; others may then be
     rounds ahead. Else it is one meeting. A worker that fails loses the window it is in, and takes it again.
     """
-    return (_Meetings if peering.meetings else _Rounds)(cluster, load, peering).updates()
+    simulation = (_Meetings if peering.meetings else _Rounds)(cluster, load, peering)
+    return simulation.workers.add_losses(simulation.updates())
 
 
 class _Ports:
@@ -84,7 +86,7 @@ class _Simulation:
         """Yield the updates."""
         for worker in np.flatnonzero(self._load.steps).tolist():
             self.begin(worker, self._start_s)
-        while self._queue:
+        while self._queue and self._queue[0][0] < NEVER:
             now, worker, _, what = heappop(self._queue)
             if what is None:
                 self.returned.add(worker)

@@ -66,7 +66,7 @@ def predict(
         failures += len(set(update.returned) - late)
         late.difference_update(update.returned)
         time_s = update.time_s
-        if version == updates or (seconds is not None and time_s >= seconds):
+        if version == updates or (seconds is not None and time_s >= seconds and update.ends):
             break
     span = max(time_s - cluster.start_s, np.finfo(float).tiny)
     down += _bytes_down(load, sent, pulls)

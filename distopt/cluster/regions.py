@@ -26,7 +26,8 @@ def schedule(cluster: Cluster, load: Workload, regions: Regions) -> Iterator[Upd
 
     An update is one of a region's center. Those without commits tell what servers have exchanged, or who has returned.
     """
-    return _Simulation(cluster, load, regions).updates()
+    simulation = _Simulation(cluster, load, regions)
+    return simulation.workers.add_losses(simulation.updates())
 
 
 class _Server:
@@ -65,7 +66,7 @@ class _Simulation:
     def __init__(self, cluster: Cluster, load: Workload, regions: Regions) -> None:
         n, groups = load.workers, range(regions.number)
         up, down = (cluster.local, cluster.local) if cluster.local else (cluster.up, cluster.down)
-        self._workers = Workers(cluster._replace(up=up, down=down), load, None)
+        self.workers = Workers(cluster._replace(up=up, down=down), load, None)
         self._regions = regions.number
         self._region = [load.synchrony.group_of(worker, n) for worker in range(n)]
         active = [[k for k in range(n) if self._region[k] == region and load.steps[k]] for region in groups]
@@ -92,7 +93,7 @@ class _Simulation:
                 passed, _, then = port.end()
                 then(passed)
                 continue
-            if not self._queue:
+            if not self._queue or self._queue[0][0] == NEVER:
                 return
             now, who, _, what = heappop(self._queue)
             if who < 0:
@@ -112,8 +113,8 @@ class _Simulation:
 
     def _begin(self, worker: int, now: float) -> None:
         """Let a worker open a window, unless its budget is used up."""
-        if self._workers.left[worker]:
-            self._push(*self._workers.start(worker, now))
+        if self.workers.left[worker]:
+            self._push(*self.workers.start(worker, now))
 
     def _work(self, commit: Commit, now: float) -> None:
         """Let the server of its region work on a commit."""
@@ -129,7 +130,7 @@ class _Simulation:
         """Let a region's server make an update if the quorum is complete, and commit if it is time to."""
         admission = self._admissions[region]
         self._pending[commit.worker] = commit
-        verdict = admission.commit(commit.worker, last=not self._workers.left[commit.worker])
+        verdict = admission.commit(commit.worker, last=not self.workers.left[commit.worker])
         if not verdict.committers:
             return
         ages = zip(verdict.committers, verdict.staleness, strict=True)

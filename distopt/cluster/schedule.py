@@ -3,7 +3,8 @@
 from collections.abc import Iterator
 
 from distopt.cluster import neighbours, regions
-from distopt.cluster.draws import Workload
+from distopt.cluster.draws import Workload, draws_clients, suspends_workers
+from distopt.cluster.elastic import ElasticSimulation
 from distopt.cluster.laws import Law
 from distopt.cluster.served import Simulation
 from distopt.cluster.settings import Cluster
@@ -27,6 +28,8 @@ def schedule(cluster: Cluster, load: Workload, steps_of: StepsOf | None = None) 
     With `Cluster.collective` workers add up their commits among themselves, from the moment the last one is ready; all
     continue together when that is done. A worker that returns gets the center from another one, over both links.
 
+    `distopt.cluster.elastic` says how updates go on without absent workers, and how clients are drawn then.
+
     With `Cluster.servers` of S each holds an S-th of the parameters. A message is S parts that travel at the same time,
     over S ports and the worker's one line, and an update is made once all parts are there. All servers take the same
     commits in the same order, so one stands for all. With `Cluster.colocated` there is one on each worker, and its port
@@ -49,4 +52,6 @@ def schedule(cluster: Cluster, load: Workload, steps_of: StepsOf | None = None) 
         cluster = cluster._replace(server=Law(0.0), shared=False)  # there is no server
     cluster = cluster.place_servers(load.workers)
     cluster = cluster._replace(server=cluster.server._replace(seconds=cluster.server.seconds / cluster.servers))
-    return Simulation(cluster, load, steps_of).updates()
+    is_elastic = suspends_workers(cluster, load) or draws_clients(cluster, load)
+    simulation = (ElasticSimulation if is_elastic else Simulation)(cluster, load, steps_of)
+    return simulation.workers.add_losses(simulation.updates())

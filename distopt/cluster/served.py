@@ -85,7 +85,7 @@ class Simulation:
     """What happens between two updates, one handler per kind of event."""
 
     def __init__(self, cluster: Cluster, load: Workload, steps_of: StepsOf | None) -> None:
-        self._workers = Workers(cluster, load, steps_of)
+        self.workers = Workers(cluster, load, steps_of)
         self._server = _Server(cluster, load)
         self._ports = _open_ports(cluster)
         self._cluster, self._load, self._periodic = cluster, load, any(load.periodic)
@@ -102,15 +102,22 @@ class Simulation:
 
     def updates(self) -> Iterator[Update]:
         """Yield the updates; the simulation continues after one when the next one is requested."""
-        for worker in sorted(self._admission.active):
-            heappush(self._queue, self._workers.start(worker, self._cluster.start_s))
+        self._begin(sorted(self._admission.active))
+        yield from self._handle_events()
+
+    def _begin(self, workers: Sequence[int]) -> None:
+        """Let workers open their first windows."""
+        for worker in workers:
+            heappush(self._queue, self.workers.start(worker, self._cluster.start_s))
+
+    def _handle_events(self) -> Iterator[Update]:
+        """Yield the updates until nothing is under way."""
         while (passed := self._passed()) or self._queue:
             now, worker, what = passed or heappop(self._queue)
             if isinstance(what, str):
                 self._step(now, worker)
             elif what is None:
-                self._server.serve(now)
-                yield from self._restart([worker])
+                yield from self._hear_of(now, worker)
             elif isinstance(what, _Pull):
                 self._pull(now, worker, _Answer("reply"))
             elif isinstance(what, _Close):
@@ -132,6 +139,12 @@ class Simulation:
             if self._admission.over:
                 return
 
+    def _hear_of(self, now: float, worker: int) -> Iterator[Update]:
+        """Take the request for the center with which a worker returns, if it ever does."""
+        if now < NEVER:
+            self._server.serve(now)
+            yield from self._restart([worker])
+
     def _passed(self) -> tuple[float, int, Any] | None:
         """Return the next message that has passed a port, if nothing else happens before."""
         if not self._ports:
@@ -142,7 +155,7 @@ class Simulation:
     def _take(self, arrival: float, commit: Commit) -> Iterator[Update]:
         """Take a commit that has arrived, and answer whom it releases."""
         self._fetched.discard(commit.worker)
-        verdict = self._admission.commit(commit.worker, last=not self._workers.left[commit.worker])
+        verdict = self._admission.commit(commit.worker, last=not self.workers.left[commit.worker])
         yield from self._carry_out(verdict, self._receive(arrival, commit, verdict))
         if self._admission.due and self._closing < self._admission.version:
             self._closing = self._admission.version
@@ -165,17 +178,19 @@ class Simulation:
 
     def _step(self, now: float, worker: int) -> None:
         """Let a worker commit if the server is free or the window is full, else take another step."""
-        ends = now >= self._server.served or self._workers.full(worker)
-        heappush(self._queue, (self._workers.commit if ends else self._workers.go_on)(worker, now))
+        ends = now >= self._server.served or self.workers.full(worker)
+        heappush(self._queue, (self.workers.commit if ends else self.workers.go_on)(worker, now))
 
     def _restart(self, workers: Sequence[int]) -> Iterator[Update]:
         """Let workers start from the center: after a failure, or because they start late."""
         self._returned.update(workers)
+        if self.workers.steps_of:
+            yield self._update(Verdict(), ())
+        self._send_center(workers)
+
+    def _send_center(self, workers: Sequence[int]) -> None:
         for worker in workers:
             self._admission.pull(worker)
-        if self._workers.steps_of:
-            yield self._update(Verdict(), ())
-        for worker in workers:
             self._send(worker, _Answer("center"))
 
     def _pull(self, arrival: float, worker: int, answer: _Answer) -> None:
@@ -198,7 +213,7 @@ class Simulation:
     def _answer(self, verdict: Verdict) -> Iterator[Update]:
         """Answer the released workers, which continue unless their budget is used up, and start the late ones."""
         for worker in verdict.released:
-            answer = _Answer(self._reply(worker), last=not self._workers.left[worker])
+            answer = _Answer(self._reply(worker), last=not self.workers.left[worker])
             if self._queues_pulls and answer.what == "reply" and not answer.last:
                 heappush(self._queue, (self._server.served, worker, _Pull()))
             else:
@@ -214,7 +229,7 @@ class Simulation:
     def _size_of(self, worker: int, answer: _Answer) -> int:
         """Return the bytes of an answer to a worker."""
         if self._periodic and answer.what == "reply":
-            return self._load.count_bytes(self._workers.sequence[worker] - 1)[1]
+            return self._load.count_bytes(self.workers.sequence[worker] - 1)[1]
         return self._server.sizes[answer.what]
 
     def _send(self, worker: int, answer: _Answer) -> None:
@@ -227,9 +242,9 @@ class Simulation:
     def _arrive(self, now: float, worker: int, answer: _Answer) -> None:
         """Let a worker go on as soon as it has an answer, which has left the server and its port."""
         there = self._cluster.collective and answer.what == "reply"  # the sum is where the workers are
-        delay_s = 0.0 if there else self._workers.delay(worker, self._cluster.down, self._size_of(worker, answer))
+        delay_s = 0.0 if there else self.workers.delay(worker, self._cluster.down, self._size_of(worker, answer))
         if answer.commit:
-            up_s = self._workers.delay(worker, self._cluster.up, self._load.bytes_up)
+            up_s = self.workers.delay(worker, self._cluster.up, self._load.bytes_up)
             heappush(self._queue, (now + delay_s + up_s, worker, answer.commit))
         elif not answer.last:
-            heappush(self._queue, self._workers.start(worker, now + delay_s))
+            heappush(self._queue, self.workers.start(worker, now + delay_s))

@@ -7,6 +7,7 @@ from typing import Any, NamedTuple
 import numpy as np
 from numpy.typing import NDArray
 
+from distopt.cluster.absences import Absences, read_absences
 from distopt.cluster.collectives import Collective
 from distopt.cluster.laws import Law
 from distopt.cluster.links import Link, WorkerLinks
@@ -39,6 +40,8 @@ class Cluster(NamedTuple):
     colocated: each worker holds a shard of the server; see `place_servers`. typical_speeds: the workers' mean step
     times are quantiles of their distribution, and the seed decides only who gets which. straggles_per_step: the
     chance is that of each step, and not of each window. gradients: that a step takes, each in an equal part of it.
+    absences: of a trace, besides those failures. continues: updates go on without a failed worker, from detection_s
+    after its failure.
     """
 
     step: Law
@@ -64,6 +67,9 @@ class Cluster(NamedTuple):
     typical_speeds: bool = False
     straggles_per_step: bool = False
     gradients: int = 1
+    absences: Absences | None = None
+    continues: bool = False
+    detection_s: float = 0.0
 
     @classmethod
     def from_settings(cls, settings: Mapping[str, Any]) -> "Cluster":
@@ -97,7 +103,14 @@ class Cluster(NamedTuple):
             links=links,
             colocated=bool(given["server.colocated"]) and network["collective"] == "server",
             straggles_per_step=given["stragglers.per"] == "step",
+            absences=read_absences(given["failures.trace"]) if given["failures.trace"] else None,
+            detection_s=given["failures.detection_s"],
         )
+
+    @property
+    def can_fail(self) -> bool:
+        """Whether workers may fail or be absent."""
+        return self.absences is not None or self.failure_s < float("inf")
 
     @property
     def plain_step_s(self) -> float:

@@ -1,6 +1,6 @@
 """What of a workload does not suit a cluster."""
 
-from distopt.cluster.draws import Draws, Workload
+from distopt.cluster.draws import Draws, Workload, suspends_workers
 from distopt.cluster.settings import Cluster
 
 
@@ -30,6 +30,7 @@ def check(cluster: Cluster, load: Workload) -> list[str]:
         for key, own in cluster.links._asdict().items()
         if len(own) > load.clients
     ]
+    problems += cluster.absences.check_workers(load.clients) if cluster.absences else []
     if problems:
         return problems
     if load.parameters is not None and cluster.servers > load.parameters:
@@ -45,7 +46,24 @@ def check(cluster: Cluster, load: Workload) -> list[str]:
             "completed; make optimizer.window smaller or failures rarer"
         )
     problems += _check_regions(cluster) if load.regions else _check_collective(cluster, load)
-    return problems + _check_colocated(cluster, load) + _check_trace(cluster, load)
+    return problems + _check_colocated(cluster, load) + _check_trace(cluster, load) + _check_suspension(cluster, load)
+
+
+def _check_suspension(cluster: Cluster, load: Workload) -> list[str]:
+    """Return why updates cannot go on without absent workers, if they are to."""
+    absences, continues = cluster.absences, cluster.continues and cluster.can_fail
+    if not suspends_workers(cluster, load) or not cluster.can_fail:
+        return []
+    asked = "launcher.on_worker_loss=continue" if continues else f"cluster.failures.trace={absences and absences.path}"
+    remedy = "set launcher.on_worker_loss=null" if continues else "give the absences in seconds"
+    if load.peering or load.regions or any(load.periodic):
+        return [f"{asked}: this optimizer needs every worker in every round; {remedy}"]
+    if load.has_client_state and (
+        continues or (absences and load.clients - absences.count_most_absent() < load.workers)
+    ):
+        why = f"rounds may have fewer than {load.workers} clients, and these have a state, which needs full rounds"
+        return [f"{asked}: {why}; {remedy if continues else 'lower clients.share'}, or choose fedavg, which has none"]
+    return []
 
 
 def _check_colocated(cluster: Cluster, load: Workload) -> list[str]:

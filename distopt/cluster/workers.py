@@ -1,12 +1,15 @@
 """What each worker does between two exchanges, in virtual time."""
 
 from collections import deque
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from heapq import heappop, heappush
 from typing import NamedTuple
 
-from distopt.cluster.draws import Draws, Workload
+from distopt.cluster.draws import Draws, Workload, draws_clients, suspends_workers
 from distopt.cluster.links import Link
+from distopt.cluster.ports import NEVER
 from distopt.cluster.settings import Cluster
+from distopt.errors import listed
 from distopt.rules.windows import WhenFree, length
 from distopt.training.server.trips import Trip
 
@@ -20,7 +23,7 @@ class Commit(NamedTuple):
     that was taken over. kept: the worker returns after this commit, with the local state it has at it. traffic: bytes
     that the worker sends and receives for it; None: the sizes of the messages. partner: the neighbour that it meets, −1
     if none is left; None: it meets nobody. hidden_s: seconds of the exchange before this window in which the worker
-    took its first steps.
+    took its first steps. client: that the simulation has drawn for it; None: that of the cohorts.
     """
 
     worker: int
@@ -34,6 +37,15 @@ class Commit(NamedTuple):
     traffic: tuple[int, int] | None = None
     partner: int | None = None
     hidden_s: float = 0.0
+    client: int | None = None
+
+
+class Loss(NamedTuple):
+    """When a worker fails or leaves, and the number of its last commit before that."""
+
+    time_s: float
+    worker: int
+    sequence: int
 
 
 class Joined(NamedTuple):
@@ -60,6 +72,10 @@ class Update(NamedTuple):
     vanished: workers that commit to this update and are lost before anybody has the parameters they adopt after it.
     trips: what servers of regions have exchanged with the one above them, in this order; None: it is not known when,
     and they exchange at once.
+    ends: False if it is only a part of an update, or only tells who comes or goes.
+    lost: workers that have failed or left, for the record.
+    suspended: workers that the others go on without, until they return.
+    stalled: why nobody can train any more, though steps are left.
     """
 
     time_s: float
@@ -72,6 +88,9 @@ class Update(NamedTuple):
     vanished: tuple[int, ...] = ()
     trips: tuple[Trip, ...] | None = None
     ends: bool = True
+    lost: tuple[Loss, ...] = ()
+    suspended: tuple[Loss, ...] = ()
+    stalled: str | None = None
 
 
 StepsOf = Callable[[int], int]
@@ -91,7 +110,16 @@ class Workers:
         self.window, self.when_free, self.steps_of = load.window, isinstance(load.until, WhenFree), steps_of
         self.overlap = load.synchrony.overlap / load.window  # share of a window that is computed while a reply travels
         self._cluster, self._load = cluster, load
-        self.left = load.steps.tolist()
+        self._draws_clients = draws_clients(cluster, load)
+        self._is_elastic = self._draws_clients or suspends_workers(cluster, load)
+        self._absences = None if cluster.absences is None or cluster.absences.in_rounds else cluster.absences
+        self.clients: dict[int, int] = {}  # of the workers that have one, if the simulation draws them
+        self.failures: dict[int, tuple[Loss, float]] = {}  # that the server has yet to notice, and when each is over
+        self.gone: set[int] = set()  # workers that never return
+        self._losses: list[Loss] = []  # a heap of those that no update has told yet
+        self.left, self._counts_rounds = load.steps.tolist(), False
+        if self._draws_clients and load.cohorts and load.cohorts.windows is not None:  # whose steps are not known yet
+            self.left, self._counts_rounds = [load.cohorts.rounds] * load.workers, True
         self.began = [cluster.start_s] * load.workers
         self.ended = [cluster.start_s] * load.workers
         self.hidden = [0.0] * load.workers
@@ -100,8 +128,8 @@ class Workers:
         draws = Draws(cluster, load._replace(window=1, until=None) if single else load)
         self.until, self.sequence = load.until, [1] * load.workers  # the number of the window under way
         self.speeds = Draws(cluster, load).speeds if self.when_free else draws.speeds
-        self.compute = [draws.windows(k) for k in ids]
-        self.factors = [draws.factors(k) for k in ids]
+        self.compute = [draws.windows(k, self._follow_clients(k)) for k in ids]
+        self.factors = [draws.factors(k, self._follow_clients(k)) for k in ids]
         self.factor = [1.0] * load.workers  # on the seconds of the window under way
         self.redo: list[deque[tuple[int, float]]] = [deque() for _ in ids]  # draws of lost windows, used again
         self.taken: list[list[tuple[int, float]]] = [[] for _ in ids]  # steps and seconds of the window under way
@@ -109,16 +137,22 @@ class Workers:
         self.gaps = [draws.failures(k) for k in ids]
         self.uptime = [next(gaps) for gaps in self.gaps]
 
+    def _follow_clients(self, worker: int) -> Iterator[int] | None:
+        """Return what gives a worker's present client whenever it is asked, if the simulation draws them."""
+        return iter(lambda: self.clients[worker], None) if self._draws_clients else None
+
     def delay(self, worker: int, way: Link, size: int) -> float:
         """Return the delay of a message on the link of a worker, which is that of its client in the current round."""
         links, cohorts = self._cluster.links, self._load.cohorts
-        client = cohorts.client(worker, self.sequence[worker] - 1) if cohorts and any(links) else worker
+        client = worker
+        if cohorts and any(links):
+            client = self.clients.get(worker, cohorts.client(worker, self.sequence[worker] - 1))
         return links.delay(client, way, size, self._cluster.shared)
 
     def start(self, worker: int, now: float) -> Event:
         """Open a window at time `now`."""
         self.began[worker], self.taken[worker] = now, []
-        if not self.returned[worker]:  # else it takes the lost window again
+        if not self.returned[worker] or self._draws_clients:  # else it takes the lost window again
             self.factor[worker] = next(self.factors[worker])
         return self.go_on(worker, now, self.steps_of(worker) if self.steps_of else 1)
 
@@ -134,12 +168,62 @@ class Workers:
             self.began[worker], self.hidden[worker] = self.began[worker] - hidden, hidden
             seconds -= hidden
         uptime = self.uptime[worker]
+        if self._absences:
+            start_s, end_s = self._absences.find_next(self.clients.get(worker, worker), now)
+            if start_s < now + min(seconds, uptime):
+                return self._leave(worker, now, start_s, end_s)
         if seconds >= uptime:
-            redo.extendleft(reversed(taken))
-            self.uptime[worker], self.returned[worker] = next(self.gaps[worker]), True
-            return now + uptime + (self._cluster.downtime_s + self.delay(worker, self._cluster.up, 0)), worker, None
+            self._lose_window(worker)
+            self.uptime[worker], failed_s = next(self.gaps[worker]), now + uptime
+            back_s = failed_s + (self._cluster.downtime_s + self.delay(worker, self._cluster.up, 0))
+            return self.fail(worker, failed_s, failed_s + self._cluster.detection_s, back_s)
         self.uptime[worker] = uptime - seconds
         return (now + seconds, worker, STEP) if self.when_free else self.commit(worker, now + seconds)
+
+    def _leave(self, worker: int, now: float, start_s: float, end_s: float) -> Event:
+        """Let an absence cut off the window that is under way at time `now`. Nobody expects a late joiner."""
+        self._lose_window(worker)
+        self.uptime[worker] -= max(0.0, start_s - now)
+        noticed_s = now if start_s <= self._cluster.start_s else max(now, start_s + self._cluster.detection_s)
+        back_s = end_s + self.delay(worker, self._cluster.up, 0)
+        return self.fail(worker, start_s, noticed_s, min(noticed_s, back_s) if self._draws_clients else back_s)
+
+    def _lose_window(self, worker: int) -> None:
+        if not self._counts_rounds:  # else the next client has other steps
+            self.redo[worker].extendleft(reversed(self.taken[worker]))
+
+    def fail(self, worker: int, failed_s: float, noticed_s: float, back_s: float) -> Event:
+        """Take a worker away until its request for the center arrives; return when the server first acts on that."""
+        loss = Loss(failed_s, worker, self.sequence[worker] - 1)
+        heappush(self._losses, loss)
+        self.returned[worker] = True
+        if back_s == NEVER:
+            self.gone.add(worker)
+        if not self._is_elastic:
+            return back_s, worker, None
+        self.failures[worker] = loss, back_s
+        return min(noticed_s, back_s), worker, None
+
+    def add_losses(self, updates: Iterator[Update]) -> Iterator[Update]:
+        """Yield updates with the losses before each, and a last one if training ends for lack of workers."""
+        time_s = self._cluster.start_s
+        for update in updates:
+            time_s, lost = update.time_s, []
+            while self._losses and self._losses[0].time_s <= time_s:
+                lost.append(heappop(self._losses))
+            yield update._replace(lost=tuple(lost)) if lost else update
+        if self.gone:
+            time_s = max([time_s, *(loss.time_s for loss in self._losses)])
+            yield Update(time_s, (), trips=(), lost=tuple(sorted(self._losses)), stalled=self._explain_stall())
+
+    def _explain_stall(self) -> str:
+        load, gone = self._load, listed(map(str, sorted(self.gone)), 4)
+        if not any(steps for worker, steps in enumerate(self.left) if worker not in self.gone):
+            who = "no client" if self._draws_clients else f"no worker that has steps left ({gone})"
+            return f"{who} ever returns from its absence"
+        why = "too few clients remain for a round" if self._draws_clients else f"worker {gone} never returns"
+        has_remedy = not (load.peering or load.regions or suspends_workers(self._cluster, load))
+        return f"{why}, and the others wait" + "; set launcher.on_worker_loss=continue" * has_remedy
 
     def full(self, worker: int) -> bool:
         """Return whether the window under way has all its steps, each drawn by itself."""
@@ -155,10 +239,10 @@ class Workers:
         first = size if self._load.bytes_center is None else 0  # a commit, or the pull before it
         up_s = 0.0 if self._cluster.collective else self.delay(worker, self._cluster.up, first)
         waited = self.began[worker] - self.ended[worker]
-        self.left[worker] -= steps
+        self.left[worker] -= 1 if self._counts_rounds else steps
         self.sequence[worker] += 1
         self.returned[worker] = False
         self.ended[worker] = now
-        work = next(self.service[worker])
-        commit = Commit(worker, steps, seconds, waited, work, traffic=traffic, hidden_s=self.hidden[worker])
+        work, hidden, client = next(self.service[worker]), self.hidden[worker], self.clients.get(worker)
+        commit = Commit(worker, steps, seconds, waited, work, traffic=traffic, hidden_s=hidden, client=client)
         return now + up_s, worker, commit

@@ -40,6 +40,11 @@ def _select_decisive(plain: Mapping[str, Any]) -> dict[str, Any]:
     return _replace_paths(settings)
 
 
+def list_adjustable(plain: Mapping[str, Any]) -> set[str]:
+    """Return the settings that may change when a run resumes. A simulation must repeat its commit order."""
+    return ADJUSTABLE - {"launcher.on_worker_loss"} if flat(plain).get("launcher.name") == "sim" else ADJUSTABLE
+
+
 def continues(plain: Mapping[str, Any], stored: Mapping[str, Any], recorded: Any) -> bool:
     """Return whether a configuration is that of a stored run, but for `ADJUSTABLE` settings and where its inputs lie.
 
@@ -49,7 +54,7 @@ def continues(plain: Mapping[str, Any], stored: Mapping[str, Any], recorded: Any
         recorded: the run's fingerprint, which covers the settings of that release and what its files held then.
     """
     had = flat(stored)
-    now = flat(plain) | {key: had[key] for key in ADJUSTABLE & had.keys()}
+    now = flat(plain) | {key: had[key] for key in list_adjustable(stored) & had.keys()}
     implied, now = flat(completed(stored)), now | uncorrected(stored)
     if any(now[key] != implied.get(key) for key in now.keys() - had.keys() - IRRELEVANT - DISTILLATION.keys()):
         return False

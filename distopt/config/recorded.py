@@ -11,7 +11,7 @@ from omegaconf import DictConfig, OmegaConf
 
 from distopt.compat.corrections import read_release
 from distopt.compat.settings import completed, uncorrected
-from distopt.config.identity import ADJUSTABLE, IRRELEVANT
+from distopt.config.identity import IRRELEVANT, list_adjustable
 from distopt.config.overrides import GROUPS, parse
 from distopt.config.validation import from_plain
 from distopt.errors import ConfigError
@@ -60,7 +60,7 @@ def resuming(folder: Path, given: dict[str, object] | None = None) -> DictConfig
     had = flat(plain) | {group: plain[group].get("name") for group in GROUPS if isinstance(plain.get(group), dict)}
     given, problems = dict(given or {}), []
     for key, value in given.items():
-        if key in IRRELEVANT | ADJUSTABLE | list_paths(plain).keys():
+        if key in IRRELEVANT | list_adjustable(plain) | list_paths(plain).keys():
             OmegaConf.update(config, key, had.get(key) if key in PLACE else value)
         elif key in BUDGETS and not _is_less(value, had.get(key)):
             OmegaConf.update(config, key, value)

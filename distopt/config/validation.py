@@ -56,6 +56,7 @@ def validate(config: DictConfig) -> dict[str, Any]:
     for key, check in CHECKS.items():
         group, _, name = key.rpartition(".")
         node = plain[group] if group else plain
+        check = SETTINGS[key].check_by_choice.get(node["name"], check) if group in GROUPS else check
         if name in node and not _unchecked(key, node) and (words := problem(key, node[name], check)):
             problems.append(words)
     problems += datasets.check_settings(plain["dataset"], tokenized=plain["model"]["name"] == "hf")

@@ -32,7 +32,7 @@ def check(experiment: Experiment) -> list[str]:
     """Return warnings; raises ResultsError if the trace cannot be one of this experiment."""
     path = Path(experiment.config["launcher"]["trace"])
     recorded = trace.read(path)
-    recorded.verify(experiment)
+    recorded.verify(recorded.assign_clients(experiment))
     if not path.is_dir():
         if experiment.optimizer.synchrony.start_after:
             raise ResultsError(
@@ -69,6 +69,7 @@ def launch(experiments: Sequence[Experiment], watch: Watch, interrupted: Interru
     """Train in the order of `launcher.trace`; see `distopt.launchers`."""
     (experiment,) = taught(experiments)
     recorded = trace.read(Path(experiment.config["launcher"]["trace"]))
+    experiment = recorded.assign_clients(experiment)
     watch.enter("compile")
     replica = Replica(experiment, brief=True)
     engine = InParts(experiment, replica, orders) if (orders := recorded.orders) else Single(experiment, replica)

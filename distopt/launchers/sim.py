@@ -6,9 +6,12 @@ from collections.abc import Generator, Iterable, Sequence
 import jax
 
 from distopt.cluster import Draws, Update, schedule
+from distopt.cluster.draws import draws_clients, suspends_workers
+from distopt.cluster.settings import OPTIONAL
 from distopt.compat import corrections
 from distopt.errors import ConfigError
 from distopt.launchers import footprint, step_time
+from distopt.launchers.inprocess.drawn_clients import DrawnClients
 from distopt.launchers.inprocess.loop import NOTHING, Engine, train
 from distopt.launchers.inprocess.one_by_one import Single
 from distopt.launchers.inprocess.vectorized.chained import Chained, chainable
@@ -62,6 +65,7 @@ def check(experiment: Experiment) -> list[str]:
         _require_room(experiment)
     words, why = devices.warnings(experiment) + step_time.assumptions(experiment), unsupported(experiment)
     words += [] if uneven(experiment) else uneven(paced(experiment))  # known here, as the cluster decides the speeds
+    words += _warn_of_absences(experiment)
     rules = experiment.optimizer
     same = rules.worker.pull or rules.synchrony.barrier(
         experiment.workers
@@ -79,6 +83,26 @@ def check(experiment: Experiment) -> list[str]:
         few = f"is more than {experiment.workers} workers need when each device has equally many; set {used}"
         words.append(f"launcher.devices={asked} {few if _vectorizable(experiment) else told}")
     return words
+
+
+def _warn_of_absences(experiment: Experiment) -> list[str]:
+    """Return warnings if the settings of failures have no effect, or leave some workers to train alone at the end."""
+    model, load, stop = cluster(experiment), workload(experiment), experiment.config["stop"]
+    warnings = []
+    if model.continues and not model.can_fail:
+        warnings.append("launcher.on_worker_loss=continue has no effect without cluster.failures.mean_time_s or .trace")
+    goes_on = model.can_fail and suspends_workers(model, load)
+    if model.detection_s != OPTIONAL["failures.detection_s"] and not (goes_on or draws_clients(model, load)):
+        warnings.append(
+            "cluster.failures.detection_s has no effect without failures and launcher.on_worker_loss=continue"
+        )
+    falls_behind = load.synchrony.barrier(load.workers) and (model.continues or load.clients == load.workers)
+    if goes_on and falls_behind and experiment.limited and not (stop["seconds"] or stop["updates"]):
+        warnings.append(
+            "every worker keeps its own budget, so those that were absent train on in small rounds at the end; set "
+            "epochs=null, and stop.seconds or stop.updates"
+        )
+    return warnings
 
 
 def _require_room(experiment: Experiment) -> None:
@@ -143,11 +167,15 @@ def _train(experiments: Sequence[Experiment], first: int, watch: Watch, interrup
         planned = cluster(experiment), workload(experiment)
         order: Iterable[Update]
         engine: Engine
+        order = schedule(*planned)
+        if draws_clients(*planned):
+            order = DrawnClients(order, experiment.workers)
+            experiment = experiment.with_clients(order.find_client)
         if pool:
-            engine, order = (Chained if chains else Batched)(experiment, pool, i), schedule(*planned)
+            engine = (Chained if chains else Batched)(experiment, pool, i)
         else:
             engine = single = Single(experiment, replica)
-            order = schedule(*planned, single.windows.steps_of if judged(experiment) else None)
+            order = schedule(*planned, single.windows.steps_of) if judged(experiment) else order
         active[i] = train(experiment, order, engine, replica, watch, interrupted)
     while active:
         for i, training in list(active.items()):

@@ -8,6 +8,7 @@ import numpy as np
 import pandas as pd
 
 from distopt.cluster import Commit, Joined, Update
+from distopt.cluster.workers import Loss
 from distopt.errors import ResultsError
 from distopt.records import COLUMNS, RESTARTS, TRIPS
 from distopt.runs import results
@@ -71,8 +72,17 @@ class Trace(NamedTuple):
 
     @property
     def shrank(self) -> bool:
-        """Whether workers were lost for good, so that the others waited for fewer."""
-        return bool((self.events["kind"] == "orphaned").any())
+        """Whether workers were lost, for good or for a while, so that the others waited for fewer."""
+        return bool(self.events["kind"].isin(("orphaned", "suspended")).any())
+
+    def assign_clients(self, experiment: Experiment) -> Experiment:
+        """Return an experiment with the sampled clients of the recorded run. A dropped commit may tell none."""
+        if not (self.whole and experiment.clients > experiment.workers and "client" in self.commits):
+            return experiment
+        known = self.commits[self.commits["client"].between(0, experiment.clients - 1)]
+        windows = zip(known["worker"].tolist(), (known["sequence"] - 1).tolist(), strict=True)
+        clients = dict(zip(windows, known["client"].astype(int).tolist(), strict=True))
+        return experiment.with_clients(lambda worker, number: clients.get((worker, number)))
 
     def updates(self, *, pull: bool, queued: bool = False) -> Iterator[Update]:
         """Yield each commit by itself, with the events just before it; the server finds the quorums again.
@@ -83,6 +93,8 @@ class Trace(NamedTuple):
         """
         pulls, happened, kept = self._pulls(queued) if pull or queued else {}, self.happened, self._kept()
         between, lasts = self._between(), self._lasts()
+        if (self.events["kind"] == "suspended").any():
+            between, happened = self._list_comings_and_goings(), {}
         trips = () if self.whole else None
         partners = self._column("partner") if "partner" in self.commits else [None] * len(self.commits)
         rows = (self._column(name) for name in ("worker", "steps", *TIMES))
@@ -110,6 +122,16 @@ class Trace(NamedTuple):
             found.setdefault(first.get(version + 1, len(self.commits)), []).append(Update(time_s, (), **what))
         return found
 
+    def _list_comings_and_goings(self) -> dict[int, list[Update]]:
+        """Return the suspensions and returns of a simulation before each row, one by one."""
+        updates: dict[int, list[Update]] = {}
+        events = self.events[self.events["kind"].isin(("suspended", "returned"))]
+        for row, kind, *loss in events[["commits", "kind", *Loss._fields]].itertuples(index=False, name=None):
+            time_s, worker, _ = loss
+            change: dict[str, Any] = {kind: (Loss(*loss) if kind == "suspended" else worker,)}
+            updates.setdefault(row, []).append(Update(time_s, (), **change))
+        return updates
+
     def verify(self, experiment: Experiment) -> None:
         """Check that a run of this experiment can have this trace.
 
@@ -121,6 +143,8 @@ class Trace(NamedTuple):
         """
         n, happened, shrank = experiment.workers, self.happened, self.shrank
         left, windows = experiment.budget.tolist(), [0] * n
+        if experiment.counts_rounds:
+            left = [rounds * experiment.window for rounds in experiment.windows]
         waiting, lasts = set[int](), self._lasts()
         admission = Admission(experiment.optimizer.synchrony, n)
         for i, (worker, steps, share) in enumerate(zip(self._column("worker"), self.steps, self.shares, strict=True)):
@@ -142,7 +166,8 @@ class Trace(NamedTuple):
                     "raise epochs, or set epochs=null"
                 )
             windows[owner] += 1
-            left[owner] -= steps or experiment.steps(owner, windows[owner], left[owner])
+            taken = steps or experiment.steps(owner, windows[owner], left[owner])
+            left[owner] -= experiment.window if experiment.counts_rounds else taken
             if not shrank:
                 waiting.add(worker)
                 waiting -= set(admission.commit(worker, last=left[worker] == 0).released)

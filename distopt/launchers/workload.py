@@ -6,11 +6,12 @@ from typing import Any
 import jax
 
 from distopt.cluster import Cluster, Regions, Workload
+from distopt.cluster.draws import suspends_workers
 from distopt.cluster.served import queues_pulls
 from distopt.compat.corrections import GOSSIP_LINKS
 from distopt.models.pipeline import bubble
 from distopt.optimizers import compression
-from distopt.rules import Params, modes
+from distopt.rules import Params, Seat, modes
 from distopt.training.building import outline
 from distopt.training.checks.properties import apart, gathers
 from distopt.training.pipeline.trial import exchange
@@ -23,6 +24,8 @@ from distopt.trees import tree_bytes
 def cluster(experiment: Experiment) -> Cluster:
     """Return the cluster model of an experiment."""
     found = Cluster.from_settings(modes.cluster_settings(experiment.config)).scaled(proxy_scale(experiment))
+    launcher = experiment.config["launcher"]
+    found = found._replace(continues=launcher["name"] == "sim" and launcher.get("on_worker_loss") == "continue")
     if experiment.peering:  # there is no server, and the ports are those of the workers
         found = found._replace(colocated=False, shared=found.shared or GOSSIP_LINKS.is_in(experiment.config["release"]))
     if found.collective:
@@ -62,6 +65,7 @@ def workload(experiment: Experiment) -> Workload:
         cohorts=experiment.cohorts,
         own_replies=replies(experiment),
         periodic=sent.periodic,
+        has_client_state=isinstance(layout.reply, Seat),
     )
 
 
@@ -69,6 +73,11 @@ def queued(experiment: Experiment) -> bool:
     """Return whether `cluster.server.pull=queued` is set, and has a meaning for the optimizer."""
     asked = experiment.config["cluster"]["server"]["pull"] == "queued"
     return asked and queues_pulls(cluster(experiment), workload(experiment))
+
+
+def suspends(experiment: Experiment) -> bool:
+    """Return whether a simulation goes on without absent workers."""
+    return suspends_workers(cluster(experiment), workload(experiment))
 
 
 def pulls_apart(experiment: Experiment) -> bool:

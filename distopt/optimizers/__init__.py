@@ -15,11 +15,11 @@ from distopt.errors import ConfigError
 from distopt.optimizers import compression, robust
 from distopt.optimizers import local as methods
 from distopt.optimizers.parts import diagnostics
-from distopt.optimizers.parts.federated import federated
+from distopt.optimizers.parts.federated import federated, participants, sampled
 from distopt.optimizers.parts.fragments import Encoder, fragmented
 from distopt.optimizers.parts.quorum import partial
 from distopt.plugins.parts import build_part, is_own
-from distopt.rules import DistributedOptimizer, Result, ServerRule, Synchrony, WorkerRule
+from distopt.rules import BARRIER, DistributedOptimizer, Result, ServerRule, Synchrony, WorkerRule
 from distopt.rules.layout import ARGUMENT, NO_LAYOUT, Layout
 from distopt.settings import without_tune
 from distopt.topologies import Topology
@@ -111,6 +111,9 @@ def from_config(
             method has a state.
     """
     optimizer = build(config["optimizer"], local, config.get("workers", 1), layout)
+    if config.get("clients") and sampled(config) and optimizer.synchrony != BARRIER:  # its defaults count who trains
+        concurrency = max(1, participants(config["clients"]["share"], config["workers"]))
+        optimizer = build(config["optimizer"], local, concurrency, layout)
     if methods.paired(local):
         optimizer = _at_average(optimizer, config["optimizer"])
     if config.get("clients"):
@@ -155,8 +158,7 @@ def _of_fragments(config: Mapping[str, Any]) -> Encoder | None:
 
 def clients_of(config: Mapping[str, Any], optimizer: DistributedOptimizer) -> int:
     """Return the number of shards: one for each worker that trains, or with client sampling for each client."""
-    sampled = (config.get("clients") or {}).get("share", 1) < 1
-    return config["workers"] if sampled else _total(config, optimizer)
+    return config["workers"] if config.get("clients") and sampled(config) else _total(config, optimizer)
 
 
 def _total(config: Mapping[str, Any], optimizer: DistributedOptimizer) -> int:

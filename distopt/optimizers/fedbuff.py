@@ -6,13 +6,15 @@
 `update` also counts every commit, even one that only fills the buffer: K updates are one move of the center, and as
 many commits as one update of `averaging` with K workers. Compare the two by samples or moves, not by updates.
 
+With `clients.share`, the paper's concurrency is that share of `workers`.
+
 K = n with workers in lock step is model averaging in the first round only. No worker waits for the end of a round: the
 first n − 1 committers go on from the center before its move, so that from then on n − 1 of n commits are one move late
 (τ = 1).
 
 Source: J. Nguyen et al., "Federated Learning with Buffered Asynchronous Aggregation", 2022 (arXiv:2106.06639).
 Differences: FLSim adds the sum instead of the mean by default and normalizes the weights so that a fresh commit counts
-more than once; Plato's version has no staleness weight. Secure aggregation and client sampling are left out. When
+more than once; Plato's version has no staleness weight. Secure aggregation is left out. When
 training ends, the server adds the commits in the buffer with the same weight ηₛ / K each.
 """
 

@@ -88,4 +88,6 @@ SETTINGS = {
     "cluster.server.pull": Setting(TRAINING, one_of("immediate", "queued"), absent="immediate"),
     "cluster.failures.mean_time_s": Setting(RESULTS, _NO_LIMIT),
     "cluster.failures.downtime_s": Setting(RESULTS, _NOT_NEGATIVE),
+    "cluster.failures.trace": Setting(RESULTS, or_null(WORD._replace(words="a path")), absent=None, text=FILE),
+    "cluster.failures.detection_s": Setting(RESULTS, _NOT_NEGATIVE, absent=0.1),
 }

@@ -76,7 +76,13 @@ SETTINGS = {
     "launcher.timeout": Setting(NOTHING, POSITIVE),
     "launcher.on_server_loss": Setting(NOTHING, one_of("fail", "restore"), by_choice={"ray": "restore"}),
     "launcher.on_worker_loss": Setting(
-        RESULTS, one_of("fail", "continue", "replace"), absent="fail", by_choice={"ray": "fail"}, adjustable=True
+        RESULTS,
+        one_of("fail", "continue", "replace"),
+        check_by_choice={"sim": or_null(one_of("continue"))._replace(words="continue, or null to wait, in simulation")},
+        absent="fail",
+        by_choice={"ray": "fail", "sim": None},
+        null_is_absent=("sim",),
+        adjustable=True,
     ),
     "launcher.chaos": Setting(RESULTS, chaos.CHECK, by_choice={"ray": None}),
     "launcher.width": Setting(DETAIL, or_null(whole(1))),

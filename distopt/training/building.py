@@ -133,7 +133,8 @@ def _draft(
     divided = _attempt(problems, divide, config, data, optimizers.clients_of(config, optimizer), samples)
     if problems:
         raise ConfigError(problems)
-    window, steps, cohorts, shares = rounds.plan(config, [len(shard) for shard in divided[0]], divided[1], workers)
+    shard_sizes, barrier = [len(shard) for shard in divided[0]], optimizer.synchrony.barrier(workers)
+    window, steps, cohorts, shares = rounds.plan(config, shard_sizes, divided[1], workers, barrier=barrier)
     sizes = workers, window, config["batch_size"], config["seed"], divided[0]
     budget, peering = whole_portions(steps, optimizer, window), peered(config, optimizer, workers)
     draft = Experiment(config, data, model, tx, optimizer, *sizes, budget, peering=peering)

@@ -172,7 +172,6 @@ def test_steps_hide_what_an_exchange_takes(tmp_path: Path) -> None:
         (["fragments.count=2", "compression=powersgd"], "a fragment is one flat array"),
         (["fragments.count=2", "compression=int8", "optimizer=averaging"], "only updates can be compressed"),
         (["fragments.count=2", "attack=noise", "attack.attackers=1"], "leave attack=noise out$"),
-        (["fragments.count=2", "cluster.failures.mean_time_s=1"], "or cluster.failures.mean_time_s=null"),
         (["fragments.count=2", "on_bad_commit=restart"], "which fragment is due"),
         (["fragments.blend=0.5", "optimizer=ensemble"], "something else than the center"),
     ],

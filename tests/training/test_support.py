@@ -39,7 +39,11 @@ def checked(launcher, words):
 @pytest.mark.parametrize("name", FEATURES)
 def test_a_cell_is_refused_with_its_reason_or_passes_all_checks(mode, name):
     words, refusal = f"{MODES[mode]} {FEATURES[name].example}", REFUSED[mode].get(name)
-    if refusal is None:
+    if refusal and refusal.real:
+        with pytest.raises(ConfigError, match=refusal.reason) as refused:
+            checked("sim", words)
+        checked("sim", f"{words} {str(refused.value).rpartition('; set ')[2]}")
+    if refusal is None or refusal.real:
         assert checked("ray", words).mode == mode
         return
     with pytest.raises(ConfigError) as refused:
@@ -53,13 +57,17 @@ def test_a_cell_is_refused_with_its_reason_or_passes_all_checks(mode, name):
     if not refusal.simulated:
         with pytest.raises(ConfigError):
             checked("sim", words)
-    elif "on_worker_loss" not in words:  # simulation has `cluster.failures` instead
+    else:
         assert checked("sim", words).mode == mode
 
 
 @pytest.mark.parametrize(
     ("conflict", "feature"),
-    [pytest.param(each, it, id=f"{each.example} {it.example}") for each in CONFLICTS for it in each.excludes],
+    [
+        pytest.param(each, it, id=f"{each.example} {it.example}")
+        for each in CONFLICTS
+        for it in (*each.excludes, *each.simulated)
+    ],
 )
 def test_a_conflict_is_refused_with_its_reason_and_both_remedies_work(conflict, feature):
     launcher, words = "ray" if "launcher." in feature.example else "sim", f"{conflict.example} {feature.example}"
@@ -67,7 +75,7 @@ def test_a_conflict_is_refused_with_its_reason_and_both_remedies_work(conflict, 
         checked(launcher, f"optimizer=diloco {words}")
     (problem,) = [problem for problem in refused.value.problems if conflict.reason in problem]
     for remedy in problem.rpartition("; set ")[2].split(", or "):
-        checked(launcher, f"optimizer=diloco {words} {remedy}")
+        checked("sim" if remedy == "launcher=sim" else launcher, f"optimizer=diloco {words} {remedy}")
 
 
 @pytest.mark.parametrize("launcher", COMMON)

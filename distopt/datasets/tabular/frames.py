@@ -13,6 +13,7 @@ from distopt.datasets.tabular import delimited, formats, jsonl
 from distopt.datasets.tabular.columns import ROOM, Parquet, kind, opened
 from distopt.datasets.tabular.dialect import detect
 from distopt.errors import DataError, listed
+from distopt.system.files import text
 
 if TYPE_CHECKING:
     import pandas as pd
@@ -104,6 +105,20 @@ def read(settings: Mapping[str, Any], keys: Sequence[str]) -> list[Frame]:
         if any(texts.intersection(map(folded, names)) for names in parsed):
             shards[key] = [*_shards(settings, key, texts)]
     return [_finished(_joined(each), settings, key) for key, each in shards.items()]
+
+
+def read_file(path: Path, names: Collection[str]) -> Frame:
+    """Read one table that is no data set, with columns of these names; raises one of `untrusted.BROKEN`."""
+    return _joined([*_frames(path, {"features": [*names]}, (), 0)])
+
+
+def list_lines(path: Path, names: Collection[str]) -> Iterator[int]:
+    """Yield the line of each row that `read_file` gives; none unless the file is delimited text."""
+    if formats.format_of(path) == "text":
+        dialect = detect(path, {"features": [*names]})
+        with text.opened(path, dialect.encoding) as file:
+            lines = islice(enumerate(file, 1), dialect.first, None)
+            yield from (number for number, line in lines if line.strip() or dialect.sep in line.strip(" "))
 
 
 def head(settings: Mapping[str, Any], key: str) -> Frame:

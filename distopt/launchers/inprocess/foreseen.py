@@ -35,7 +35,7 @@ class Foreseen:
             if i >= updates or (i == len(self._read) and not self._look()):
                 return
             update = self._read[i]
-            if update.returned or update.left or update.joined or update.vanished:
+            if update.returned or update.left or update.joined or update.vanished or update.suspended:
                 return
             yield from (*update.dropped, *update.commits)
 

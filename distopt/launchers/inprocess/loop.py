@@ -85,10 +85,10 @@ def train(
     """
     watch.enter("compile")
     judge = Judge(experiment, Evaluator(experiment, replica.model_state), watch, replica.devices)
-    now, taken, cadence = 0.0, 0, experiment.cadence()
+    now, taken, commits, cadence = 0.0, 0, 0, experiment.cadence()
     if start := experiment.start:
         now, taken, judge.evaluated = start.time_s, start.numbers["taken"], start.numbers["evaluated"]
-        judge.targets.since = start.numbers.get("since")
+        judge.targets.since, commits = start.numbers.get("since"), start.rows.get("commits", 0)
         engine.load(start.arrays, start.numbers["engine"])
         cadence.resume(start.update, now, judge.evaluated)
         order = remainder(order, start, experiment.optimizer.synchrony)
@@ -101,11 +101,16 @@ def train(
         if interrupted() and not due(engine.version, stopping=True):  # else it trains on until it can be saved
             judge.reason = SIGNALLED
             break
+        losses = _list_losses(update, engine.version)
         rows = yield from engine.take(update, coming)
         now, taken = update.time_s, taken + 1
         evals: Rows = []
-        events = [event.row() for event in engine.events]
-        evaluates = judge.ends(engine.version, now) or cadence.due(engine.version, now)
+        happened = engine.events if engine.diverged else losses + engine.events
+        events = [event.row() | {"commits": commits} for event in happened]
+        commits += len(update.dropped) + len(update.commits)
+        judge.reason = update.stalled
+        counts = update.ends or bool(update.commits)  # a worker that comes or goes ends no run
+        evaluates = counts and (judge.ends(engine.version, now) or cadence.due(engine.version, now))
         # Asked once: time passes while news are written. Not after a dropped commit, whose time the cadence ignores.
         keeps = due(engine.version, interrupted()) and (evaluates or (bool(update.commits) and engine.steady(coming)))
         if evaluates or keeps:
@@ -133,10 +138,20 @@ def train(
     if not engine.diverged:
         yield News([], judge(engine, now))
     status = "interrupted" if judge.reason == SIGNALLED else "stopped" if judge.reason else "done"
+    status = "failed" if status == "stopped" and not engine.version else status  # the workers never came
     phase = watch.enter("evaluate")  # others may go on training
     details = {**devices.told(), "product_flops_per_s": product_rate(experiment.precision)}  # its matrices are no peak
     watch.enter(phase)
     return Outcome("diverged" if engine.diverged else status, engine.diverged or judge.reason, center, details)
+
+
+def _list_losses(update: Update, version: int) -> list[Event]:
+    """Return the events of the workers that have failed or left before an update, or are no longer waited for."""
+    return [
+        Event(version, loss.time_s, loss.worker, kind, sequence=loss.sequence, owner=loss.worker)
+        for kind, losses in (("lost", update.lost), ("suspended", update.suspended))
+        for loss in losses
+    ]
 
 
 def returned(
@@ -155,7 +170,7 @@ def returned(
         update.time_s,
         itinerary.worker,
         "returned",
-        "it starts late" if late else "it failed, and lost the window it was in",
+        "it starts late" if late else "it failed or was absent, and starts over",
         0 if late else itinerary.ahead,
         sequence,
         itinerary.worker,

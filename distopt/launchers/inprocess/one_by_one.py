@@ -21,6 +21,7 @@ from distopt.launchers.inprocess.windows import Windows
 from distopt.launchers.workload import queued
 from distopt.records import Event
 from distopt.rules import Params, Reply, Rounds
+from distopt.rules.alignment import align_state
 from distopt.rules.peering import Gone
 from distopt.runs.checkpoints import unpack
 from distopt.training.pipeline import debugging
@@ -215,7 +216,8 @@ class Single:
             if worker not in self._away:
                 self._part_with(update, worker, kept=self._in_rounds)
             server.gone[worker] = Gone(self._sequence[worker], self._experiment.windows[worker])
-        for applied in server.lose(update.left):
+        suspensions = [server.suspend(loss.worker) for loss in update.suspended]
+        for applied in (*server.lose(update.left), *filter(None, suspensions)):
             self._land(update, applied)
         for worker, owner, first in update.joined:
             server.join(worker)
@@ -245,7 +247,8 @@ class Single:
         center, position = self._pull(worker), self._positions[worker]
         flight = self._flights.pop(worker, None) if self.queued or worker in self._kept else None
         if worker not in self._kept:
-            return self._replica.begin(center)
+            position = self._replica.begin(center)
+            return position._replace(rule=align_state(position.rule, self.version))
         if flight:
             return self._replica.begin(center, flight.kept)
         assert position, "it has returned before, with no commit since"

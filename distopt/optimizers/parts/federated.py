@@ -15,7 +15,7 @@ from typing import Any
 import jax
 import jax.numpy as jnp
 
-from distopt.rules import BARRIER, Commits, DistributedOptimizer, Params, Planned, State, Update
+from distopt.rules import Commits, DistributedOptimizer, Params, Planned, State, Update
 from distopt.trees import norms
 
 ROUND_BASED = "choose fedavg, fedadam, scaffold or another optimizer with a barrier"
@@ -61,8 +61,12 @@ def _in_epochs(optimizer: DistributedOptimizer, epochs: float) -> DistributedOpt
 
 def _sampled(optimizer: DistributedOptimizer, share: float, clients: int) -> DistributedOptimizer:
     """Return the optimizer with a worker for each client of a round."""
-    if optimizer.synchrony != BARRIER or optimizer.peers or optimizer.above or optimizer.worker.pull:
-        raise ValueError(f"share={share:g}: it has no rounds to sample for; set clients.share=1, or {ROUND_BASED}")
+    synchrony = optimizer.synchrony
+    names_workers = synchrony.groups or synchrony.start_after or synchrony.bound is not None
+    spans_windows = synchrony.fetch > 1 or synchrony.overlap or optimizer.worker.pull
+    if names_workers or spans_windows or optimizer.peers or optimizer.above:
+        cause = "it needs workers that stay, and a sampled client leaves after one commit"
+        raise ValueError(f"share={share:g}: {cause}; set clients.share=1, or choose fedavg or fedbuff, for example")
     if why := _unplanned(optimizer):
         raise ValueError(f"share={share:g}: {why}; set clients.share=1, or choose fedavg")
     if not (size := participants(share, clients)):

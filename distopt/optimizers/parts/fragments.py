@@ -67,6 +67,14 @@ class Worker(NamedTuple):
     coding: Any = ()  # with compression, by fragment: the residual of error feedback, and the method's memory
 
 
+class WorkerInStep(Worker):
+    """The same where all workers exchange the same fragment at a time."""
+
+    def align_to_version(self, version: Any) -> "WorkerInStep":
+        """Return the state with the fragment that is due after so many updates; see `rules.alignment`."""
+        return self._replace(turn=jnp.asarray(version, jnp.int32))
+
+
 class Cut:
     """How a tree is laid out as fragments.
 
@@ -156,7 +164,8 @@ def fragmented(
     if encoder and (optimizer.worker.sends != "delta" or synchrony.rejoins):
         why = "only updates can be compressed, and none may be dropped as late"
         raise ValueError(f"{why}; set compression=none, or choose diloco without quorum.size")
-    sender = _sender(optimizer.worker, cut, count, blend, overlap, encoder)
+    state_type = WorkerInStep if synchrony.quorum != 1 or synchrony.rejoins else Worker
+    sender = _sender(optimizer.worker, cut, count, blend, overlap, encoder, state_type)
     receiver = _receiver(optimizer.server, cut, encoder and encoder[0])
     return optimizer._replace(worker=sender, server=receiver, synchrony=synchrony)
 
@@ -174,7 +183,13 @@ def check_overlap(worker: WorkerRule, overlap: int, window: int) -> str | None:
 
 
 def _sender(
-    worker: WorkerRule, cut: Callable[[Params], Cut], count: int, blend: float, overlap: int, encoder: Encoder | None
+    worker: WorkerRule,
+    cut: Callable[[Params], Cut],
+    count: int,
+    blend: float,
+    overlap: int,
+    encoder: Encoder | None,
+    state_type: type[Worker],
 ) -> WorkerRule:
     """Return the rule of workers that send and adopt one fragment at a time."""
 
@@ -183,7 +198,7 @@ def _sender(
         coding: Any = ()
         if encoder:
             coding = jnp.zeros_like(base), jax.vmap(encoder[0].init, in_axes=(0, None))(base, jax.random.key(0))
-        return Worker(worker.init(params), none, base, jnp.zeros(count, jnp.int32), coding)
+        return state_type(worker.init(params), none, base, jnp.zeros(count, jnp.int32), coding)
 
     def encode(values: jax.Array, coding: Any, p: jax.Array, key: Any) -> tuple[Any, Any]:
         if encoder is None:
@@ -200,7 +215,7 @@ def _sender(
         since = window._replace(start=layout.whole(state.base), steps=steps[p])
         message, rule = worker.commit(since, state.rule)
         values, coding = encode(layout.apart(message)[p], state.coding, p, window.key)
-        return Fragment(p, values, steps[p]), Worker(rule, state.turn + 1, state.base, steps, coding)
+        return Fragment(p, values, steps[p]), state_type(rule, state.turn + 1, state.base, steps, coding)
 
     def adopt(reply: Reply, window: Window, state: Worker) -> tuple[Params, Worker]:
         layout = cut(window.end)
@@ -208,7 +223,7 @@ def _sender(
         values = blend * own[p] + (1 - blend) * reply.values if blend else reply.values
         steps = state.steps + window.steps if overlap else state.steps  # the window is under way, and goes on from 0
         base = state.base.at[p].set(reply.values)
-        return layout.whole(own.at[p].set(values)), Worker(state.rule, p + 1, base, steps.at[p].set(0), state.coding)
+        return layout.whole(own.at[p].set(values)), state._replace(turn=p + 1, base=base, steps=steps.at[p].set(0))
 
     def rejoin(center: Params, state: Worker) -> Worker:
         again = begin(center)

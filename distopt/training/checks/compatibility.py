@@ -51,12 +51,27 @@ def require_replies(whole: Experiment) -> None:
     config = whole.config
     if whole.schedule is None and config["schedule"]["name"] != "constant":
         _check_replies(whole)
+    if sampled(config) and not whole.optimizer.synchrony.barrier(whole.workers):
+        _require_stateless_clients(whole)
     if whole.guarded and sampled(config) and isinstance(shapes(whole).reply, Seat):
         raise ConfigError(
             f"on_bad_commit={config['on_bad_commit']} clients.share={config['clients']['share']:g}: a refused commit "
             "would lose the state of its client; set on_bad_commit=stop, or choose fedavg without compression, whose "
             "clients have none"
         )
+
+
+def _require_stateless_clients(whole: Experiment) -> None:
+    """Raise ConfigError if sampled clients have a state, which is handed from one to the next at a barrier."""
+    config, reply = whole.config, shapes(whole).reply
+    if not isinstance(reply, Seat):
+        return
+    has_inner_state = reply.local is not None and whole.optimizer.local is None
+    remedy = "set local=sgd or local.on_pull=reset" if has_inner_state else "choose fedbuff without compression"
+    raise ConfigError(
+        f"clients.share={config['clients']['share']:g} optimizer={plugins.short(config['optimizer']['name'])}: its "
+        f"clients have a state, which sampling keeps only behind a barrier; {remedy}, or set clients.share=1"
+    )
 
 
 def _check_ends(experiment: Experiment) -> None:
@@ -173,7 +188,8 @@ def _out_of_rounds(config: Mapping[str, Any], optimizer: DistributedOptimizer) -
     named = f"optimizer={plugins.short(config['optimizer']['name'])}"
     why = "parts that are sent only in some rounds need all workers in every round"
     if config["launcher"].get("on_worker_loss") == "continue":
-        return [f"launcher.on_worker_loss=continue {named}: {why}; set launcher.on_worker_loss=replace"]
+        waiting = "replace" if config["launcher"]["name"] == "ray" else "null"
+        return [f"launcher.on_worker_loss=continue {named}: {why}; set launcher.on_worker_loss={waiting}"]
     in_rounds = optimizer.synchrony._replace(whole=False) == BARRIER
     if in_rounds and not (optimizer.peers or optimizer.above or optimizer.worker.pull):
         return []

@@ -23,6 +23,7 @@ class Refusal(NamedTuple):
 
     reason: str
     simulated: bool = False  # whether simulation has it all the same
+    real: bool = False  # whether Ray has it all the same
 
 
 class Conflict(NamedTuple):
@@ -33,12 +34,14 @@ class Conflict(NamedTuple):
     holds: Callable[[Synchrony], bool]  # whether the rules exchange in this way, if a key is not off
     excludes: tuple[Feature, ...]
     reason: str
+    simulated: tuple[Feature, ...] = ()  # that only Ray excludes
 
 
+ON_LOSS = "launcher.on_worker_loss"
 FEATURES = {
     "checkpoints": Feature("checkpoint.every=5", dict.fromkeys(("checkpoint.every", "checkpoint.seconds", "resume"))),
-    "replacement": Feature("launcher.on_worker_loss=replace", {"launcher.on_worker_loss": "fail"}, "replace".__eq__),
-    "shrinking": Feature("launcher.on_worker_loss=continue", {"launcher.on_worker_loss": "fail"}, "continue".__eq__),
+    "replacement": Feature(f"{ON_LOSS}=replace", {ON_LOSS: "fail"}, {"replace"}.__contains__),
+    "shrinking": Feature(f"{ON_LOSS}=continue", {ON_LOSS: "fail"}, {"continue"}.__contains__),
     "skipping": Feature("on_bad_commit=drop", {"on_bad_commit": "stop"}),
     "compression": Feature("compression=int8", {"compression.name": "none"}),
     "fragments": Feature("fragments.count=2", {"fragments.count": 1, "fragments.blend": 0}),
@@ -78,9 +81,7 @@ REFUSED: dict[ModeName, dict[str, Refusal]] = {
         "team": Refusal("a process joins one group of collectives, that of all workers or that of its own worker"),
     },
     "regions": {
-        "shrinking": Refusal(
-            "a region may lose all its workers, and no other takes over their budgets", simulated=True
-        ),
+        "shrinking": Refusal("a region may lose all its workers, and no other takes over their budgets"),
         "fragments": Refusal("a region merges the whole global center, not a fragment"),
         "overlap": Refusal("regional servers overlap their own exchanges; those of workers are local"),
         "quorum": Refusal("the optimizer sets the quorums of both levels"),
@@ -92,6 +93,7 @@ REFUSED: dict[ModeName, dict[str, Refusal]] = {
         "weighting": Refusal("its global server gives all regions the same weight"),
     },
     "gossip": {
+        "shrinking": Refusal("it is decentralized, and a worker that returns has no center to rejoin from", real=True),
         "skipping": Refusal("it is decentralized, so no server can refuse a commit"),
         "compression": Refusal("it is decentralized; optimizer=choco compresses with an encoder of its own"),
         "fragments": Refusal("it is decentralized and has no center to receive fragments of"),
@@ -118,41 +120,45 @@ EXCLUDED: dict[ModeName, tuple[str, Mapping[str, Any]]] = {
 }
 
 _RESTART = Feature("on_bad_commit=restart", {"on_bad_commit": "stop"}, "restart".__eq__)
-_FAILURES = Feature("cluster.failures.mean_time_s=1", {"cluster.failures.mean_time_s": None})
 _BOTH = Feature("compression=both", {"compression.name": "none"}, "both".__eq__)
 CONFLICTS = (
     Conflict(
         "fragments.count=2 quorum.size=3",
         {"fragments.count": 1},
         lambda synchrony: synchrony.rejoins,
-        tuple(FEATURES[name] for name in ("checkpoints", "replacement", "shrinking", "skipping")),
+        tuple(FEATURES[name] for name in ("checkpoints", "replacement", "skipping")),
         "late workers wait for the next fragment",
+        (FEATURES["shrinking"],),
     ),
     Conflict(
         "fragments.overlap=1",
         {"fragments.overlap": 0},
         lambda synchrony: not synchrony.rejoins,
-        (FEATURES["shrinking"], FEATURES["skipping"]),
+        (FEATURES["skipping"],),
         "replies may be in flight",
+        (FEATURES["shrinking"],),
     ),
     Conflict(
         "fragments.count=2",
         {"fragments.count": 1},
         lambda synchrony: synchrony.quorum != 1 or synchrony.rejoins,
-        (FEATURES["shrinking"], _RESTART, _FAILURES),
+        (_RESTART,),
         "a restarted worker does not know which fragment is due",
+        (FEATURES["shrinking"],),
     ),
     Conflict(
         *FEATURES["sampling"][:2],
         lambda synchrony: True,
-        (*(FEATURES[name] for name in ("shrinking", "fragments", "overlap", "quorum", "statistics")), _BOTH),
+        (*(FEATURES[name] for name in ("fragments", "overlap", "quorum", "statistics")), _BOTH),
         "it needs workers that keep their clients from round to round",
+        (FEATURES["shrinking"],),
     ),
     Conflict(
         *FEATURES["epochs"][:2],
         lambda synchrony: True,
-        (FEATURES["shrinking"], FEATURES["overlap"]),
+        (FEATURES["overlap"],),
         "it needs windows of one length",
+        (FEATURES["shrinking"],),
     ),
 )
 
@@ -163,7 +169,7 @@ def require(config: Mapping[str, Any], mode: ModeName) -> None:
     asked, leave = spelled(config, mode)
     for name, refusal in REFUSED[mode].items():
         feature = FEATURES[name]
-        if (real or not refusal.simulated) and (off := _changed(given, feature.off, feature.asks)):
+        if not (refusal.real if real else refusal.simulated) and (off := _find_remedy(given, feature)):
             ways = [_words(off), *filter(None, [leave, "launcher=sim" * refusal.simulated])]
             problems.append(f"{_words(off, given)} {asked}: {refusal.reason}; set {', or '.join(ways)}")
     reason, others = EXCLUDED.get(mode, ("", {}))
@@ -177,14 +183,21 @@ def require(config: Mapping[str, Any], mode: ModeName) -> None:
 
 def conflicts(config: Mapping[str, Any], synchrony: Synchrony) -> list[str]:
     """Return a problem for each feature that the way of streaming excludes, with the nearest combinations that work."""
-    given = flat(config)
+    given, real = flat(config), config["launcher"]["name"] == "ray"
     return [
         f"{_words(way, given)} {_words(off, given)}: {conflict.reason}; set {_words(way)}, or {_words(off)}"
+        + ", or launcher=sim" * (feature in conflict.simulated)
         for conflict in CONFLICTS
         if (way := _changed(given, conflict.off)) and conflict.holds(synchrony)
-        for feature in conflict.excludes
-        if (off := _changed(given, feature.off, feature.asks))
+        for feature in (*conflict.excludes, *(conflict.simulated if real else ()))
+        if (off := _find_remedy(given, feature))
     ]
+
+
+def _find_remedy(given: Mapping[str, Any], feature: Feature) -> dict[str, Any]:
+    """Return the values that turn a feature off; none if it is not asked for. A simulation does not fail but waits."""
+    off = _changed(given, feature.off, feature.asks)
+    return off | {ON_LOSS: None} if ON_LOSS in off and given["launcher.name"] == "sim" else off
 
 
 def spelled(config: Mapping[str, Any], mode: ModeName) -> tuple[str, str]:

@@ -16,6 +16,7 @@ from distopt.training.plan.experiment import Experiment
 
 LEAST_MASS = 0.05
 EARLY = 0.9  # share of the longest budget before which a worker counts as leaving early
+EVEN_POOL = 10  # clients of a worker from which one more hardly changes how often each is sampled
 MISPLACED = 0.2  # share of the weight that equal weights give to other clients than weights by samples would
 
 
@@ -41,7 +42,7 @@ def warnings_of(experiment: Experiment) -> list[str]:
     words += uneven(experiment) + _apart(experiment) + _undeclared(experiment) + _drained(experiment)
     words += _uncovered(experiment) + _noisy(experiment) + _unforeseen(experiment) + _unsent(experiment)
     words += _weights(experiment) + _unowned(experiment) + evaluation_budget.warnings(experiment)
-    words += _departed(experiment) + _converted(experiment)
+    words += _departed(experiment) + _converted(experiment) + _warn_on_ray(experiment)
     words += _warn_of_graph(experiment) + _warn_of_lost_classes(experiment) + _warn_of_rate_zero(experiment)
     for correction in corrections.list_missing(experiment.config):
         words.append(f"release={experiment.config['release']}: {correction.former}; {correction.release} corrects that")
@@ -74,10 +75,27 @@ def _departed(experiment: Experiment) -> list[str]:
         return []
     told = f"optimizer={config['optimizer']['name']} does not forget a worker that leaves: {effect}"
     if config["launcher"].get("on_worker_loss") == "continue":
-        return [f"launcher.on_worker_loss=continue: {told}; set launcher.on_worker_loss=replace"]
+        waiting = "replace" if config["launcher"]["name"] == "ray" else "null"
+        return [f"launcher.on_worker_loss=continue: {told}; set launcher.on_worker_loss={waiting}"]
     if experiment.limited and (fewest := min(experiment.windows)) + 1 < EARLY * (most := max(experiment.windows)):
         return [f"workers end after {fewest} to {most} windows, and {told}; set epochs=null and stop.updates"]
     return []
+
+
+def _warn_on_ray(experiment: Experiment) -> list[str]:
+    """Return a warning for each way in which real workers choose their clients otherwise than simulated ones."""
+    config, cohorts, warnings = experiment.config, experiment.cohorts, []
+    if config["launcher"]["name"] != "ray":
+        return []
+    if trace := config["cluster"]["failures"].get("trace"):
+        warnings.append(f"cluster.failures.trace={trace}: real workers ignore it; add launcher=sim")
+    if cohorts and cohorts.apart and cohorts.clients % cohorts.size and cohorts.clients < EVEN_POOL * cohorts.size:
+        pool = cohorts.clients // cohorts.size
+        warnings.append(
+            f"clients.share={config['clients']['share']:g}: each real worker samples from {pool} or {pool + 1} clients "
+            f"of its own, so some train {1 / pool:.0%} more often; choose a share of 1/k, or launcher=sim"
+        )
+    return warnings
 
 
 def _warn_of_graph(experiment: Experiment) -> list[str]:

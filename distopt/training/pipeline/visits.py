@@ -1,4 +1,4 @@
-"""Workers that train for clients, around the rules of any optimizer with rounds.
+"""Workers that train for clients, around the rules of any optimizer with one server.
 
 A commit tells its client and that client's weight, so the rules within see clients where launchers see workers.
 
@@ -97,7 +97,7 @@ def visited(
     """Return the optimizer whose commits are those of clients; each has the column `client`.
 
     Args:
-        optimizer: one with rounds.
+        optimizer: one with one server.
         clients: n.
         absent: whether workers change their clients from round to round.
         local: the inner optimizer, if its state is kept for absent clients.
@@ -119,7 +119,8 @@ def visited(
         return (reply.params, reply.rule) if isinstance(reply, Seat) else worker.adopt(reply, window, state)
 
     def init(center: Params, workers: int) -> State:
-        inner, kept = server.init(center, clients), needs(center)
+        counts_workers = not optimizer.synchrony.barrier(workers) and not _has_rows(server, center)
+        inner, kept = server.init(center, workers if counts_workers else clients), needs(center)
         if not kept.any:
             return Roster(inner)
         first = Seat(center, local.init(center) if local and kept.local else None, worker.init(center))
@@ -156,6 +157,12 @@ def visited(
     rules = optimizer.wrapped(ServerRule(init, update).declare(mean_only=False, elementwise=False))
     visitor = worker._replace(commit=commit, adopt=adopt, sends=sends)
     return rules._replace(worker=visitor, visits=Visits(optimizer, local, seat))
+
+
+def _has_rows(server: ServerRule, center: Params) -> bool:
+    """Return whether a rule keeps something for each client. Else its n is the concurrency, which sets staleness."""
+    two, three = (jax.eval_shape(lambda center, n=n: server.init(center, n), center) for n in (2, 3))
+    return [leaf.shape for leaf in jax.tree.leaves(two)] != [leaf.shape for leaf in jax.tree.leaves(three)]
 
 
 def _adopt_for_client(

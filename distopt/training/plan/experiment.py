@@ -1,7 +1,7 @@
 """One run before training, and what follows from its settings: budgets, lengths of windows, sizes of programs."""
 
 import math
-from collections.abc import Hashable, Mapping, Sequence
+from collections.abc import Callable, Hashable, Mapping, Sequence
 from typing import Any, NamedTuple
 
 import jax
@@ -82,6 +82,15 @@ class Experiment(NamedTuple):
     def clients(self) -> int:
         """Return the number of clients, each with a shard; without sampling every worker is one."""
         return self.cohorts.clients if self.cohorts else self.workers
+
+    @property
+    def counts_rounds(self) -> bool:
+        """Return whether budgets are rounds: the local epochs of clients that the commit order has are not known."""
+        return bool(self.cohorts and self.cohorts.drawn and self.cohorts.windows is not None)
+
+    def with_clients(self, drawn: Callable[[int, int], int | None]) -> "Experiment":
+        """Return the experiment whose sampled clients are those of a commit order; see `Cohorts.drawn`."""
+        return self._replace(cohorts=self.cohorts and self.cohorts._replace(drawn=drawn))
 
     @property
     def limited(self) -> bool:

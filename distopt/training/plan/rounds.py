@@ -24,7 +24,7 @@ class Plan(NamedTuple):
     shares: np.ndarray | None  # pₖ, the weight of each client, float32 of shape (n,) with sum 1; None: rules need none
 
 
-def plan(config: Mapping[str, Any], sizes: Sequence[int], steps: np.ndarray, workers: int) -> Plan:
+def plan(config: Mapping[str, Any], sizes: Sequence[int], steps: np.ndarray, workers: int, *, barrier: bool) -> Plan:
     """Deal the budget of all clients to workers that take equally many rounds; with default settings change nothing.
 
     Args:
@@ -32,6 +32,7 @@ def plan(config: Mapping[str, Any], sizes: Sequence[int], steps: np.ndarray, wor
         sizes: samples of each client, 0 without data.
         steps: the budget of each client.
         workers: m.
+        barrier: whether they take their windows together.
 
     Raises:
         ConfigError: there are no samples to pass over, or to weight by.
@@ -44,7 +45,7 @@ def plan(config: Mapping[str, Any], sizes: Sequence[int], steps: np.ndarray, wor
         raise ConfigError(f"clients.epochs={epochs:g}: dataset=none has no samples; set optimizer.window instead")
     weights = np.array(sizes, np.float64) if weighted(config) and any(sizes) else np.ones(clients)
     shares = (weights / weights.sum()).astype(np.float32) if told else None
-    cohorts, total = Cohorts(clients, workers, config["seed"]), int(steps.sum())
+    cohorts, total = Cohorts(clients, workers, config["seed"], apart=not barrier), int(steps.sum())
     if epochs is None:
         budget = np.full(workers, min(UNLIMITED, -(-total // workers)), np.int64)
         return Plan(window, budget, cohorts if sampled(config) else None, shares)

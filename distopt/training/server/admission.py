@@ -46,6 +46,7 @@ class Admission:
         self._slowest = 0
         self._everyone = len(everyone)
         self._gone: set[int] = set()  # lost workers, which a quorum under `whole` does not count
+        self._suspended: set[int] = set()  # of these, those that join again with their next pull
         self._met = [0] * workers  # meetings with others since each worker's last commit
 
     @property
@@ -62,6 +63,7 @@ class Admission:
         """Return the state between two updates for `load`; JSON can hold it."""
         waiting = {k for pending in self._pending.values() for k in pending}  # they will send their commits again
         sets = {"active": self.active | waiting, "late": self.late, "held": self.held, "gone": self._gone}
+        sets |= {"suspended": self._suspended}
         numbers = {"version": self.version, "pulled": [*self.pulled], "counts": [*self._applied], "met": [*self._met]}
         return numbers | {name: sorted(workers) for name, workers in sets.items()}
 
@@ -72,6 +74,7 @@ class Admission:
         self.active, self.late, self.held, self._gone = (
             set(saved[name]) for name in ("active", "late", "held", "gone")
         )
+        self._suspended = set(saved.get("suspended", ()))
         self._pending = {group: [] for group in self._group}
         self._left = Counter(self._group[k] for k in self.active)
         self._at = Counter(self._applied[k] for k in self.active)
@@ -114,8 +117,13 @@ class Admission:
         return self._close(0) if self.due else Verdict()
 
     def pull(self, worker: int) -> None:
-        """Note that a worker pulled the center without a commit."""
+        """Note that a worker pulled the center without a commit; a suspended one is waited for again."""
         self.pulled[worker] = self.version
+        if worker in self._suspended:
+            self._suspended.remove(worker)
+            if self._synchrony.bound is not None and self.active:  # else all would wait until it has caught up
+                self._applied[worker] = max(self._applied[worker], min(self._applied[k] for k in self.active))
+            self.join(worker)
 
     def leave(self, worker: int) -> Verdict:
         """Stop waiting for a worker that has no commit waiting."""
@@ -123,7 +131,9 @@ class Admission:
         self.active.discard(worker)
         self._forget(worker)
         verdict = self._settle(group)
-        return verdict if verdict.committers else Verdict(released=self._release(()), joined=self._join())
+        if verdict.committers or (worker in self._suspended and self._can_hold(group)):
+            return verdict
+        return Verdict(released=self._release(()), joined=self._join())
 
     def forget(self, worker: int) -> None:
         """Drop a worker's commit that waits for its quorum, if there is one; the worker will send it again."""
@@ -140,8 +150,22 @@ class Admission:
         self._gone.add(worker)
         return self.leave(worker) if worker in self.active else self._settle(self._group[worker])
 
+    def suspend(self, worker: int) -> Verdict:
+        """Go on without a lost worker until it pulls the center."""
+        self._suspended.add(worker)
+        return self.lose(worker)
+
+    def would_delay(self, worker: int) -> bool:
+        """Return whether a suspended worker that starts now would hold up the update under way, or be late for it."""
+        group = self._group[worker]
+        return self._left[group] > 0 and (self._synchrony.rejoins or self._quorum(group) < self._synchrony.quorum)
+
+    def _can_hold(self, group: int) -> bool:
+        """Return whether workers that came too late may wait for the next update: it has its quorum without them."""
+        return self._synchrony.rejoins and self._coming(group) >= self._quorum(group)
+
     def join(self, worker: int) -> None:
-        """Wait again for a worker that had used up its budget."""
+        """Wait again for a worker that had used up its budget, or was suspended."""
         self.active.add(worker)
         self._gone.discard(worker)
         self._left[self._group[worker]] += 1

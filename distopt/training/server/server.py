@@ -148,6 +148,11 @@ class Server:
                 found.append(self._carry_out(verdict))  # before the next verdict, which may be another update
         return found
 
+    def suspend(self, worker: int) -> Applied | None:
+        """Continue without a worker until it pulls the center; return the answers that waited only for it."""
+        verdict = self.admission.suspend(worker)
+        return self._carry_out(verdict) if verdict.committers or verdict.released else None
+
     def join(self, worker: int) -> None:
         """Wait again for a worker that had used up its budget."""
         self.admission.join(worker)

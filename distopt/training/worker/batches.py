@@ -51,7 +51,9 @@ class Itinerary:
 
     @property
     def remaining(self) -> int:
-        """Return the local steps left."""
+        """Return the local steps left; an upper bound if the budget counts rounds."""
+        if self._cohorts and self._experiment.counts_rounds:
+            return (self._cohorts.rounds - self._windows) * self._experiment.window
         return self.budget - self.step
 
     def save(self) -> list[int]:
@@ -71,18 +73,19 @@ class Itinerary:
         """Return the next window's batches and advance; `steps`, if not 0, overrides its length."""
         steps, first, number = steps or self.ahead, self.step, self._windows
         clock, samples = self._experiment.clock(self.worker, first, number), None
+        window = first, steps, number, self._whose(number)
         if self._gatherer:
-            indices, samples = self._gatherer.take((first, steps), lambda: self._indices(first, steps, number))
+            indices, samples = self._gatherer.take(window, lambda: self._indices(*window))
         else:
-            indices = self._indices(first, steps, number)
+            indices = self._indices(*window)
         if self._on_demand:
             samples = drawn(self._on_demand, indices, steps, Draw(self._experiment.seed, self.worker, first))
         self.step += steps
         self._windows += 1
         self.last = steps
         if self._gatherer and self.remaining > 0:
-            following = self.step, self.ahead
-            self._gatherer.foresee(following, lambda: self._indices(*following, number + 1))
+            following = self.step, self.ahead, number + 1, self._whose(number + 1)
+            self._gatherer.foresee(following, lambda: self._indices(*following))
         client, numbered = self._client(number), np.int32(number + 1) if self._numbered else None
         return Batches(
             np.int32(self.worker), np.int32(first), np.int32(steps), indices, samples, clock, client, numbered
@@ -97,7 +100,7 @@ class Itinerary:
             indices[np.arange(self._rows) < steps[:, None]] = self._sampler.batches(self.step, total)
         numbers = range(self._windows, self._windows + len(steps))
         for i, number in enumerate(numbers if self._rounds else ()):
-            indices[i, : steps[i]] = self._of_round(int(steps[i]), number)
+            indices[i, : steps[i]] = self._of_round(int(steps[i]), number, self._whose(number))
         clock = client = None
         if (shares := self._experiment.shares) is not None:
             whose = np.array([self._whose(number) for number in (*numbers, numbers.stop)], np.int32)
@@ -112,19 +115,18 @@ class Itinerary:
         workers = np.full(len(steps), self.worker, np.int32)
         return Batches(workers, firsts, steps, indices, None, clock, client, numbered)
 
-    def _indices(self, first: int, steps: int, number: int) -> np.ndarray:
+    def _indices(self, first: int, steps: int, number: int, client: int) -> np.ndarray:
         """Return the rows of the samples of a window, int32 of shape (`Experiment.rows`, batch size)."""
         indices = np.zeros((self._rows, self._experiment.batch_size), np.int32)
         if self._sampler:
             indices[:steps] = self._sampler.batches(first, steps)
         elif self._rounds:
-            indices[:steps] = self._of_round(steps, number)
+            indices[:steps] = self._of_round(steps, number, client)
         return indices
 
-    def _of_round(self, steps: int, number: int) -> np.ndarray:
+    def _of_round(self, steps: int, number: int, client: int) -> np.ndarray:
         """Return the batches of the worker's client in a round."""
         assert self._rounds is not None
-        client = self._whose(number)
         return self._rounds.batches(self._experiment.shards[client], client, number, steps)
 
     def _whose(self, number: int) -> int:

@@ -11,6 +11,7 @@ import jax.numpy as jnp
 from distopt.launchers.inprocess.vectorized.fleet import Central, Fleet, Pulls, Sent, Served, Standing, Turns
 from distopt.launchers.inprocess.vectorized.sharding import OneDevice
 from distopt.rules import NOBODY, Commits, Links, Meetings, Params, State, Window
+from distopt.rules.alignment import align_state
 from distopt.tasks import ModelState
 from distopt.training.pipeline.numbers import taken
 from distopt.training.pipeline.trial import landing
@@ -309,7 +310,7 @@ class Programs:
         if isinstance(rules.peers, Meetings) and rules.result:
             values = rules.result.of(jax.tree.map(lambda leaf: leaf[run], central.state))
             own = jax.tree.map(lambda leaf: leaf[row % self.experiment.workers], values)
-        start = first._replace(params=own, rule=rules.worker.init(own))
+        start = first._replace(params=own, rule=align_state(rules.worker.init(own), central.version[run]))
         one = jax.tree.map(lambda leaf: jnp.asarray(leaf)[None], (start, center))
         put = partial(_put, row[None])
         return fleet._replace(

@@ -15,7 +15,7 @@ from distopt.launchers.inprocess.foreseen import Foreseen
 from distopt.launchers.inprocess.loop import NOTHING, Rows, Taking, returned
 from distopt.launchers.inprocess.vectorized.pool import Pool, Recorded
 from distopt.launchers.inprocess.vectorized.turns import STRETCH, Turn
-from distopt.launchers.workload import queued
+from distopt.launchers.workload import queued, suspends
 from distopt.records import Event, commit_row
 from distopt.rules import Params, Seat
 from distopt.rules.windows import Judged, WhenFree
@@ -44,8 +44,11 @@ def unsupported(experiment: Experiment) -> str | None:
         return "replicas over several devices (launcher.devices_per_worker)"
     if experiment.guarded:
         return "commits that may be refused: it cannot leave one out of an update"
-    if isinstance(shapes(experiment).reply, Seat) and experiment.config["cluster"]["failures"]["mean_time_s"]:
+    failures = experiment.config["cluster"]["failures"]
+    if isinstance(shapes(experiment).reply, Seat) and (failures["mean_time_s"] or failures.get("trace")):
         return "workers that fail, and return with the state of their clients"
+    if not rules.synchrony.direct and suspends(experiment):
+        return "workers that come and go, where commits may be dropped or workers held back"
     if rules.above:
         return "regions with servers of their own"
     if rules.synchrony.overlap:

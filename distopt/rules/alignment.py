@@ -1,0 +1,21 @@
+"""The parts of a worker's state that follow the updates of the center, and that a returning worker must catch up on."""
+
+from typing import Any
+
+import jax
+
+from distopt.rules.interface import State
+
+
+def align_state(state: State, version: Any) -> State:
+    """Return a fresh state for a worker that starts from this version of the center; pure.
+
+    A node of the state, at any depth, declares with a method `align_to_version` that it depends on the version.
+    """
+
+    def follows_updates(node: Any) -> bool:
+        return hasattr(node, "align_to_version")
+
+    return jax.tree.map(
+        lambda node: node.align_to_version(version) if follows_updates(node) else node, state, is_leaf=follows_updates
+    )

@@ -39,6 +39,7 @@ HEADERS = {
     "staleness_mean": "staleness",
     "server_busy": "server\nbusy",
     "worker_wait": "workers\nwait",
+    "useful_share": "useful\ntime",
     "refused_share": "refused",
     "consensus_distance_final": "consensus\ndistance",
     "bytes_up": "sent\nup",
@@ -72,6 +73,7 @@ MAIN = (
     "te_area",
     "difference",
     "p_value",
+    "useful_share",
     APART,
 )
 BRIEF = ("configuration", "status", "health", "final", "time_to_target_s", "time_to_hold_s", "te_area")  # after a sweep
@@ -244,6 +246,7 @@ def _choose_columns(group: "Group", rows: "pd.DataFrame", args: argparse.Namespa
     elif not args.all:
         always_holds = rows["time_to_hold_s"].equals(rows["time_to_target_s"])
         unused["time_to_hold_s" if always_holds else "time_to_target_s"] = True
+        unused["useful_share"] = not any(run.can_fail for run in group.runs)
     return [name for name in names if name not in HEADED and not unused.get(name) and rows[name].notna().any()]
 
 

@@ -12,6 +12,7 @@ import numpy.typing as npt
 
 from distopt import compat
 from distopt.metrics.convergence import Curve, area
+from distopt.metrics.staleness import is_applied
 from distopt.metrics.statistics import ROUNDING, half_width
 from distopt.metrics.tables import Table
 from distopt.records import Better
@@ -122,6 +123,13 @@ def hardware(
         "worker_busy": _ratio(busy, busy + wait),
         "worker_wait": _ratio(wait, busy + wait),
     }
+
+
+def useful_share(commits: Table, time_s: float, workers: int) -> float:
+    """Return the share of all workers' time, absences included, that went into windows which were applied."""
+    if "compute_s" not in commits:
+        return float("nan")
+    return _ratio(float(np.nansum(commits["compute_s"][is_applied(commits)])), time_s * workers)
 
 
 def _total(commits: Table, column: str) -> float:

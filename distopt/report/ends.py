@@ -9,6 +9,7 @@ from distopt.records import SHOWN, Metric
 from distopt.report.longer import longer_command
 from distopt.report.order import round_robin
 from distopt.runs import checkpoints
+from distopt.runs.participation import describe_ignored_workers, describe_waiting
 from distopt.runs.results import Run
 from distopt.runs.unconverged import describe_health, describe_preempted_limit
 from distopt.system.terminal import wrapped
@@ -37,6 +38,9 @@ def summary(run: Run, arguments: Sequence[str] | None = None, width: int | None 
         "order": round_robin(run),
         "lost": _lost(run),
         "shares": f"{_server(run)}workers waiting {_percent(numbers['worker_wait'])}",
+        "useful": _describe_useful(run),
+        "failures": describe_waiting(run),
+        "dropped": describe_ignored_workers(run),
     }
     apart = numbers.get("consensus_distance_final")
     rows["consensus"] = None if apart is None else f"workers are {apart:.3g} from their mean"
@@ -111,6 +115,11 @@ def _lost(run: Run) -> str | None:
         f"worker {worker} at update {update:,}" for worker, update in zip(lost["worker"], lost["update"], strict=True)
     ]
     return listed(each, 4) if each else None
+
+
+def _describe_useful(run: Run) -> str | None:
+    share = run.summary.get("useful_share")
+    return None if share is None else f"{_percent(share)} of the workers' time went into windows that were applied"
 
 
 def _server(run: Run) -> str:

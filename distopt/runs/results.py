@@ -116,6 +116,12 @@ class Run:
         return launcher.get("name") == "ray" and self.info.get("mode", launcher.get("exchange")) == "allreduce"
 
     @property
+    def can_fail(self) -> bool:
+        """Whether it is a simulation whose workers may fail or be absent."""
+        failures = self.config.get("cluster", {}).get("failures", {})
+        return self.info.get("launcher") == "sim" and bool(failures.get("mean_time_s") or failures.get("trace"))
+
+    @property
     def finished(self) -> bool:
         """Whether the run finished: `done`, or `stopped` by a criterion of its own."""
         return self.status in FINISHED

@@ -49,7 +49,7 @@ def summarize(
     `commits_per_worker_min` and `_max`, `window_mean` in local steps, `early_share` of windows that their worker's rule
     ended, where one may. Time: `time_s`, training time on the run's clock in seconds. Bytes: `bytes_up`, `bytes_down`;
     `bytes_per_s_mean`, `_peak` and `hidden_share`: see `metrics.traffic`. Rates and shares: see
-    `metrics.efficiency.hardware`. `staleness_mean`, `_std`, `_q95`, `_max` in
+    `metrics.efficiency.hardware` and `useful_share`. `staleness_mean`, `_std`, `_q95`, `_max` in
     updates; `distance_mean`, `_q95`, `_max` in units of the parameters; both of applied commits. `gap_mean`,
     `gap_relative_mean`, `dropped_share`, `duplicated_share`, and where they are recorded `progress_cosine_mean`,
     `equilibrium_median`, `equilibrium_share`, `conserved_drift_max`: see `metrics.diagnostics`. `SPLIT_METRIC_final`
@@ -77,6 +77,7 @@ def summarize(
     }
     values |= {name: int(np.nansum(commits[name])) for name in WIDE if name in commits}
     values |= efficiency.hardware(commits, time_s, train_samples, served=not info.get("peering"))
+    values["useful_share"] = efficiency.useful_share(commits, time_s, len(per_worker))
     both = twice(info, config or {})
     values |= {"bytes_per_s_mean": float(traffic.sent(commits, twice=both).sum()) / time_s if time_s else None}
     exchanges = traffic.exchanges(commits, twice=both)

@@ -20,7 +20,7 @@ from distopt.report.tuning.goal import HOLD, Goal
 from distopt.runs.health import diagnose_run
 
 SUMMED = (
-    *("updates", "samples_per_s", "staleness_mean", "server_busy", "worker_wait", "refused_share"),
+    *("updates", "samples_per_s", "staleness_mean", "server_busy", "worker_wait", "useful_share", "refused_share"),
     *("consensus_distance_final", "bytes_up", "bytes_down", *WIDE),
     *("bytes_per_s_mean", "bytes_per_s_peak", "hidden_share"),
 )

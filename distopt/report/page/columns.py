@@ -52,6 +52,9 @@ _CONFIGURATIONS = (
     Column("server_busy", "server busy", "share of the time in which the server worked on commits"),
     Column("worker_wait", "workers wait", "share of the workers' time between two windows"),
     Column(
+        "useful_share", "useful time", "share of the workers' time, absences included, in windows that were applied"
+    ),
+    Column(
         "consensus_distance_final",
         "consensus distance",
         "RMS distance of decentralized workers from their mean, at the end",

@@ -54,6 +54,10 @@ class Timing(NamedTuple):
         found = cls(experiment, workload(experiment), cluster(experiment))
         if problems := check(found.model, found.load):
             raise ConfigError(problems)
+        if absences := found.model.absences:
+            first = next(update for update in schedule(found.model, found.load) if update.commits or update.stalled)
+            if first.stalled:
+                raise ConfigError(f"cluster.failures.trace={absences.path}: no update is made, as {first.stalled}")
         return found
 
     @property
@@ -65,7 +69,7 @@ class Timing(NamedTuple):
     def accuracy(self) -> Accuracy:
         """How well the updates to a target carry over from another network; `scripts.advice.retiming` measures it."""
         load, synchrony = self.load, self.load.synchrony
-        if load.until is not None or load.regions or np.isfinite(self.model.failure_s):
+        if load.until is not None or load.regions or self.model.can_fail:
             return "unknown"
         if load.peering:
             return "unknown" if load.peering.meetings else "exact"

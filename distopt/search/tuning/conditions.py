@@ -42,7 +42,8 @@ def conditions(config: Mapping[str, Any]) -> Conditions:
         leaf.size for leaf in jax.tree.leaves(model_of(config).initial[0])
     )
     workers, size = config["workers"], BYTES * int(parameters)
-    cluster = Cluster.from_settings(modes.cluster_settings(config))._replace(start_s=0.0, failure_s=float("inf"))
+    cluster = Cluster.from_settings(modes.cluster_settings(config))
+    cluster = cluster._replace(start_s=0.0, failure_s=float("inf"), absences=None)
     if config["cluster"]["step"]["accelerator"]:
         cluster = cluster._replace(step=cluster.step._replace(seconds=step_seconds(outline(config))))
     step = Law(cluster.step.seconds)

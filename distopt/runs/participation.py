@@ -1,0 +1,51 @@
+"""The warnings for a run that waits for absent workers, or ignores some workers' commits."""
+
+import numpy as np
+
+from distopt.errors import listed
+from distopt.runs.results import Run
+
+LONG_WAIT = 0.1  # share of a run's time
+RARELY = 0.1  # share of a worker's commits that are accepted
+FEWEST = 5  # commits of a worker from which that share is judged
+
+
+def describe_waiting(run: Run) -> str | None:
+    """Return a warning if a simulation has spent much of its time waiting for workers that could have been left out."""
+    if not run.can_fail or run.info.get("mode") in ("gossip", "regions") or not run.summary.get("commits"):
+        return None
+    if run.config["launcher"].get("on_worker_loss") or (run.events["kind"] == "suspended").any():
+        return None
+    if (share := _measure_waiting(run) / run.summary["time_s"]) < LONG_WAIT:
+        return None
+    remedy = "launcher.on_worker_loss=continue goes on without them"
+    return f"updates waited for failed workers: {100 * share:.0f} % of the time; {remedy}"
+
+
+def _measure_waiting(run: Run) -> float:
+    """Return the seconds by which the windows of workers that had failed ended after all others of their updates."""
+    commits, losses = run.commits, run.events[run.events["kind"] == "lost"]
+    ended_s = (commits["exchange_s"] + commits["compute_s"]).groupby(commits["worker"]).cumsum()
+    repeated = {*zip(losses["worker"], losses["sequence"] + 1, strict=True)}
+    has_failed = np.array([window in repeated for window in zip(commits["worker"], commits["sequence"], strict=True)])
+    last_s, last_healthy_s = (each.groupby(commits["update"]).max() for each in (ended_s, ended_s.mask(has_failed)))
+    return float((last_s - last_healthy_s).sum())
+
+
+def describe_ignored_workers(run: Run) -> str | None:
+    """Return a warning if the server drops almost all commits of some workers."""
+    if not run.summary.get("dropped_share") or "accepted" not in run.commits:
+        return None
+    if run.info.get("clients", 0) > run.info.get("workers", 0):  # a worker then has no data of its own
+        return None
+    counts = run.commits.groupby("worker")["accepted"].agg(["sum", "size"])
+    ignored = counts[(counts["size"] >= FEWEST) & (counts["sum"] <= RARELY * counts["size"])]
+    if ignored.empty:
+        return None
+    workers = f"worker{'s' * (len(ignored) > 1)} {listed(map(str, ignored.index), 8)}"
+    has_quorum = run.config.get("quorum", {}).get("size")
+    remedy = "raise quorum.size or quorum.grace" if has_quorum else "choose an optimizer that drops none if they matter"
+    return (
+        f"commits come too late: only {ignored['sum'].sum():,} of the {ignored['size'].sum():,} of {workers} were "
+        f"accepted, so their data are hardly learnt; {remedy}"
+    )

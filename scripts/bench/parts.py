@@ -31,7 +31,11 @@ PARTS = {
         each(waiting.command, waiting.COMMANDS)
         | {"folders": waiting.many_folders, "first_sweep": waiting.measure_first_sweep, "nodes": waiting.two_nodes},
     ),
-    "sim": Part("Simulation", each(sim.throughput, sim.MODELS) | {"workers": sim.many_workers, "clients": sim.sampled}),
+    "sim": Part(
+        "Simulation",
+        each(sim.throughput, sim.MODELS)
+        | {"workers": sim.many_workers, "clients": sim.sampled, "absences": sim.measure_absences},
+    ),
     "scan": Part("The slowest methods, in processor time", each(scan.find_worst, scan.GROUPS)),
     "exchange": Part(
         "Communication on Ray",

@@ -4,6 +4,9 @@ from collections.abc import Iterator
 from functools import partial
 from pathlib import Path
 
+import numpy as np
+import pandas as pd
+
 from scripts.bench.tools import LIMITED, Measure, compared, make_images, plain_loop, run
 
 SIM = ["launcher=sim", "dataset=npz", *LIMITED]
@@ -47,3 +50,28 @@ def sampled(data: Path) -> Iterator[Measure]:
 
     what = "a round of FedAvg, small MLP, 100 of 10,000 clients"
     yield compared(what, "ms", partial(milliseconds, 10_000), "100 of 100 clients", partial(milliseconds, 100))
+
+
+def write_absences(path: Path, unit: str, span: float) -> Path:
+    """Write ten absences for each of 10,000 clients, which keep about a third of them away during `span`."""
+    rng, count = np.random.default_rng(0), 100_000
+    starts = rng.uniform(0, span, count)
+    times = {f"start_{unit}": starts, f"end_{unit}": starts + rng.exponential(span / 25, count)}
+    table = pd.DataFrame({"worker": np.arange(count) % 10_000, **times})
+    table.round(0 if unit == "round" else 3).to_csv(path, index=False)
+    return path
+
+
+def measure_absences(data: Path) -> Iterator[Measure]:
+    """Measure what a trace of 100,000 absences adds to a round of sampled clients."""
+    rounds, file = 300, make_images(data, (8, 8), 200_000)
+    task = [*SIM, "optimizer=fedavg", "batch_size=10", "optimizer.window=10", f"stop.updates={rounds}"]
+
+    def time_round(*overrides: str) -> float:
+        result = run(*task, "workers=10000", "clients.share=0.01", *overrides, data=file)
+        return float(1e3 * result.info["train_s"] / result.summary["updates"])
+
+    for unit, words, span in (("round", "rounds", rounds), ("s", "seconds", 0.2 * rounds)):
+        trace = f"cluster.failures.trace={write_absences(data.with_name('absences.csv'), unit, span)}"
+        what = f"a round of FedAvg, small MLP, 100 of 10,000 clients, 100,000 absences in {words}"
+        yield compared(what, "ms", partial(time_round, trace), "without absences", time_round)

@@ -5,7 +5,7 @@ from pathlib import Path
 
 from distopt.report.figures.style import styled
 from distopt.search.benchmark.request import read_request
-from scripts import batch_statistics
+from scripts import batch_statistics, failures
 from scripts.benchmark import page
 from scripts.images import diagrams
 from scripts.images.examples import EXAMPLES
@@ -22,6 +22,7 @@ DRAWN = {
     "exchange_modes": diagrams.exchange_modes,
     "batch_statistics": batch_statistics.draw,
     "benchmark": draw_benchmark,
+    "failures": failures.draw,
 }
 NAMES = [*DRAWN, *EXAMPLES]
 

@@ -164,6 +164,18 @@ def test_stale_and_damaged_baselines_are_refused(command, copy, tmp_path):
     assert "averaging-1.json: cannot be read" in command("benchmark", copy)[2]
 
 
+def test_baselines_are_stale_once_the_trace_of_a_cluster_is_edited(command, tmp_path):
+    (trace := tmp_path / "absences.csv").write_text("worker,start_s,end_s\n1,0.1,0.2\n")
+    clusters = f"clusters:\n  spot: cluster.failures.trace={trace}\n"
+    (path := tmp_path / "bowl.yaml").write_text(BOWL.partition("clusters:")[0].replace(", diloco]", "]") + clusters)
+    path.write_text(path.read_text().replace("[1, 8]", "[8]").replace("[0.1, 30]", "[1]"))
+    code, _, errors = command("benchmark", path, f"output={tmp_path}/runs", "processes=1")
+    assert code == 0, errors
+    trace.write_text("worker,start_s,end_s\n1,0.1,0.9\n")
+    errors = command("benchmark", path, "optimizer=diloco", "--cost")[2]
+    assert "absences.csv has changed since the baselines were stored" in errors
+
+
 def test_baselines_with_the_clocks_of_release_0_5_are_retimed(command, copy, tmp_path):
     folder = tmp_path / "bowl" / "version-1" / "bowl"
     stored = json.loads((folder / "averaging-1.json").read_text()) | {"release": "0.5"}

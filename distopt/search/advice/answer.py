@@ -112,9 +112,11 @@ def describe_scoring(found: Measured) -> list[str]:
     name = found.plan.goal.metric.name
     if name.startswith(AVERAGE) or found.plan.experiment.config["schedule"]["name"] != "constant":
         return []
+    has_average = any(metric.name == name for metric in found.plan.experiment.model.metrics)
+    remedy = f"; evaluate.average=polynomial metric={AVERAGE}{name} scores averaged weights" if has_average else ""
     return [
         "Speed-ups hold for a constant learning rate without weight averaging, where one worker suffers most from "
-        f"gradient noise; evaluate.average=polynomial metric={AVERAGE}{name} scores averaged weights."
+        f"gradient noise{remedy}."
     ]
 
 

@@ -15,11 +15,12 @@ class Peaks(NamedTuple):
     half: float  # of 16-bit arrays
     default: float  # of float32 arrays at JAX's default precision: TF32 if a GPU has it, and bfloat16 on a TPU
     highest: float  # in full float32, for which a TPU makes six bfloat16 passes
+    has_bfloat16: bool = True  # else `half` is that of float16 alone, and XLA computes bfloat16 in float32
 
 
 ACCELERATORS = {
-    "t4": Peaks(65, 8.1, 8.1),
-    "v100": Peaks(125, 15.7, 15.7),
+    "t4": Peaks(65, 8.1, 8.1, has_bfloat16=False),
+    "v100": Peaks(125, 15.7, 15.7, has_bfloat16=False),
     "l4": Peaks(121, 60, 30.3),
     "l40s": Peaks(362, 183, 91.6),
     "a100": Peaks(312, 156, 19.5),

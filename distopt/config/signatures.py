@@ -48,8 +48,11 @@ def _optimizer(name: str) -> dict[str, Any]:
 def _inner(name: str) -> dict[str, Any]:
     make = others.maker(name)
     assert make is not None, "the name is that of a choice"
-    if str(getattr(make, "__module__", "")).startswith("torch."):
-        raise ConfigError(f"local={name}: steps are computed in JAX; give the method's name in optax, as local=adamw")
+    is_torch = any(
+        str(getattr(each, "__module__", "")).startswith("torch.") for each in getattr(make, "__mro__", [make])
+    )
+    if is_torch or _defaults(make).get("params") == MISSING:
+        raise ConfigError(f"local={name}: {others.NEEDS_OPTAX}")
     own, spaces = _defaults(make, *others.MASKS, layout.ARGUMENT), {}
     if rate := others.parameter(make, others.RATES):
         value = own.pop(rate, None)

@@ -2,6 +2,7 @@
 
 import pickle
 import random
+from types import SimpleNamespace
 
 import numpy as np
 import pytest
@@ -121,6 +122,8 @@ GOOD = {"a": [1, 2], "b": np.ones((1, 2, 2))}
         ((np.ones((5, 2)), np.ones(5)), [], r"list\(zip\(x, y\)\)"),
         ({"a": [1], "b": [2]}, [], "return the splits train and validation"),
         (iter([GOOD]), [], "has no length.*__getitem__"),
+        (SimpleNamespace(batch_sampler=None, dataset=iter([GOOD])), [], "is a stream.*islice"),
+        ([type("DataLoader", (), {})()] * 4, [], "a list of 4 data sets or loaders.*dataset.key=client"),
         (Noisy(size=500, broken=77), [], "sample 77 cannot be read .*owl.png.*; fix it or leave it out"),
     ],
 )

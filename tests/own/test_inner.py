@@ -1,5 +1,7 @@
 """Any inner optimizer: optax's by name, or from a file. Its settings apply, or are refused."""
 
+from pathlib import Path
+
 import jax.numpy as jnp
 import numpy as np
 import optax
@@ -70,6 +72,31 @@ def test_a_schedule_applies_to_a_file_and_to_an_optimizers_own():
 def test_what_cannot_apply_is_refused(words, told):
     with pytest.raises(ConfigError, match=told):
         distopt.run(BOOTH, words)
+
+
+TORCH_STYLE = """
+import optax
+
+class Base:
+    __module__ = "torch.optim.optimizer"
+
+class Muon(Base):
+    def __init__(self, parameters, lr=0.1): ...
+
+def build(params, lr=0.1): ...
+
+def accumulating(learning_rate=0.1):
+    return optax.MultiSteps(optax.sgd(learning_rate), 3)
+"""
+
+
+def test_an_optimizer_of_pytorch_is_told_to_be_one_and_optax_may_accumulate():
+    Path("styles.py").write_text(TORCH_STYLE)
+    for name in ("Muon", "build"):
+        with pytest.raises(ConfigError, match=r"an optimizer of PyTorch cannot be used.*optax"):
+            compose(f"local=styles.py:{name}")
+    method = local.build(validate(compose("local=styles.py:accumulating"))["local"])
+    np.testing.assert_allclose(three_steps(method), three_steps(optax.MultiSteps(optax.sgd(0.1), 3)))
 
 
 def test_settings_of_the_inner_optimizer_are_for_the_optimizers_that_run_it():

@@ -35,6 +35,7 @@ class _WriteOnly:
 
     __add__ = __sub__ = __setitem__ = append = extend = _written
     __bool__ = __eq__ = _read
+    __hash__ = object.__hash__  # which `__eq__` would take away; torchmetrics hashes its states
 
 
 def hash_state(wrapped: Wrapped) -> tuple[bytes, dict[str, Any]]:

@@ -14,6 +14,7 @@ from distopt.system.torch_devices import keep_on_cpu
 TOGETHER = 1024  # samples that are asked for at once, at most
 VALIDATION = ("validation", "valid", "val", "dev", "eval", "test")  # names of a split, in order of preference
 MAP_STYLE = "return a list, or a data set with __len__ and __getitem__"
+PLACEHOLDER = "Dataset.__getitem__"  # which PyTorch's IterableDataset inherits, and which only raises an error
 
 
 class Factory:
@@ -68,7 +69,9 @@ class Source:
     def samples(self) -> Any:
         """The user's object; of a DataLoader, its data set."""
         found = self.factory.splits[self.split]
-        if not hasattr(found, "batch_sampler"):
+        is_loader = hasattr(found, "batch_sampler")
+        _require_indexable(found.dataset if is_loader else found, self.where)
+        if not is_loader:
             return found
         plain = type(found.sampler).__name__ in ("RandomSampler", "SequentialSampler")
         if not plain or type(found.batch_sampler).__name__ != "BatchSampler":
@@ -128,6 +131,25 @@ class Source:
         """Yield the numbers of all samples, some at a time."""
         step = max(1, min(most, TOGETHER))
         return (range(first, min(first + step, self.size)) for first in range(0, self.size, step))
+
+
+def _require_indexable(samples: Any, where: str) -> None:
+    """Raise DataError for a stream, or for a list of data sets in place of one."""
+    readers = (getattr(type(samples), name, None) for name in ("__getitem__", "__getitems__"))
+    has_index = any(reader and getattr(reader, "__qualname__", "") != PLACEHOLDER for reader in readers)
+    is_torch_stream = any(base.__name__ == "IterableDataset" for base in type(samples).__mro__)
+    if (is_torch_stream or isinstance(samples, Iterator)) and not (has_index and hasattr(samples, "__len__")):
+        raise DataError(
+            f"{where}: is a stream, such as an IterableDataset, which has no length or no index, and distopt draws "
+            f"samples by their number; {MAP_STYLE}, as `list(itertools.islice(stream, 100_000))`"
+        )
+    first = next(iter(samples), None) if isinstance(samples, list | tuple) else None
+    if any(base.__name__ in ("DataLoader", "Dataset") for base in type(first).__mro__):
+        raise DataError(
+            f"{where}: is a list of {len(samples)} data sets or loaders. For one per client, return one data set whose "
+            'samples name their client, as {"x": x, "y": y, "client": 3}, and set dataset.key=client '
+            "dataset.partition=key; otherwise join them with ConcatDataset"
+        )
 
 
 def opened(settings: Mapping[str, Any], *, seeded: bool) -> list[Source]:

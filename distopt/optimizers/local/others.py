@@ -18,6 +18,10 @@ Maker = Callable[..., optax.GradientTransformation]
 RATES = ("learning_rate", "lr", "step_size")  # the first of these parameters gets `local.learning_rate`
 MASKS = ("mask", "weight_decay_mask")  # and of these, `local.decayed`
 DEFAULT_RATE = 1e-3
+NEEDS_OPTAX = (
+    "steps are computed in JAX, so an optimizer of PyTorch cannot be used; give the method's name in optax, as "
+    "local=adamw, or name a function that returns an optax.GradientTransformation"
+)
 #: of the methods whose steps have another scale than Adam's, and to which optax gives no default
 OPTAX_RATES = {
     **dict.fromkeys(("adadelta", "lars"), 1.0),
@@ -42,7 +46,7 @@ def maker(name: str) -> Maker | None:
     if ":" not in name:
         return of_optax().get(name)
     found = plugins.find("local", name, "local")
-    if isinstance(found, optax.GradientTransformation):
+    if isinstance(found, optax.GradientTransformation | optax.MultiSteps):
         return lambda: found
     if not callable(found):
         way = "name a function that returns an optax.GradientTransformation"
@@ -83,6 +87,8 @@ def made(
         found = make(**arguments)
     except Exception as error:  # code of others may fail in any way
         raise ConfigError(f"{named}: {type(error).__name__}: {reason(error)}{plugins.line_of(error)}") from error
+    if isinstance(found, optax.MultiSteps):
+        found = found.gradient_transformation()
     if not isinstance(found, optax.GradientTransformation):
         told = f"it returns {type(found).__name__}{plugins.line_of(make)}; return an optax.GradientTransformation"
         raise ConfigError(f"{named}: {told}")

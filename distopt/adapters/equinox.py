@@ -9,7 +9,7 @@ import jax
 import jax.numpy as jnp
 
 from distopt.adapters import Each, accepted, averages, flags, keys, make_task
-from distopt.adapters.losses import Loss
+from distopt.adapters.losses import Loss, NoLossError
 from distopt.records import Kind, Metric
 from distopt.rules import Params
 from distopt.tasks import Key, ModelState, Task
@@ -17,6 +17,7 @@ from distopt.tasks.own_loss import fixed_key
 from distopt.trees import name_of
 
 AXIS = "batch"
+STATEFUL_LOSS = "write `loss(model, batch, state)`, and return `loss, state`"
 
 
 def equinox_task(
@@ -47,8 +48,8 @@ def equinox_task(
     norms = [node for node in jax.tree.leaves(model, is_leaf=_is_norm) if _is_norm(node)]
     running = {index.marker for norm in norms for index in (norm.ema_state_index, norm.batch_state_index) if index}
     counting = [norm for norm in norms if norm.batch_counter]
-    if markers and isinstance(loss, Loss):
-        raise ValueError("a loss of model and batch cannot pass on an eqx.nn.State; use `equinox_task(loss=...)`")
+    if markers and isinstance(loss, Loss) and not accepted(loss.function or model, state=None):
+        raise NoLossError(f"it has an eqx.nn.State, which its loss does not take; {STATEFUL_LOSS}")
 
     def init(key: jax.Array) -> tuple[Params, ModelState]:
         model, state = build(key)
@@ -57,16 +58,20 @@ def equinox_task(
     def run(params: Params, state: ModelState, x: Any, key: Key, mode: Callable[[Any], Any]) -> tuple[Any, Any]:
         """Call the module, in a mode, with every example of a batch."""
         model = mode(eqx.combine(jax.tree.unflatten(structure, [params[name] for name in names]), fixed))
+        values = eqx.nn.State.tree_unflatten(markers, [state[marker] for marker in markers])
         if isinstance(loss, Loss):
-            offered = flags(key is not None) | keys(fixed_key(x) if key is None else key)
-            return loss(model, x, jnp, partial(_over_samples, model, len(x[0])), **offered), state
+            offered = flags(key is not None) | keys(fixed_key(x) if key is None else key) | {"state": values}
+            returned = loss.call(model, x, jnp, partial(_over_samples, model, len(x[0])), **offered)
+            rest, after = _split_state(returned.value)
+            if markers and after is None:
+                raise NoLossError(f"its loss does not return the new eqx.nn.State; {STATEFUL_LOSS}")
+            return loss.stack(returned._replace(value=rest), jnp), state if after is None else _kept(after)
         each = None if key is None else jax.random.split(key, len(jax.tree.leaves(x)[0]))
 
         def one(x: jax.Array, state: Any, key: Key) -> tuple[Any, Any]:
             given = accepted(model, state=state, key=key)
             return model(x, **given) if "state" in given else (model(x, **given), state)
 
-        values = eqx.nn.State.tree_unflatten(markers, [state[marker] for marker in markers])
         over = jax.vmap(one, in_axes=(0, None, 0), out_axes=(0, None), axis_name=AXIS)
         outputs, after = over(x, values, each)
         return outputs, _kept(after)
@@ -93,10 +98,24 @@ def equinox_task(
 
 def _over_samples(model: Any, size: int, /, *fields: Any, **named: Any) -> Any:
     """Call a module with each sample of a batch; of the single numbers that it returns, return the means."""
-    modes = {name: named.pop(name) for name in flags(True).keys() & named.keys()}
+    shared = {name: named.pop(name) for name in {*flags(True), "state"} & named.keys()}
     named = {name: jax.random.split(it, size) if name in keys(it) else it for name, it in named.items()}
-    found = jax.vmap(partial(model, **modes), axis_name=AXIS)(*fields, **named)
-    return jax.tree.map(lambda leaf: leaf.mean() if leaf.ndim == 1 else leaf, found)
+
+    def call_one(*fields: Any, **named: Any) -> tuple[Any, eqx.nn.State | None]:
+        return _split_state(model(*fields, **named, **shared))
+
+    outputs, state = jax.vmap(call_one, out_axes=(0, None), axis_name=AXIS)(*fields, **named)
+    outputs = jax.tree.map(lambda leaf: leaf.mean() if leaf.ndim == 1 else leaf, outputs)
+    return outputs if state is None else (outputs, state)
+
+
+def _split_state(returned: Any) -> tuple[Any, eqx.nn.State | None]:
+    """Return what a loss has returned without its state, and that state: of `loss, state` or `loss, (aux, state)`."""
+    if type(returned) is not tuple:
+        return returned, None
+    parts = [part for outer in returned for part in (outer if type(outer) is tuple else [outer])]
+    states = [part for part in parts if isinstance(part, eqx.nn.State)]
+    return (tuple(part for part in parts if part is not states[0]), states[0]) if states else (returned, None)
 
 
 def _named(tree: Any) -> dict[str, jax.Array]:

@@ -6,6 +6,7 @@ from typing import Any, Literal
 import flax.linen as nn
 import jax
 import jax.numpy as jnp
+from flax.traverse_util import flatten_dict, unflatten_dict
 
 from distopt.adapters import Each, accepted, averages, flags, keys, make_task
 from distopt.adapters.losses import Loss
@@ -17,6 +18,7 @@ from distopt.tasks.own_loss import fixed_key
 Mode = bool | Literal["statistics"]
 """How a module is called: evaluation, training, or normalizing as in training without dropout."""
 STATISTICS = "batch_stats"  # Flax's collection of running averages
+SPECTRAL = ("/u", "/sigma")  # what `SpectralNorm` keeps there too, although it is learnt state
 
 
 def linen_task(
@@ -54,11 +56,7 @@ def linen_task(
         example: Any = jnp.zeros((1, *shape), jnp.int32 if kind == "tokens" else dtype)
         example = tuple(map(jnp.asarray, own.example.batch)) if own else example
         variables = dict(module.init(key, example, **mode(False)))
-        params = variables.pop("params")
-        leaves = jax.tree.leaves_with_path(variables.get(STATISTICS))
-        if any(str(getattr(path[-1], "key", "")).endswith("/sigma") for path, _ in leaves):
-            raise ValueError("SpectralNorm has no running averages; give it n_steps=20 and collection_name='spectral'")
-        return params, variables
+        return variables.pop("params"), variables
 
     def call(params: Params, state: ModelState, x: Any, key: Key) -> tuple[Any, ModelState]:
         variables, train = {"params": params, **state}, key is not None
@@ -73,12 +71,16 @@ def linen_task(
         if STATISTICS not in state:
             return state
 
-        def after(start: Any) -> Any:
-            variables = {"params": params, **state, STATISTICS: start}
-            rngs = {"params" if own else "dropout": jax.random.key(0)}  # for modules that drop in this mode too
-            called = module.apply(variables, x, **mode("statistics"), rngs=rngs, mutable=[STATISTICS])
-            return called[1][STATISTICS]
+        stored = flatten_dict(state[STATISTICS])
+        running = {path: leaf for path, leaf in stored.items() if not path[-1].endswith(SPECTRAL)}
 
-        return {**state, STATISTICS: averages(after, state[STATISTICS])}
+        def after(start: Any) -> Any:
+            variables = {"params": params, **state, STATISTICS: unflatten_dict(stored | start)}
+            rngs = {"params" if own else "dropout": jax.random.key(0)}  # for modules that drop in this mode too
+            called = module.apply(variables, x, **mode("statistics"), rngs=rngs, mutable=list(state))
+            changed = flatten_dict(called[1][STATISTICS])
+            return {path: changed[path] for path in start}
+
+        return {**state, STATISTICS: unflatten_dict(stored | averages(after, running))}
 
     return make_task(init, call, shape, kind, loss, metrics, statistics)

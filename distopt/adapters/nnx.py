@@ -38,8 +38,6 @@ def nnx_task(
         metrics: measured beside `loss`.
     """
     module = nnx.eval_shape(lambda: make(nnx.Rngs(0)))
-    if any(isinstance(node, nnx.SpectralNorm) for _, node in nnx.iter_graph(module)):
-        raise ValueError("SpectralNorm has no running averages, which evaluations need; use another norm")
     graph, *abstract, streams, _ = _split(module)
 
     def build(params: Params, state: ModelState, key: Key) -> nnx.Module:
@@ -83,8 +81,14 @@ def _called(module: nnx.Module, x: Any, key: Key, loss: Any, *, train: bool) -> 
 
 def _split(module: nnx.Module) -> tuple[Any, ...]:
     """Return the structure of a module, its parameters, running averages, other variables, random streams, the rest."""
+    spectral = [path for path, node in nnx.iter_graph(module) if isinstance(node, nnx.SpectralNorm)]
+
+    def is_average(path: tuple[Any, ...], variable: Any) -> bool:
+        """`SpectralNorm` keeps learnt state in the type of running averages."""
+        return isinstance(variable, nnx.BatchStat) and (path[:-2] not in spectral or path[-2] != "batch_stats")
+
     graph, params, averaged, streams, sown, others = nnx.split(
-        module, nnx.Param, nnx.BatchStat, nnx.RngState, nnx.Intermediate, ...
+        module, nnx.Param, is_average, nnx.RngState, nnx.Intermediate, ...
     )
     return graph, params, averaged, others, streams, sown
 

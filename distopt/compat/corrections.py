@@ -9,6 +9,7 @@ from collections.abc import Callable, Mapping
 from typing import Any, NamedTuple
 
 from distopt.schema.choices import descriptions
+from distopt.schema.cluster import ACCELERATORS
 from distopt.schema.run import RELEASE, RELEASES
 from distopt.settings import flat, list_of, whole
 
@@ -122,6 +123,11 @@ def _gossips_on_slow_links(settings: Settings) -> bool:
     return is_simulated and has_limit and not settings.get("cluster.network.shared")
 
 
+def _emulates_bfloat16(settings: Settings) -> bool:
+    peaks = ACCELERATORS.get(str(settings.get("cluster.step.accelerator")))
+    return peaks is not None and not peaks.has_bfloat16 and settings.get("model.precision") == "bf16"
+
+
 SWITCHES = {
     "legacy_kernels": Switch(_has_large_kernels, True),
     "clients.legacy": Switch(_has_unequal_clients, True),
@@ -180,9 +186,16 @@ ALLREDUCE_BUCKETS = Correction(
 GOSSIP_LINKS = Correction(
     "0.6", _gossips_on_slow_links, "a simulated gossip worker sends any number of messages in the time of one"
 )
+BFLOAT16_PEAK = Correction("0.6", _emulates_bfloat16, "a GPU without bfloat16 units steps at its float16 peak")
+OWN_EVALUATION = Correction(
+    "0.6",
+    _has_own_model,
+    "evaluations and the saved model may lack the state that training learns, and a validation_step is not called",
+)
 #: these change at most the rounding of sound runs, so they are not among the `CORRECTIONS` that warn and set rows apart
 SHORT_RUNS = Correction("0.6", lambda settings: False, "short simulations are vectorized")
 WRAPPED_RULES = Correction("0.6", lambda settings: False, "rules that a wrapper changes are not refused")
+EAGER_DEVICE = Correction("0.6", lambda settings: False, "an eager module computes on the CPU beside a GPU")
 ENVIRONMENT = Correction("0.6", lambda settings: False, "runs do not record which settings came from the environment")
 CORRECTIONS = (
     PARAMETER_LAYOUT,
@@ -197,6 +210,8 @@ CORRECTIONS = (
     RANDOM_MASKS,
     ALLREDUCE_BUCKETS,
     GOSSIP_LINKS,
+    BFLOAT16_PEAK,
+    OWN_EVALUATION,
 )
 
 

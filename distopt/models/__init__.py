@@ -105,8 +105,6 @@ def build(
             if make
             else hf.converted(settings, shape, classes, kind, adapter.execution)
         )
-    if isinstance(made, Converted) and settings.get("statistics", "recompute") == "recompute":
-        made = _warn_of_learnt_state(made, name)
     if isinstance(made, Converted) and made.is_eager:
         return of_converted(_announce_eager(made, name, adapter), settings, adapter)
     if example and example.collate:
@@ -116,23 +114,14 @@ def build(
     return _completed(made, settings, shape, classes, kind, sparse, adapter)
 
 
-def _warn_of_learnt_state(converted: Converted, name: str) -> Converted:
-    if not (learnt := converted.description.get("learnt")):
-        return converted
-    return converted.noting(
-        f"model={plugins.short(name)}: each worker updates its own {listed(learnt, 4)}; evaluations and the saved "
-        "model have the initial values, which changes their outputs. Set model.statistics=average for the workers' mean"
-    )
-
-
 def _announce_eager(converted: Converted, name: str, adapter: Adapter) -> Converted:
     """Return an eager module with a note, and with a warning unless that was asked for."""
     converted = converted.noting(execution="eager")
     if not (obstacle := adapter.obstacle or converted.description["obstacle"]):
         return converted
     return replace(converted, description={**converted.description, "obstacle": obstacle}).noting(
-        f"model={plugins.short(name)}: {obstacle}. So it runs eagerly in PyTorch, and its steps are slower: on the "
-        f"CPU, with adapter.threads={adapter.threads}. adapter.execution=eager skips the attempt to convert it"
+        f"model={plugins.short(name)}: {obstacle}. So it runs eagerly in PyTorch, and its steps are slower; on a "
+        f"CPU it has adapter.threads={adapter.threads}. adapter.execution=eager skips the attempt to convert it"
     )
 
 

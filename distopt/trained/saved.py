@@ -26,6 +26,7 @@ from distopt.training.pipeline import statistics
 from distopt.training.pipeline.statistics import KEPT_AVERAGE, STATE
 from distopt.training.plan import origin, preprocessing, weights
 from distopt.training.plan.loading import loaded
+from distopt.training.plan.teacher import batch_shapes
 from distopt.trees import paths, unnamed
 
 OPT_IN = "trust_code=True, or --trust-code"
@@ -64,7 +65,9 @@ class Saved:
         elif state and task.refresh:
             fresh = statistics.of_one if self.members is None else statistics.of_each
             batches = statistics.batches(self._data, self.run.config["batch_size"])
-            state = task.jit(fresh)(unnamed(params, task.initial[0]), state, batches)
+            names = statistics.list_carried(self.run.config, task, batch_shapes(self._data, 2))
+            learnt = {name: self._arrays[f"{STATE}{name}"] for name in names}
+            state = task.jit(fresh)(unnamed(params, task.initial[0]), state, batches, learnt)
         return {name.removeprefix(STATE): np.asarray(leaf) for name, leaf in weights.of_state(state).items()}
 
     @cached_property

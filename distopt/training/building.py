@@ -6,20 +6,21 @@ from typing import Any
 import jax
 import jax.numpy as jnp
 
-from distopt import datasets, optimizers
+from distopt import datasets, optimizers, plugins
 from distopt.datasets import Dataset
 from distopt.datasets.builtin.blank import blank
-from distopt.errors import ConfigError
+from distopt.errors import ConfigError, listed
 from distopt.records import LOSS
 from distopt.rules import DistributedOptimizer, Meetings
 from distopt.rules.layout import NO_LAYOUT
 from distopt.rules.peering import Peering
 from distopt.schema.dataset import find_scheme
+from distopt.settings import changed
 from distopt.tasks import Task
 from distopt.tasks.converted import Converted
 from distopt.tasks.distillation import distilled
 from distopt.tasks.smoothing import smoothed
-from distopt.training.checks import contract
+from distopt.training.checks import contract, support
 from distopt.training.checks.compatibility import require_compatible, require_outputs, require_replies
 from distopt.training.evaluation import evaluation_budget
 from distopt.training.evaluation.directions import apply_directions
@@ -146,12 +147,27 @@ def _complete(draft: Experiment) -> Experiment:
     config = draft.config
     model = once(smoothed, draft.model, config["label_smoothing"]) if config["label_smoothing"] else draft.model
     batch = teacher.batch_shapes(draft.dataset, draft.batch_size)
-    carried = statistics.initial(config, draft.optimizer, model, batch, draft.weights)
+    names = statistics.list_carried(config, model, batch)
+    if names and statistics.chosen(config) == "recompute" and (obstacle := _find_obstacle_to_carrying(draft)):
+        lost = f"each worker updates its own {listed(names, 4)}, but evaluations and the saved model have the initial"
+        model = model.noting(f"model={plugins.short(config['model']['name'])}: {lost} values, because {obstacle}")
+        names = []
+    carried = statistics.initial(config, draft.optimizer, model, names, draft.weights)
     reach = draft.reach if config["schedule"]["name"] != "constant" else {}
     built = method, rules, schedule = Source(config, reach, carried, draft.layout).rules()
     whole = draft._replace(model=model, local=method, optimizer=rules, schedule=schedule, built=built)
     require_replies(whole)
     return whole
+
+
+def _find_obstacle_to_carrying(draft: Experiment) -> str | None:
+    """Return why commits cannot carry model state in a run, and the remedy; None if they can."""
+    config, rules = changed(draft.config, {"model.statistics": "average"}), draft.optimizer
+    if refusal := support.REFUSED[draft.mode].get("statistics"):
+        return f"of optimizer={config['optimizer']['name']}: {refusal.reason}; choose one with a single server"
+    if support.conflicts(config, rules.synchrony) != support.conflicts(draft.config, rules.synchrony):
+        return "sampled clients share their workers' state; set clients.share=1"
+    return None
 
 
 def peered(config: Mapping[str, Any], optimizer: DistributedOptimizer, workers: int) -> Peering | None:

@@ -228,8 +228,13 @@ class Spectral(nn.Module):
         return nn.SpectralNorm(nn.Dense(3))(x, update_stats=train)
 
 
-def test_spectral_norms_have_no_running_averages() -> None:
-    with pytest.raises(ValueError, match="SpectralNorm has no running averages; give it n_steps=20"):
-        _ = linen_task(Spectral(), (6,)).initial
-    with pytest.raises(ValueError, match="SpectralNorm has no running averages, which evaluations need"):
-        nnx_task(lambda rngs: nnx.SpectralNorm(nnx.Linear(6, 3, rngs=rngs), rngs=rngs), (6,))
+def spectral_nnx(rngs):
+    return nnx.SpectralNorm(nnx.Linear(6, 3, rngs=rngs), rngs=rngs)
+
+
+def test_the_vector_of_a_spectral_norm_is_learnt_state() -> None:
+    batch = jax.ShapeDtypeStruct((2, 6), jnp.float32), jax.ShapeDtypeStruct((2,), jnp.int32)
+    for task in (linen_task(Spectral(), (6,)), nnx_task(spectral_nnx, (6,))):
+        assert statistics.running(task, batch) == []
+        (name,) = statistics.list_learnt(task, batch)
+        assert statistics.pick(task.initial[1], [name])[name].shape == (1, 3)

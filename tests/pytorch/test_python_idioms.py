@@ -7,6 +7,7 @@ import random
 from collections import OrderedDict, namedtuple
 from typing import Any, NamedTuple
 
+import jax
 import numpy as np
 import pytest
 import torch
@@ -17,12 +18,14 @@ from torch.utils.data import default_collate
 
 import distopt
 from distopt import datasets
+from distopt.adapters.graphs import graph_task
 from distopt.adapters.pytorch import compute_checksums, convert
 from distopt.adapters.pytorch.aliases import Aliases
 from distopt.config import compose, validate
 from distopt.errors import ConfigError
 from distopt.tasks.fields import Structure
 from distopt.training.building import build
+from distopt.training.pipeline import statistics
 
 pytestmark = pytest.mark.thorough
 
@@ -180,4 +183,5 @@ def test_a_buffer_that_training_updates_and_evaluation_reads_is_found():
                 self.calls.add_(1)
             return self.head(self.norm(x) - self.center)
 
-    assert convert(Centered, (3,), 2, "classes").description["learnt"] == ["center"]
+    batch = jax.ShapeDtypeStruct((2, 3), np.float32), jax.ShapeDtypeStruct((2,), np.int32)
+    assert statistics.list_learnt(graph_task(convert(Centered, (3,), 2, "classes")), batch) == ["center"]

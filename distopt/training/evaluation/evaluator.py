@@ -60,7 +60,7 @@ class Evaluator:
         self._carried = experiment.optimizer.carried
         self._averages = experiment.config["evaluate"].get("average") is not None
         self._each = bool(self._carried and self._carried.each) and not self._ensemble
-        refreshes = bool(model_state) and task.refresh is not None and not self._carried
+        refreshes = bool(model_state) and statistics.are_recomputed(experiment.config, task)
         what = "member statistics" if self._ensemble else "statistics"
         fresh = statistics.of_each if self._ensemble else statistics.of_one
         self._refresh = shared(experiment, what, lambda: task.jit(fresh), on=task) if refreshes else None
@@ -113,12 +113,12 @@ class Evaluator:
         replicas, params = params, mean_replica(params) if self._gossip else params
         apart = {CONSENSUS: float(consensus_distance(replicas, params))} if self._gossip else {}
         members = len(jax.tree.leaves(params)[0]) if self._ensemble else 1
-        state = self._state(params, members) if given is None else self._with(given)
+        state = self._state(params, members, given)
         norm, penalty, sums = self._computed(params, state)
         penalties = {} if penalty is None else {"penalty": float(penalty)}
         away = self._away(params, members) if self._known else {}
         if self._averages:
-            averaged = self._state(average, members) if given is None else state
+            averaged = self._state(average, members, given)
         for split, data in self._splits.items():
             measured, single = self._correct_metrics(self._metrics(sums[split]), split, self._sums, params, state), {}
             if self._replicas:
@@ -173,16 +173,12 @@ class Evaluator:
         each = [self._known(jax.tree.map(lambda leaf, i=i: leaf[i], params)) for i in range(members)]
         return {name: min(away[name] for away in each) for name in each[0]}
 
-    def _state(self, params: Params, members: int) -> ModelState:
-        """Return the model state at the parameters; of an ensemble, with a leading axis of members."""
+    def _state(self, params: Params, members: int, given: Mapping[str, Any] | None) -> ModelState:
+        """Return the model state at the parameters, given what commits carry; of an ensemble, that of each member."""
         if self._refresh is not None:
-            return self._refresh(params, self._model_state, self._batches)
-        if not self._ensemble:
-            return self._model_state
-        return repeated(self._model_state, members)
-
-    def _with(self, given: Mapping[str, Any]) -> ModelState:
-        """Return the model state with statistics that came with the parameters."""
+            return self._refresh(params, self._model_state, self._batches, given)
+        if given is None:
+            return repeated(self._model_state, members) if self._ensemble else self._model_state
         copies = len(next(iter(given.values()))) if self._ensemble or self._each else None
         return statistics.put(self._model_state, given, copies)
 

@@ -3,6 +3,7 @@
 import numpy as np
 
 from distopt.training.pipeline import statistics
+from distopt.training.pipeline.statistics import STATE
 from distopt.training.plan import weights
 from distopt.training.plan.experiment import Experiment
 from distopt.training.plan.program_cache import shared
@@ -16,10 +17,11 @@ def with_state(experiment: Experiment, center: dict[str, np.ndarray]) -> dict[st
     if weights.of_state(task.initial[1]).keys() <= center.keys():
         return center
     like, state, _ = beginning(experiment)
-    if data and task.refresh and not experiment.optimizer.carried:
+    if data and statistics.are_recomputed(experiment.config, task):
         members = bool(result and result.members)
         name, fresh = ("member statistics", statistics.of_each) if members else ("statistics", statistics.of_one)
         refresh = shared(experiment, name, lambda: task.jit(fresh), on=task)
-        state = refresh(unnamed(center, like), state, statistics.batches(data, experiment.batch_size))
+        learnt = {key.removeprefix(STATE): array for key, array in center.items() if key.startswith(STATE)}
+        state = refresh(unnamed(center, like), state, statistics.batches(data, experiment.batch_size), learnt or None)
     lacking = {name: np.asarray(leaf) for name, leaf in weights.of_state(state).items() if name not in center}
     return {**center, **lacking}

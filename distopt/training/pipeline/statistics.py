@@ -1,28 +1,35 @@
-"""Running statistics of a model, such as those of batch normalisation: which an evaluation uses.
+"""The model state that an evaluation uses: running statistics, as of batch normalisation, and learnt state.
 
 | `model.statistics` | an evaluation uses |
 |---|---|
 | `recompute` | statistics computed anew at the parameters, of which they are a function |
 | `average` | the mean of all workers', which their commits carry, with the weights of the commits |
 | `local` | those of each worker in turn, for the mean of each metric |
+
+Learnt state, such as a moving-average codebook, cannot be computed anew. Commits carry it with `recompute` too.
 """
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
+from functools import lru_cache
 from typing import Any
 
 import jax
 import jax.numpy as jnp
 import numpy as np
+from jax.interpreters.partial_eval import dce_jaxpr
 
+from distopt import models
+from distopt.compat import corrections
 from distopt.datasets import Dataset
 from distopt.errors import ConfigError
 from distopt.optimizers.parts.carried import carrying
 from distopt.optimizers.parts.federated import weighted
 from distopt.rules import DistributedOptimizer, Evaluated, Params, Statistic
+from distopt.schema.run import RELEASE
 from distopt.system.files.untrusted import reason
 from distopt.tasks import ModelState, Task
 from distopt.training.pipeline.factories import Build, once
-from distopt.trees import named, paths
+from distopt.trees import is_key, named, paths
 
 SAMPLES = 1024  # training samples whose statistics are taken
 STATE = "state/"  # before the names of statistics in `model.npz`
@@ -37,27 +44,37 @@ def batches(data: Dataset, batch_size: int) -> Any:
     return jax.tree.map(lambda array: array[rows], data.train)
 
 
-def of_one(task: Task, params: Params, state: ModelState, batches: Any) -> ModelState:
-    """Return the model state with statistics that are means over batches, which have a leading axis.
+def of_one(
+    task: Task, params: Params, state: ModelState, batches: Any, learnt: Mapping[str, Any] | None = None
+) -> ModelState:
+    """Return the model state with its `learnt` part, and statistics that are means over batches along a leading axis.
 
     What is no floating-point number, such as a count or a key, has no mean and stays as it is.
     """
-    refresh = task.refresh
+    refresh, state = task.refresh, put(state, learnt or {})
     assert refresh is not None
     each = jax.lax.map(lambda batch: refresh(params, state, batch), batches)
-    return jax.tree.map(
+    means = jax.tree.map(
         lambda leaf, a: jnp.mean(a, axis=0) if jnp.issubdtype(a.dtype, jnp.floating) else leaf, state, each
     )
+    return put(means, learnt or {})  # which a mean of equal values may round
 
 
-def of_each(task: Task, members: Params, state: ModelState, batches: Any) -> ModelState:
-    """Return the model state of each member, which are the leading axis of the parameters."""
-    return jax.lax.map(lambda params: of_one(task, params, state, batches), members)
+def of_each(
+    task: Task, members: Params, state: ModelState, batches: Any, learnt: Mapping[str, Any] | None = None
+) -> ModelState:
+    """Return the model state of each member, which are the leading axis of the parameters and of `learnt`."""
+    return jax.lax.map(lambda one: of_one(task, one[0], state, batches, one[1]), (members, learnt))
 
 
 def chosen(config: Mapping[str, Any]) -> str:
     """Return `model.statistics`; models without this setting are evaluated with statistics computed anew."""
     return str(config["model"].get("statistics", "recompute"))
+
+
+def are_recomputed(config: Mapping[str, Any], task: Task) -> bool:
+    """Return whether evaluations compute running statistics anew."""
+    return task.refresh is not None and chosen(config) == "recompute"
 
 
 def running(task: Task, batch: Any) -> list[str]:
@@ -69,43 +86,84 @@ def running(task: Task, batch: Any) -> list[str]:
     """
     if task.refresh is None:
         return []
+    return _select_numbers(task, _list_changed(task, task.refresh, batch))
+
+
+@lru_cache(maxsize=8)
+def list_learnt(task: Task, batch: Any) -> list[str]:
+    """Return the names of the state that training changes, that evaluation reads, and that is no running statistic.
+
+    A trace shows that in every framework. It cannot look into an eager module, whose trial steps have shown it.
+    """
+    if task.eager:
+        return list(task.eager["learnt"])
     params, state = task.initial
-    leaves, first = jax.tree.leaves(state), len(jax.tree.leaves(params))
-    traced = jax.make_jaxpr(task.refresh)(params, state, batch).jaxpr
-    befores, afters = traced.invars[first : first + len(leaves)], traced.outvars
-    return [
-        name
-        for name, leaf, before, after in zip(paths(state), leaves, befores, afters, strict=True)
-        if jnp.issubdtype(leaf.dtype, jnp.number) and before is not after
-    ]
+    leaves = dict(zip(paths(state), jax.tree.leaves(state), strict=True))
+    names = {name for name, leaf in leaves.items() if not is_key(leaf)}
+    if names:
+        names -= set(running(task, batch))
+    if names:
+        evaluation = jax.make_jaxpr(lambda state, params, batch: task.forward(params, state, batch, None)[0])
+        traced = evaluation(state, params, batch).jaxpr
+        _, are_read = dce_jaxpr(traced, [True] * len(traced.outvars))
+        names &= {name for name, is_read in zip(leaves, are_read, strict=False) if is_read}
+    if names:
+
+        def train(params: Params, state: ModelState, batch: Any) -> ModelState:
+            return task.forward(params, state, batch, jax.random.key(0))[1]
+
+        names &= set(_list_changed(task, train, batch))
+    return [name for name in leaves if name in names]
+
+
+def _list_changed(task: Task, update: Callable[[Params, ModelState, Any], ModelState], batch: Any) -> list[str]:
+    """Return the names of the state that a function does not return as it got it."""
+    params, state = task.initial
+    traced = jax.make_jaxpr(lambda state, params, batch: update(params, state, batch))(state, params, batch).jaxpr
+    triples = zip(paths(state), traced.invars, traced.outvars, strict=False)
+    return [name for name, before, after in triples if before is not after]
+
+
+def _select_numbers(task: Task, names: Iterable[str]) -> list[str]:
+    return [name for name, leaf in pick(task.initial[1], names).items() if jnp.issubdtype(leaf.dtype, jnp.number)]
+
+
+def list_carried(config: Mapping[str, Any], task: Task, batch: Any) -> list[str]:
+    """Return the names of the state that the commits of a run carry, where a server can keep it; raises ConfigError."""
+    which, name, release = chosen(config), config["model"]["name"], config.get("release", RELEASE)
+    try:
+        names = [] if which == "recompute" else running(task, batch)
+        if corrections.OWN_EVALUATION.is_in(release):
+            names += [] if name in models.TRAINABLE else list_learnt(task, batch)  # packaged models have none
+        elif which != "recompute" and task.converted and corrections.OWN_MODELS.is_in(release):
+            names += _select_numbers(task, list_learnt(task, batch))
+    except Exception as error:  # models from other packages may raise anything
+        raise ConfigError(f"model={name}: it cannot be traced ({reason(error)})") from error
+    return sorted(names, key=paths(task.initial[1]).index) if names else []
 
 
 def initial(
     config: Mapping[str, Any],
     optimizer: DistributedOptimizer,
     task: Task,
-    batch: Any,
+    names: list[str],
     saved: Mapping[str, np.ndarray] | None = None,
 ) -> tuple[Statistic, ...]:
-    """Return the running statistics that commits carry, before training; none unless `model.statistics` asks.
+    """Return the state that commits carry, before training.
 
     Args:
         config: of the experiment.
         optimizer: its rules.
         task: what is trained.
-        batch: the shapes of a batch.
+        names: of that state; see `list_carried`.
         saved: the arrays that the model starts from.
 
     Raises:
         ConfigError: the model has none, or the optimizer evaluates an ensemble and the mean is asked for.
     """
-    if (which := chosen(config)) == "recompute":
+    if (which := chosen(config)) == "recompute" and not names:
         return ()
     asked = f"model.statistics={which}"
-    try:
-        names = running(task, batch)
-    except Exception as error:  # models from other packages may raise anything
-        raise ConfigError(f"{asked}: model={config['model']['name']} cannot be traced ({reason(error)})") from error
     if not names:
         norm = "model.norm=batch or " if "norm" in config["model"] else ""
         told = f"model={config['model']['name']} has no running statistics"
@@ -128,7 +186,8 @@ def carried(
 ) -> DistributedOptimizer:
     """Return the optimizer whose commits carry statistics with these initial values; without any, the optimizer."""
     by_samples = weighted(config) and config["fold"]["name"] == "mean" and not config["clients"]["legacy"]
-    return build(carrying, optimizer, initial, chosen(config) == "local", by_samples) if initial else optimizer
+    each = chosen(config) == "local" or bool(optimizer.result and optimizer.result.members)
+    return build(carrying, optimizer, initial, each, by_samples) if initial else optimizer
 
 
 def pick(state: ModelState, names: Iterable[str]) -> dict[str, jax.Array]:

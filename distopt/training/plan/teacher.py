@@ -25,7 +25,7 @@ from distopt.tasks.converted import Converted
 from distopt.tasks.distillation import LESSONS
 from distopt.training.pipeline import statistics
 from distopt.training.plan import loading, origin
-from distopt.trees import Chunks, describe_rows, paths, repeated, unnamed
+from distopt.trees import Chunks, describe_rows, paths, unnamed
 
 # settings that say which samples of a source are meant
 CHOSEN = ("name", "features", "label", "train_x", "train_y", "factory", "arguments", "validation_fraction")
@@ -90,14 +90,12 @@ def hear(data: Dataset, temperature: float) -> Dataset:
     members = len(jax.tree.leaves(params)[0])
     if task.eager:  # whose state includes buffers that training leaves alone
         state = {name: jnp.asarray(teacher.arrays[f"{statistics.STATE}{name}"][0]) for name in state}
-    if names := _statistics(teacher, task, data):
-        found = {name: jnp.asarray(teacher.arrays[f"{statistics.STATE}{name}"]) for name in names}
-        states = statistics.put(state, found, members)
-    elif state and task.refresh:
+    kept = {name: jnp.asarray(teacher.arrays[f"{statistics.STATE}{name}"]) for name in _statistics(teacher, task, data)}
+    if state and statistics.are_recomputed(teacher.config, task):
         batches = statistics.batches(data, teacher.config["batch_size"])
-        states = task.jit(statistics.of_each)(params, state, batches)
+        states = task.jit(statistics.of_each)(params, state, batches, kept)
     else:
-        states = repeated(state, members)
+        states = statistics.put(state, kept, members)
     says = task.jit(lambda task, *given: _says(task, data.kind, temperature, *given))
     told = [_outputs(partial(says, params, states), part, task.at_once) for part in (data.train, data.validation)]
     told = [outputs.take(teacher.order, axis=1) for outputs in told] if teacher.order else told
@@ -205,10 +203,8 @@ def _task(teacher: Teacher, data: Dataset) -> Task:
 
 
 def _statistics(teacher: Teacher, task: Task, data: Dataset) -> list[str]:
-    """Return the names of the running statistics that a teacher's run kept."""
-    if statistics.chosen(teacher.config) == "recompute":
-        return []
-    return statistics.running(task, jax.tree.map(lambda array: array[:2], data.train))
+    """Return the names of the state that the commits of a teacher's run carried."""
+    return statistics.list_carried(teacher.config, task, batch_shapes(data._replace(teacher=None), 2))
 
 
 def _members(teacher: Teacher, data: Dataset) -> dict[str, np.ndarray]:

@@ -5,6 +5,7 @@ A helper says how a model of its framework is initialized and called. What is me
 
 import inspect
 from collections.abc import Callable, Mapping
+from contextlib import suppress
 from functools import partial
 from typing import Any
 
@@ -90,8 +91,12 @@ def _with_loss(init: Any, call: Call, statistics: Any, kind: Kind, loss: Loss) -
     with jax.default_matmul_precision("highest"):
         values = jax.jit(init, compiler_options=HASTY if jax.default_backend() == "cpu" else None)(jax.random.key(0))
         terms = reductions.terms(partial(jax.jit(evaluated), values), loss.example, loss.names, random, loss.release)
+    if len(terms) > 1:  # training may lack some metrics
+        with suppress(Exception):  # which the shape check explains
+            jax.eval_shape(call, *values, loss.example.batch, jax.random.key(0))
     warnings, notes = reductions.described(terms, structure)
-    task = own_task(init, call, statistics, kind, structure, terms)._replace(at_once=AT_ONCE)
+    task = own_task(init, call, statistics, kind, structure, terms)
+    task = task._replace(at_once=AT_ONCE, evaluation_only=tuple(loss.evaluation_only or ()))
     return task.noting(*sorted(loss.warnings), *warnings, **loss.notes, **notes)
 
 

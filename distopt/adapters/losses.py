@@ -4,13 +4,12 @@ The same code serves PyTorch and JAX; `xp` is `torch` or `jax.numpy`.
 """
 
 import inspect
-import re
+import math
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import cached_property
 from itertools import product
-from typing import Any, TypeVar
-from unittest.mock import patch
+from typing import Any, NamedTuple, TypeVar
 
 import jax
 
@@ -27,6 +26,7 @@ from distopt.tasks.own_loss import WEIGHT, Items
 
 Made = TypeVar("Made")
 RESERVED = (RECORDED | {*COLUMNS["evals"], "center_norm"}) - {LOSS.name}  # columns that a run records itself
+ALWAYS = f'return the same metrics in every evaluation, no others in training, and "{WEIGHT}" in both or in neither'
 
 
 class UnbuiltError(ValueError):
@@ -35,6 +35,15 @@ class UnbuiltError(ValueError):
 
 class NoLossError(ValueError):
     """The user's code ran, and what it returned is no loss."""
+
+
+class Returned(NamedTuple):
+    """A call of the user's code."""
+
+    value: Any
+    fields: Sequence[Any]  # of its batch
+    counts: list[Any]  # of `Loss.counted`
+    is_training: bool
 
 
 @dataclass(eq=False)
@@ -51,6 +60,7 @@ class Loss:
     warnings: set[str] = field(default_factory=set)
     release: str = RELEASE  # of the run
     plain_batch: bool = False  # whether it needs plain tuples and dicts, as a loss that was written for 0.4 may
+    evaluation_only: list[str] | None = None  # the metrics that its first call in training lacks
     counted: list[Items] = field(default_factory=list)  # in a batch of a `collate_fn`; their numbers end the outputs
 
     @property
@@ -64,7 +74,11 @@ class Loss:
         return collated.expand_example(self.example).structure if self.example.collate else self.example.structure
 
     def __call__(self, module: Any, arrays: Sequence[Any], xp: Any, through: Any = None, **offered: Any) -> Any:
-        """Return the outputs for a batch.
+        """Return the outputs for a batch; see `call`."""
+        return self.stack(self.call(module, arrays, xp, through, **offered), xp)
+
+    def call(self, module: Any, arrays: Sequence[Any], xp: Any, through: Any = None, **offered: Any) -> Returned:
+        """Run the user's code on a batch.
 
         Args:
             module: of any framework.
@@ -75,7 +89,7 @@ class Loss:
         """
         structure = self.structure._replace(containers=()) if self.plain_batch else self.structure
         if self.example.collate:
-            batch = self.example.collate(arrays[0].tolist())
+            batch = collated.make_batch(self.example, arrays[0])
             arrays = collated.pick_fields(batch, structure)
         else:
             first = layouts.LAYOUTS[self.layout](arrays[0], xp)
@@ -85,7 +99,6 @@ class Loss:
             names = [*inspect.signature(self.function).parameters][2:]
             returned = self.function(module, batch, **{name: offered[name] for name in names if name in offered})
             self.notes["loss"] = f"{getattr(self.function, '__name__', 'loss')}(model, batch)"
-            found = self._named(returned)
         else:
             way = binding.bound(type(module), structure, offered)
             more = {it.name: offered[it.name] for it in binding.parameters(type(module)) if it.name in offered}
@@ -97,12 +110,22 @@ class Loss:
             if not labelled and isinstance(returned, tuple) and any(map(_is_scalar, returned)):
                 told = "gets no labels, and the scalar among its outputs is taken for the whole loss"
                 self.warnings.add(f"{way} {told}; if it is only one term, {binding.FUNCTION}")
-            found = self._accuracy(returned, arrays, xp) | self._named(returned)
+        return Returned(returned, arrays, counts, bool(offered["train"] if offered else module.training))
+
+    def stack(self, returned: Returned, xp: Any) -> Any:
+        """Return the outputs of a call. The first call is an evaluation, which names all metrics."""
+        found = {} if self.function else self._accuracy(returned.value, returned.fields, xp)
+        found |= self._named(returned.value)
         order = sorted(found, key=lambda name: (name != LOSS.name, name == WEIGHT))
         self.names = self.names or {name: "int" in str(getattr(found[name], "dtype", "")) for name in order}
-        if odd := found.keys() ^ self.names.keys():
-            raise NoLossError(f"it returns {listed(sorted(odd))} in only one mode; return the same in both")
-        return xp.stack([_number(found[name], xp, trained=name == LOSS.name) for name in self.names] + counts)
+        optional = [name for name in self.names if name not in (*found, WEIGHT)] if returned.is_training else []
+        if odd := {*found, *optional} ^ self.names.keys():
+            raise NoLossError(f"it returns {listed(sorted(odd))} in only some calls; {ALWAYS}")
+        if returned.is_training and self.evaluation_only is None:
+            self.evaluation_only = optional
+        found |= {name: 0.0 if name in (self.evaluation_only or ()) else math.nan for name in optional}  # 0 is unused
+        numbers = [_number(found[name], xp, trained=name == LOSS.name) for name in self.names]
+        return xp.stack(numbers + returned.counts)
 
     def _named(self, returned: Any) -> dict[str, Any]:
         """Return the single numbers in what the user's code returned, by name."""
@@ -197,22 +220,6 @@ def classify(module: Any, batch: Any) -> Any:
     x, y = batch
     logits = module(x)
     return {LOSS.name: cross_entropy(logits, y), ACCURACY.name: (logits.argmax(1) == y).float().mean()}
-
-
-def training_step(module: Any, batch: Any) -> Any:
-    """Return the loss of a Lightning module, with what it logs as metrics."""
-    logged: dict[str, Any] = {}
-
-    def log(name: str, value: Any, *_: Any, **__: Any) -> None:
-        logged[re.sub(r"^train(ing)?[_/]", "", name)] = value
-
-    def log_dict(values: Mapping[str, Any], *_: Any, **__: Any) -> None:
-        for pair in values.items():
-            log(*pair)
-
-    with patch.dict(vars(module), log=log, log_dict=log_dict):
-        returned = module.training_step(*(batch, 0)[: len(inspect.signature(module.training_step).parameters)])
-    return logged, returned
 
 
 def _is_scalar(value: Any) -> bool:

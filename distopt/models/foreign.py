@@ -16,9 +16,9 @@ from typing import Any, NamedTuple
 import jax
 import jax.numpy as jnp
 
-from distopt.adapters import binding, flags, layouts
+from distopt.adapters import binding, flags, layouts, lightning
 from distopt.adapters.jaxprs import walk_equations
-from distopt.adapters.losses import Loss, UnbuiltError, classify, training_step
+from distopt.adapters.losses import Loss, UnbuiltError, classify
 from distopt.compat import corrections
 from distopt.models import arguments
 from distopt.models.adapter import Adapter
@@ -33,7 +33,6 @@ from distopt.tasks.fields import Example, Structure
 
 FRAMEWORKS = {"flax.linen.module": "linen", "flax.nnx.module": "nnx", "torch.nn.modules.module": "torch"}
 PROBED = 3  # samples of the batch that a layout is traced with
-LIGHTNING = ("training_step", "configure_optimizers")  # methods that a module may expect to be called
 NEEDS_PYTORCH = "batches from a collate_fn need a PyTorch module; return the data set without its DataLoader"
 SUPPLIED = (*flags(True), *RANDOM, "rng", "state")  # arguments of a JAX module that are no fields
 
@@ -124,11 +123,15 @@ def task_of(make: Any, settings: Mapping[str, Any], use: Use) -> Any:
             problems.append(f"{error}{f' (it was built with {inferred})' * bool(inferred)}")
             suits = bool(way.loss.names) if way.loss else not (way.more or isinstance(error, layouts.UnsuitedError))
             unbuilt = isinstance(error, UnbuiltError) and not problems[1:]
-            is_step = way.loss and way.loss.function is training_step  # which only runs of 0.4 have other ways for
+            is_step = way.loss and isinstance(way.loss.function, lightning.Steps)  # later ways do with fewer steps
             if unbuilt or (suits and not is_step):
                 raise ValueError(problems[-1]) from None
         else:
             found = found if way.loss else found.noting(*_unlabelled(made))
+            if problems and _validates(made, use):
+                found = found.noting(
+                    f"{made.__name__}: evaluations use training_step; with validation_step {problems[0]}"
+                )
             return found.noting(arguments=inferred) if inferred else found
     raise ValueError(problems[0] + _other_remedies(problems[0], use))
 
@@ -141,11 +144,14 @@ def _ways(made: type, sizes: Mapping[str, Any], use: Use, passes_on: bool) -> li
     if (example := use.example) is None:
         return [_Way(sizes)]
     structure, x = example.structure, example.batch[0]
-    function = use.loss or (training_step if hasattr(made, "training_step") else None)
+    function = use.loss or (lightning.Steps(validates=False) if hasattr(made, "training_step") else None)
     replaced = (*arguments.VOCABULARY, *arguments.CONTEXT, "num_labels")
     loss = Loss(function, example, use.classes, use.adapter.channels, release=use.adapter.release)
     own = _Way(replaced, loss)
-    if use.loss or (_defines_training_step(made) and corrections.OWN_MODELS.is_in(use.adapter.release)):
+    if _validates(made, use):
+        validating = Loss(lightning.Steps(validates=True), example, use.classes, loss.channels, release=loss.release)
+        return [_Way(replaced, validating), own]
+    if use.loss or (lightning.defines(made, "training_step") and corrections.OWN_MODELS.is_in(use.adapter.release)):
         return [own]
     if use.kind == "arrays":
         if example.collate and _is_classification(made, loss.structure):
@@ -166,12 +172,10 @@ def _ways(made: type, sizes: Mapping[str, Any], use: Use, passes_on: bool) -> li
     return [own, *plain] if needs or (structure.unchanged and (function or labelled)) else [*plain, own]
 
 
-def _defines_training_step(made: type) -> bool:
-    """Return whether a class has a `training_step` other than an empty one, or the placeholder of Lightning."""
-    step = inspect.unwrap(getattr(made, "training_step", None))  # type: ignore[arg-type]
-    if not inspect.isfunction(step):
-        return False
-    return bool(step.__code__.co_names) and not step.__module__.startswith(("lightning.", "pytorch_lightning."))
+def _validates(made: type, use: Use) -> bool:
+    """Return whether a module is to be trained with its `training_step`, and evaluated with its `validation_step`."""
+    has_steps = framework(made) == "torch" and all(lightning.defines(made, step) for step in lightning.PREFIXES)
+    return has_steps and not use.loss and corrections.OWN_EVALUATION.is_in(use.adapter.release)
 
 
 def _is_classification(made: type, structure: Structure) -> bool:
@@ -220,7 +224,7 @@ def _trained(made: type, build: Callable[[Any], Any], use: Use, way: _Way) -> Ta
 
     if way.loss:
         found = with_loss(lambda: build(None), shape, classes, kind, way.loss, adapter.execution)
-        instead = "local chooses the optimizer"
+        instead = "local chooses the optimizer, and no Trainer runs"
     else:
         integers = example.batch[0].astype(way.dtype) if example and notes else None
         found = convert(
@@ -236,9 +240,9 @@ def _trained(made: type, build: Callable[[Any], Any], use: Use, way: _Way) -> Ta
         )
         instead = "only forward is called, dataset.kind chooses the loss, and local the optimizer"
     found = _compare_builds(found, lambda: build(None), made.__name__)
-    unused = [name for name in LIGHTNING[bool(way.loss) :] if hasattr(made, name)]
-    warning = f"{made.__name__}: the run ignores its {' and '.join(unused)}; {instead}"
-    return found.noting(*[warning] * bool(unused), **notes)
+    function = way.loss.function if way.loss else None
+    notes |= {"evaluation": "validation_step"} if isinstance(function, lightning.Steps) and function.validates else {}
+    return found.noting(*lightning.list_warnings(made, function, instead), **notes)
 
 
 def _compare_builds(converted: Converted, make: Callable[[], Any], name: str) -> Converted:

@@ -106,11 +106,12 @@ class Display:
         last = self._commits[-1]
         recent = [row for row in list(self._commits) if row["update"] >= (1 - RECENT_SHARE) * last["update"]]
         seconds = last["time_s"] or float("inf")
+        trained = [metric for metric in self._metrics if metric.name in last]
         figures = {
             "time": f"{last['time_s']:.1f} s",
             "update": f"{last['update']:,}" + (f"/{self._updates:,}" if self._updates else ""),
             "updates/s": f"{last['update'] / seconds:,.1f}",
-            **{each.name: f"{_mean(recent, each.name):{each.format}}" for each in reversed(self._metrics)},
+            **{each.name: f"{_mean(recent, each.name):{each.format}}" for each in reversed(trained)},
             "staleness": f"{_mean(recent, 'staleness'):.1f}",
         }
         if self._train_samples:

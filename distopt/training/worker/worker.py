@@ -234,7 +234,7 @@ class Worker:
             window = landing(window)
             if self._brief:
                 window = window._replace(start=None, end=None)
-        measured = self._model.measured(sums, jnp)
+        measured = {name: value for name, value in self._model.measured(sums, jnp).items() if name in self.measures}
         if clock is not None:
             measured |= {"clock": clock.now, "rate": self._learning_rate(clock, 0)}
         return Flight(window, local, model, rule, message, measured, ended)
@@ -242,7 +242,7 @@ class Worker:
     @property
     def measures(self) -> tuple[str, ...]:
         """Return the names of what is measured of a window."""
-        names = tuple(metric.name for metric in self._model.metrics)
+        names = tuple(metric.name for metric in self._model.metrics if metric.name not in self._model.evaluation_only)
         return names if self._schedule is None else (*names, "clock", "rate")
 
     def _clock(self, batches: Batches, rule: State) -> Clock | None:

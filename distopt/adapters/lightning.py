@@ -1,0 +1,154 @@
+"""The steps of a Lightning module as a loss, and warnings of all else that only Lightning's `Trainer` would do."""
+
+import dis
+import inspect
+import re
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from types import CodeType
+from typing import Any
+from unittest.mock import patch
+
+from distopt.errors import listed
+from distopt.records import LOSS
+
+PACKAGES = "lightning.", "pytorch_lightning.", "lightning_fabric."
+#: the methods that the `Trainer` calls
+HOOKS = re.compile(
+    r"(on|configure)_\w+|(training|validation|test|predict)_(step|step_end|epoch_end)|\w+_dataloader|setup|teardown"
+    r"|prepare_data|backward|optimizer_(step|zero_grad)|lr_scheduler_step|transfer_batch_to_device"
+)
+COUNTERS = ("current_epoch", "global_step")
+PREFIXES = {"training_step": r"^train(ing)?[_/]", "validation_step": r"^val(id|idation)?[_/]"}  # of logged names
+VALIDATION_LOSS = "val_loss"
+
+
+class Steps:
+    """A loss that calls `training_step`, and in evaluation `validation_step` if it `validates`. Logs are metrics.
+
+    What only `training_step` gives is evaluated with that step. Until `replace_loss`, this includes the loss, and that
+    of `validation_step` is the metric `VALIDATION_LOSS`.
+    """
+
+    __name__ = "training_step"
+
+    def __init__(self, *, validates: bool) -> None:
+        self.validates = validates
+        self._loss_name = VALIDATION_LOSS
+        self._needs_both = True
+
+    def __call__(self, module: Any, batch: Any) -> Any:
+        """Return the loss and the metrics of a batch."""
+        if not self.validates or module.training:
+            return _call_step(module, "training_step", batch)
+        trained: dict[str, Any] = {}
+        if self._needs_both:
+            logged, returned = _call_step(module, "training_step", batch)
+            trained = logged | _name_values(returned)
+        logged, returned = _call_step(module, "validation_step", batch)
+        named = {re.sub(PREFIXES["validation_step"], "", name): value for name, value in _name_values(returned).items()}
+        validated = {name: value for name, value in (named | logged).items() if name in logged or _is_number(value)}
+        if LOSS.name in validated:
+            validated[self._loss_name] = validated.pop(LOSS.name)
+        if self._needs_both:
+            self._needs_both = any(_is_number(trained[name]) for name in trained.keys() - validated.keys())
+        return trained | validated
+
+    def replace_loss(self) -> None:
+        """Let evaluations report the loss of `validation_step` as the loss."""
+        self._loss_name = LOSS.name
+
+
+def _call_step(module: Any, step: str, batch: Any) -> tuple[dict[str, Any], Any]:
+    """Return what a step logs, and what it returns. An object of torchmetrics gives its value for this batch."""
+    logged: dict[str, Any] = {}
+
+    def log(name: str, value: Any, *_: Any, **__: Any) -> None:
+        logged[re.sub(PREFIXES[step], "", name)] = value
+
+    def log_dict(values: Mapping[str, Any], *_: Any, **__: Any) -> None:
+        for pair in values.items():
+            log(*pair)
+
+    method = getattr(module, step)
+    with patch.dict(vars(module), log=log, log_dict=log_dict):
+        returned = method(*(batch, 0)[: len(inspect.signature(method).parameters)])
+    metrics = {name: value for name, value in logged.items() if hasattr(value, "compute") and hasattr(value, "reset")}
+    computed = {name: metric.compute() for name, metric in metrics.items()}
+    for metric in metrics.values():
+        metric.reset()
+    return logged | computed, returned
+
+
+def _name_values(returned: Any) -> dict[str, Any]:
+    return dict(returned) if isinstance(returned, Mapping) else {LOSS.name: returned}
+
+
+def _is_number(value: Any) -> bool:
+    return isinstance(value, int | float) or getattr(value, "shape", None) in ((), (1,))
+
+
+def defines(kind: type, step: str) -> bool:
+    """Return whether a class has a step other than an empty one, or the placeholder of Lightning."""
+    method = inspect.unwrap(getattr(kind, step, None))  # type: ignore[arg-type]
+    return inspect.isfunction(method) and bool(method.__code__.co_names) and not method.__module__.startswith(PACKAGES)
+
+
+def list_warnings(kind: type, loss: Callable[..., Any] | None, instead: str) -> list[str]:
+    """Return warnings of a module's hooks that a run never calls, and of the counters that it reads.
+
+    Args:
+        kind: the module's class.
+        loss: the function that a run calls with it, if any.
+        instead: what the run does in place of the hooks.
+    """
+    if not any(hasattr(kind, name) for name in ("training_step", "configure_optimizers")):
+        return []
+    own_classes = [base for base in reversed(kind.__mro__) if not base.__module__.startswith(("torch.", *PACKAGES))]
+    members = {name: getattr(value, "fget", value) for base in own_classes for name, value in vars(base).items()}
+    methods = {name: inspect.unwrap(value).__code__ for name, value in members.items() if inspect.isfunction(value)}
+    steps = [*PREFIXES][: 1 + loss.validates] if isinstance(loss, Steps) else []
+    if inspect.isfunction(loss):
+        methods["model.loss"] = loss.__code__
+    called = _list_called(methods, ["forward", "model.loss", *steps])
+    constructing = _list_called(methods, ["__init__"])
+    ignored = [name for name in methods if HOOKS.fullmatch(name) and name not in (*called, *constructing)]
+    warnings = [f"{kind.__name__}: the run ignores its {listed(ignored, len(ignored))}; {instead}"] if ignored else []
+
+    instructions = [each for name in called for each in _walk_instructions(methods[name])]
+    read, assigned = ({each.argval for each in instructions if each.opname == op} for op in ("LOAD_ATTR", "STORE_ATTR"))
+    counters = [name for name in COUNTERS if name in read - assigned]
+    counters += dict.fromkeys(name for step in steps if step in methods for name in _list_read_index(methods[step]))
+    if counters:
+        warnings.append(
+            f"{kind.__name__}: reads {listed(counters)}, which only Lightning's Trainer advances, so it is always 0; "
+            "count steps in a buffer instead"
+        )
+    return warnings
+
+
+def _list_called(methods: Mapping[str, CodeType], first: Sequence[str]) -> list[str]:
+    """Return some methods, and all that they name, directly or through others."""
+    called = [name for name in first if name in methods]
+    for name in called:
+        named = {each.argval for each in _walk_instructions(methods[name]) if each.opcode in dis.hasname}
+        called += sorted(named & methods.keys() - {*called})
+    return called
+
+
+def _list_read_index(step: CodeType) -> list[str]:
+    """Return the name of a step's argument `batch_idx`, if the step uses it."""
+    operands = [
+        each.argval
+        for each in _walk_instructions(step)
+        if each.opname.startswith("LOAD_") and each.opcode not in dis.hasconst
+    ]
+    loaded = {name for operand in operands for name in (operand if isinstance(operand, tuple) else [operand])}
+    return [name for name in step.co_varnames[: step.co_argcount][2:3] if name in loaded]
+
+
+def _walk_instructions(code: CodeType) -> Iterator[dis.Instruction]:
+    """Yield the instructions of a function, including those of the functions and comprehensions in it."""
+    yield from dis.get_instructions(code)
+    for constant in code.co_consts:
+        if isinstance(constant, CodeType):
+            yield from _walk_instructions(constant)

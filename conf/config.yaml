@@ -71,6 +71,7 @@ adapter:  # how a model of your own, or a pretrained one, gets its data
   chat_template: true  # model=hf: instruction records get the model's chat template; false: plain text; null: they are not recognized, as in release 0.3
   execution: auto  # of a PyTorch module: converted to JAX, or eager in PyTorch; auto: converted unless that fails or changes its results
   threads: 1  # CPU threads of a module that runs eagerly; their number changes the rounding
+  device: auto  # of PyTorch, on which a module runs eagerly: cpu, cuda, mps, ...; auto: cuda if PyTorch has it and the module passes its check there
 
 distillation:  # how much is learnt from a teacher
   temperature: 4  # by which its classes are softened

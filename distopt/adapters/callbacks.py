@@ -1,6 +1,7 @@
 """Calls a module that runs eagerly from JAX's programs: one callback for its forward pass, and one for its backward."""
 
 from collections.abc import Callable
+from functools import partial
 from typing import Any
 
 import jax
@@ -11,7 +12,7 @@ from jax.experimental.buffer_callback import buffer_callback
 from distopt.rules import Params
 from distopt.system import model_errors
 from distopt.tasks import Key, ModelState
-from distopt.tasks.converted import Converted, Inputs, Mode
+from distopt.tasks.converted import Converted, Inputs, Mode, Placement
 from distopt.tasks.own_loss import fixed_key
 
 
@@ -20,7 +21,8 @@ class EagerModule:
 
     def __init__(self, converted: Converted, threads: int) -> None:
         assert converted.load is not None, "`origin.task_of` builds the module in every process"
-        self._executor = converted.load(converted.frozen, threads)
+        self._load = partial(converted.load, converted.frozen, threads)
+        self._executor = self._on_cpu = self._load()
         self._description = converted.description
         self.running = converted.description["running"]
 
@@ -34,6 +36,10 @@ class EagerModule:
 
         self._train = jax.custom_vjp(lambda *inputs: self._forward("train", *inputs)[:2])
         self._train.defvjp(run_forward, run_backward)
+
+    def place(self, placement: Placement | None) -> None:
+        """Compute on a device from now on, also in compiled programs; None: on the CPU. See `Converted.load`."""
+        self._executor = self._load(placement) if placement else self._on_cpu
 
     def call(self, arrays: Params, state: ModelState, x: Any, key: Key) -> tuple[jax.Array, ModelState]:
         """Return the outputs and the new state; without a key in evaluation mode, which has no gradient."""
@@ -79,11 +85,14 @@ class EagerModule:
         return _call_host(compute, results, Inputs(params, state, x, seed))
 
     def _backward(self, ticket: jax.Array, inputs: tuple[Any, ...], cotangent: jax.Array) -> Params:
-        return _call_host(self._executor.backward, inputs[0], ticket, Inputs(*inputs), cotangent)
+        return _call_host(lambda *given: self._executor.backward(*given), inputs[0], ticket, Inputs(*inputs), cotangent)
 
 
 def _call_host(function: Callable[..., Any], like: Any, *arguments: Any) -> Any:
-    """Call a function of NumPy arrays whose results have the shapes of `like`, or can be broadcast to them."""
+    """Call a function of NumPy arrays whose results have the shapes of `like`, or can be broadcast to them.
+
+    It reads and writes JAX's buffers where they are, so the program must run on the CPU; see `Task.choose_backend`.
+    """
     shapes = jax.tree.map(lambda leaf: jax.ShapeDtypeStruct(leaf.shape, leaf.dtype), like)
 
     def fill(_: Any, results: Any, *given: Any) -> None:
@@ -94,16 +103,4 @@ def _call_host(function: Callable[..., Any], like: Any, *arguments: Any) -> Any:
         except BaseException as error:  # JAX passes on only the text of an error
             raise model_errors.wrap_error(error) from None
 
-    def compute_copies(*given: Any) -> Any:
-        results = jax.tree.map(lambda leaf: np.empty(leaf.shape, leaf.dtype), shapes)
-        fill(None, results, *given)
-        return results
-
-    if shares_memory():
-        return buffer_callback(fill, shapes, vmap_method="sequential")(*arguments)
-    return jax.pure_callback(compute_copies, shapes, *arguments, vmap_method="sequential")
-
-
-def shares_memory() -> bool:
-    """Return whether PyTorch can read and write JAX's arrays where they are. Those of a GPU are copied to the host."""
-    return jax.default_backend() == "cpu"
+    return buffer_callback(fill, shapes, vmap_method="sequential")(*arguments)

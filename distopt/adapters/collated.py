@@ -1,6 +1,7 @@
 """The fields of a batch that a user's `collate_fn` makes, to bind them to arguments and to count labels."""
 
-from collections.abc import Iterator, Mapping, Sequence
+import copy
+from collections.abc import Iterator, Mapping, MutableMapping, Sequence
 from functools import reduce
 from operator import getitem
 from typing import Any
@@ -30,6 +31,29 @@ def expand_example(example: Example) -> Example:
 def expand_batch(example: Example, batch: Sequence[np.ndarray], structure: Structure) -> list[np.ndarray]:
     """Return the fields of some of the example's samples."""
     return [_to_numpy(value) for value in pick_fields(_collate(example, batch), structure)]
+
+
+def make_batch(example: Example, numbers: Any) -> Any:
+    """Collate the samples whose numbers a tensor has on the CPU, and move the batch to that tensor's device."""
+    if numbers.is_cpu:
+        return example.collate(numbers.tolist())
+    with keep_on_cpu():
+        batch = example.collate(numbers.tolist())
+    return _move_batch(batch, numbers.device)
+
+
+def _move_batch(batch: Any, device: Any) -> Any:
+    """Return a batch on a device, in containers of the same types. Other objects stay as they are."""
+    if hasattr(batch, "to"):
+        moved = batch.to(device)
+        return batch if moved is None else moved
+    if isinstance(batch, MutableMapping):
+        moved = copy.copy(batch)
+        moved.update({key: _move_batch(value, device) for key, value in batch.items()})
+        return moved
+    if type(batch) in (list, tuple) or hasattr(batch, "_make"):  # the latter is a named tuple
+        return getattr(batch, "_make", type(batch))(_move_batch(part, device) for part in batch)
+    return batch
 
 
 def pick_fields(batch: Any, structure: Structure) -> list[Any]:

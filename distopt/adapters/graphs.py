@@ -54,16 +54,16 @@ def graph_task(converted: Converted, threads: int = 1) -> Task:
         return module.call(params, state, typed(x), key)
 
     def statistics(params: Params, state: ModelState, x: jax.Array) -> ModelState:
-        state = module.compute_statistics(params, state, typed(x)) if module.running else state
-        # No batch gives learnt state anew. A copy makes it count among the statistics, which commits can carry.
-        return state | {name: jnp.copy(state[name]) for name in told.get("learnt", ())}
+        return module.compute_statistics(params, state, typed(x))
 
-    refresh = statistics if module.running or told.get("learnt") else None
+    refresh = statistics if module.running else None
     if terms:
         task = own_task(init, call, refresh, converted.kind, Structure.from_json(told["structure"]), terms)
+        task = task._replace(evaluation_only=tuple(told["evaluation_only"]))
     else:
         task = make_task(init, call, tuple(told["shape"]), converted.kind, None, None, refresh)
         task = task._replace(rounded=()) if "dtype" in told else task
     at_once = max(1, min(task.at_once, NUMBERS // told["largest"], converted.limit - 1))
     show = task.show if told["classes"] == BYTES else None
-    return task._replace(at_once=at_once, show=show, converted=converted).holding(converted.frozen)
+    place = module.place if isinstance(module, EagerModule) else None
+    return task._replace(at_once=at_once, show=show, converted=converted, place=place).holding(converted.frozen)

@@ -20,6 +20,7 @@ class Adapter(NamedTuple):
     chat_template: bool | None = True
     execution: str = "auto"
     threads: int = 1
+    device: str = "auto"
     obstacle: str | None = None  # to converting the model in this run, which therefore runs eagerly
     release: str = RELEASE  # of the run; see `distopt.compat.corrections`
 
@@ -27,6 +28,10 @@ class Adapter(NamedTuple):
     def of(cls, config: Mapping[str, Any]) -> "Adapter":
         """Return those of a configuration, with what is known of its data set."""
         found = cls(**config.get("adapter", {}), release=config.get("release", RELEASE))
+        if found.device == "auto" and not corrections.EAGER_DEVICE.is_in(found.release):
+            found = found._replace(device="cpu")
+        if found.execution == "auto" and found.device not in ("auto", "cpu"):  # only an eager module gets there
+            found = found._replace(execution="eager")
         if found.execution == "auto" and not corrections.OWN_MODELS.is_in(found.release):
             found = found._replace(execution="converted")
         known = found.channels == "auto" and config["dataset"]["name"] not in OWN_ARRAYS

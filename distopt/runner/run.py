@@ -25,6 +25,7 @@ from distopt.training.checks import contract, probes
 from distopt.training.checks.runnable import require_runnable
 from distopt.training.checks.warnings import warnings_of
 from distopt.training.pipeline import debugging
+from distopt.training.plan import module_device
 from distopt.training.plan.experiment import Experiment
 from distopt.training.plan.layout import describe_muon
 from distopt.training.plan.loaded_weights import refresh_model
@@ -91,7 +92,7 @@ def run_together(
     interrupt = interrupt or Interrupt(listens=False)
     with devices.multiplying(plain[0]), devices.defaulting(plain[0]), ExitStack() as locks:
         cuts = [pick_up(each, locks) if each["resume"] else None for each in plain]
-        built, records = _prepare(plain, cuts, console, set() if said is None else said)
+        built, records = _prepare(plain, cuts, console, set() if said is None else said, locks)
         if (converted := built[0].model.converted) and devices.is_sharded(plain[0]):
             locks.callback(converted.move_frozen, None)  # the next run may have other devices
         with interrupt:
@@ -122,10 +123,13 @@ def checked(config: Mapping[Any, Any]) -> Mapping[str, Any]:
 
 
 def _prepare(
-    plain: Sequence[Mapping[str, Any]], cuts: Sequence[Cut | None], console: Console, said: set[str]
+    plain: Sequence[Mapping[str, Any]], cuts: Sequence[Cut | None], console: Console, said: set[str], held: ExitStack
 ) -> tuple[list[Experiment], list[Records]]:
-    """Build and check experiments, and show their warnings; nothing is written yet."""
+    """Build and check experiments, and show their warnings; nothing is written yet. Devices are `held` for them."""
     first = building.build(plain[0])
+    if first.model.eager:
+        held.enter_context(gpus.keep_jax_on_cpu())
+        held.callback(module_device.release)
     if refresh_model(first.config, first.dataset):
         first = building.build(plain[0], first.dataset)
     require_same_inputs(first)
@@ -135,6 +139,7 @@ def _prepare(
     built = [each._replace(start=cut and cut.start) for each, cut in zip(built, cuts, strict=True)]
     with debugging.muted(plain[0]):
         launcher, found = launcher_of(plain[0]), check(built)
+    of_device = module_device.place(first.config, first.model) if is_virtual(first.config) else []
     records = [
         Records(experiment, launcher.CLOCK, len(built), console, cut, said)
         for experiment, cut in zip(built, cuts, strict=True)
@@ -144,7 +149,7 @@ def _prepare(
             console.print(line, markup=False, soft_wrap=True, highlight=False)
             said.add(line)
     for record, warnings in zip(records, found, strict=True):
-        for warning in warnings:
+        for warning in (*warnings, *of_device):
             record.warn(warning)
     return built, records
 
@@ -158,9 +163,13 @@ def check(built: Sequence[Experiment]) -> list[list[str]]:
     noted = contract.check(built[0])
     require_runnable(built[0])
     launcher = launcher_of(built[0].config)
+    config, task = built[0].config, built[0].model
+    if not is_virtual(config):
+        module_device.check_for_workers(config, task)
     found = [warnings_of(experiment) + launcher.check(experiment) for experiment in built]
-    doubts = probes.warnings(built[0])  # last, as it computes
-    return [doubts + noted + each for each in found]
+    with task.choose_backend():
+        doubts = probes.warnings(built[0])  # last, as it computes
+    return [doubts + noted + each + module_device.warn_of_idle_gpu(config, task) for each in found]
 
 
 def is_virtual(config: Mapping[str, Any]) -> bool:

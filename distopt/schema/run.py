@@ -1,5 +1,7 @@
 """The settings of `conf/config.yaml`."""
 
+import re
+
 from distopt.schema.fields import DETAIL, FILE, NOTHING, PROBLEM, RESULTS, TRAINING, Affects, Budget, Setting, Text
 from distopt.settings import FLAG, PATH, TEXT, WORD, Check, count, list_of, number, one_of, or_null, whole
 
@@ -14,6 +16,10 @@ WEIGHTS = or_null(PATH._replace(words="the folder of a run, or a safetensors fil
 NAME = Check(
     "a folder name without /, of at most 200 bytes",
     lambda v: PATH.accepts(v) and len(v.encode()) <= 200 and v.isprintable() and "/" not in v and v not in (".", ".."),
+)
+DEVICE = Check(
+    "auto, or the name of a device in PyTorch, such as cpu, cuda, cuda:1 or mps",
+    lambda v: isinstance(v, str) and re.fullmatch(r"[a-z_]+(:\d+)?", v) is not None,
 )
 SEEDS = or_null(list_of(whole(0), "a list of different whole numbers >= 0,", different=True, least=1))
 TRACKED = list_of(one_of(*TRACKERS), f"a list of some of {', '.join(TRACKERS)}", different=True)
@@ -58,6 +64,7 @@ SETTINGS = {
     "adapter.chat_template": Setting(TRAINING, or_null(FLAG), absent=True),
     "adapter.execution": Setting(TRAINING, one_of("auto", "converted", "eager"), absent="auto"),
     "adapter.threads": Setting(TRAINING, whole(1, 1024), absent=1),
+    "adapter.device": Setting(TRAINING, DEVICE, absent="auto", adjustable=True),
     "teacher": Setting(TRAINING, RUN, formerly=None, text=FILE),
     "distillation": Setting(TRAINING, formerly={}),
     "distillation.temperature": Setting(TRAINING, POSITIVE, formerly=4),

@@ -5,9 +5,15 @@ import re
 import traceback
 from pathlib import Path
 
+from distopt.errors import is_lack_of_memory
+
 PACKAGE = f"{Path(__file__).parents[1]}{os.sep}"
 BEGIN, END = "<model error>", "</model error>"
 FRAMES = 12  # the innermost ones, so that the message is printed whole
+LESS_MEMORY = (
+    "To need less memory, set a smaller micro_batch_size or batch_size, or give each process a GPU of its own "
+    "(processes, launcher.gpus_per_actor). With adapter.device=cpu the run can resume from its last checkpoint."
+)
 
 
 def wrap_error(error: BaseException) -> RuntimeError:
@@ -21,7 +27,8 @@ def wrap_error(error: BaseException) -> RuntimeError:
     for frame in frames[-FRAMES:]:
         lines.append(f'  File "{frame.filename}", line {frame.lineno}, in {frame.name}')
         lines += [f"    {frame.line}"] if frame.line else []
-    text = "\n".join([*lines, "".join(traceback.format_exception_only(error)).rstrip()])
+    lines.append("".join(traceback.format_exception_only(error)).rstrip())
+    text = "\n".join([*lines, LESS_MEMORY] if is_lack_of_memory(lines[-1]) else lines)
     return RuntimeError(f"{BEGIN}{text}{END}")
 
 

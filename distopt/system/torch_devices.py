@@ -1,4 +1,4 @@
-"""Keeps the user's PyTorch code on the CPU, whatever device it asks for. The GPUs belong to JAX.
+"""Keeps the user's PyTorch code on the CPU, whatever device it asks for; only a run moves an eager module elsewhere.
 
 This module imports no torch: the user's code may need none, or may import it halfway through a block. A PyTorch
 that is too old for models is left alone, so that it does not disturb runs of JAX models.

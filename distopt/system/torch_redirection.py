@@ -1,10 +1,12 @@
 """How `torch_devices.keep_on_cpu` works once torch is imported.
 
 A `TorchFunctionMode` rewrites the devices in calls of operators. Functions that no mode sees, such as
-`torch.cuda.is_available`, are replaced while a block is open in any thread.
+`torch.cuda.is_available`, are replaced while a block is open in any thread. `DeviceRedirection` takes the place of both
+while an eager module computes on another device.
 """
 
 import inspect
+import re
 import threading
 import traceback
 from collections.abc import Callable, Iterator
@@ -15,12 +17,15 @@ from typing import Any
 import torch
 from torch.overrides import TorchFunctionMode, redispatch_function
 from torch.utils import _device as default_device
+from torch.utils._pytree import tree_leaves, tree_map_only
 
 GPUS = ("cuda", "mps")
 TENSOR_TYPES = ("BFloat16", "Bool", "Byte", "Char", "Double", "Float", "Half", "Int", "Long", "Short")
 BACKWARD = (torch.Tensor.backward, torch.autograd.backward, torch.autograd.grad)  # which run the user's code
 #: functions that may take a device by position, and the position
 POSITIONS = {torch.Tensor.to: 1, torch._C._nn._parse_to: 0}
+#: functions that need an argument on the CPU, and its position
+ON_HOST = {torch.Tensor.numpy: 0, torch.Tensor.__array__: 0, torch._pack_padded_sequence: 1}
 
 _thread = threading.local()  # `depth`: the number of its open blocks
 
@@ -48,25 +53,54 @@ def _is_gpu(device: Any) -> bool:
 
 
 class _Redirection(TorchFunctionMode):
+    target = torch.device("cpu")
+
     def __torch_function__(self, func: Any, types: Any, args: Any = (), kwargs: Any = None) -> Any:
-        if func is torch.Tensor.cuda or func is torch.Tensor.pin_memory:
+        if func is torch.Tensor.cuda:
+            return args[0].to(self.target)
+        if func is torch.Tensor.pin_memory:
             return args[0]
         if func is torch.device:
             device = args[0] if args else (kwargs or {}).get("type")
-            return func("cpu") if _is_gpu(device) and not _is_called_by_torch() else func(*args, **(kwargs or {}))
+            return self.target if _is_gpu(device) and not _is_called_by_torch() else func(*args, **(kwargs or {}))
         if (position := POSITIONS.get(func)) is not None and len(args) > position and _is_gpu(args[position]):
-            args = (*args[:position], "cpu", *args[position + 1 :])
+            args = (*args[:position], self.target, *args[position + 1 :])
         if func is torch.Tensor.type and len(args) > 1:
             args = (args[0], _name_cpu_type(args[1]), *args[2:])
         kwargs = dict(kwargs or {})
         if _is_gpu(kwargs.get("device")):
-            kwargs["device"] = torch.device("cpu")
+            kwargs["device"] = self.target
         if kwargs.get("pin_memory"):
             kwargs["pin_memory"] = False
         if func in BACKWARD:
             with self:
                 return redispatch_function(func, types, args, kwargs)
         return func(*args, **kwargs)
+
+
+class DeviceRedirection(_Redirection):
+    """Lets `cuda` and `mps` mean one device, and moves the operands there of a call that fails for mixing devices.
+
+    The user's file was imported and its module built on the CPU, so its global tensors and its `device` are the CPU's.
+    """
+
+    def __init__(self, target: torch.device) -> None:
+        self.target = target
+
+    def __torch_function__(self, func: Any, types: Any, args: Any = (), kwargs: Any = None) -> Any:
+        if (position := ON_HOST.get(func)) is not None:
+            return func(*args[:position], args[position].cpu(), *args[position + 1 :], **(kwargs or {}))
+        try:
+            return super().__torch_function__(func, types, args, kwargs)
+        except RuntimeError:
+            devices = {leaf.device.type for leaf in tree_leaves((args, kwargs)) if isinstance(leaf, torch.Tensor)}
+            if len(devices) < 2 or func in BACKWARD:
+                raise
+        is_in_place = re.fullmatch(r"__setitem__|__i\w+__|\w*[^_]_", getattr(func, "__name__", ""))
+        written = args[0] if is_in_place else (kwargs or {}).get("out")  # which must stay where it is
+        target = getattr(written, "device", self.target)
+        args, kwargs = tree_map_only(torch.Tensor, lambda tensor: tensor.to(target), (args, kwargs))
+        return super().__torch_function__(func, types, args, kwargs)
 
 
 def _is_called_by_torch() -> bool:

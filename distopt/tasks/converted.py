@@ -38,6 +38,13 @@ class Inputs(NamedTuple):
     seed: Any  # uint32 of shape (2,)
 
 
+class Placement(NamedTuple):
+    """Where an eager module computes, if not on the CPU."""
+
+    device: str  # PyTorch's name for it
+    precision: str | None = None  # the setting `matmul_precision`
+
+
 @dataclass(frozen=True, eq=False)
 class Converted:
     """What a module computes and holds. Arrays go by their names in PyTorch.
@@ -53,20 +60,22 @@ class Converted:
             `shape`, `classes`, `kind`: of the data.
             `dtype`: in which the module gets its samples, if that is not theirs.
             `structure`, `terms`: of the batch and of the outputs, if it computes its own loss.
+            `evaluation_only`: those of its metrics that training does not measure.
             `differences`: from eager PyTorch, as the check found them. `single`: a warning for batches of one sample.
-            `learnt`: the state that training changes and evaluation reads, beside running statistics.
             `limit`: None, or the batch size from which the graphs do not hold, and that difference in words.
             `notes`, `warnings`: those of its task, if it has any.
             `execution`: `eager` if it has no graphs. Then `differences` are what eager execution cannot keep, and:
             `obstacle`: why it is not converted, unless that was asked for. `outputs`: their shape for the example.
             `layout`: the fields of each `Parameter`. `running`: the state that holds running statistics.
+            `learnt`: the other state that trial steps have changed, if evaluation reads it.
             `flops`: of one sample, in evaluation and in a training step. `draws`: whether evaluation is random.
             `activations`: `softmax` or `sigmoid` if that is its last operation, in evaluation and in training.
         frozen: frozen parameters, other buffers and constants.
         initial: from a seed to the initial parameters and state. It stays in the process that converted.
         loaded: checksums of the arrays that do not depend on the seed, of a user's module. These stay there too.
         rebuild: builds that module again, and returns the checksums of all its arrays.
-        load: from frozen arrays and a number of threads to the `Executor` of an eager module. It stays there too.
+        load: from frozen arrays, a number of threads and perhaps a `Placement` to the `Executor` of an eager module. It
+            stays there too, and raises ValueError if the module fails its check on that device.
     """
 
     description: Mapping[str, Any]
@@ -74,7 +83,7 @@ class Converted:
     initial: Callable[[int], Arrays] | None = None
     loaded: Mapping[str, int] = field(default_factory=dict)
     rebuild: Callable[[], Mapping[str, int]] | None = None
-    load: Callable[[Arrays, int], Any] | None = None
+    load: Callable[..., Any] | None = None
 
     def __reduce__(self) -> tuple[Any, ...]:
         return Converted, (self.description, self.frozen)

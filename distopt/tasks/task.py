@@ -5,6 +5,7 @@ is short or some positions do not count. A metric, the number that people read, 
 """
 
 from collections.abc import Callable, Mapping
+from contextlib import AbstractContextManager, nullcontext
 from functools import lru_cache
 from typing import Any, NamedTuple
 
@@ -14,7 +15,8 @@ import jax.numpy as jnp
 from distopt.records import KNOWN, Metric
 from distopt.rules import Params
 from distopt.rules.layout import Role
-from distopt.tasks.converted import Converted
+from distopt.system import gpus
+from distopt.tasks.converted import Converted, Placement
 
 ModelState = Any
 Batch = Any
@@ -73,6 +75,8 @@ class Task(NamedTuple):
     - `rounded` are the parts of a batch that mixed precision rounds.
     - `roles` are pairs of a parameter's name and its role, where the forward pass does not show it; see
       `distopt.rules.layout`.
+    - `evaluation_only` are the names of the metrics that training steps do not measure.
+    - `place(placement)` moves an eager module to a device, or with None back to the CPU; see `plan.module_device`.
     """
 
     init: Callable[[jax.Array], tuple[Params, ModelState]]
@@ -96,6 +100,8 @@ class Task(NamedTuple):
     reduction: Reduction | None = None
     rounded: tuple[int, ...] = (0,)
     roles: tuple[tuple[str, Role], ...] = ()
+    evaluation_only: tuple[str, ...] = ()
+    place: Callable[[Placement | None], None] | None = None
 
     def noting(self, *warnings: str, **notes: str) -> "Task":
         """Return the task with more warnings and notes."""
@@ -127,7 +133,18 @@ class Task(NamedTuple):
     def jit(self, function: Callable[..., Any]) -> Callable[..., Any]:
         """Return `function(task, *arguments)` compiled, with the frozen weights as a hidden argument."""
         program = jax.jit(lambda frozen, *arguments: function(self.holding(frozen), *arguments))
-        return lambda *arguments: program(self.frozen, *arguments)
+
+        def call(*arguments: Any) -> Any:
+            with self.choose_backend():
+                return program(self.frozen, *arguments)
+
+        return call
+
+    def choose_backend(self) -> AbstractContextManager[Any]:
+        """Return a block in which this thread's programs can call the task: an eager module needs JAX on the CPU."""
+        if self.eager and jax.local_devices()[0] != gpus.find_host():
+            return jax.default_device(gpus.find_host())
+        return nullcontext()
 
     @property
     def evaluated(self) -> tuple[Metric, ...]:

@@ -11,7 +11,6 @@ from safetensors.torch import load_file
 from torch.utils.data import default_collate
 
 import distopt
-from distopt.adapters import callbacks
 from distopt.config import compose, validate
 from distopt.errors import ConfigError
 from distopt.system import randomness
@@ -207,19 +206,6 @@ def test_threads_that_share_the_module_get_their_own_gradients():
         np.testing.assert_equal(results[seed], results["alone", seed])
 
 
-def test_arrays_that_are_copied_to_the_host_give_the_same(monkeypatch):
-    experiment = build_experiment("Routed")
-    batches = tuple(array[:16].reshape(2, 8, *array.shape[1:]) for array in experiment.dataset.train)
-
-    def compute_gradients():
-        gradient = partial(jax.grad(experiment.model.loss, has_aux=True), *split_weights(experiment))
-        return jax.device_get(jax.jit(jax.vmap(gradient, (0, None)))(batches, jax.random.key(0)))
-
-    expected = compute_gradients()
-    monkeypatch.setattr(callbacks, "shares_memory", lambda: False)
-    np.testing.assert_equal(compute_gradients(), expected)
-
-
 @pytest.mark.parametrize(("how", "told"), [("history", r"`self.history` \(line"), ("first", "depend on earlier calls")])
 def test_state_that_workers_would_share_or_lose_is_refused(how, told):
     with pytest.raises(ConfigError, match=f"{told}.*conversion_check=warn"):
@@ -231,7 +217,7 @@ def test_state_that_workers_would_share_or_lose_is_refused(how, told):
     [
         ("Odd", "model.how=clamping", "changes the parameter 0.weight (line"),
         ("Odd", "model.how=unseeded", "no seed reaches"),
-        ("Counting", "", "updates its own scale, steps, center; evaluations"),
+        ("Counting", "optimizer=dpsgd", "updates its own center, scale, steps, but evaluations"),
     ],
 )
 def test_what_differs_from_a_script_warns(model, overrides, told):

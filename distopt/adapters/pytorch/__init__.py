@@ -12,9 +12,9 @@ import jax
 import numpy as np
 import torch
 
-from distopt.adapters import aten, reductions
+from distopt.adapters import aten, lightning, reductions
 from distopt.adapters.losses import Loss
-from distopt.adapters.pytorch import check, eager, export, side_effects
+from distopt.adapters.pytorch import check, device_check, eager, export, side_effects
 from distopt.adapters.pytorch.batch_sizes import LARGEST
 from distopt.adapters.pytorch.executor import Executor
 from distopt.adapters.pytorch.fallback import Trial
@@ -27,7 +27,7 @@ from distopt.records import Kind
 from distopt.schema.run import RELEASE
 from distopt.system import randomness
 from distopt.system.files.untrusted import reason
-from distopt.tasks.converted import Arrays, ConversionError, Converted
+from distopt.tasks.converted import Arrays, ConversionError, Converted, Inputs, Mode, Placement
 from distopt.tasks.own_loss import Items
 
 CHECKED = 4  # samples of the check; of a text, one block
@@ -123,6 +123,9 @@ def with_loss(
         return evaluate_source(plain._replace(call=torch.enable_grad()(plain.call)))
 
     source, wrapped, value = loss.fitted(attempt, pytorch=True)
+    if isinstance(loss.function, lightning.Steps) and lightning.VALIDATION_LOSS in loss.names:
+        _choose_evaluated_loss(loss, loss.function, wrapped)
+        source, wrapped, value = loss.fitted(attempt, pytorch=True)
     if given.content and not np.isfinite(value):
         raise ValueError(f"its loss is {value} on {len(x[0])} training samples; check their labels, and its weights")
     sizes = {"shape": [*shape], "classes": classes, "kind": kind}
@@ -137,8 +140,22 @@ def with_loss(
         returned = {items: Items(returned=len(loss.names) + i) for i, items in enumerate(loss.counted)}
         terms = [term._replace(items=returned.get(term.items, term.items)) for term in terms]
         told["outputs"] = [len(loss.names) + len(loss.counted), 1]
-    converted = replace(converted, description={**told, "structure": json.dumps(given.structure), "terms": terms})
-    return converted.noting(*sorted(loss.warnings), *warnings, **loss.notes, **notes)
+    told |= {"structure": json.dumps(given.structure), "terms": terms, "evaluation_only": loss.evaluation_only or []}
+    return replace(converted, description=told).noting(*sorted(loss.warnings), *warnings, **loss.notes, **notes)
+
+
+def _choose_evaluated_loss(loss: Loss, steps: lightning.Steps, wrapped: Wrapped) -> None:
+    """Let `validation_step` give the loss if it reduces a batch as `training_step` does, as both share one term."""
+    terms = reductions.terms(partial(eager.outputs, wrapped, training=False), loss.example, loss.names, False)
+    validated = next(term for term in terms if term.name == lightning.VALIDATION_LOSS)
+    if validated._replace(name=terms[0].name) == terms[0]:
+        steps.replace_loss()
+        loss.names = {}
+    else:
+        loss.warnings.add(
+            "validation_step reduces a batch in another way than training_step, so its loss is the metric "
+            f"{validated.name}, and the column loss is that of training_step"
+        )
 
 
 def compute_checksums(make: Callable[[], Any], seed: int = 0) -> dict[str, int]:
@@ -197,8 +214,15 @@ def _prepare(
     description |= {"execution": "eager", "obstacle": obstacle if execution == "auto" else None}
     state, name = trial.state, type(wrapped.module).__name__
 
-    def load(frozen: Arrays, threads: int) -> Executor:
-        return Executor(source.build(), source.x, state, frozen, threads)
+    params, initial_state = ({name: first[name] for name in names} for names in (trial.trained, state))
+    initial = Inputs(params, initial_state, jax.tree.map(to_numpy, source.x), np.zeros(2, np.uint32))
+    modes: list[Mode] = ["train", "eval", "statistics"] if description["running"] else ["train", "eval"]
+
+    def load(frozen: Arrays, threads: int, placement: Placement | None = None) -> Executor:
+        executor = Executor(source.build(), source.x, state, frozen, threads)
+        if placement:
+            device_check.move_checked(executor, placement, initial, modes)
+        return executor
 
     converted = Converted(description, frozen, partial(source.draw_initial, first), load=load)
     return converted.noting(*(f"{name}: {warning}" for warning in trial.warnings)), trial.evaluate
@@ -223,9 +247,6 @@ def _converted(source: Source, wrapped: Wrapped, checked: check.Check, told: dic
     description = graphs | findings | _described(wrapped, weights, trained, state)
     description |= {"largest": exported["eval"].largest, **told}
     first = {name: weights[name] for name in (*trained, *state)}
-    if corrections.OWN_MODELS.is_in(source.release):
-        evaluated = set(graphs["eval"]["inputs"].values()) - set(aten.running_statistics(graphs["train"]))
-        description["learnt"] = [name for name in state if name in evaluated]
     converted = Converted(description, frozen, partial(source.draw_initial, first))
     if untrained := exported["train"].untrained:
         return converted.noting(

@@ -48,7 +48,7 @@ class Check:
         self._wrapped, self._x = wrapped, jax.tree.map(lambda each: each.numpy().copy(), x)
         params = dict(wrapped.module.named_parameters())
         checksums = {name: side_effects.checksum(parameter) for name, parameter in params.items()}
-        gates = _open_gates({name: to_numpy(each) for name, each in params.items() if each.requires_grad})
+        gates = open_gates({name: to_numpy(each) for name, each in params.items() if each.requires_grad})
         self._references: dict[str, eager.Reference] = {}
         self._suspect_modes: set[str] = set()  # in which a call has changed some state
         try:
@@ -103,7 +103,7 @@ class Check:
         differ = f"after conversion its {{}} in {mode} mode differ from PyTorch's".format
 
         (converted,) = program.at(self._point)
-        if errors := _measure_errors(converted, expected, arrays, CUSTOM if custom else GRADIENTS):
+        if errors := measure_errors(converted, expected, arrays, CUSTOM if custom else GRADIENTS):
             kind, name = key = max(errors, key=lambda key: (key[0] == "outputs", errors[key]))
             size = f" by {errors[key]:.{2 if errors[key] < 0.1 else 0}%}" if math.isfinite(errors[key]) else ""
             line = {"gradients": "".join(custom), "outputs": ""}.get(kind)
@@ -132,7 +132,7 @@ class Check:
         return lines.changing(lambda: side_effects.checksum(self._wrapped.module.get_buffer(buffer)), call)
 
 
-def _open_gates(params: Arrays) -> Arrays:
+def open_gates(params: Arrays) -> Arrays:
     """Return random values for the parameters that start at or near zero, such as a LayerScale or LoRA's B."""
     rng = np.random.default_rng(2)
     gates = {name: a for name, a in params.items() if a.size and -GATE <= a.min() == a.max() <= GATE}
@@ -143,7 +143,7 @@ def _open_gates(params: Arrays) -> Arrays:
     return {name: np.asarray(a + noise[name], a.dtype) for name, a in gates.items()}
 
 
-def _measure_errors(
+def measure_errors(
     converted: Result, expected: Result, arrays: Arrays, of_gradients: float
 ) -> dict[tuple[str, str], float]:
     """Return the relative errors that exceed their tolerance. A buffer that the graph leaves alone must not change."""

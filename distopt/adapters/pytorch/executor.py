@@ -7,25 +7,26 @@ it and with freshly seeded generators, so nothing passes from one call to the ne
 import sys
 import threading
 import time
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from contextlib import AbstractContextManager, contextmanager, nullcontext
+from functools import partial
 from typing import Any, NamedTuple
 
 import jax
 import numpy as np
 import torch
 
-from distopt.adapters.pytorch import side_effects
+from distopt.adapters.pytorch import devices, side_effects
 from distopt.adapters.pytorch.eager import EXPECTED, OperatorMode
 from distopt.adapters.pytorch.modules import Wrapped, held, to_numpy
 from distopt.adapters.pytorch.variables import Snapshot, list_variables
 from distopt.system import randomness
-from distopt.system.torch_devices import keep_on_cpu
-from distopt.tasks.converted import Arrays, Inputs, Mode
+from distopt.tasks.converted import Arrays, Inputs, Mode, Placement
 
 FORWARD, BACKWARD = 0, 1  # random streams of a step
 DROPOUT = ("native_dropout", "bernoulli_", "bernoulli")
-MOMENTUM = 6  # its place among the arguments of `native_batch_norm`
+#: arguments by their names in ATen: of fused attention, of cuDNN's recurrent layers, and of any batch normalization
+REPLACED = {"dropout_p": 0.0, "dropout": 0.0, "momentum": 1.0, "exponential_average_factor": 1.0}
 
 
 class _Graph(NamedTuple):
@@ -43,8 +44,8 @@ class _Statistics(OperatorMode):
         name = func.__name__.partition(".")[0]
         if name in DROPOUT:
             return EXPECTED[name](*args)
-        if name == "native_batch_norm":
-            args = (*args[:MOMENTUM], 1.0, *args[MOMENTUM + 1 :])
+        if name != "_cudnn_init_dropout_state":  # whose result cuDNN keeps for later calls with dropout
+            args = [REPLACED.get(each.name, value) for each, value in zip(func._schema.arguments, args, strict=False)]
         return func(*args, **(kwargs or {}))
 
 
@@ -66,14 +67,26 @@ class Executor:
         for name, array in frozen.items():
             if not np.array_equal(to_numpy(self._variables[name].value), array):  # else 64 bits stay
                 self._variables[name].write(array)
-        self._constants = {
-            name: (tensor, tensor._version) for name, tensor in held(wrapped.module).items() if name in frozen
-        }
         self._generators = side_effects.list_generators(wrapped)
-        self._snapshot = Snapshot(wrapped.module)
+        self._remember_module(frozen)
+        self.precision: str | None = None  # the setting `matmul_precision`, on a device other than the CPU
         self._turn = threading.Condition(randomness.LOCK)
         self._pending: _Graph | None = None
         self._tickets = 0
+
+    def _remember_module(self, frozen: Collection[str]) -> None:
+        tensors = held(self._wrapped.module)
+        self._constants = {name: (tensor, tensor._version) for name, tensor in tensors.items() if name in frozen}
+        self._snapshot = Snapshot(self._wrapped.module)
+
+    def move(self, placement: Placement) -> None:
+        """Move the module from the CPU to a device, where its frozen weights then stay."""
+        self._snapshot.restore()
+        del self._snapshot  # its references would hinder the move
+        self._wrapped.device, self.precision = devices.open_device(placement.device), placement.precision
+        devices.move_module(self._wrapped.module, self._wrapped.device)
+        self._generators += devices.list_generators(self._wrapped.device)
+        self._remember_module(self._constants)
 
     def forward(self, mode: Mode, inputs: Inputs, *, keep: bool = False) -> tuple[np.ndarray, Arrays, int]:
         """Return the outputs, the new state, and a ticket with which `backward` finds the autograd graph of `keep`."""
@@ -97,8 +110,8 @@ class Executor:
                 self._wait_for_backward()
                 outputs = self._run("train", inputs)
             if outputs.requires_grad:
-                with self._isolated(inputs.seed, BACKWARD), keep_on_cpu():
-                    outputs.backward(torch.tensor(cotangent, dtype=outputs.dtype))
+                with self._isolated(inputs.seed, BACKWARD), self._wrapped.keep_on_device():
+                    outputs.backward(torch.tensor(cotangent, dtype=outputs.dtype, device=outputs.device))
             gradients = {}
             for name in inputs.params:
                 parameter = self._variables[name].value
@@ -116,11 +129,13 @@ class Executor:
         self._snapshot.restore()
         for name, array in (*inputs.state.items(), *inputs.params.items()):
             self._variables[name].write(array)
-        batch = jax.tree.map(lambda field, dtype: torch.tensor(field, dtype=dtype), inputs.x, self._dtypes)
+        to_tensor = partial(torch.tensor, device=self._wrapped.device)
+        batch = jax.tree.map(lambda field, dtype: to_tensor(field, dtype=dtype), inputs.x, self._dtypes)
         with self._isolated(inputs.seed, FORWARD), torch.set_grad_enabled(mode != "eval"):
             self._wrapped.train(mode != "eval")
             with _Statistics() if mode == "statistics" else nullcontext():
                 outputs: torch.Tensor = self._wrapped(batch)
+            devices.finish_draws(self._wrapped.device)
         self._require_constants()
         return outputs
 
@@ -144,11 +159,12 @@ class Executor:
     @contextmanager
     def _isolated(self, seed: np.ndarray, stream: int) -> Iterator[None]:
         """Seed all generators and set the number of threads, for the duration of a block."""
-        threads = torch.get_num_threads()
+        threads, device = torch.get_num_threads(), self._wrapped.device
+        on_device = nullcontext() if device.type == "cpu" else devices.using(device, self.precision)
         if threads != self._threads:
             torch.set_num_threads(self._threads)
         try:
-            with randomness.borrowed(self._generators) as seed_all, without_compiler():
+            with on_device, randomness.borrowed(self._generators) as seed_all, without_compiler():
                 seed_all(*seed.tolist(), stream)
                 yield
         finally:

@@ -1,7 +1,7 @@
 """A PyTorch module as a function from a batch of distopt's samples to its outputs, and the tensors that it holds."""
 
 from collections.abc import Callable, Iterator, Mapping
-from contextlib import ExitStack, contextmanager
+from contextlib import AbstractContextManager, ExitStack, contextmanager
 from functools import partial
 from typing import Any
 
@@ -15,6 +15,7 @@ from distopt.records import PADDING, Kind
 from distopt.schema.run import RELEASE
 from distopt.system import randomness
 from distopt.system.torch_devices import keep_on_cpu
+from distopt.system.torch_redirection import DeviceRedirection
 from distopt.tasks.converted import aligned
 
 Call = Callable[[Any, Any], Any]
@@ -29,10 +30,15 @@ class Wrapped(torch.nn.Module):
         """`beside` are functions of the user that `call` runs."""
         super().__init__()
         self.module, self.call, self.beside = module.float().cpu(), call, beside
+        self.device = torch.device("cpu")  # on which it computes
+
+    def keep_on_device(self) -> AbstractContextManager[Any]:
+        """Return a block in which the user's code gets the module's device, whichever it asks for."""
+        return keep_on_cpu() if self.device.type == "cpu" else DeviceRedirection(self.device)
 
     def forward(self, x: Any) -> torch.Tensor:
         """Return the outputs; a single number per sample is a row."""
-        with keep_on_cpu():
+        with self.keep_on_device():
             found = self.call(self.module, x)
         if isinstance(found, Mapping):
             found = found["logits"] if "logits" in found else next(iter(found.values()))

@@ -10,12 +10,12 @@ from typing import Any
 import numpy as np
 import torch
 
+from distopt.adapters import lightning
 from distopt.adapters.pytorch.modules import held, to_numpy
 from distopt.adapters.pytorch.side_effects import INTERNAL, LIBRARIES
 
 CONTAINERS = list, dict, set, deque, OrderedDict, defaultdict
 LONGEST = 1000  # a container that is longer when the module is built holds data, such as a vocabulary
-LIGHTNING = "lightning.", "pytorch_lightning.", "lightning_fabric."
 NUMBERS = bool, int, float, np.bool_, np.integer, np.floating
 
 
@@ -42,11 +42,13 @@ class Variable:
         if not isinstance(value, torch.Tensor):
             self.space[self.key] = array.item()
         elif self.is_attribute:
-            self.space[self.key] = torch.tensor(array, dtype=value.dtype)
+            self.space[self.key] = torch.tensor(array, dtype=value.dtype, device=value.device)
         elif 0 in value.stride():  # it repeats entries
-            value.data = torch.tensor(array, dtype=value.dtype)
-        else:
+            value.data = torch.tensor(array, dtype=value.dtype, device=value.device)
+        elif value.is_cpu:
             value.numpy(force=True)[...] = array
+        else:
+            value.data.copy_(torch.from_numpy(np.require(array, requirements=["C", "W"])))
 
 
 def is_variable(value: Any) -> bool:
@@ -93,7 +95,7 @@ def list_assigned(module: torch.nn.Module, changed: Collection[str]) -> list[str
 @cache
 def _read_assignments(kind: type) -> list[str]:
     """Return the attributes that a user's class sets outside its constructor; `register_buffer` counts as one."""
-    classes = [base for base in kind.__mro__ if not base.__module__.startswith((*LIBRARIES, *LIGHTNING))]
+    classes = [base for base in kind.__mro__ if not base.__module__.startswith((*LIBRARIES, *lightning.PACKAGES))]
     methods = [value for base in classes for name, value in vars(base).items() if name != "__init__"]
     return sorted(
         {

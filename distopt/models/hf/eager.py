@@ -13,7 +13,7 @@ from distopt.adapters.pytorch.executor import Executor
 from distopt.errors import ConfigError
 from distopt.models.hf import loading
 from distopt.records import Kind
-from distopt.tasks.converted import Arrays, Converted, Inputs, Mode
+from distopt.tasks.converted import Arrays, Converted, Inputs, Mode, Placement
 
 
 class _Renamed:
@@ -52,9 +52,9 @@ def prepare(settings: Mapping[str, Any], shape: tuple[int, ...], classes: int, k
     first = module.initial(0)
     names = {loading.plain(name): name for name in (*module.frozen, *first)}
 
-    def load(frozen: Arrays, threads: int) -> _Renamed:
+    def load(frozen: Arrays, threads: int, placement: Placement | None = None) -> _Renamed:
         assert module.load is not None
-        return _Renamed(module.load(_rename(frozen, names), threads), names)
+        return _Renamed(module.load(_rename(frozen, names), threads, placement), names)
 
     description = json.loads(loading.plain(json.dumps(module.description))) | {"fresh": fresh}
     return Converted(description, _make_plain(module.frozen), load=load), _make_plain(first)

@@ -137,7 +137,9 @@ def _not_eager(config: Mapping[str, Any], task: Task) -> list[str]:
         return []
     defaults: dict[str, Any] = {"model.sharding": "none", "model.precision": "float32"}
     defaults |= {"launcher.devices_per_worker": 1, "launcher.devices": 1}
-    settings, cause = flat(config), task.eager["obstacle"] or "adapter.execution=eager"
+    settings = flat(config)
+    chosen_by = "adapter.execution" if settings["adapter.execution"] == "eager" else "adapter.device"
+    cause = task.eager["obstacle"] or f"{chosen_by}={settings[chosen_by]}"
     return [
         f"{key}={settings[key]}: needs a converted module, and this one runs eagerly ({cause}); set {key}={default}"
         for key, default in defaults.items()

@@ -66,6 +66,7 @@ def _idle(experiment: Experiment) -> list[str]:
         "bos": not given.bos and name != "hf",
         "execution": given.execution != "auto" and not experiment.model.converted,
         "threads": given.threads != 1 and not experiment.model.eager,
+        "device": given.device != "auto" and not experiment.model.eager,
         "id2label": not given.id2label and name != "hf",
         "chat_template": given.chat_template is False and (data is None or data.encoding.chat_template is None),
     }

@@ -15,6 +15,7 @@ from jax.extend.core import jaxprs_in_params
 from distopt.tasks.accumulation import value_and_grad
 from distopt.training.plan.experiment import Experiment
 from distopt.training.plan.kernels import rewritten
+from distopt.training.plan.module_device import describe_placed
 from distopt.training.plan.program_cache import shared
 from distopt.training.plan.teacher import batch_shapes
 
@@ -109,8 +110,9 @@ def product_rate(precision: str = "float32") -> float:
     """Return the operations per second of this process in products of matrices, measured once.
 
     On GPUs products of float32 use TF32 unless `jax_default_matmul_precision` says otherwise, as those of a model do.
+    The rate of an eager module's device is not measured, and is 0.
     """
-    return _measure_products(jax.local_devices()[0], precision)
+    return 0.0 if describe_placed() else _measure_products(jax.local_devices()[0], precision)
 
 
 @cache

@@ -8,11 +8,12 @@ import jax
 import jax.numpy as jnp
 import optax
 
-from distopt.compat.corrections import ACCELERATOR_STEP
+from distopt.compat.corrections import ACCELERATOR_STEP, BFLOAT16_PEAK
 from distopt.errors import ConfigError
 from distopt.schema.cluster import ACCELERATORS, HERE
 from distopt.system import gpus
 from distopt.system.files import memory
+from distopt.training.plan import module_device
 from distopt.training.plan.experiment import Experiment
 from distopt.training.plan.flops import forward_flops, gradient, step_flops
 from distopt.training.plan.model_flops import count_model_flops
@@ -59,6 +60,8 @@ def select_peak(experiment: Experiment) -> Peak:
     peaks = ACCELERATORS[config["cluster"]["step"]["accelerator"]]
     if config["cluster"]["proxy_for"] or is_stand_in(experiment):
         return Peak(peaks.half, "16 bits, assumed for a model of which only the size is known")
+    if experiment.precision != "float32" and not peaks.has_bfloat16 and BFLOAT16_PEAK.is_in(config["release"]):
+        return Peak(peaks.default, "float32, as it has no bfloat16 units")
     if experiment.precision != "float32" or not ACCELERATOR_STEP.is_in(config["release"]):
         return Peak(peaks.half, "16 bits")
     if config["matmul_precision"] in ("highest", "float32"):
@@ -99,7 +102,16 @@ def timed_step(experiment: Experiment) -> float:
         why = "--parameters gives no model to time" if stand_in else "the model is too large for this machine"
         raise ConfigError(f"cluster.step.accelerator={HERE}: {why}; name an accelerator, or set cluster.step.seconds")
     name = f"time of a batch of {experiment.batch_size}"
-    return float(shared(experiment, name, lambda: (_timed(experiment),), on=experiment.model)[0])
+    return float(shared(experiment, name, lambda: (_time_on_device(experiment),), on=experiment.model)[0])
+
+
+def _time_on_device(experiment: Experiment) -> float:
+    module_device.place(experiment.config, experiment.model)
+    try:
+        with experiment.model.choose_backend():
+            return _timed(experiment)
+    finally:
+        module_device.release()
 
 
 def _timed(experiment: Experiment) -> float:

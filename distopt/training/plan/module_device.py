@@ -1,0 +1,110 @@
+"""Which of PyTorch's devices an eager module computes on. It is on the CPU until a process that trains places it."""
+
+import sys
+from collections.abc import Mapping
+from typing import Any, NamedTuple
+
+from distopt.errors import ConfigError
+from distopt.models.adapter import Adapter
+from distopt.system import gpus
+from distopt.system.files.untrusted import reason
+from distopt.tasks import Task
+from distopt.tasks.converted import Placement
+
+
+class Placed(NamedTuple):
+    """The module that is on a device."""
+
+    task: Task
+    kind: str  # of the device
+
+
+_placed: Placed | None = None  # a process has at most one, so that those of earlier runs take no memory there
+
+
+def select_framework(config: Mapping[str, Any], task: Task) -> gpus.Framework | None:
+    """Return the framework to which a run's GPUs are given; None if `adapter.device` names another device."""
+    if not task.eager:
+        return gpus.JAX
+    return gpus.TORCH if Adapter.of(config).device in ("auto", "cuda") else None
+
+
+def place(config: Mapping[str, Any], task: Task) -> list[str]:
+    """Move an eager module to `adapter.device`, and return a warning if `auto` has to take the CPU instead.
+
+    Raises:
+        ConfigError: it fails on a named device, or computes something else there than on the CPU.
+    """
+    global _placed
+    release()
+    asked = Adapter.of(config).device
+    device = ("cuda" if _has_cuda() else "cpu") if asked == "auto" else asked
+    if task.place is None or device == "cpu":
+        return []
+    from distopt.adapters.pytorch.devices import describe_device
+
+    try:
+        _require_device(device)
+        task.place(Placement(device, config["matmul_precision"]))
+    except ValueError as error:
+        problem = f"adapter.device={asked}: the model cannot train on {device}, as {error}"
+        if asked == "auto":
+            return [f"{problem}. So it trains on the CPU; adapter.device=cpu skips the attempt"]
+        raise ConfigError(f"{problem}; set adapter.device=cpu, or name another device") from None
+    _placed = Placed(task, describe_device(device))
+    return []
+
+
+def release() -> None:
+    """Free the device of this process's module, which computes on the CPU again."""
+    global _placed
+    if _placed and _placed.task.place:
+        _placed.task.place(None)
+    _placed = None
+
+
+def describe_placed() -> str | None:
+    """Return the kind of the device on which this process has a module; None if it has none."""
+    return _placed.kind if _placed else None
+
+
+def check_for_workers(config: Mapping[str, Any], task: Task) -> None:
+    """Raise ConfigError if Ray's workers are known to lack a named device. The driver opens no GPU for that."""
+    device, is_local = Adapter.of(config).device, config["launcher"]["address"] is None
+    if not task.eager or device in ("auto", "cpu"):
+        return
+    if device.startswith("cuda:"):
+        remedy = "set adapter.device=cuda, and choose GPUs with CUDA_VISIBLE_DEVICES"
+        raise ConfigError(f"adapter.device={device} launcher=ray: Ray gives each actor its GPU; {remedy}")
+    if is_local and device == "cuda" and (problem := gpus.explain_unusable(gpus.TORCH)):
+        raise ConfigError(f"adapter.device=cuda: {problem}, or set adapter.device=cpu")
+    if is_local and device != "cuda":
+        place(config, task)
+        release()
+
+
+def warn_of_idle_gpu(config: Mapping[str, Any], task: Task) -> list[str]:
+    """Return a warning if a converted module trains on the CPU, beside a GPU that only PyTorch can use."""
+    adapter = Adapter.of(config)
+    if not task.converted or task.eager or (adapter.execution, adapter.device) != ("auto", "auto"):
+        return []
+    if gpus.has_gpu_build(gpus.JAX) or not _has_cuda():
+        return []
+    return [
+        "the converted module trains on the CPU, because this JAX has no CUDA support; set adapter.device=cuda to run "
+        "it eagerly on PyTorch's GPU, or install distopt[cuda12] or [cuda13]"
+    ]
+
+
+def _has_cuda() -> bool:
+    """Return whether PyTorch is imported and finds a GPU, which opens none."""
+    return (torch := sys.modules.get("torch")) is not None and bool(torch.cuda.is_available())
+
+
+def _require_device(name: str) -> None:
+    from distopt.adapters.pytorch.devices import open_device
+
+    try:
+        open_device(name)
+    except Exception as error:  # PyTorch raises several types for a device that its build lacks
+        raise ValueError(f"PyTorch cannot use that device ({reason(error)})") from None

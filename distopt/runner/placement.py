@@ -3,9 +3,15 @@
 from collections.abc import Mapping, Sequence
 from typing import Any
 
+from distopt import models
+from distopt.config import located
+from distopt.errors import DistoptError
 from distopt.runner.resources import Resources
 from distopt.runner.run import is_virtual
 from distopt.system import gpus, process
+from distopt.training import building
+from distopt.training.pipeline.factories import once
+from distopt.training.plan.module_device import select_framework
 from distopt.training.worker import devices
 
 Configs = Sequence[Mapping[str, Any]]
@@ -16,6 +22,32 @@ def count_devices(configs: Configs) -> int:
     return max(map(devices.wanted, configs), default=1)
 
 
+def find_framework(configs: Configs) -> gpus.Framework | None:
+    """Return the framework that gets the GPUs of some runs: PyTorch if all their models run eagerly.
+
+    Of each model the first configuration decides, and may have to be built for that.
+    """
+    first_configs = {config["model"]["name"]: config for config in reversed(configs)}
+    if not first_configs or not all(name == "hf" or models.is_foreign(name) for name in first_configs):
+        return gpus.JAX
+    frameworks = {once(_build_for_framework, config) for config in first_configs.values()}
+    return frameworks.pop() if len(frameworks) == 1 else gpus.JAX
+
+
+def _build_for_framework(config: Mapping[str, Any]) -> gpus.Framework | None:
+    try:
+        return select_framework(config, building.model_of(located(config)))
+    except DistoptError:  # such a run fails by itself
+        return gpus.JAX
+
+
+def list_gpus(configs: Configs) -> tuple[gpus.Framework | None, list[gpus.Gpu]]:
+    """Return a framework, and its GPUs on this machine for some runs. PyTorch can use those that JAX is given."""
+    needs_torch = not gpus.list_visible() and gpus.has_gpu_build(gpus.TORCH)
+    framework = find_framework(configs) if needs_torch else gpus.JAX
+    return framework, gpus.list_visible(framework) if framework else []
+
+
 def count_processes(asked: int | None, configs: Configs) -> int:
     """Return how many processes of this machine make simulated runs: as asked, or one for each GPU.
 
@@ -23,7 +55,7 @@ def count_processes(asked: int | None, configs: Configs) -> int:
     """
     if asked or not process.is_own():
         return asked or 1
-    return max(1, len(gpus.list_visible()) // count_devices(configs))
+    return max(1, len(list_gpus(configs)[1]) // count_devices(configs))
 
 
 def place_driver(resources: Resources, configs: Configs) -> None:
@@ -35,7 +67,7 @@ def place_driver(resources: Resources, configs: Configs) -> None:
 
 def describe_use(asked: int | None, configs: Configs) -> str | None:
     """Return a line that says how simulated runs use the GPUs of this machine, if it has several."""
-    if (available := len(gpus.list_visible())) < 2 or not configs:
+    if (available := len(list_gpus(configs)[1])) < 2 or not configs:
         return None
     processes, each = count_processes(asked, configs), count_devices(configs)
     places = max(1, available // each)

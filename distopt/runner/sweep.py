@@ -30,7 +30,6 @@ from distopt.runner.grouping import MANY, alike, even, in_turn, together, twins_
 from distopt.runner.resources import Resources
 from distopt.runner.resume import explain_new_run
 from distopt.runs import commands, provenance
-from distopt.system import gpus
 from distopt.system.terminal import printable
 from distopt.training.plan.loading import reusing
 
@@ -117,7 +116,7 @@ class Sweep:
 
     def _place(self, simulated: Sequence[Mapping[str, Any]]) -> None:
         """Choose a process for each GPU, or give the GPUs to this one, before anything is computed."""
-        if self._wanted is None and gpus.list_visible():
+        if self._wanted is None and placement.list_gpus(simulated)[1]:
             self._wanted = self._processes = min(placement.count_processes(None, simulated), len(simulated)) or 1
         placement.place_driver(Resources(self._wanted), simulated)
         if self._processes == 1 and len(simulated) > 1 and (use := placement.describe_use(1, simulated)):

@@ -8,22 +8,29 @@
 | a trial process of this machine | its own GPUs; see `build_trial_environment` |
 
 JAX starts all its backends together, even for work on the CPU, and then holds a context on every GPU that it sees. So a
-driver is kept off the GPUs as a whole, and its code may call JAX freely.
+driver is kept off the GPUs as a whole, and its code may call JAX freely. For a module that runs eagerly, the GPU is
+PyTorch's and JAX stays on the CPU.
 """
 
 import importlib.util
+import json
 import math
 import os
-import shutil
+import runpy
 import subprocess
 import sys
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from functools import cache
-from typing import Any, NamedTuple
+from pathlib import Path
+from typing import Any, Final, Literal, NamedTuple
 
 USABLE = 0.9  # of a GPU's memory; the rest is for what CUDA keeps for each process
-QUERY_S = 30
+QUERY_S = 120  # a first import from a network file system is slow
+Framework = Literal["JAX", "PyTorch"]
+JAX: Final = "JAX"
+TORCH: Final = "PyTorch"
+BUILDS = {JAX: "distopt[cuda12] or [cuda13]", TORCH: "its CUDA build"}
 PLUGINS = ("jax_cuda12_plugin", "jax_cuda13_plugin")
 
 _withheld: str | None = None  # JAX's platforms before `withhold`, empty for all; None: nothing is withheld
@@ -33,7 +40,8 @@ class Gpu(NamedTuple):
     """A GPU of this machine."""
 
     name: str  # in CUDA_VISIBLE_DEVICES
-    memory_bytes: int | None = None  # that JAX may use
+    memory_bytes: int | None = None  # that the framework may use
+    kind: str = "GPU"
 
 
 def withhold() -> None:
@@ -77,6 +85,24 @@ def withheld() -> Iterator[None]:
             take()
 
 
+@contextmanager
+def keep_jax_on_cpu() -> Iterator[None]:
+    """Make the CPU JAX's default platform in all threads during a block, without ending its other backends."""
+    import jax
+
+    if jax.local_devices()[0] == find_host():
+        yield
+        return
+    before = jax.config.read("jax_platform_name")
+    jax.config.update("jax_platform_name", "cpu")
+    jax.clear_caches()  # which remember the default
+    try:
+        yield
+    finally:
+        jax.config.update("jax_platform_name", before)
+        jax.clear_caches()
+
+
 def are_left_to_others() -> bool:
     """Return whether this machine has GPUs for training, and this process stays off them."""
     return _withheld is not None and bool(list_visible())
@@ -97,11 +123,23 @@ def find_host() -> Any:
     return None
 
 
-def explain_unusable() -> str | None:
-    """Return why JAX computes on no NVIDIA GPU of this machine, and the remedy; None if it may."""
-    if not any(map(importlib.util.find_spec, PLUGINS)):
-        return "this JAX has no CUDA support; install distopt[cuda12] or [cuda13]"
-    return explain_disabled()
+def has_gpu_build(framework: Framework) -> bool:
+    """Return whether a framework is installed with CUDA support, without importing it."""
+    if framework == JAX:
+        return any(map(importlib.util.find_spec, PLUGINS))
+    spec = importlib.util.find_spec("torch")
+    return bool(spec and spec.origin and runpy.run_path(str(Path(spec.origin).with_name("version.py")))["cuda"])
+
+
+def explain_unusable(framework: Framework = JAX, node: str | None = None) -> str | None:
+    """Return why a framework computes on no NVIDIA GPU of this machine, which may be named; None if it does."""
+    subject = f"{framework} on {node}" if node else f"this {framework}"
+    if not has_gpu_build(framework):
+        return f"{subject} has no CUDA support; install {BUILDS[framework]}"
+    if framework == JAX and (disabled := explain_disabled()):
+        return disabled
+    visible, error = ask(framework, os.environ.get("CUDA_VISIBLE_DEVICES"))
+    return None if visible else f"{subject} finds no GPU that works ({error}); see `nvidia-smi`"
 
 
 def explain_disabled() -> str | None:
@@ -112,34 +150,28 @@ def explain_disabled() -> str | None:
     return None
 
 
-def list_visible() -> list[Gpu]:
-    """Return the GPUs on which JAX would compute here, without opening any."""
-    if explain_unusable():
-        return []
-    installed = _query_driver(shutil.which("nvidia-smi"))
-    if (chosen := os.environ.get("CUDA_VISIBLE_DEVICES")) is None:
-        return [Gpu(index, memory_bytes) for index, _, memory_bytes in installed]
-    visible = []
-    for name in (part.strip() for part in chosen.split(",")):
-        sizes = [size for index, uuid, size in installed if name == index or (name and uuid.startswith(name))]
-        if not sizes and not name.startswith("MIG-"):  # CUDA too stops at the first name that it does not know
-            break
-        visible.append(Gpu(name, *sizes[:1]))
-    return visible
+def list_visible(framework: Framework = JAX) -> list[Gpu]:
+    """Return the GPUs on which a framework would compute here; this process opens none."""
+    return [] if explain_unusable(framework) else ask(framework, os.environ.get("CUDA_VISIBLE_DEVICES"))[0]
 
 
 @cache
-def _query_driver(program: str | None) -> list[tuple[str, str, int | None]]:
-    """Return index, UUID and usable bytes of each GPU, as `nvidia-smi` tells them; none if it is missing or fails."""
-    if program is None:
-        return []
-    command = [program, "--query-gpu=index,uuid,memory.total", "--format=csv,noheader,nounits"]
+def ask(framework: Framework, chosen: str | None) -> tuple[list[Gpu], str]:
+    """Return a framework's GPUs and its error, from a child process; `chosen` is the value of CUDA_VISIBLE_DEVICES."""
+    allocate_on_demand()
+    command = [sys.executable, "-P", str(Path(__file__).with_name("gpu_query.py")), framework, str(USABLE)]
+    variables = os.environ | {"XLA_PYTHON_CLIENT_PREALLOCATE": "false"}
     try:
-        answer = subprocess.run(command, capture_output=True, text=True, timeout=QUERY_S, check=True).stdout
-    except (OSError, subprocess.SubprocessError):
-        return []
-    rows = [row for line in answer.splitlines() if len(row := line.split(", ")) == 3]
-    return [(index, uuid, int(USABLE * int(mib) * 2**20) if mib.isdigit() else None) for index, uuid, mib in rows]
+        child = subprocess.run(
+            command, capture_output=True, errors="replace", timeout=QUERY_S, env=variables, check=False
+        )
+    except subprocess.TimeoutExpired:
+        return [], f"no answer within {QUERY_S} seconds"
+    if not (answers := [line for line in child.stdout.splitlines() if line.startswith("[[")]):
+        return [], (child.stderr.strip() or f"exit code {child.returncode}").splitlines()[-1]
+    described, error = json.loads(answers[-1])
+    names = map(str, range(len(described))) if chosen is None else map(str.strip, chosen.split(","))
+    return [Gpu(name, size, kind) for name, (kind, size) in zip(names, described, strict=False)], error
 
 
 def allocate_on_demand() -> None:
@@ -156,18 +188,22 @@ def adopt(variables: Mapping[str, str]) -> None:
         jax.config.update("jax_platforms", variables["JAX_PLATFORMS"])
 
 
-def build_environment(cpus: float, gpus: float, devices: int = 1) -> dict[str, str]:
-    """Return the variables of a process with some cores and GPUs, or with `devices` parts of the CPU.
+def build_environment(cpus: float, gpus: float, devices: int = 1, framework: Framework | None = JAX) -> dict[str, str]:
+    """Return the variables of a process with some cores and GPUs for a framework, or with `devices` parts of the CPU.
 
     Of a GPU that several processes share, each takes at most its share of the usable memory. JAX refuses to start if
     the older name of that limit has a value too. Beside a GPU JAX has all cores, as it only compiles with them.
     """
+    if gpus and framework != JAX:
+        return {name: value for name, value in build_environment(cpus, 0).items() if name != "CUDA_VISIBLE_DEVICES"}
     threads = str(max(1, int(cpus)))
     variables = {"PJRT_NPROC": str(os.cpu_count()) if gpus else threads}
     variables["JAX_PLATFORMS"] = "cuda,cpu" if gpus else "cpu"  # callbacks, such as `jax.debug.print`, need the CPU
     variables |= dict.fromkeys(("OMP_NUM_THREADS", "OPENBLAS_NUM_THREADS", "MKL_NUM_THREADS"), threads)
     if gpus:  # as in the driver's process
         variables["XLA_PYTHON_CLIENT_PREALLOCATE"] = os.environ.get("XLA_PYTHON_CLIENT_PREALLOCATE", "false")
+    else:  # Ray leaves all of them visible, and PyTorch would take the first
+        variables["CUDA_VISIBLE_DEVICES"] = ""
     if 0 < gpus < 1:
         variables |= {"XLA_CLIENT_MEM_FRACTION": f"{USABLE * gpus:.3f}", "XLA_PYTHON_CLIENT_MEM_FRACTION": ""}
     if devices > 1 and not gpus:
@@ -176,7 +212,7 @@ def build_environment(cpus: float, gpus: float, devices: int = 1) -> dict[str, s
 
 
 def build_trial_environment(
-    index: int, processes: int, cores: int, visible: Sequence[Gpu], devices: int = 1
+    index: int, processes: int, cores: int, visible: Sequence[Gpu], devices: int = 1, framework: Framework | None = JAX
 ) -> dict[str, str]:
     """Return the variables of one of several processes that divide this machine.
 
@@ -186,6 +222,7 @@ def build_trial_environment(
         cores: of the machine.
         visible: its GPUs.
         devices: that a run needs.
+        framework: that computes on the GPUs.
     """
     threads = max(1, cores // processes)  # more would only compete
     if not visible:
@@ -194,4 +231,4 @@ def build_trial_environment(
     place = index % places
     sharing = math.ceil((processes - place) / places)
     names = [gpu.name for gpu in visible[place * devices : (place + 1) * devices]]
-    return build_environment(threads, 1 / sharing) | {"CUDA_VISIBLE_DEVICES": ",".join(names)}
+    return build_environment(threads, 1 / sharing, framework=framework) | {"CUDA_VISIBLE_DEVICES": ",".join(names)}

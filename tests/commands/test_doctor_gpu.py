@@ -5,6 +5,7 @@ import multiprocessing
 import sys
 from contextlib import nullcontext
 from pathlib import Path
+from types import SimpleNamespace
 from unittest.mock import patch
 
 import jax
@@ -13,6 +14,7 @@ import pytest
 
 from distopt.cli import main
 from distopt.launchers.inprocess.one_by_one import Single
+from distopt.system import gpus
 from distopt.system.files.npz import read_arrays
 from distopt.testing.gpu import checks, machine
 from distopt.testing.gpu.checks import CHECKS, FAILED, PASSED, SKIPPED, find_clashes, verify
@@ -24,6 +26,13 @@ from tests.launchers.ray.replays import run_here
 from tests.launchers.ray.threads import in_place_of_ray
 
 TINY_TRANSFORMER = ("model=gpt", "model.width=8", "model.layers=1", "dataset=pydoc", "dataset.context=4")
+PYTORCH_ALONE = SimpleNamespace(
+    JAX=gpus.JAX,
+    TORCH=gpus.TORCH,
+    has_gpu_build=gpus.TORCH.__eq__,
+    explain_unusable=lambda: "no CUDA support",
+    list_visible=lambda framework: [gpus.Gpu("0", None, "T4")],
+)
 
 
 class CpuDevices(Machine):
@@ -35,6 +44,9 @@ class CpuDevices(Machine):
 
     def is_gpu(self, kind):
         return True
+
+    def find_torch_device(self):
+        return "lazy"
 
     def execute(self, arguments, *, on_cpu):
         needs_collectives = {"launcher.exchange=allreduce", "launcher.actors_per_worker=2"} & {*arguments}
@@ -48,7 +60,8 @@ def verify_before_and_after_damage(folder):
     """Return the results of all checks, and those once a weight of each result on the GPUs is wrong."""
     multiprocessing.current_process().daemon = False  # a sweep starts processes
     here = CpuDevices(folder)
-    with patch.object(checks, "TRANSFORMER", (*TINY_TRANSFORMER, "evaluate.samples=8")):
+    smaller = {"TRANSFORMER": (*TINY_TRANSFORMER, "evaluate.samples=8"), "EAGER_MODEL": checks.TORCH_MODEL}
+    with patch.multiple(checks, **smaller), patch.object(checks, "gpus", PYTORCH_ALONE):
         sound = list(verify(here))
         for file in folder.glob("*/*/model.npz"):
             if not file.parents[1].name.endswith("_cpu"):
@@ -124,6 +137,18 @@ def test_a_run_that_falls_back_to_the_cpu_fails(tmp_path, monkeypatch):
     monkeypatch.setattr(CpuDevices, "is_gpu", Machine.is_gpu)
     with pytest.raises(Failure, match="it trained on the CPU"):
         CpuDevices(tmp_path).train("run", [*checks.ASYNCHRONOUS, *checks.ONE_BY_ONE])
+
+
+def test_without_a_cuda_build_of_jax_eager_models_are_still_checked(tmp_path, monkeypatch):
+    monkeypatch.setattr(checks, "gpus", PYTORCH_ALONE)
+    monkeypatch.setattr(Machine, "call", lambda *_: json.dumps({"devices": ["cpu: cpu"]}))
+    stubs = [check._replace(carry_out=lambda _: checks.Finding("")) for check in CHECKS]
+    first, *results = verify(Machine(tmp_path), stubs)
+    assert (first.status, first.detail) == (PASSED, "PyTorch has 1 × T4; JAX finds none: no CUDA support")
+    assert [each.name for each in results[1:] if each.status != SKIPPED] == [
+        "eager PyTorch model",
+        "eager model on Ray",
+    ]
 
 
 def test_a_command_that_hangs_is_stopped(tmp_path, monkeypatch):

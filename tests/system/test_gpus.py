@@ -11,39 +11,67 @@ from distopt.system import gpus, process
 from distopt.system.gpus import Gpu, build_trial_environment
 from scripts.tools.processes import LIMIT_S
 from tests.marks import slow
-from tests.stand_in_gpus import StandIns
+from tests.stand_in_gpus import StandIns, pretend_gpus
 
 FOUR = [Gpu(name) for name in ("7", "5", "GPU-a", "1")]
 SHORT = "launcher=sim model=logistic workers=1 optimizer=sequential steps=4 evaluate.points=1"
 
 
-@pytest.mark.parametrize(
-    ("chosen", "names"),
-    [(None, "0 1 2"), ("2,0", "2 0"), ("", ""), ("-1", ""), ("1,9,0", "1"), ("GPU-2a, MIG-x", "GPU-2a MIG-x")],
-)
-def test_visible_gpus_are_those_that_cuda_would_open(tmp_path, monkeypatch, chosen, names):
-    StandIns(tmp_path, 3).install(monkeypatch)
+@pytest.mark.parametrize(("chosen", "names"), [(None, ["0", "1"]), ("GPU-2a, MIG-x", ["GPU-2a", "MIG-x"])])
+def test_the_gpus_are_those_that_jax_finds_in_a_child_process(tmp_path, monkeypatch, chosen, names):
+    StandIns(tmp_path, 2, mebibytes=1000).install(monkeypatch)
     if chosen is not None:
         monkeypatch.setenv("CUDA_VISIBLE_DEVICES", chosen)
-    assert [gpu.name for gpu in gpus.list_visible()] == names.split()
+    assert gpus.list_visible() == [Gpu(names[0], 900 * 2**20, "cpu"), Gpu(names[1], 1800 * 2**20, "cpu")]
+    assert (gpus.explain_unusable(), gpus.ask.cache_info().misses) == (None, 1)
 
 
-def test_a_gpu_has_its_own_usable_memory(tmp_path, monkeypatch):
-    StandIns(tmp_path, 2, mebibytes=1000).install(monkeypatch)
-    monkeypatch.setenv("CUDA_VISIBLE_DEVICES", "1,GPU-0,MIG-x")
-    assert [gpu.memory_bytes for gpu in gpus.list_visible()] == [1800 * 2**20, 900 * 2**20, None]
-
-
-@pytest.mark.parametrize("obstacle", ["platforms", "plugin", "driver"])
-def test_gpus_that_jax_cannot_use_are_not_listed(tmp_path, monkeypatch, obstacle):
+def test_the_error_of_a_plugin_reaches_the_user(tmp_path, monkeypatch):
     StandIns(tmp_path, 2).install(monkeypatch)
-    if obstacle == "platforms":
-        monkeypatch.setenv("JAX_PLATFORMS", "cpu")
-    elif obstacle == "plugin":
-        monkeypatch.setattr(gpus, "PLUGINS", ("no_such_plugin",))
-    else:
-        (tmp_path / "gpus" / "nvidia-smi").write_text("#!/bin/sh\necho '0, GPU-0, 5'; exit 9")
+    monkeypatch.setenv("STAND_IN_ERROR", "Outdated cuDNN")
     assert gpus.list_visible() == []
+    assert gpus.explain_unusable().startswith("this JAX finds no GPU that works (Outdated cuDNN; ")
+
+
+def test_nobody_is_asked_without_a_gpu_build_or_against_the_users_wish(monkeypatch):
+    monkeypatch.setattr(gpus, "ask", pytest.fail)
+    monkeypatch.setenv("JAX_PLATFORMS", "cpu")
+    for plugins, cause in ((("no_such_plugin",), "no CUDA support"), (("jax",), "JAX_PLATFORMS=cpu")):
+        monkeypatch.setattr(gpus, "PLUGINS", plugins)
+        assert cause in gpus.explain_unusable()
+        assert gpus.list_visible() == []
+
+
+TORCH = """
+import os
+from types import SimpleNamespace as Object
+
+card = Object(name="Tesla T4", total_memory=1000)
+cuda = Object(init=lambda: None, device_count=lambda: 2, get_device_properties=lambda index: card)
+
+def ones(size, device):
+    {failure}
+    return Object(item=lambda: 1)
+"""
+
+
+@pytest.mark.parametrize(
+    ("build", "failure", "cause"),
+    [
+        ("13.0", "pass", None),
+        (None, "pass", "this PyTorch has no CUDA support"),
+        ("13.0", "raise RuntimeError('no kernel image')", "(no kernel image)"),
+        ("13.0", "os._exit(7)", "(exit code 7)"),
+    ],
+)
+def test_pytorch_is_asked_in_the_same_way(tmp_path, monkeypatch, build, failure, cause):
+    StandIns(tmp_path, 0).install(monkeypatch)
+    (package := tmp_path / "gpus" / "torch").mkdir()
+    (package / "version.py").write_text(f"cuda = {build!r}")
+    (package / "__init__.py").write_text(TORCH.format(failure=failure))
+    monkeypatch.delitem(sys.modules, "torch", raising=False)
+    assert gpus.list_visible(gpus.TORCH) == ([] if cause else [Gpu(name, 900, "Tesla T4") for name in "01"])
+    assert cause is None or cause in gpus.explain_unusable(gpus.TORCH)
 
 
 @pytest.mark.parametrize(
@@ -74,8 +102,9 @@ def test_without_gpus_trial_processes_divide_the_cores():
         (False, None, 2, "2 of 4 GPUs, in 1 process; processes=2 uses more"),
     ],
 )
-def test_a_command_has_a_process_for_each_gpu(tmp_path, monkeypatch, is_own, asked, devices, line):
-    StandIns(tmp_path, 4).install(monkeypatch)
+def test_a_command_has_a_process_for_each_gpu(monkeypatch, is_own, asked, devices, line):
+    pretend_gpus(monkeypatch, 4)
+    monkeypatch.delenv("JAX_PLATFORMS", raising=False)
     monkeypatch.setattr(process, "is_own", lambda: is_own)
     assert placement.describe_use(asked, [{"launcher": {}}, {"launcher": {"devices_per_worker": devices}}]) == line
 

@@ -17,11 +17,11 @@ from distopt.launchers.ray.hosts.layout import gpu_places, nvidia_gpus, without_
 from distopt.runner.executor.inputs import Orders
 from distopt.runner.executor.remote import Actor
 from distopt.runner.executor.scheduler import Lost
-from distopt.runner.placement import count_devices
+from distopt.runner.placement import count_devices, find_framework
 from distopt.runner.resources import Resources
 from distopt.runner.run import checked, is_virtual
 from distopt.system.files.untrusted import reason
-from distopt.system.gpus import build_environment
+from distopt.system.gpus import JAX, Framework, build_environment
 
 NODE = "distopt.runner.executor.node:Node"
 KEY = "address"
@@ -51,7 +51,8 @@ def connected(
             raise ConfigError(f"{KEY}={address}: {what}; move it into a file")
     nodes.call(address, KEY)
     with nodes.joined(address, key=KEY) as ray:
-        yield Cluster(ray, resources, count_devices(valid), console, turn, list_converters(valid))
+        framework = find_framework(valid) if nvidia_gpus(ray.nodes()) else JAX
+        yield Cluster(ray, resources, count_devices(valid), console, turn, list_converters(valid), framework)
 
 
 def list_converters(configs: Sequence[Mapping[str, Any]]) -> tuple[str, ...]:
@@ -75,10 +76,11 @@ class Cluster:
         console: Console,
         turn: threading.Lock,
         packages: tuple[str, ...] = (),
+        framework: Framework | None = JAX,
     ) -> None:
         """Check the nodes for runs with some devices and packages, and say what will be used; raises DistoptError."""
         self._ray, self._resources, self._devices, self._console = ray, resources, devices, console
-        self._orders, self._turn, self._packages = Orders(ray), turn, packages
+        self._orders, self._turn, self._packages, self._framework = Orders(ray), turn, packages, framework
         self._cpus, self._gpus = resources.cpus_per_trial or 1, self._gpus_per_trial()
         self._listed, self._room = 0.0, dict[str, int]()
         self._failures, self._quiet = 0, False
@@ -97,7 +99,7 @@ class Cluster:
         asked, gpus = self._resources.gpus_per_trial, nvidia_gpus(self._ray.nodes())
         if asked == 0 or not gpus:
             return asked or 0
-        if without := without_gpus(nodes.lacking_cuda(self._ray, self._answers)):
+        if without := without_gpus(nodes.lacking_cuda(self._ray, self._answers, self._framework, KEY), self._framework):
             if asked:
                 raise ConfigError(f"gpus_per_trial={asked}: {without}")
             self._say(f"warning: training on CPUs, although Ray has {gpus:g} GPUs: {without}", "yellow")
@@ -137,7 +139,7 @@ class Cluster:
             DistoptError: so did many before it, no node is left, or a new node has other versions.
         """
         del index
-        ray, variables = self._ray, build_environment(self._cpus, self._gpus, self._devices)
+        ray, variables = self._ray, build_environment(self._cpus, self._gpus, self._devices, self._framework)
         options = {"num_cpus": self._cpus, "num_gpus": self._gpus, "scheduling_strategy": "SPREAD"}
         handle = self._host.options(**options).remote(variables, NODE, packed(ray))
         try:

@@ -17,7 +17,7 @@ from distopt.runner.attempts import Job, Made
 from distopt.runner.executor.local import Machine
 from distopt.runner.executor.scheduler import Backend, Scheduler
 from distopt.runner.finished import History
-from distopt.runner.placement import count_devices, count_processes, describe_use
+from distopt.runner.placement import count_devices, count_processes, describe_use, list_gpus
 from distopt.runner.resources import Resources
 from distopt.runner.run import is_virtual
 from distopt.training.plan.loading import reusing
@@ -57,7 +57,7 @@ class Executor(ExitStack):
                 self._backend = stack.enter_context(cluster)
             elif all(map(is_virtual, self._configs)):
                 processes = count_processes(self._resources.processes, self._configs)
-                self._backend = Machine(processes, count_devices(self._configs))
+                self._backend = Machine(processes, count_devices(self._configs), list_gpus(self._configs)[0])
                 if use := describe_use(self._resources.processes, self._configs):
                     self._console.print(use, markup=False, highlight=False)
             else:  # runs on the wall clock would disturb each other

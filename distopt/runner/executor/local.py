@@ -30,8 +30,8 @@ class Machine:
 
     retries = 0
 
-    def __init__(self, processes: int, devices: int = 1) -> None:
-        self._processes, self._devices = processes, devices
+    def __init__(self, processes: int, devices: int = 1, framework: gpus.Framework | None = gpus.JAX) -> None:
+        self._processes, self._devices, self._framework = processes, devices, framework
 
     def slots(self) -> int:
         """Return the number of processes."""
@@ -40,8 +40,10 @@ class Machine:
     def start(self, index: int, wanted: Callable[[], bool]) -> "Child":
         """Return a process, which starts with its first task."""
         del wanted
-        visible = gpus.list_visible()
-        return Child(gpus.build_trial_environment(index, self._processes, cores(), visible, self._devices))
+        visible = gpus.list_visible(self._framework) if self._framework else []
+        return Child(
+            gpus.build_trial_environment(index, self._processes, cores(), visible, self._devices, self._framework)
+        )
 
 
 class Child:

@@ -33,6 +33,7 @@ def build():
     frozen = nn.Linear(144, 32).requires_grad_(False)
     return nn.Sequential(nn.Conv2d(1, 4, 3), nn.Tanh(), nn.Flatten(), frozen, nn.LayerNorm(32), nn.Linear(32, 10))
 """
+EAGER_MODEL = TORCH_MODEL.replace("nn.Tanh()", "nn.BatchNorm2d(4), nn.Tanh()")  # cuDNN has its own operator for that
 
 
 class Finding(NamedTuple):
@@ -50,6 +51,7 @@ class Check(NamedTuple):
     carry_out: Callable[[Machine], Finding]
     gpus: int = 1
     package: str | None = None
+    is_eager: bool = False  # then it needs PyTorch's CUDA build
 
 
 class Result(NamedTuple):
@@ -138,6 +140,18 @@ def _check_torch(machine: Machine) -> Finding:
     return compare(run, _simulate_on_cpu(machine, "torch", overrides))
 
 
+def _check_eager(machine: Machine, name: str = "eager", launcher: Sequence[str] = ONE_BY_ONE) -> Finding:
+    (machine.folder / "eager_model.py").write_text(EAGER_MODEL)
+    overrides = [*EXACT, "model=./eager_model.py:build", "adapter.execution=eager", "optimizer=diloco", "workers=2"]
+    overrides += ["steps=12", "optimizer.window=3"]
+    (run,) = machine.train(name, [*overrides, *launcher, f"adapter.device={machine.find_torch_device()}"])
+    return compare(run, _simulate_on_cpu(machine, "eager", [*overrides, "adapter.device=cpu"]))
+
+
+def _check_eager_on_ray(machine: Machine) -> Finding:
+    return _check_eager(machine, "eager_ray", ON_RAY)
+
+
 def _check_allreduce(machine: Machine) -> Finding:
     return _check_synchronous(machine, "allreduce", *ON_RAY, "launcher.exchange=allreduce")
 
@@ -191,6 +205,8 @@ CHECKS = (
     Check("Ray workers", _check_ray),
     Check("replay", _check_replay),
     Check("PyTorch model", _check_torch, package="torch"),
+    Check("eager PyTorch model", _check_eager, gpus=0, is_eager=True),
+    Check("eager model on Ray", _check_eager_on_ray, gpus=0, is_eager=True),
     Check("all-reduce", _check_allreduce, gpus=2),
     Check("sharded model", _check_sharding, gpus=2),
     Check("worker over two actors", _check_team, gpus=2),
@@ -207,9 +223,15 @@ def find_gpus(machine: Machine) -> tuple[Result, list[str]]:
         return Result("GPUs", FAILED, str(failure), output=failure.output), []
     kinds = [kind for device in description["devices"] if machine.is_gpu(kind := device.partition(": ")[2])]
     if not kinds:
-        reason = gpus.explain_unusable() or "see whether `nvidia-smi` lists one, and CUDA_VISIBLE_DEVICES hides it"
-        return Result("GPUs", FAILED, f"JAX finds none: {reason}"), []
-    return Result("GPUs", PASSED, ", ".join(f"{kinds.count(kind)} × {kind}" for kind in dict.fromkeys(kinds))), kinds
+        detail = f"JAX finds none: {gpus.explain_unusable() or 'see `distopt doctor`'}"
+        if not gpus.has_gpu_build(gpus.JAX) and (of_torch := gpus.list_visible(gpus.TORCH)):
+            return Result("GPUs", PASSED, f"PyTorch has {_count_kinds([gpu.kind for gpu in of_torch])}; {detail}"), []
+        return Result("GPUs", FAILED, detail), []
+    return Result("GPUs", PASSED, _count_kinds(kinds)), kinds
+
+
+def _count_kinds(kinds: Sequence[str]) -> str:
+    return ", ".join(f"{kinds.count(kind)} × {kind}" for kind in dict.fromkeys(kinds))
 
 
 def verify(machine: Machine, checks: Sequence[Check] = CHECKS) -> Iterator[Result]:
@@ -218,7 +240,9 @@ def verify(machine: Machine, checks: Sequence[Check] = CHECKS) -> Iterator[Resul
     yield first
     for check in checks:
         if len(kinds) < check.gpus:
-            yield Result(check.name, SKIPPED, "needs a GPU" if check.gpus == 1 else f"needs {check.gpus} GPUs")
+            yield Result(check.name, SKIPPED, f"needs {check.gpus} GPU{'s' * (check.gpus > 1)} for JAX")
+        elif check.is_eager and not gpus.has_gpu_build(gpus.TORCH):
+            yield Result(check.name, SKIPPED, "needs PyTorch's CUDA build")
         elif check.package and find_spec(check.package) is None:
             yield Result(check.name, SKIPPED, f"needs the package {check.package}")
         else:

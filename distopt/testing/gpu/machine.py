@@ -11,6 +11,7 @@ from typing import NamedTuple
 
 from distopt.runs import results
 from distopt.runs.results import Run
+from distopt.system import gpus
 
 LIMIT_S = 600  # of one command, after which it counts as hanging
 VERDICTS = ("failed", "diverged", "different", "inconclusive")  # with which `run` and `replay` tell a failure
@@ -43,6 +44,12 @@ class Machine:
     def is_gpu(self, kind: str) -> bool:
         """Return whether a kind of device, as JAX names it, is one of those to check."""
         return kind != "cpu"
+
+    def find_torch_device(self) -> str:
+        """Return the device on which to check an eager module; raises Failure if PyTorch has none that works."""
+        if problem := gpus.explain_unusable(gpus.TORCH):
+            raise Failure(problem)
+        return "cuda"
 
     def call(self, arguments: Sequence[str], *, on_cpu: bool = False) -> str:
         """Run a command of distopt, and return what it has printed; raises Failure."""

@@ -31,7 +31,7 @@ _running: list[Any] = []
 
 
 @contextmanager
-def started(cpus: int, memory: int | None = None, log: bool = False) -> Iterator[Any]:
+def started(cpus: int, memory: int | None = None, log: bool = False, gpus: int | None = None) -> Iterator[Any]:
     """Run a cluster for the duration of a block, unless the program is connected to one; yield the module `ray`.
 
     Its token is `RAY_AUTH_TOKEN`, or a random one that exists only in the environment of its processes. A token file
@@ -41,6 +41,7 @@ def started(cpus: int, memory: int | None = None, log: bool = False) -> Iterator
         cpus: that it offers.
         memory: bytes of its object store; None: Ray's default.
         log: whether to show what actors print.
+        gpus: that it offers; None: as many cards as Ray counts.
 
     Raises:
         DistoptError: it does not start.
@@ -48,7 +49,13 @@ def started(cpus: int, memory: int | None = None, log: bool = False) -> Iterator
     if ray := session.connected():
         yield ray
         return
-    options = {"num_cpus": cpus, "object_store_memory": memory, "log_to_driver": log, **_short_folder()}
+    options = {
+        "num_cpus": cpus,
+        "num_gpus": gpus,
+        "object_store_memory": memory,
+        "log_to_driver": log,
+        **_short_folder(),
+    }
     # JAX warns of forks, because it has threads. Ray starts another program in each at once.
     warnings.filterwarnings("ignore", r"os\.fork\(\) was called", RuntimeWarning)
     with session.configured({"RAY_AUTH_TOKEN": secrets.token_hex(32), **DEFAULTS}, FORCED) as ray:

@@ -9,14 +9,16 @@ from contextlib import contextmanager
 from typing import Any
 
 from distopt.errors import ConfigError, DistoptError, listed
-from distopt.launchers.ray.hosts import session, versions
-from distopt.system.gpus import PLUGINS
+from distopt.launchers.ray.hosts import local_cluster, session, versions
+from distopt.system import gpus
 
 KEY = "launcher.address"
 Wait = Callable[[list[Any], str], Any]  # returns the values of references; the text says what they are
 ANSWER_S = 5
 HELLO = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + bytes([0, 0, 0, 4, 0, 0, 0, 0, 0])  # of HTTP/2, with empty settings
 HEAD, SETTINGS = 9, 4  # bytes before what a frame holds, and the type of the frame that answers
+
+_gpu_problems: dict[tuple[str, str], str | None] = {}  # by node and framework
 
 
 def call(address: str, key: str = KEY) -> None:
@@ -116,12 +118,24 @@ def _refusal(ray: Any, error: BaseException) -> str:
     )
 
 
-def lacking_cuda(ray: Any, wait: Wait) -> list[str]:
-    """Return the addresses of the nodes with GPUs whose JAX cannot use them."""
-    alive = [node for node in ray.nodes() if node["Alive"] and node["Resources"].get("GPU")]
-    answers = _ask(ray, versions.has_any, [node["NodeID"] for node in alive], PLUGINS)
-    found = wait([*answers.values()], "an answer of the nodes with GPUs")
-    return [node["NodeManagerAddress"] for node, able in zip(alive, found, strict=True) if not able]
+def lacking_cuda(ray: Any, wait: Wait, framework: gpus.Framework | None = gpus.JAX, key: str = KEY) -> list[str]:
+    """Return why a framework cannot use the GPUs of some nodes, for each of them. A node is asked once."""
+    if framework is None:
+        return []
+    if local_cluster.running():
+        return [*filter(None, [gpus.explain_unusable(framework)])]
+    with_gpus = [node for node in ray.nodes() if node["Alive"] and node["Resources"].get("GPU")]
+    addresses = {node["NodeID"]: node["NodeManagerAddress"] for node in with_gpus}
+    if unknown := [node for node in addresses if (node, framework) not in _gpu_problems]:
+        require_same_versions(ray, unknown, wait, key)  # since they run their own copy of the function
+        explain = ray.remote(gpus.explain_unusable).options
+        asked = [
+            explain(num_cpus=0, scheduling_strategy=on_node(node)).remote(framework, addresses[node])
+            for node in unknown
+        ]
+        for node, problem in zip(unknown, wait(asked, "an answer of the nodes with GPUs"), strict=True):
+            _gpu_problems[node, framework] = problem
+    return [problem for node in addresses if (problem := _gpu_problems[node, framework])]
 
 
 def require_same_versions(

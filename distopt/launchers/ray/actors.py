@@ -17,6 +17,7 @@ from distopt.rules import modes
 from distopt.runs.provenance import cores
 from distopt.system.gpus import build_environment
 from distopt.training.plan.experiment import Experiment
+from distopt.training.plan.module_device import select_framework
 from distopt.trees import LARGE, tree_bytes
 
 SERVER = "distopt.launchers.ray.control.controller:Controller"
@@ -125,7 +126,8 @@ class Actors:
         options = {"max_concurrency": WORKER_CALLS} | NO_RETRIES | options
         idle = cores() // 2 if self._layout.gpus else 0  # for actors that have none of their own, beside GPUs
         precision = self._experiment.config["matmul_precision"]
-        variables = build_environment(cpus or idle or threads, gpus, devices)
+        framework = select_framework(self._experiment.config, self._experiment.model)
+        variables = build_environment(cpus or idle or threads, gpus, devices, framework)
         variables |= {"JAX_DEFAULT_MATMUL_PRECISION": precision} if precision else {}
         key = host, place, options["max_concurrency"], *variables.items()
         given = packed(self._ray, *arguments, code=self._code)

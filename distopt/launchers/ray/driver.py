@@ -26,6 +26,7 @@ from distopt.system import preload
 from distopt.training.evaluation.targets import Targets
 from distopt.training.pipeline.statistics import kept
 from distopt.training.plan.experiment import Experiment
+from distopt.training.plan.module_device import select_framework
 from distopt.training.plan.shapes import shapes
 
 SETTLE_S = 10.0  # after the end, for what is still under way
@@ -115,10 +116,11 @@ class Driver:
         experiment = self._experiment
         resources = self._ray.cluster_resources()
         gpus = resources.get("GPU", 0)
-        lacking = lacking_cuda(self._ray, self._wait) if gpus else None
+        framework = select_framework(experiment.config, experiment.model)
+        lacking = lacking_cuda(self._ray, self._wait, framework) if gpus else None
         self.layout = layout(experiment, resources.get("CPU", 0), gpus, lacking)
         self.warnings = unused(
-            self.layout, experiment.config["launcher"], nvidia_gpus(self._ray.nodes()), lacking or ()
+            self.layout, experiment.config["launcher"], nvidia_gpus(self._ray.nodes()), lacking or (), framework
         )
         strategy = experiment.config["launcher"]["placement"]
         require_room(strategy, self.layout, self._ray.nodes())
@@ -144,11 +146,6 @@ class Driver:
         where = self._wait(call_all(self._workers, "ping"))
         self._placement = Placement(strategy, here, opened[0], [node for node, _ in where], opened[1:])
         self._placement.check()
-        if self.layout.gpus:
-            kinds = self._wait(call_all(self._workers, "device"))
-            self.warnings += unlike(
-                [hosted for hosted in self.layout.hosted for _ in range(self.layout.team_size)], kinds
-            )
         return opened
 
     def _prepare(self, nodes: list[str]) -> Any:
@@ -158,6 +155,11 @@ class Driver:
         compiling = call_all(self._workers, "prepare", servers, self._epoch)
         paths = self._wait(preparing, "the servers to compile")
         self._wait(compiling, "a silent worker to compile", self._workers)
+        if self.layout.gpus:
+            kinds, of_actors = zip(*self._wait(call_all(self._workers, "device")), strict=True)
+            fallbacks = dict.fromkeys(warning for warnings in of_actors for warning in warnings)
+            hosted = [workers for workers in self.layout.hosted for _ in range(self.layout.team_size)]
+            self.warnings += fallbacks or unlike(hosted, kinds)
         center = self._workers[0].call.remote("initial")
         if plan_of(experiment.optimizer.worker.steps.until):
             speeds = self.checkpoint.numbers["speeds"] if self.checkpoint else self._speeds()

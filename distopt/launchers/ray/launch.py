@@ -21,7 +21,7 @@ from distopt.launchers.ray.driver import Driver
 from distopt.launchers.ray.hosts import local_cluster, nodes, session
 from distopt.launchers.ray.hosts.calls import Lost, Stopped
 from distopt.launchers.ray.hosts.idle import Idle
-from distopt.launchers.ray.hosts.layout import layout, without_gpus
+from distopt.launchers.ray.hosts.layout import layout
 from distopt.launchers.ray.memory import count_device_bytes, memory, require_scratch
 from distopt.plugins import parts
 from distopt.records import FINISHED, Interrupted, Launch, News, Outcome, Watch
@@ -30,6 +30,7 @@ from distopt.runs.provenance import cores
 from distopt.system import gpus
 from distopt.training.checks import capacity
 from distopt.training.plan.experiment import Experiment
+from distopt.training.plan.module_device import select_framework
 from distopt.training.worker import devices
 from distopt.trees import tree_bytes
 
@@ -45,6 +46,7 @@ class Needs(NamedTuple):
     address: str | None
     log: bool
     store: int  # bytes of a local cluster's object store
+    gpus: int | None = None  # of a local cluster; None: those that Ray counts
 
 
 class Cluster(NamedTuple):
@@ -56,7 +58,8 @@ class Cluster(NamedTuple):
 
     def suits(self, needs: Needs) -> bool:
         """Return whether another run can use it."""
-        return self.needs[:2] == needs[:2] and self.needs.store >= needs.store and self.ray.is_initialized()
+        is_alike = self.needs._replace(store=needs.store) == needs
+        return is_alike and self.needs.store >= needs.store and self.ray.is_initialized()
 
 
 def check(experiment: Experiment) -> list[str]:
@@ -73,18 +76,26 @@ def check(experiment: Experiment) -> list[str]:
     if (address := experiment.config["launcher"]["address"]) is not None:
         nodes.call(address)
         return words
-    planned = layout(experiment, cores(), None)
-    may_have_gpus = planned.gpus or (experiment.config["launcher"]["gpus_per_actor"] is None and not without_gpus())
+    layout(experiment, cores(), None)
     if session.connected() and not local_cluster.running():  # the user's may have other nodes
         return words
-    if may_have_gpus:  # workers and their activations are there; the server stays on the host
+    gpu_count = _count_gpus(experiment)
+    if (
+        gpu_count and not experiment.model.eager
+    ):  # workers and their activations are there; the server stays on the host
         capacity.require(experiment, memory(experiment).totals.get("server", 0), steps=0)
         _require_gpu_memory(experiment)
     else:
         capacity.require(experiment, memory(experiment).node, min(experiment.workers, cores()))
-        words = _crowded(experiment) + words
     require_scratch(experiment)
-    return words
+    return _crowded(experiment, gpu_count) + words
+
+
+def _count_gpus(experiment: Experiment) -> int:
+    """Return the GPUs of this machine on which a run's workers can compute."""
+    framework = select_framework(experiment.config, experiment.model)
+    wants_gpus = experiment.config["launcher"]["gpus_per_actor"] != 0
+    return len(gpus.list_visible(framework)) if framework and wants_gpus else 0
 
 
 def _require_gpu_memory(experiment: Experiment) -> None:
@@ -107,12 +118,13 @@ def _require_sendable(experiment: Experiment) -> None:
             raise ConfigError(f"launcher=ray: {plugins.short(name)} cannot be sent to workers ({each.problem}); {way}")
 
 
-def _crowded(experiment: Experiment) -> list[str]:
-    """Return warnings about more workers or servers than this machine has cores."""
+def _crowded(experiment: Experiment, gpu_count: int = 0) -> list[str]:
+    """Return warnings about more workers or servers than this machine has cores, or GPUs for the workers."""
     words, count = list[str](), modes.servers(experiment.config)
-    if experiment.workers > cores():
+    if experiment.workers > (gpu_count or cores()):
+        shared = f"{gpu_count} GPU{'s' * (gpu_count > 1)}" if gpu_count else f"{cores()} cores"
         words.append(
-            f"{experiment.workers} workers share {cores()} cores: wall-clock times measure contention as well as "
+            f"{experiment.workers} workers share {shared}: wall-clock times measure contention as well as "
             "algorithms; launcher=sim measures algorithms alone"
         )
     if count > cores():
@@ -192,8 +204,10 @@ def _attempt(
 @contextmanager
 def _cluster(needs: Needs) -> Iterator[Cluster]:
     """Start a local cluster, or connect to an existing one."""
-    address, log, store = needs
-    with local_cluster.started(cores(), store, log) if address is None else nodes.joined(address, log) as ray:
+    address, log, store, gpu_count = needs
+    with (
+        local_cluster.started(cores(), store, log, gpu_count) if address is None else nodes.joined(address, log) as ray
+    ):
         idle = Idle(ray)
         try:
             yield Cluster(ray, needs, idle)
@@ -215,4 +229,4 @@ def _needs(experiment: Experiment) -> Needs:
     needed = int(1.5 * data + 1.1 * frozen) + copies * 4 * experiment.parameters + 3 * kept
     most = MAC_STORE_BYTES if sys.platform == "darwin" else needed  # beyond its store Ray spills to disk
     store = settings["object_store_bytes"] or max(200 * 2**20, min(needed, most))
-    return Needs(None, settings["log_to_driver"], store)
+    return Needs(None, settings["log_to_driver"], store, _count_gpus(experiment) or None)

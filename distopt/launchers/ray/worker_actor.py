@@ -26,6 +26,7 @@ from distopt.tasks.converted import Converted
 from distopt.training import building
 from distopt.training.checks import capacity
 from distopt.training.evaluation.evaluator import Evaluator
+from distopt.training.plan import module_device
 from distopt.training.plan.flops import product_rate
 from distopt.training.plan.shapes import shapes, traffic
 from distopt.training.plan.weights import Weights
@@ -65,15 +66,15 @@ class WorkerGroup:
         self._evaluator: Evaluator | None = None
         # Whatever compiles has a thread, since that may take minutes, in which the actor must answer pings.
         builder = ThreadPoolExecutor(1, thread_name_prefix="builder")
-        self._joined = builder.submit(self.team.join, config)
         self._built = builder.submit(self._build, client, group, config, data, weights, converted)
         builder.shutdown(wait=False)
 
     def _build(self, client: type[Client], group: Any, config: Mapping[str, Any], *inputs: Any) -> None:
-        self._joined.result()
+        self.team.join(config)
         devices.choose_default(config)
         experiment = building.build(config, *inputs)
         devices.claim(experiment, self.team.size)
+        self._device_warnings = module_device.place(config, experiment.model)
         placement = self.team.open_devices(experiment, self._measure)
         if self._workers:
             capacity.require_on_device(experiment, count_device_bytes(experiment, len(self._workers)))
@@ -147,10 +148,9 @@ class WorkerGroup:
 
         return ray.get_runtime_context().get_node_id(), os.getpid()
 
-    async def device(self) -> str:
-        """Return what the hosted workers compute on, such as `NVIDIA H100 80GB HBM3`."""
-        await asyncio.wrap_future(self._joined)
-        return str(jax.local_devices()[0].device_kind)
+    def device(self) -> tuple[str, list[str]]:
+        """Return what the prepared workers compute on, such as `NVIDIA H100 80GB HBM3`, and warnings of that."""
+        return module_device.describe_placed() or str(jax.local_devices()[0].device_kind), self._device_warnings
 
     async def _each(self, task: Callable[[int], Any]) -> list[Any]:
         """Call a function for every hosted worker, each in a thread of its own."""

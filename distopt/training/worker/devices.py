@@ -29,6 +29,7 @@ from distopt.system import gpus
 from distopt.tasks import Batch, ModelState, Task
 from distopt.tasks.accumulation import value_and_grad
 from distopt.training.plan.experiment import Experiment
+from distopt.training.plan.module_device import describe_placed
 from distopt.training.worker.batches import Batches
 from distopt.trees import name_of, paths, tree_bytes
 
@@ -218,7 +219,8 @@ def told() -> dict[str, Any]:
     global _reported
     device = jax.local_devices()[0]
     before, _reported = _reported, (device.memory_stats() or {}).get("peak_bytes_in_use", 0)
-    return {"device": device.device_kind, "peak_device_bytes": _reported if _reported > before else None}
+    kind = describe_placed() or device.device_kind
+    return {"device": kind, "peak_device_bytes": _reported if _reported > before else None}
 
 
 def claim(experiment: Experiment, processes: int = 1) -> None:

@@ -15,10 +15,11 @@ from distopt.system.gpus import build_environment
 from distopt.training.worker import devices
 from scripts.tools.processes import ACCESS, Cluster, Launched
 from tests.small import experiment
+from tests.stand_in_gpus import StandIns, pretend_gpus
 
 
 def planned(monkeypatch: pytest.MonkeyPatch, workers: int, cpus: float, gpus: float, **settings: Any) -> Layout:
-    monkeypatch.setattr("distopt.system.gpus.PLUGINS", ("jax",))  # as if JAX could use GPUs
+    pretend_gpus(monkeypatch)
     made = experiment("downpour", workers=workers)
     launcher = {**made.config["launcher"], **settings}
     return layout(made._replace(config={**made.config, "launcher": launcher}), cpus, gpus)
@@ -86,11 +87,8 @@ def test_idle_gpus_are_told_and_one_evaluates(monkeypatch: pytest.MonkeyPatch) -
 @pytest.mark.thorough
 @pytest.mark.parametrize("plugin", [False, True], ids=["nodes without CUDA", "nodes with the plugin"])
 def test_the_nodes_decide_whether_logical_gpus_are_used(tmp_path, plugin):
-    """The driver never has the plugin. The nodes' stand-in finds no GPU, so JAX computes on their CPU."""
-    (tmp_path / "site").mkdir()
-    if plugin:
-        (tmp_path / "site" / "jax_cuda12_plugin.py").touch()
-    with Cluster(tmp_path, "--num-gpus=2", PYTHONPATH=str(tmp_path / "site")) as address:
+    """The driver never has the plugin. The nodes' stand-in computes on their CPU."""
+    with Cluster(tmp_path, "--num-gpus=2", **(StandIns(tmp_path, 2).variables if plugin else {})) as address:
         words = ["workers=3", "model=logistic", "epochs=4", "stop.loss=1e-9", "name=run", f"launcher.address={address}"]
         with Launched("run", *words, cwd=tmp_path, JAX_PLATFORMS="", **ACCESS) as launched:
             assert launched.end() == 0, launched.output
@@ -99,7 +97,7 @@ def test_the_nodes_decide_whether_logical_gpus_are_used(tmp_path, plugin):
     assert info["gpus_per_actor"] == plugin
     (warning,) = [each for each in info["warnings"] if "GPU" in each]
     if plugin:
-        assert warning == "2 of 2 actors hold a GPU that JAX does not find; see `distopt doctor`"
+        assert warning == "2 of 2 actors hold a GPU that they do not find; see `distopt doctor`"
     else:
         assert warning.startswith("training on CPUs, although Ray has 2 GPUs: JAX on 127.0.0.1 has no CUDA support")
 
@@ -110,10 +108,18 @@ def test_only_gpus_of_nvidia_count_as_unused(kind, count):
 
 
 def test_the_server_must_fit_on_the_host_also_with_cuda(monkeypatch):
-    monkeypatch.setattr("distopt.system.gpus.PLUGINS", ("jax",))
+    pretend_gpus(monkeypatch)
     monkeypatch.setattr("distopt.system.files.memory.free", lambda: 10)
     with pytest.raises(ConfigError, match="of memory"):
         launch.check(experiment("downpour", workers=2))
+
+
+@pytest.mark.parametrize(("count", "shared"), [(0, "1 cores"), (1, "1 GPU"), (4, None)])
+def test_workers_that_share_cores_or_gpus_are_warned_of(monkeypatch, count, shared):
+    pretend_gpus(monkeypatch, count)
+    monkeypatch.setattr(launch, "cores", lambda: 1)
+    warnings = [each.partition(":")[0] for each in launch.check(experiment("downpour", workers=4))]
+    assert warnings == [f"4 workers share {shared}"] * bool(shared)
 
 
 def test_the_peak_of_an_earlier_run_is_not_recorded_again(monkeypatch):

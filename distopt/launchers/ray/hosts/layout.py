@@ -7,9 +7,10 @@ from itertools import pairwise
 from typing import Any, NamedTuple
 
 from distopt.errors import ConfigError, listed
-from distopt.system.gpus import explain_disabled, explain_unusable
+from distopt.system.gpus import JAX, Framework, explain_disabled, explain_unusable
 from distopt.training.checks.support import spelled
 from distopt.training.plan.experiment import Experiment
+from distopt.training.plan.module_device import select_framework
 
 #: the resources by which Ray labels nodes with GPUs of Apple, AMD, Intel and MetaX
 OTHER_VENDOR = re.compile(r"accelerator_type:(M\d(?!\d)|Apple|AMD|Intel|MXC)", re.IGNORECASE)
@@ -42,7 +43,7 @@ def layout(experiment: Experiment, cpus: float, gpus: float | None, lacking: Seq
         experiment: the run.
         cpus: available cores.
         gpus: available GPUs; None: not known yet, checked once Ray has counted them.
-        lacking: the nodes with GPUs whose JAX has no CUDA support; None: this machine is the only node.
+        lacking: why some nodes cannot use their GPUs; None: this machine is the only node.
 
     Raises:
         ConfigError: the actors need more cores or GPUs than are available, or their settings contradict each other.
@@ -51,7 +52,7 @@ def layout(experiment: Experiment, cpus: float, gpus: float | None, lacking: Seq
     team_size = count_team(experiment.config)
     if alone := devices > 1 or experiment.together:
         _check_alone(experiment)
-    without = without_gpus(lacking)
+    without = without_gpus(lacking, select_framework(experiment.config, experiment.model))
     per_actor = settings["gpus_per_actor"]
     if per_actor and per_actor > 1 and per_actor % 1:
         raise ConfigError(f"launcher.gpus_per_actor={per_actor} must be a whole number, or a share of one GPU")
@@ -102,12 +103,14 @@ def nvidia_gpus(nodes: Sequence[Mapping[str, Any]]) -> float:
     return sum(each.get("GPU", 0) for each in alive if not any(map(OTHER_VENDOR.match, each)))
 
 
-def unused(planned: Layout, settings: Mapping[str, Any], gpus: float, lacking: Sequence[str]) -> list[str]:
+def unused(
+    planned: Layout, settings: Mapping[str, Any], gpus: float, lacking: Sequence[str], framework: Framework | None = JAX
+) -> list[str]:
     """Return a warning if some of a cluster's GPUs train nothing, unless the settings ask for none."""
     if settings["gpus_per_actor"] == 0 or not gpus:
         return []
     if not planned.gpus:
-        return [f"training on CPUs, although Ray has {gpus:g} GPUs: {without_gpus(lacking)}"]
+        return [f"training on CPUs, although Ray has {gpus:g} GPUs: {without_gpus(lacking, framework)}"]
     used = (
         math.ceil(planned.actors / gpu_places(1, planned.gpus)) if planned.gpus < 1 else planned.actors * planned.gpus
     )
@@ -118,11 +121,13 @@ def unused(planned: Layout, settings: Mapping[str, Any], gpus: float, lacking: S
     return [f"workers use {used:g} of {gpus:g} GPUs: {way}"]
 
 
-def without_gpus(lacking: Sequence[str] | None = None) -> str | None:
-    """Return why JAX computes on no GPU, and the way out; None if it may. See `layout` for the argument."""
-    if lacking:
-        return f"JAX on {listed(lacking)} has no CUDA support; install distopt[cuda12] or [cuda13]"
-    return explain_unusable() if lacking is None else explain_disabled()
+def without_gpus(lacking: Sequence[str] | None = None, framework: Framework | None = JAX) -> str | None:
+    """Return why a framework computes on no GPU, and the way out; None if it may. See `layout` for `lacking`."""
+    if framework is None:
+        return "adapter.device names another device; set adapter.device=auto"
+    if lacking is None:
+        return explain_unusable(framework)
+    return listed(lacking, 1) or (explain_disabled() if framework == JAX else None)
 
 
 def gpu_places(gpus: float, per_actor: float) -> int:
@@ -140,7 +145,7 @@ def unlike(hosted: Sequence[Sequence[int]], kinds: Sequence[str]) -> list[str]:
         kinds: what each actor computes on.
     """
     if "cpu" in kinds:
-        return [f"{kinds.count('cpu')} of {len(kinds)} actors hold a GPU that JAX does not find; see `distopt doctor`"]
+        return [f"{kinds.count('cpu')} of {len(kinds)} actors hold a GPU that they do not find; see `distopt doctor`"]
     if len({*kinds}) < 2:
         return []
     by_kind: dict[str, set[int]] = {}

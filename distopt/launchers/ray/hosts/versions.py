@@ -32,13 +32,6 @@ def installed(more: tuple[str, ...] = ()) -> dict[str, str]:
     return found | {"distopt's code": digest.hexdigest()[:8] if spec else "none"}
 
 
-def has_any(modules: tuple[str, ...]) -> bool:
-    """Return whether one of some modules is installed on this node."""
-    from importlib.util import find_spec
-
-    return any(map(find_spec, modules))
-
-
 def difference(here: Mapping[str, str], there: Mapping[str, str]) -> str | None:
     """Return in which versions a node differs from the driver; None: in none."""
     words = [f"{name} {there.get(name, 'none')} instead of {own}" for name, own in here.items()]

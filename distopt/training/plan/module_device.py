@@ -38,9 +38,9 @@ def place(config: Mapping[str, Any], task: Task) -> list[str]:
     global _placed
     release()
     asked = Adapter.of(config).device
-    device = ("cuda" if _has_cuda() else "cpu") if asked == "auto" else asked
-    if task.place is None or device == "cpu":
+    if task.place is None or asked == "cpu" or (asked == "auto" and not _has_cuda()):
         return []
+    device = "cuda" if asked == "auto" else asked
     from distopt.adapters.pytorch.devices import describe_device
 
     try:
@@ -88,7 +88,7 @@ def warn_of_idle_gpu(config: Mapping[str, Any], task: Task) -> list[str]:
     adapter = Adapter.of(config)
     if not task.converted or task.eager or (adapter.execution, adapter.device) != ("auto", "auto"):
         return []
-    if gpus.has_gpu_build(gpus.JAX) or not _has_cuda():
+    if config["launcher"].get("address") or gpus.has_gpu_build(gpus.JAX) or not _has_cuda():
         return []
     return [
         "the converted module trains on the CPU, because this JAX has no CUDA support; set adapter.device=cuda to run "

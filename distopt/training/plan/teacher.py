@@ -225,7 +225,7 @@ def _members(teacher: Teacher, data: Dataset) -> dict[str, np.ndarray]:
         )
     members = next(iter(leading), None) or (1,)
     arrays = {key: np.broadcast_to(array, (*members, *like[key])) for key, array in used.items()}
-    if strange := [key for key, array in arrays.items() if array.dtype.kind not in ("fiu" if key in besides else "f")]:
+    if strange := [key for key, array in arrays.items() if array.dtype.kind not in ("fiub" if key in besides else "f")]:
         raise ConfigError(f"teacher={teacher.folder}: array {', '.join(strange)} of model.npz does not hold numbers")
     batch = jax.tree.map(lambda array: array[:1], data.train)
     outputs, _ = jax.eval_shape(lambda p, s: task.forward(p, s, batch, None), params, state)

@@ -16,7 +16,6 @@ import numpy as np
 from distopt.adapters.aten import singular
 
 Sizes = Sequence[int]
-SLICED = 49  # positions of a kernel up to which a CPU convolves by slices, as in `distopt.models.convolution`
 
 
 def _narrow(*factors: Any) -> list[Any]:
@@ -79,10 +78,6 @@ def _convolution(
         edges = [d * (k - 1) - p for k, d, p in zip(kernel, dilation, padding, strict=True)]
         pads = [(edge, edge + extra) for edge, extra in zip(edges, more, strict=True)]
         y = jax.lax.conv_general_dilated(x, weight, [1] * len(kernel), pads, stride, dilation, None, groups)
-    elif groups == 1 and math.prod(kernel) <= SLICED and jax.default_backend() == "cpu":
-        padded = jnp.pad(jnp.moveaxis(x, 1, -1), [(0, 0), *pads, (0, 0)])
-        patches = jnp.concatenate([*_shifts(padded, 1, kernel, stride, dilation)], -1)
-        y = jnp.moveaxis(patches @ jnp.moveaxis(weight, (0, 1), (-1, -2)).reshape(-1, len(weight)), -1, 1)
     else:
         y = jax.lax.conv_general_dilated(x, weight, stride, pads, None, dilation, None, groups)
     return y if bias is None else y + _channels(y, bias)

@@ -242,3 +242,11 @@ def test_an_unknown_argument_is_refused_by_name():
     (told,) = aten.unsupported({"nodes": [["y", "relu.default", [{"node": "x"}], {"leak": 1}]]})
     assert "relu" in told
     assert "leak" in told
+
+
+def test_convolutions_have_the_layout_that_is_fast_within_loops():
+    """With PyTorch's layout, recomputing the running statistics of a CNN takes twenty times as long."""
+    x, weight = np.zeros((1, 2, 5, 5), "f"), np.zeros((3, 2, 3, 3), "f")
+    traced = jax.make_jaxpr(lambda: aten.OPERATORS["convolution"](x, weight, None, 1, 0, 1, False, 0, 1))()
+    (layout,) = [each.params["dimension_numbers"] for each in traced.eqns if "dimension_numbers" in each.params]
+    assert layout == jax.lax.conv_dimension_numbers(x.shape, weight.shape, ("NHWC", "HWIO", "NHWC"))

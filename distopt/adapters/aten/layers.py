@@ -58,6 +58,29 @@ def _shifts(x: Any, first: int, kernel: Sizes, stride: Sizes, dilation: Sizes) -
         yield x[(*[slice(None)] * first, *(slice(i * d, i * d + n, s) for i, d, n, s in axes))]
 
 
+def _split_tiles(x: Any, first: int, kernel: Sizes) -> Iterator[Any]:
+    """Yield the `_shifts` of windows that lie side by side. Their gradient is one concatenation, not a sum of pads."""
+    if not kernel:
+        yield x
+        return
+    count, size = x.shape[first] // kernel[0], kernel[0]
+    covered = jax.lax.slice_in_dim(x, 0, count * size, axis=first)
+    for part in jnp.unstack(covered.reshape(*x.shape[:first], count, size, *x.shape[first + 1 :]), axis=first + 1):
+        yield from _split_tiles(part, first + 1, kernel[1:])
+
+
+def _convolve_channels_last(x: Any, weight: Any, *spacing: Any, groups: int) -> Any:
+    """Convolve in the only layout that is fast on a CPU within a loop, such as that over the batches of statistics."""
+    last = x.ndim - 1
+    images = (0, last, *range(1, last))
+    layout = jax.lax.ConvDimensionNumbers(images, (last, last - 1, *range(last - 1)), images)
+    x, weight = jnp.moveaxis(x, 1, -1), jnp.moveaxis(weight, (0, 1), (-1, -2))
+    convolve: Callable[..., Any] = partial(
+        jax.lax.conv_general_dilated, dimension_numbers=layout, feature_group_count=groups
+    )
+    return jnp.moveaxis(convolve(x, weight, *spacing), -1, 1)
+
+
 def _convolution(
     x: Any,
     weight: Any,
@@ -77,9 +100,9 @@ def _convolution(
         weight = jnp.flip(grouped.reshape(-1, *grouped.shape[2:]), range(2, x.ndim))
         edges = [d * (k - 1) - p for k, d, p in zip(kernel, dilation, padding, strict=True)]
         pads = [(edge, edge + extra) for edge, extra in zip(edges, more, strict=True)]
-        y = jax.lax.conv_general_dilated(x, weight, [1] * len(kernel), pads, stride, dilation, None, groups)
+        y = _convolve_channels_last(x, weight, [1] * len(kernel), pads, stride, dilation, groups=groups)
     else:
-        y = jax.lax.conv_general_dilated(x, weight, stride, pads, None, dilation, None, groups)
+        y = _convolve_channels_last(x, weight, stride, pads, None, dilation, groups=groups)
     return y if bias is None else y + _channels(y, bias)
 
 
@@ -100,13 +123,18 @@ def _max_pool(
     sizes = kernel, _, padding, _ = [_each(each, n) for each in (kernel, stride or kernel, padding, dilation)]
     more = _overhang(x.shape[-n:], *sizes) if ceil_mode else [0] * n
     pads = [(0, 0)] * (x.ndim - n) + [(p, p + extra) for p, extra in zip(padding, more, strict=True)]
-    shifts = _shifts(jnp.pad(x, pads, constant_values=-jnp.inf), x.ndim - n, kernel, sizes[1], sizes[3])
+    channels = x.ndim - n - 1  # they go last, where convolutions have them and where strided slices vectorize
+    padded = jnp.moveaxis(jnp.pad(x, pads, constant_values=-jnp.inf), channels, -1)
+    is_tiled = kernel == sizes[1] and set(sizes[3]) == {1}
+    shifts = (
+        _split_tiles(padded, channels, kernel) if is_tiled else _shifts(padded, channels, kernel, sizes[1], sizes[3])
+    )
     numbered = np.arange(math.prod(x.shape[-n:]), dtype=np.int32).reshape(x.shape[-n:])
-    places = _shifts(np.pad(numbered, pads[-n:]), 0, kernel, sizes[1], sizes[3])
+    places = _shifts(np.pad(numbered, pads[-n:])[..., None], 0, kernel, sizes[1], sizes[3])
     best, place = next(shifts), next(places)
     for other, own in zip(shifts, places, strict=True):
         best, place = jnp.where(larger := other > best, other, best), jnp.where(larger, own, place)
-    return best, jnp.broadcast_to(place, best.shape)
+    return jnp.moveaxis(best, -1, channels), jnp.moveaxis(jnp.broadcast_to(place, best.shape), -1, channels)
 
 
 def _avg_pool(

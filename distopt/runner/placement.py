@@ -7,7 +7,7 @@ from distopt import models
 from distopt.config import located
 from distopt.errors import DistoptError
 from distopt.runner.resources import Resources
-from distopt.runner.run import is_virtual
+from distopt.runner.run import checked, is_virtual
 from distopt.system import gpus, process
 from distopt.training import building
 from distopt.training.pipeline.factories import once
@@ -30,15 +30,15 @@ def find_framework(configs: Configs) -> gpus.Framework | None:
     first_configs = {config["model"]["name"]: config for config in reversed(configs)}
     if not first_configs or not all(name == "hf" or models.is_foreign(name) for name in first_configs):
         return gpus.JAX
-    frameworks = {once(_build_for_framework, config) for config in first_configs.values()}
+    try:
+        frameworks = {once(_build_for_framework, checked(config)) for config in first_configs.values()}
+    except DistoptError:  # such a run fails by itself
+        return gpus.JAX
     return frameworks.pop() if len(frameworks) == 1 else gpus.JAX
 
 
 def _build_for_framework(config: Mapping[str, Any]) -> gpus.Framework | None:
-    try:
-        return select_framework(config, building.model_of(located(config)))
-    except DistoptError:  # such a run fails by itself
-        return gpus.JAX
+    return select_framework(config, building.model_of(located(config)))
 
 
 def list_gpus(configs: Configs) -> tuple[gpus.Framework | None, list[gpus.Gpu]]:
@@ -61,8 +61,12 @@ def count_processes(asked: int | None, configs: Configs) -> int:
 def place_driver(resources: Resources, configs: Configs) -> None:
     """Give this process the GPUs if it is going to make some of the runs, before it prepares them."""
     simulated = [config for config in configs if is_virtual(config)]
-    if simulated and resources.address is None and count_processes(resources.processes, simulated) == 1:
+    if not simulated or resources.address is not None:
+        return
+    if count_processes(resources.processes, simulated) == 1:
         gpus.take()
+    elif list_gpus(simulated)[1]:
+        gpus.give_away()
 
 
 def describe_use(asked: int | None, configs: Configs) -> str | None:

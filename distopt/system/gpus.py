@@ -34,6 +34,7 @@ BUILDS = {JAX: "distopt[cuda12] or [cuda13]", TORCH: "its CUDA build"}
 PLUGINS = ("jax_cuda12_plugin", "jax_cuda13_plugin")
 
 _withheld: str | None = None  # JAX's platforms before `withhold`, empty for all; None: nothing is withheld
+_are_given_away = False  # whether trial processes have this machine's GPUs, which may be PyTorch's alone
 
 
 class Gpu(NamedTuple):
@@ -59,7 +60,8 @@ def withhold() -> None:
 
 def take() -> None:
     """Undo `withhold`. If JAX has computed meanwhile it starts again, and copies its arrays when they are next used."""
-    global _withheld
+    global _withheld, _are_given_away
+    _are_given_away = False
     if _withheld is None:
         return
     import jax
@@ -103,9 +105,15 @@ def keep_jax_on_cpu() -> Iterator[None]:
         jax.clear_caches()
 
 
+def give_away() -> None:
+    """Note that other processes make the runs on this machine's GPUs, until `take`."""
+    global _are_given_away
+    _are_given_away = True
+
+
 def are_left_to_others() -> bool:
     """Return whether this machine has GPUs for training, and this process stays off them."""
-    return _withheld is not None and bool(list_visible())
+    return _are_given_away or (_withheld is not None and bool(list_visible()))
 
 
 def _has_started() -> bool:

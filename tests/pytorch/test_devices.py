@@ -7,6 +7,7 @@ from collections import Counter
 from functools import cache
 from types import SimpleNamespace
 
+import jax
 import numpy as np
 import pytest
 import torch
@@ -23,6 +24,7 @@ from distopt.errors import ConfigError
 from distopt.launchers.ray import launch
 from distopt.launchers.ray.hosts.layout import layout
 from distopt.runner import placement
+from distopt.runner.resources import Resources
 from distopt.system import gpus, process
 from distopt.system.torch_redirection import DeviceRedirection
 from distopt.tasks.converted import Inputs, Placement
@@ -35,7 +37,7 @@ pytestmark = pytest.mark.thorough
 
 DEVICE = "cpu"  # what a script's `"cuda" if torch.cuda.is_available() else "cpu"` gives while it is imported
 TEMPERATURES = torch.tensor([1.0, 2.0, 0.5])
-SEEN = set()  # the devices of the batches in training steps
+SEEN = set()  # the devices of the batches in training steps, and whether TF32 was allowed
 RUN = "optimizer=diloco optimizer.window=2 local=momentum workers=2 steps=8 batch_size=8 evaluate.points=2"
 
 
@@ -74,7 +76,10 @@ class Bag(nn.Module):
         hidden = self.second(functional.dropout(self.first(hidden), 0.2, self.training).tanh())
         if self.fault == "evaluation" and not (self.training or hidden.is_cpu):
             hidden = hidden + 0.1
-        return functional.cross_entropy(self.head(hidden) * TEMPERATURES + self.listed[0], labels)
+        with torch.autocast("cpu", enabled=self.fault == "autocast"):  # which rounds on one side of the check only
+            logits = self.head(hidden)
+        SEEN.add(f"TF32 {torch.backends.cuda.matmul.allow_tf32}")
+        return functional.cross_entropy(logits / logits.element_size() * TEMPERATURES + self.listed[0], labels)
 
 
 def list_overrides(device, more=""):
@@ -149,6 +154,17 @@ def test_a_step_copies_each_parameter_and_gradient_once_and_no_frozen_weight():
     assert transfers.counts["down", (4, 4)] == 3
     assert transfers.counts["up", (4,)] == (2 + 2) * 3, "two biases, and the two tensors that a step makes on the CPU"
     assert not transfers.counts["up", (50, 4)]
+
+
+def test_a_program_that_was_compiled_before_has_both_passes_on_the_device_in_the_runs_precision():
+    experiment = build_experiment("lazy", "model.fault=autocast matmul_precision=high")
+    task, arguments = experiment.model, (*split_weights(experiment), (np.arange(8),), jax.random.key(0))
+    compute_gradient = jax.jit(jax.grad(task.loss, has_aux=True)).lower(*arguments).compile()
+    module_device.place(experiment.config, task)
+    SEEN.clear()
+    jax.block_until_ready(compute_gradient(*arguments))
+    module_device.release()
+    assert {"lazy", "TF32 True"} == SEEN
 
 
 def lose_writes(monkeypatch):
@@ -312,9 +328,13 @@ def test_actors_and_trials_get_gpus_only_if_pytorch_can_use_them(monkeypatch, fr
     planned = layout(experiment, 4, 2)
     assert (len(planned.hosted), planned.gpus) == ((2, 1) if framework == gpus.TORCH else (4, 0))
     assert launch._needs(experiment).gpus == (2 if framework == gpus.TORCH else None)
-    chosen, visible = placement.list_gpus([build_experiment("auto").config])
+    chosen, visible = placement.list_gpus([compose(list_overrides("auto"))])
     variables = gpus.build_trial_environment(1, 2, 4, visible, 1, chosen)
     assert (variables["CUDA_VISIBLE_DEVICES"], variables["JAX_PLATFORMS"] == "cpu") == ("1", framework == gpus.TORCH)
+    with gpus.withheld():
+        placement.place_driver(Resources(), [build_experiment("auto").config])
+        assert gpus.are_left_to_others(), "also a few trials go to the processes"
+    assert not gpus.are_left_to_others()
     assert "CUDA_VISIBLE_DEVICES" not in gpus.build_environment(1, 1, framework=framework), "Ray sets it"
     assert gpus.build_environment(1, 0, framework=framework)["CUDA_VISIBLE_DEVICES"] == ""
 

@@ -55,7 +55,7 @@ class _WithoutDeviceDraws(TorchFunctionMode):
 @cache
 def _draws(name: str) -> bool:
     """Return whether a function of PyTorch draws random numbers; ATen declares it of those that it has."""
-    packet = getattr(torch.ops.aten, name, None)
+    packet: Any = getattr(torch.ops.aten, name, None)
     overloads = [getattr(packet, each) for each in packet.overloads()] if hasattr(packet, "overloads") else []
     is_declared = any(torch.Tag.nondeterministic_seeded in overload.tags for overload in overloads)
     return is_declared or name.startswith(("gumbel_softmax", "fractional_max_pool"))

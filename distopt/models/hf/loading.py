@@ -29,6 +29,7 @@ OPTIONS = {  # of `from_pretrained`
     "ignore_mismatched_sizes": True,
     "use_safetensors": True,
     "trust_remote_code": False,
+    "use_kernels": False,  # on a GPU it would download code from the hub, and replace layers by it
 }
 
 

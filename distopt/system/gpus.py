@@ -135,8 +135,10 @@ def has_gpu_build(framework: Framework) -> bool:
     """Return whether a framework is installed with CUDA support, without importing it."""
     if framework == JAX:
         return any(map(importlib.util.find_spec, PLUGINS))
-    spec = importlib.util.find_spec("torch")
-    return bool(spec and spec.origin and runpy.run_path(str(Path(spec.origin).with_name("version.py")))["cuda"])
+    with suppress(OSError, ValueError):  # a broken installation must not fail runs that need no PyTorch
+        if (spec := importlib.util.find_spec("torch")) and spec.origin:
+            return bool(runpy.run_path(str(Path(spec.origin).with_name("version.py"))).get("cuda"))
+    return False
 
 
 def explain_unusable(framework: Framework = JAX, node: str | None = None) -> str | None:

@@ -183,7 +183,7 @@ def test_the_center_is_evaluated_with_statistics_of_its_own(
     """With those it was initialized with, its accuracy would say little of what it has learnt."""
     overrides = [*RUN, "launcher=sim", "optimizer=averaging", f"dataset.partition={partition}", f"model.norm={norm}"]
     right = distopt.run([*overrides, f"output={tmp_path / 'right'}"])
-    monkeypatch.setattr(Evaluator, "_state", lambda self, params, members: self._model_state)
+    monkeypatch.setattr(Evaluator, "_state", lambda self, *_: self._model_state)
     initial = distopt.run([*overrides, f"output={tmp_path / 'initial'}"])
     assert center(right) == center(initial)  # evaluation changes nothing of training
     accuracy, poor = (run.evals["accuracy"].iloc[-1] for run in (right, initial))

@@ -198,6 +198,6 @@ def _center(folder: Path) -> "dict[str, np.ndarray]":
         arrays = read_arrays(path)
     except BROKEN as error:
         raise ResultsError(f"{path}: cannot be read ({reason(error)}); repeat the run") from None
-    if strange := [name for name, array in arrays.items() if array.dtype.kind not in "fiu"]:
+    if strange := [name for name, array in arrays.items() if array.dtype.kind not in "fiub"]:
         raise ResultsError(f"{path}: array {', '.join(strange)} does not hold numbers; repeat the run")
-    return arrays
+    return {name: array.astype("int8") if array.dtype.kind == "b" else array for name, array in arrays.items()}

@@ -216,3 +216,31 @@ def test_a_simulation_that_amplifies_rounding_is_repeated_in_its_own_engine(tmp_
     run.commits.iloc[:-4].to_parquet(run.folder / "commits.parquet")
     assert main(["replay", str(run.folder)]) == 1
     assert capsys.readouterr().out.startswith("different: 596 commits replayed")
+
+
+FLAGGED = """
+import jax.numpy as jnp
+from flax import nnx
+
+
+class Flagged(nnx.Module):
+    def __init__(self):
+        self.layer, self.doubles = nnx.Linear(64, 10, rngs=nnx.Rngs(0)), nnx.Variable(jnp.array(True))
+
+    def __call__(self, x):
+        return self.layer(x.reshape(len(x), -1)) * (1 + self.doubles[...])
+
+
+def build():
+    return Flagged()
+"""
+
+
+@pytest.mark.thorough
+def test_a_model_with_boolean_state_is_replayed(tmp_path, capsys):
+    (tmp_path / "flagged.py").write_text(FLAGGED)
+    run = distopt.run(f"launcher=sim model={tmp_path}/flagged.py:build workers=2 steps=5 output={tmp_path}")
+    with np.load(run.folder / "model.npz") as arrays:
+        assert any(array.dtype == bool for array in arrays.values())
+    assert main(["replay", str(run.folder)]) == 0
+    assert "identical" in capsys.readouterr().out

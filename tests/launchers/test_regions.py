@@ -66,7 +66,7 @@ def test_the_replay_of_a_run_has_the_same_bits(tmp_path: Path, name: str) -> Non
     common = [*BOOTH, "workers=5", "steps=30", "evaluate.points=2", f"optimizer={name}", "optimizer.window=3"]
     common = [*common, "optimizer.period=2", f"output={tmp_path}"]
     original = distopt.run(["launcher=sim", "cluster=wan", "cluster.failures.mean_time_s=0.3", *common])
-    assert {"returned", "reached", "merged"} == set(original.events["kind"])
+    assert {"lost", "returned", "reached", "merged"} == set(original.events["kind"])
     commits, size = original.commits, 8  # bytes of the two parameters
     exchanges = (original.events["kind"] == "reached").sum()
     assert commits["wide_up"].sum() == size * exchanges

@@ -14,6 +14,7 @@ from distopt.errors import ConfigError
 from distopt.runs import checkpoints, results, trust
 from scripts.tools.network import Network, unavailable
 from scripts.tools.processes import Launched
+from tests.stand_in_gpus import StandIns
 
 WHY = unavailable()
 MODEL = """
@@ -42,9 +43,8 @@ def home(tmp_path_factory):
 
 @pytest.fixture(scope="module")
 def network(home, tmp_path_factory):
-    """The stand-in for the CUDA plugin finds no GPU, so JAX computes on the CPU."""
-    site = tmp_path_factory.mktemp("site")
-    (site / "jax_cuda12_plugin.py").touch()
+    """The stand-in for the CUDA plugin computes on the CPU."""
+    site = StandIns(tmp_path_factory.mktemp("site"), 1).variables["PYTHONPATH"]
     variables = {"PYTHONPATH": before_others(site), "XDG_CACHE_HOME": str(home / "cache"), "JAX_PLATFORMS": ""}
     with Network(1, 1, gpus=1, hidden=home, **variables) as network:
         yield network

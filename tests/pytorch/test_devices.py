@@ -313,7 +313,7 @@ def test_statistics_are_recomputed_with_the_operators_of_cuda_too(name, argument
 )
 def test_matmul_precision_decides_tf32_during_a_step(precision, allowed):
     matmul, cudnn = torch.backends.cuda.matmul, torch.backends.cudnn
-    with devices.using(torch.device("lazy"), precision):
+    with devices.activate_device(torch.device("lazy"), precision):
         assert [matmul.allow_tf32, cudnn.allow_tf32] == allowed
     assert (matmul.allow_tf32, cudnn.allow_tf32, matmul.fp32_precision) == (False, True, "none")
 

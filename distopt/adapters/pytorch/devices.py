@@ -60,7 +60,7 @@ def move_module(module: torch.nn.Module, device: torch.device) -> None:
 
 
 def list_generators(device: torch.device) -> list[randomness.Generator]:
-    """Return the global generator of a device, if it has its own; it is that of the current one, see `using`."""
+    """Return the global generator of the current device, if it has its own; see `activate_device`."""
     library: Any = getattr(torch, device.type, None)
     if not hasattr(library, "get_rng_state"):
         return []
@@ -74,7 +74,7 @@ def finish_draws(device: torch.device) -> None:
 
 
 @contextmanager
-def using(device: torch.device, precision: str | None) -> Iterator[None]:
+def activate_device(device: torch.device, precision: str | None) -> Iterator[None]:
     """Make a device the current one, with the setting `matmul_precision`; None leaves PyTorch's own."""
     matmul, cudnn = torch.backends.cuda.matmul, torch.backends.cudnn
     # PyTorch has two interfaces. The older one cannot be read if they disagree, so it is only written.

@@ -160,7 +160,7 @@ class Executor:
     def _isolated(self, seed: np.ndarray, stream: int) -> Iterator[None]:
         """Seed all generators and set the number of threads, for the duration of a block."""
         threads, device = torch.get_num_threads(), self._wrapped.device
-        on_device = nullcontext() if device.type == "cpu" else devices.using(device, self.precision)
+        on_device = nullcontext() if device.type == "cpu" else devices.activate_device(device, self.precision)
         if threads != self._threads:
             torch.set_num_threads(self._threads)
         try:

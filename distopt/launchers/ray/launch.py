@@ -88,7 +88,7 @@ def check(experiment: Experiment) -> list[str]:
     else:
         capacity.require(experiment, memory(experiment).node, min(experiment.workers, cores()))
     require_scratch(experiment)
-    return _crowded(experiment, gpu_count) + words
+    return _warn_of_contention(experiment, gpu_count) + words
 
 
 def _count_gpus(experiment: Experiment) -> int:
@@ -118,7 +118,7 @@ def _require_sendable(experiment: Experiment) -> None:
             raise ConfigError(f"launcher=ray: {plugins.short(name)} cannot be sent to workers ({each.problem}); {way}")
 
 
-def _crowded(experiment: Experiment, gpu_count: int = 0) -> list[str]:
+def _warn_of_contention(experiment: Experiment, gpu_count: int = 0) -> list[str]:
     """Return warnings about more workers or servers than this machine has cores, or GPUs for the workers."""
     words, count = list[str](), modes.servers(experiment.config)
     if experiment.workers > (gpu_count or cores()):

@@ -6,10 +6,11 @@ from typing import Any, Protocol
 import numpy as np
 
 from distopt.cluster import Update
+from distopt.launchers.inprocess.events import PendingEvents, list_losses
 from distopt.launchers.inprocess.foreseen import Foreseen
 from distopt.launchers.inprocess.remainder import remainder
 from distopt.records import Checkpoint, Event, Interrupted, News, Outcome, Training, Watch
-from distopt.rules import DistributedOptimizer, Params
+from distopt.rules import Params
 from distopt.runs.checkpoints import Due, pack
 from distopt.training.evaluation.evaluator import Evaluator
 from distopt.training.evaluation.replicas import merged
@@ -18,7 +19,6 @@ from distopt.training.pipeline.statistics import kept
 from distopt.training.plan.experiment import Experiment
 from distopt.training.plan.flops import product_rate
 from distopt.training.worker import devices
-from distopt.training.worker.batches import Itinerary
 from distopt.training.worker.worker_programs import Replica
 
 Rows = list[dict[str, Any]]
@@ -85,29 +85,27 @@ def train(
     """
     watch.enter("compile")
     judge = Judge(experiment, Evaluator(experiment, replica.model_state), watch, replica.devices)
-    now, taken, commits, cadence = 0.0, 0, 0, experiment.cadence()
+    now, taken, cadence = 0.0, 0, experiment.cadence()
     if start := experiment.start:
         now, taken, judge.evaluated = start.time_s, start.numbers["taken"], start.numbers["evaluated"]
-        judge.targets.since, commits = start.numbers.get("since"), start.rows.get("commits", 0)
+        judge.targets.since = start.numbers.get("since")
         engine.load(start.arrays, start.numbers["engine"])
         cadence.resume(start.update, now, judge.evaluated)
         order = remainder(order, start, experiment.optimizer.synchrony)
     else:
         yield News([], judge(engine, now))
     due = Due(experiment.config["checkpoint"], engine.version)
+    pending = PendingEvents(start.rows.get("commits", 0) if start else 0)
     watch.enter("train")
     coming = Foreseen(order, experiment.workers)
     for update in coming:
         if interrupted() and not due(engine.version, stopping=True):  # else it trains on until it can be saved
             judge.reason = SIGNALLED
             break
-        losses = _list_losses(update, engine.version)
+        losses = list_losses(update, engine.version)
         rows = yield from engine.take(update, coming)
+        pending.add(update, losses + engine.events)
         now, taken = update.time_s, taken + 1
-        evals: Rows = []
-        happened = engine.events if engine.diverged else losses + engine.events
-        events = [event.row() | {"commits": commits} for event in happened]
-        commits += len(update.dropped) + len(update.commits)
         judge.reason = update.stalled
         counts = update.ends or bool(update.commits)  # a worker that comes or goes ends no run
         evaluates = counts and (judge.ends(engine.version, now) or cadence.due(engine.version, now))
@@ -115,8 +113,8 @@ def train(
         keeps = due(engine.version, interrupted()) and (evaluates or (bool(update.commits) and engine.steady(coming)))
         if evaluates or keeps:
             rows += yield from engine.flush()
-        if evaluates and not engine.diverged:
-            evals = judge(engine, now)
+        events = pending.release(rows, everything=keeps and not engine.diverged)
+        evals = judge(engine, now) if evaluates and not engine.diverged else []
         if rows or evals or events:
             yield News(rows, evals, events=events)
         if judge.reason or engine.diverged:
@@ -130,9 +128,14 @@ def train(
             yield News([], [])  # nobody holds the checkpoint now, whose arrays the next update donates
             due.taken(engine.version)
     rows = yield from engine.flush()
-    yield News(rows, [])
+    yield News(rows, [], events=pending.release(rows, everything=not engine.diverged))
     if finishes and not engine.diverged:
         engine.finish()
+    return (yield from _conclude(experiment, engine, judge, watch, now))
+
+
+def _conclude(experiment: Experiment, engine: Engine, judge: "Judge", watch: Watch, now: float) -> Training:
+    """Hand over the result of a run that has ended, evaluate it, and return the outcome."""
     center = kept(merged(experiment.optimizer, engine.result))
     yield News([], [], center=center)
     if not engine.diverged:
@@ -143,40 +146,6 @@ def train(
     details = {**devices.told(), "product_flops_per_s": product_rate(experiment.precision)}  # its matrices are no peak
     watch.enter(phase)
     return Outcome("diverged" if engine.diverged else status, engine.diverged or judge.reason, center, details)
-
-
-def _list_losses(update: Update, version: int) -> list[Event]:
-    """Return the events of the workers that have failed or left before an update, or are no longer waited for."""
-    return [
-        Event(version, loss.time_s, loss.worker, kind, sequence=loss.sequence, owner=loss.worker)
-        for kind, losses in (("lost", update.lost), ("suspended", update.suspended))
-        for loss in losses
-    ]
-
-
-def returned(
-    rules: DistributedOptimizer,
-    update: Update,
-    version: int,
-    itinerary: Itinerary,
-    sequence: int,
-    *,
-    kept: bool = False,
-) -> Event:
-    """Return the event of a worker that starts from the current center, late or because it lost its window."""
-    late = bool(rules.synchrony.start_after) and sequence == 0
-    return Event(
-        version,
-        update.time_s,
-        itinerary.worker,
-        "returned",
-        "it starts late" if late else "it failed or was absent, and starts over",
-        0 if late else itinerary.ahead,
-        sequence,
-        itinerary.worker,
-        itinerary.step,
-        int(kept),
-    )
 
 
 class Judge:

@@ -15,8 +15,9 @@ import jax.numpy as jnp
 import numpy as np
 
 from distopt.cluster import Commit, Update
+from distopt.launchers.inprocess.events import describe_return
 from distopt.launchers.inprocess.foreseen import Foreseen
-from distopt.launchers.inprocess.loop import Rows, Taking, returned
+from distopt.launchers.inprocess.loop import Rows, Taking
 from distopt.launchers.inprocess.windows import Windows
 from distopt.launchers.workload import queued
 from distopt.records import Event
@@ -161,7 +162,7 @@ class Single:
         """Compute the windows of an update's commits, deliver them, and let the answered workers continue."""
         yield from ()  # see above
         self.events = []
-        rows = self._read(0 if update.returned else self._lag)
+        rows = self._read(self._lag)
         if self.diverged:  # what happened later is no part of the run
             return rows
         due = self.version + 1
@@ -181,7 +182,7 @@ class Single:
             self.windows.lose(worker)
             itinerary, sequence = self.windows.itineraries[worker], self._sequence[worker]
             rules, kept = self._experiment.optimizer, worker in self._kept
-            self.events.append(returned(rules, update, self.version, itinerary, sequence, kept=kept))
+            self.events.append(describe_return(rules, update, self.version, itinerary, sequence, kept=kept))
         for trip in update.trips or ():
             self._travel(update, trip)
         if isinstance(self._server, Server):

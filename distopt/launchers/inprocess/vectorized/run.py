@@ -11,8 +11,9 @@ from typing import Any
 import numpy as np
 
 from distopt.cluster import Commit, Update
+from distopt.launchers.inprocess.events import describe_return
 from distopt.launchers.inprocess.foreseen import Foreseen
-from distopt.launchers.inprocess.loop import NOTHING, Rows, Taking, returned
+from distopt.launchers.inprocess.loop import NOTHING, Rows, Taking
 from distopt.launchers.inprocess.vectorized.pool import Pool, Recorded
 from distopt.launchers.inprocess.vectorized.turns import STRETCH, Turn
 from distopt.launchers.workload import queued, suspends
@@ -140,10 +141,9 @@ class Batched:
         self.events = []
         for commit in update.dropped:  # before workers return: one that has just pulled is not late
             rows += yield from self._put_off(update, (commit,), coming, applied=False)
-        if update.returned:
-            rows += yield from self.flush()  # else the events' sequence numbers would be behind
-            if self.diverged:  # what happened later is no part of the run
-                return rows
+        if update.returned and self._turns:  # they pull the center after these turns, whose rows can wait
+            rows += self._read()
+            yield from self._apply()
         for worker in update.returned:  # its window is lost: it takes the same steps again
             if self._admission:
                 self._admission.pull(worker)
@@ -152,11 +152,16 @@ class Batched:
                 if worker not in self._idle:
                     self._itineraries[worker].back()
                     self._idle.add(worker)
-            itinerary, sequence = self._itineraries[worker], self._sequence[worker]
-            self.events.append(returned(self._rules, update, self.version, itinerary, sequence))
+            itinerary, sequence = self._itineraries[worker], self._count_commits(worker)
+            self.events.append(describe_return(self._rules, update, self.version, itinerary, sequence))
         if update.commits:
             rows += yield from self._put_off(update, update.commits, coming)
         return rows
+
+    def _count_commits(self, worker: int) -> int:
+        """Return how many commits of a worker the server has taken, whether their rows are read or not."""
+        unread = self._unread[0] if self._unread else []
+        return self._sequence[worker] + sum(commit.worker == worker for turn in unread for commit in turn.commits)
 
     def _put_off(
         self, update: Update, commits: tuple[Commit, ...], coming: Foreseen, *, applied: bool = True

@@ -76,7 +76,10 @@ MAIN = (
     "useful_share",
     APART,
 )
-BRIEF = ("configuration", "status", "health", "final", "time_to_target_s", "time_to_hold_s", "te_area")  # after a sweep
+BRIEF = (  # after a sweep
+    *("configuration", "status", "health", "final"),
+    *("time_to_target_s", "time_to_hold_s", "te_area", "useful_share"),
+)
 BRIEF_WIDTH = 80
 TABLE = "comparison"  # the name of the saved table
 TIMED = ("configuration", "seeds", "status", "time_to_target_s", "slowdown", "success_rate")  # of a tuning

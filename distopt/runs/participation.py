@@ -1,11 +1,14 @@
 """The warnings for a run that waits for absent workers, or ignores some workers' commits."""
 
 import numpy as np
+import pandas as pd
+from numpy.typing import NDArray
 
 from distopt.errors import listed
 from distopt.runs.results import Run
 
 LONG_WAIT = 0.1  # share of a run's time
+ROUNDING = 1e-9  # relative error of a time that is a sum of durations
 RARELY = 0.1  # share of a worker's commits that are accepted
 FEWEST = 5  # commits of a worker from which that share is judged
 
@@ -23,13 +26,21 @@ def describe_waiting(run: Run) -> str | None:
 
 
 def _measure_waiting(run: Run) -> float:
-    """Return the seconds by which the windows of workers that had failed ended after all others of their updates."""
+    """Return the seconds for which barriers, quorums and staleness bounds waited for windows that were repeated."""
     commits, losses = run.commits, run.events[run.events["kind"] == "lost"]
     ended_s = (commits["exchange_s"] + commits["compute_s"]).groupby(commits["worker"]).cumsum()
     repeated = {*zip(losses["worker"], losses["sequence"] + 1, strict=True)}
     has_failed = np.array([window in repeated for window in zip(commits["worker"], commits["sequence"], strict=True)])
     last_s, last_healthy_s = (each.groupby(commits["update"]).max() for each in (ended_s, ended_s.mask(has_failed)))
-    return float((last_s - last_healthy_s).sum())
+    return float((last_s - last_healthy_s).sum()) + _measure_holding(commits, ended_s, has_failed)
+
+
+def _measure_holding(commits: pd.DataFrame, ended_s: pd.Series, has_failed: NDArray[np.bool_]) -> float:
+    """Return the mean seconds for which a healthy worker was held after its own update, until a failed one's."""
+    applied_s, began_s = commits["time_s"].to_numpy(), (ended_s - commits["compute_s"]).to_numpy()
+    releasing = applied_s.searchsorted(began_s * (1 + ROUNDING), "right") - 1
+    held_s = applied_s[releasing] - commits.groupby("worker")["time_s"].shift()
+    return float(held_s[has_failed[releasing] & ~has_failed].sum() / commits["worker"].nunique())
 
 
 def describe_ignored_workers(run: Run) -> str | None:

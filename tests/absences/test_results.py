@@ -1,5 +1,7 @@
 """What the results say about absences, and that advice trains such a cluster."""
 
+import re
+
 import numpy as np
 import pandas as pd
 import pytest
@@ -51,6 +53,14 @@ def test_a_run_that_waits_long_names_the_setting(runs, tmp_path):
     assert not any("waited" in each for run in (going_on, briefly) for each in run.info["warnings"])
 
 
+@pytest.mark.parametrize(("optimizer", "share"), [("ssp optimizer.bound=1", "24"), ("downpour", None)])
+def test_a_staleness_bound_that_holds_workers_back_names_the_setting(tmp_path, optimizer, share):
+    """Worker 1 commits its third window at 3 s. The other three are held from 1.2 s: 3 × 1.8 / 4 of 5.7 seconds."""
+    run = run_task(tmp_path, f"{STEADY} optimizer={optimizer} stop.updates=48 {write_trace(tmp_path, '1,0.7,2.7')}")
+    shares = re.findall(r"waited for failed workers: (\d+) %", " ".join(run.info["warnings"]))
+    assert shares == ([share] if share else [])
+
+
 def test_the_timeline_has_the_lost_work_and_the_absence(runs):
     for run in runs:
         absences = timeline.list_absences(run.events, run.commits, timeline.lines(run.commits, 4), 4)
@@ -67,7 +77,7 @@ def test_the_timeline_draws_a_worker_that_never_came(tmp_path):
     (axes,) = timeline.timeline_figure(group.configurations).axes
     assert [label.get_text() for label in axes.get_yticklabels()] == ["0", "1", "2", "3"]
     (bar,) = next(bars for bars in axes.containers if bars.get_label() == "absent")
-    assert (bar.get_x(), bar.get_y(), bar.get_width()) == pytest.approx((0, 1.6, axes.get_xlim()[1]))
+    assert (bar.get_x(), bar.get_y(), bar.get_width()) == pytest.approx((0, 1.6, run.summary["time_s"]))
 
 
 def test_a_run_warns_of_workers_whose_commits_are_almost_never_accepted(tmp_path):

@@ -109,7 +109,14 @@ def test_an_asynchronous_rule_counts_the_clients_that_train_at_once_unless_it_ke
 
 @pytest.mark.parametrize(
     "overrides",
-    ["optimizer=diloco fragments.count=2", FEDBUFF, slow("optimizer=ssp"), slow("optimizer=diloco launcher.width=4")],
+    [
+        f"{DECOUPLED} cluster=heterogeneous stop.updates=30",
+        FEDBUFF,
+        slow(f"{DECOUPLED} quorum.size=3 quorum.grace=0 fragments.overlap=0 cluster=heterogeneous stop.updates=30"),
+        slow("optimizer=diloco fragments.count=2"),
+        slow("optimizer=ssp"),
+        slow("optimizer=diloco launcher.width=4"),
+    ],
 )
 def test_a_run_resumes_from_every_checkpoint(tmp_path, overrides):
     experiment = build_task(f"{overrides} {CONTINUE} {write_trace(tmp_path, OUTAGES)} checkpoint.every=2")
@@ -117,8 +124,21 @@ def test_a_run_resumes_from_every_checkpoint(tmp_path, overrides):
     assert len(whole.checkpoints) > 3
     for checkpoint in whole.checkpoints:
         rest = trained(experiment._replace(start=checkpoint))
-        assert rest.commits.equals(whole.commits[whole.commits["update"] > checkpoint.update].reset_index(drop=True))
+        is_later = whole.commits["update"] + (whole.commits["accepted"] == 0) > checkpoint.update
+        assert rest.commits.equals(whole.commits[is_later].reset_index(drop=True))
         np.testing.assert_array_equal(*rest.center.values(), *whole.center.values())
+
+
+@pytest.mark.parametrize("width", [1, 4])
+def test_events_end_where_a_run_diverges_and_count_the_commits_before_them(tmp_path, width):
+    overrides = f"optimizer=downpour local.learning_rate=30 {RANDOM} stop.updates=400 evaluate.every=400"
+    run = distopt.run(list_overrides(f"{overrides} launcher.width={width} output={tmp_path}"))
+    assert run.status == "diverged"
+    returns = run.events[run.events["kind"] == "returned"]
+    assert len(returns) > 1
+    assert run.events["commits"].max() <= len(run.commits)
+    for worker, sequence, commits in returns[["worker", "sequence", "commits"]].to_numpy():
+        assert sequence == (run.commits["worker"][:commits] == worker).sum()
 
 
 @pytest.mark.parametrize(

@@ -168,7 +168,6 @@ def test_steps_hide_what_an_exchange_takes(tmp_path: Path) -> None:
     [
         (["fragments.overlap=10"], "a window has 10 steps"),
         (["fragments.overlap=2", "on_bad_commit=drop"], "or on_bad_commit=stop"),
-        (["fragments.count=2", "quorum.size=2", "checkpoint.every=5"], "or checkpoint.every=null"),
         (["fragments.count=2", "compression=powersgd"], "a fragment is one flat array"),
         (["fragments.count=2", "compression=int8", "optimizer=averaging"], "only updates can be compressed"),
         (["fragments.count=2", "attack=noise", "attack.attackers=1"], "leave attack=noise out$"),

@@ -70,7 +70,8 @@ def test_a_cell_is_refused_with_its_reason_or_passes_all_checks(mode, name):
     ],
 )
 def test_a_conflict_is_refused_with_its_reason_and_both_remedies_work(conflict, feature):
-    launcher, words = "ray" if "launcher." in feature.example else "sim", f"{conflict.example} {feature.example}"
+    is_real = "launcher." in feature.example or feature in conflict.simulated
+    launcher, words = "ray" if is_real else "sim", f"{conflict.example} {feature.example}"
     with pytest.raises(ConfigError) as refused:
         checked(launcher, f"optimizer=diloco {words}")
     (problem,) = [problem for problem in refused.value.problems if conflict.reason in problem]

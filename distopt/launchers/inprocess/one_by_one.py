@@ -138,7 +138,8 @@ class Single:
         likes = {"begun": begin, "fetched": begin.params, "ahead": flight, "flights": made}
         likes["late"] = shapes(self._experiment).reply
         like = {name: dict.fromkeys(workers, likes[name]) for name, workers in numbers["workers"].items()}
-        tree = unpack(like | {"server": self._server.save()[0]}, arrays)
+        latest = {"latest": likes["late"]} if numbers["server"].get("has_latest") else {}
+        tree = unpack(like | {"server": self._server.save()[0] | latest}, arrays)
         self._server.load(tree["server"], numbers["server"])
         own = self._replica.devices.own
         for worker, position in tree["begun"].items():

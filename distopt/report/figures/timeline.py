@@ -81,7 +81,7 @@ def list_absences(events: pd.DataFrame, commits: pd.DataFrame, rows: Mapping[int
     """Return a row for each absence of the first `most` workers.
 
     It has `worker`, `began_s` of the lost window, `lost_s`, and `back_s`, when the worker starts from the center again;
-    that is infinite if it never does.
+    that is the end of the run if it never does.
     """
     absences, losers = [], events.loc[(events["kind"] == "lost") & (events["worker"] < most), "worker"]
     for worker in map(int, losers.unique()):
@@ -93,7 +93,8 @@ def list_absences(events: pd.DataFrame, commits: pd.DataFrame, rows: Mapping[int
         for lost_s, sequence in own.loc[own["kind"] == "lost", ["time_s", "sequence"]].itertuples(index=False):
             before, after = resumed[np.searchsorted(resumed, lost_s, "right") + np.array([-1, 0])]
             absences.append((worker, min(lost_s, max(before, applied_s.get(sequence, 0.0))), lost_s, after))
-    return pd.DataFrame(absences, columns=["worker", "began_s", "lost_s", "back_s"])
+    table = pd.DataFrame(absences, columns=["worker", "began_s", "lost_s", "back_s"])
+    return table.assign(back_s=table["back_s"].clip(upper=np.nanmax([*commits["time_s"][-1:], *events["time_s"]])))
 
 
 def _frame_first_absence(absences: Sequence[pd.DataFrame], span: float) -> tuple[float, float]:

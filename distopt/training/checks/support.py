@@ -126,9 +126,9 @@ CONFLICTS = (
         "fragments.count=2 quorum.size=3",
         {"fragments.count": 1},
         lambda synchrony: synchrony.rejoins,
-        tuple(FEATURES[name] for name in ("checkpoints", "replacement", "skipping")),
+        (FEATURES["replacement"], FEATURES["skipping"]),
         "late workers wait for the next fragment",
-        (FEATURES["shrinking"],),
+        (FEATURES["checkpoints"], FEATURES["shrinking"]),
     ),
     Conflict(
         "fragments.overlap=1",

@@ -161,11 +161,14 @@ class Server:
         """Return the state between two updates for `load`: arrays, and numbers that JSON can hold."""
         numbers = {"admission": self.admission.save(), "applied": list(self.applied), "refused": sorted(self.refused)}
         pulled = [self.pulled[worker] for worker in self._everyone]
-        return {"center": self.center, "state": self.state, "pulled": pulled}, numbers
+        arrays = {"center": self.center, "state": self.state, "pulled": pulled}
+        if self._latest is None:
+            return arrays, numbers
+        return arrays | {"latest": self._latest}, numbers | {"has_latest": True}
 
     def load(self, arrays: Mapping[str, Any], numbers: Mapping[str, Any]) -> None:
         """Restore what `save` returned; workers must send commits that waited for their quorum again."""
-        self.center, self.state = arrays["center"], arrays["state"]
+        self.center, self.state, self._latest = arrays["center"], arrays["state"], arrays.get("latest")
         self.admission.load(numbers["admission"])
         self.applied, self.pending = list(numbers["applied"]), {}
         for worker, pulled in zip(self._everyone, arrays["pulled"], strict=True):

@@ -45,6 +45,8 @@ GPU_BYTES = 2**32  # of one batch on a GPU, activations included; a larger one w
 MOST = 32  # runs that train together: more would only make everybody wait for the last one
 ROOM_BYTES = 2**28  # parameters and local state of all replicas that train together
 CHEAP_FLOPS = 10**7  # of a window up to which calls from Python and copies of rows cost more than its steps
+FEW_STEPS, FEW_FLOPS = 4, 10**8  # of a window up to which its own calls from Python cost as much as it does
+CHAIN_BYTES = 2**23  # of the replicas of an update with such windows, up to which a chain is no slower
 MANY = 2000  # windows of a run from which a program of its own repays its compilation
 
 
@@ -247,7 +249,18 @@ def chained(experiment: Experiment) -> bool:
         return False
     small = replica * max(WORTHWHILE, experiment.quorum) <= WORTHWHILE * CACHE_BYTES
     steps = 1 if experiment.shares_programs else experiment.window
-    return small and step_flops(experiment) * steps <= CHEAP_FLOPS
+    return (small and step_flops(experiment) * steps <= CHEAP_FLOPS) or _is_bound_by_calls(experiment)
+
+
+def _is_bound_by_calls(experiment: Experiment) -> bool:
+    """Return whether replicas are too large for batches, and many short windows would each need their own calls."""
+    if experiment.shares_programs or not corrections.UNBATCHED_CHAINS.is_in(experiment.config["release"]):
+        return False
+    if (experiment.config["stop"]["updates"] or MANY) * experiment.quorum < MANY:
+        return False
+    replica, window = replica_bytes(experiment), experiment.window
+    is_medium = replica * WORTHWHILE > CACHE_BYTES and replica * max(WORTHWHILE, experiment.quorum) <= CHAIN_BYTES
+    return is_medium and window <= FEW_STEPS and window * step_flops(experiment) <= FEW_FLOPS
 
 
 def choose_width(experiments: Sequence[Experiment]) -> int:

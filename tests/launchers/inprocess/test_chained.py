@@ -92,6 +92,9 @@ def test_a_diverging_chain_ends_where_single_windows_do(tmp_path, chains):
         assert np.isfinite(model["x"]).all()
 
 
+MEDIUM = ["model=mlp", "model.hidden=[160,160]", "batch_size=64"]  # 38,000 parameters, and 14 MFLOP in a step
+
+
 @pytest.mark.parametrize(
     ("settings", "expected"),
     [
@@ -105,6 +108,12 @@ def test_a_diverging_chain_ends_where_single_windows_do(tmp_path, chains):
         (["model=mlp", "model.hidden=[1000,1000]"], False),
         (["model=mlp", "local=sgd", "optimizer=averaging", "workers=32"], True),
         (["model=mlp", "local=sgd", "optimizer=averaging", "workers=100"], False),
+        ([*MEDIUM, "optimizer.window=4"], True),
+        ([*MEDIUM, "optimizer.window=4", "release=0.5"], False),
+        ([*MEDIUM, "optimizer.window=4", "stop.updates=1999"], False),
+        ([*MEDIUM, "optimizer.window=4", "batch_size=256"], False),
+        ([*MEDIUM, "optimizer.window=4", "optimizer=averaging", "workers=32"], False),
+        ([*MEDIUM, "optimizer.window=5", "steps=10000"], False),
     ],
     ids=str,
 )

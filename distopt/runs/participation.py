@@ -37,9 +37,11 @@ def _measure_waiting(run: Run) -> float:
 
 def _measure_holding(commits: pd.DataFrame, ended_s: pd.Series, has_failed: NDArray[np.bool_]) -> float:
     """Return the mean seconds for which a healthy worker was held after its own update, until a failed one's."""
-    applied_s, began_s = commits["time_s"].to_numpy(), (ended_s - commits["compute_s"]).to_numpy()
-    releasing = applied_s.searchsorted(began_s * (1 + ROUNDING), "right") - 1
-    held_s = applied_s[releasing] - commits.groupby("worker")["time_s"].shift()
+    applied_s, previous_s = commits["time_s"].to_numpy(), commits.groupby("worker")["time_s"].shift()
+    began_s = ended_s - commits["compute_s"]
+    reply_s = (began_s - previous_s).groupby(commits["worker"]).transform("min")
+    releasing = applied_s.searchsorted((began_s - reply_s).to_numpy() * (1 + ROUNDING), "right") - 1
+    held_s = applied_s[releasing] - previous_s
     return float(held_s[has_failed[releasing] & ~has_failed].sum() / commits["worker"].nunique())
 
 

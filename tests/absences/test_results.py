@@ -16,6 +16,7 @@ from distopt.search.advice.timing import Timing
 from tests.absences.tools import CONTINUE, build_task, list_overrides, write_trace
 
 STEADY = "optimizer=diloco cluster.step.law=deterministic cluster.step.seconds=0.1 stop.updates=10"
+SLOW_REPLIES = "workers=16 stop.updates=150 cluster.network.down.latency_s=3 cluster.failures.downtime_s=0.1"
 
 
 def run_task(folder, overrides):
@@ -53,10 +54,17 @@ def test_a_run_that_waits_long_names_the_setting(runs, tmp_path):
     assert not any("waited" in each for run in (going_on, briefly) for each in run.info["warnings"])
 
 
-@pytest.mark.parametrize(("optimizer", "share"), [("ssp optimizer.bound=1", "24"), ("downpour", None)])
-def test_a_staleness_bound_that_holds_workers_back_names_the_setting(tmp_path, optimizer, share):
+@pytest.mark.parametrize(
+    ("optimizer", "rows", "share"),
+    [
+        ("ssp optimizer.bound=1", "1,0.7,2.7", "24"),
+        ("downpour", "0,0.7,9 1,0.7,9.4 2,0.7,9.8 3,0.7,9.9", None),
+        (f"downpour {SLOW_REPLIES} cluster.failures.mean_time_s=0.4", "1,0.7,2.7", None),
+    ],
+)
+def test_a_staleness_bound_that_holds_workers_back_names_the_setting(tmp_path, optimizer, rows, share):
     """Worker 1 commits its third window at 3 s. The other three are held from 1.2 s: 3 × 1.8 / 4 of 5.7 seconds."""
-    run = run_task(tmp_path, f"{STEADY} optimizer={optimizer} stop.updates=48 {write_trace(tmp_path, '1,0.7,2.7')}")
+    run = run_task(tmp_path, f"{STEADY} stop.updates=48 optimizer={optimizer} {write_trace(tmp_path, rows)}")
     shares = re.findall(r"waited for failed workers: (\d+) %", " ".join(run.info["warnings"]))
     assert shares == ([share] if share else [])
 

@@ -129,8 +129,9 @@ def test_a_run_resumes_from_every_checkpoint(tmp_path, overrides):
         np.testing.assert_array_equal(*rest.center.values(), *whole.center.values())
 
 
-@pytest.mark.parametrize("width", [1, 4])
-def test_events_end_where_a_run_diverges_and_count_the_commits_before_them(tmp_path, width):
+@pytest.mark.parametrize("width", [1, "null"], ids=["single", "chained"])
+def test_events_end_where_a_run_diverges_and_count_the_commits_before_them(tmp_path, monkeypatch, width):
+    monkeypatch.setattr(sim, "MANY", 1)
     overrides = f"optimizer=downpour local.learning_rate=30 {RANDOM} stop.updates=400 evaluate.every=400"
     run = distopt.run(list_overrides(f"{overrides} launcher.width={width} output={tmp_path}"))
     assert run.status == "diverged"

@@ -62,8 +62,9 @@ def test_a_run_that_waits_long_names_the_setting(runs, tmp_path):
         (f"downpour {SLOW_REPLIES} cluster.failures.mean_time_s=0.4", "1,0.7,2.7", None),
     ],
 )
-def test_a_staleness_bound_that_holds_workers_back_names_the_setting(tmp_path, optimizer, rows, share):
+def test_a_staleness_bound_that_holds_workers_back_names_the_setting(tmp_path, monkeypatch, optimizer, rows, share):
     """Worker 1 commits its third window at 3 s. The other three are held from 1.2 s: 3 × 1.8 / 4 of 5.7 seconds."""
+    monkeypatch.setattr("distopt.runs.participation.LONG_WAIT", 1e-6)
     run = run_task(tmp_path, f"{STEADY} stop.updates=48 optimizer={optimizer} {write_trace(tmp_path, rows)}")
     shares = re.findall(r"waited for failed workers: (\d+) %", " ".join(run.info["warnings"]))
     assert shares == ([share] if share else [])

@@ -10,6 +10,7 @@ import pandas as pd
 from distopt.errors import ConfigError
 from distopt.metrics.convergence import Curve
 from distopt.metrics.statistics import UNKNOWN, Array, median_ratio_interval
+from distopt.report.benchmark import shorten_label
 from distopt.search.advice.baseline import LABEL
 from distopt.search.advice.speedups import SPEEDUP
 from distopt.search.advice.targets import CLEAR, choose_targets
@@ -157,4 +158,5 @@ def _list_changes(rows: pd.DataFrame, easier: Sequence[pd.DataFrame]) -> Iterato
             steps, leader = group.set_index("optimizer")["steps"], str(leaders[cluster, ratio])
             if CLEAR * steps.min() < steps[leader]:
                 factor, where = steps[leader] / steps.min(), f"{group['target'].iloc[0]:g} ({cluster}, ratio {ratio:g})"
-                yield factor, (cluster, ratio), f"{steps.idxmin()} is {factor:.2g} times as fast as {leader} at {where}"
+                winner, loser = shorten_label(str(steps.idxmin())), shorten_label(leader)
+                yield factor, (cluster, ratio), f"{winner} is {factor:.2g} times as fast as {loser} at {where}"

@@ -68,11 +68,11 @@ def test_a_trained_setting_counts_only_under_its_condition():
 
 
 def test_it_says_whether_the_order_depends_on_the_target():
-    sprinter = make_search("sprinter", 0, make_result(1, [1, 1], [1000, 1000, 1000], easy=50))
+    sprinter = make_search("sprinter optimizer.rate=2", 0, make_result(1, [1, 1], [1000, 1000, 1000], easy=50))
     searches = [ALONE[0], LOCAL[0], sprinter]
     text = speedups.describe_order(tabulate(searches), [tabulate(searches, 2.0)])
     assert "in 2 of 2 conditions" in text
-    assert "sprinter is 9.2 times as fast as local at 2 (equal, ratio 30)" in text
+    assert "sprinter rate=2 is 9.2 times as fast as local at 2 (equal, ratio 30)" in text
     assert "no method is 1.25 times" in speedups.describe_order(tabulate(searches[:2]), [tabulate(searches[:2], 2.0)])
 
 

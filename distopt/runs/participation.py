@@ -13,6 +13,13 @@ RARELY = 0.1  # share of a worker's commits that are accepted
 FEWEST = 5  # commits of a worker from which that share is judged
 
 
+def describe_stall(run: Run) -> str | None:
+    """Return a warning if a simulation ended with steps left, because absent workers never return."""
+    if not (stall := run.info.get("stall")):
+        return None
+    return f"the run ended early: {stall}"
+
+
 def describe_waiting(run: Run) -> str | None:
     """Return a warning if a simulation has spent much of its time waiting for workers that could have been left out."""
     if not run.can_fail or run.info.get("mode") in ("gossip", "regions") or not run.summary.get("commits"):

@@ -1,7 +1,7 @@
 """The warnings for a run that did not converge, each with its remedy."""
 
 from distopt.runs.health import Health, diagnose_run
-from distopt.runs.participation import describe_ignored_workers, describe_waiting
+from distopt.runs.participation import describe_ignored_workers, describe_stall, describe_waiting
 from distopt.runs.results import Run
 from distopt.schema import BUDGETS, SAMPLE_BUDGETS
 from distopt.schema.choices import packaged
@@ -12,7 +12,7 @@ def list_result_warnings(run: Run) -> list[str]:
     if not run.finished:
         return []
     diagnosis, preemption = diagnose_run(run), describe_preempted_limit(run)
-    warnings = [*filter(None, (preemption, describe_waiting(run), describe_ignored_workers(run)))]
+    warnings = [*filter(None, (preemption, describe_stall(run), describe_waiting(run), describe_ignored_workers(run)))]
     if diagnosis and (remedy := suggest_remedy(run, diagnosis.health)):
         warnings.append(f"{diagnosis.health}: {diagnosis.evidence}; {remedy}")
     return warnings

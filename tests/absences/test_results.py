@@ -106,6 +106,14 @@ def test_a_run_whose_workers_never_return_keeps_its_result(tmp_path, start_s, st
     assert (run.folder / "model.npz").is_file()
 
 
+def test_a_sweep_names_the_run_that_ended_for_lack_of_a_worker(tmp_path, capsys):
+    policies = "launcher.on_worker_loss=continue,null"
+    overrides = list_overrides(f"{STEADY} {write_trace(tmp_path, '2,1,')} {policies} output={tmp_path}")
+    assert main(["run", "-m", *overrides]) == 0
+    printed = " ".join("".join(capsys.readouterr()).split())
+    assert re.findall(r"on_worker_loss=(\w+), and perhaps others: the run ended early: worker 2", printed) == ["null"]
+
+
 def test_a_return_after_the_time_limit_still_gives_an_update(tmp_path):
     trace = write_trace(tmp_path, " ".join(f"{worker},0,5" for worker in range(4)))
     run = run_task(tmp_path, f"{STEADY} {CONTINUE} {trace} stop.seconds=1")

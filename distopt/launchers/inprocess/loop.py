@@ -106,7 +106,7 @@ def train(
         rows = yield from engine.take(update, coming)
         pending.add(update, losses + engine.events)
         now, taken = update.time_s, taken + 1
-        judge.reason = update.stalled
+        judge.reason = judge.stall = update.stalled
         counts = update.ends or bool(update.commits)  # a worker that comes or goes ends no run
         evaluates = counts and (judge.ends(engine.version, now) or cadence.due(engine.version, now))
         # Asked once: time passes while news are written. Not after a dropped commit, whose time the cadence ignores.
@@ -145,6 +145,7 @@ def _conclude(experiment: Experiment, engine: Engine, judge: "Judge", watch: Wat
     phase = watch.enter("evaluate")  # others may go on training
     details = {**devices.told(), "product_flops_per_s": product_rate(experiment.precision)}  # its matrices are no peak
     watch.enter(phase)
+    details["stall"] = judge.stall
     return Outcome("diverged" if engine.diverged else status, engine.diverged or judge.reason, center, details)
 
 
@@ -153,6 +154,7 @@ class Judge:
 
     def __init__(self, experiment: Experiment, evaluate: Evaluator, watch: Watch, placed: devices.Devices) -> None:
         self.reason: str | None = None
+        self.stall: str | None = None  # why nobody can train any more, though steps are left
         self._stop, self.targets = experiment.config["stop"], Targets(experiment)
         self._evaluate, self._devices = evaluate, placed
         self._watch = watch

@@ -195,6 +195,7 @@ OWN_EVALUATION = Correction(
 #: these change at most the rounding of sound runs, so they are not among the `CORRECTIONS` that warn and set rows apart
 SHORT_RUNS = Correction("0.6", lambda settings: False, "short simulations are vectorized")
 UNBATCHED_CHAINS = Correction("0.6", lambda settings: False, "short windows of large replicas are computed one by one")
+SINGLE_WINDOWS = Correction("0.6", lambda settings: False, "a chain computes a single window as a batch of one")
 WRAPPED_RULES = Correction("0.6", lambda settings: False, "rules that a wrapper changes are not refused")
 EAGER_DEVICE = Correction("0.6", lambda settings: False, "an eager module computes on the CPU beside a GPU")
 ENVIRONMENT = Correction("0.6", lambda settings: False, "runs do not record which settings came from the environment")

@@ -1,5 +1,8 @@
 """Many updates in one compiled call give what one window at a time gives, within floating-point rounding."""
 
+from collections import OrderedDict
+from unittest import mock
+
 import jax
 import numpy as np
 import pytest
@@ -9,8 +12,10 @@ from distopt.config import compose, validate
 from distopt.launchers import sim
 from distopt.launchers.inprocess.vectorized import chain
 from distopt.launchers.inprocess.vectorized.pool import Pool
+from distopt.launchers.inprocess.vectorized.programs import LocalSteps
 from distopt.runner.run import is_small
 from distopt.training.building import build
+from distopt.training.plan import program_cache
 from distopt.training.worker.batches import Itinerary
 from tests.launchers.inprocess.test_vectorized import CLOSE, FAILING, HETEROGENEOUS, SAME
 from tests.launchers.test_checkpoints import BOOTH, train
@@ -63,6 +68,16 @@ def test_chains_give_what_single_windows_give(tmp_path, chains, settings):
         np.testing.assert_allclose(single.commits[name], chained.commits[name], rtol=1e-4, atol=1e-6, err_msg=name)
     np.testing.assert_allclose(single.evals["loss"], chained.evals["loss"], rtol=1e-4)
     assert single.events.equals(chained.events)
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize(("release", "is_batched"), [("0.5", True), ("0.6", False)])
+def test_only_earlier_releases_batch_a_single_window(chains, monkeypatch, release, is_batched):
+    monkeypatch.setattr(program_cache, "_programs", OrderedDict())
+    with mock.patch.object(LocalSteps, "step_single", autospec=True, side_effect=LocalSteps.step_single) as spy:
+        train(["optimizer=downpour", *BOOTH, "workers=5", "launcher.width=null", f"release={release}"])
+    assert chains
+    assert spy.called != is_batched
 
 
 @pytest.mark.thorough

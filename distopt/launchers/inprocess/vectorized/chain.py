@@ -8,6 +8,7 @@ import jax
 import jax.numpy as jnp
 import numpy as np
 
+from distopt.compat import corrections
 from distopt.launchers.inprocess.vectorized.fleet import Central, Fleet, Served, Standing
 from distopt.launchers.inprocess.vectorized.programs import LocalSteps, Program, Programs
 from distopt.launchers.inprocess.vectorized.turns import Turn
@@ -55,6 +56,7 @@ def chain_of(turns: Sequence[Turn], itineraries: Sequence[Itinerary], links: Lin
 
 def chain_program(steps: LocalSteps, programs: Programs) -> Program:
     """Return the program for the chains of a fleet of one run. Its loop is the same for chains of every length."""
+    is_unbatched = corrections.SINGLE_WINDOWS.is_in(programs.experiment.config["release"])
 
     @jax.jit  # so that it is traced once, for its shapes and for the loop
     def update(
@@ -67,7 +69,8 @@ def chain_program(steps: LocalSteps, programs: Programs) -> Program:
         data: Any,
     ) -> tuple[Standing, Central, Served]:
         (of_rules, of_steps), run = numbers, jnp.zeros_like(batches.worker)
-        progress = steps.windows(of_steps[run], own.position, batches, keys[run], data)
+        step_windows = steps.step_single if is_unbatched and len(run) == 1 else steps.windows
+        progress = step_windows(of_steps[run], own.position, batches, keys[run], data)
         return programs.at_once(of_rules, own, central, progress, batches, links, keys)
 
     def take(

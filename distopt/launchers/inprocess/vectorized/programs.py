@@ -67,13 +67,22 @@ class LocalSteps:
 
     def windows(self, numbers: jax.Array, start: Position, batches: Batches, keys: jax.Array, data: Any) -> Progress:
         """Take the steps of some windows; every argument but `data` has a row for each."""
+        step_window = partial(self._step_window, data)
+        return jax.vmap(step_window, in_axes=(0, 0, _axes(batches), 0))(numbers, start, batches, keys)
 
-        def one(numbers: jax.Array, start: Position, batches: Batches, key: jax.Array) -> Progress:
-            worker = Worker(self._experiment.taking(self._names, numbers))
-            opened = worker.depart(start.params, start.local, start.model)
-            return worker.steps(opened, start.params, start.rule, batches, key, data, whole=True)
+    def step_single(
+        self, numbers: jax.Array, start: Position, batches: Batches, keys: jax.Array, data: Any
+    ) -> Progress:
+        """Do as `windows` for a single row, without `vmap`: in a batch of one, a small GPT takes 1.6 times as long."""
+        row = jax.tree.map(lambda leaf: leaf[0] if jnp.ndim(leaf) else leaf, (numbers, start, batches, keys))
+        return jax.tree.map(lambda leaf: leaf[None], self._step_window(data, *row))
 
-        return jax.vmap(one, in_axes=(0, 0, _axes(batches), 0))(numbers, start, batches, keys)
+    def _step_window(
+        self, data: Any, numbers: jax.Array, start: Position, batches: Batches, key: jax.Array
+    ) -> Progress:
+        worker = Worker(self._experiment.taking(self._names, numbers))
+        opened = worker.depart(start.params, start.local, start.model)
+        return worker.steps(opened, start.params, start.rule, batches, key, data, whole=True)
 
 
 class Programs:

@@ -79,7 +79,13 @@ def skipped(problems: Sequence[str], done: str) -> int:
 
 
 def titled(
-    format: str, lines: Sequence[str], table: "pd.DataFrame", headers: Mapping[str, str], width: int | None = None
+    format: str,
+    lines: Sequence[str],
+    table: "pd.DataFrame",
+    headers: Mapping[str, str],
+    width: int | None = None,
+    *,
+    overhang: bool = False,
 ) -> str:
     """Return a table for readers below lines that explain it, no wider than the terminal, or else than `width`."""
     from distopt.report.table import render
@@ -87,7 +93,7 @@ def titled(
     return (
         remarks(format, lines, width)
         + ("\n" if format == "latex" else "\n\n")
-        + render(table, format, headers, columns(width))
+        + render(table, format, headers, columns(width), overhang=overhang)
     )
 
 

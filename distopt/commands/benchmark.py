@@ -127,5 +127,5 @@ def _print_answers(format: str, answers: Sequence["Answer"]) -> None:
     say(remarks(format, [LEGEND, MARKS], WIDTH) + "\n")
     for answer in answers:
         for title, table in list_tables(answer.rows):
-            say(titled(format, [title], table, {}, WIDTH))
+            say(titled(format, [title], table, {}, WIDTH, overhang=True))
         say(remarks(format, [" ".join(list_notes(answer))], WIDTH) + "\n")

@@ -26,14 +26,21 @@ GAP = "   "
 FORMATS = ("table", "csv", "markdown", "latex", "json")
 
 
-def render(frame: pd.DataFrame, format: str, headers: Mapping[str, str] | None = None, width: int | None = None) -> str:
+def render(
+    frame: pd.DataFrame,
+    format: str,
+    headers: Mapping[str, str] | None = None,
+    width: int | None = None,
+    *,
+    overhang: bool = False,
+) -> str:
     """Return `frame` as text in one of FORMATS.
 
     CSV and JSON (a list of objects) have all digits and the frame's own column names; an infinite value, a target never
     reached, is `inf`, and one that is not available is empty in CSV and null in JSON. The other formats are for
     reading: `headers` rename columns; a column and the ends of its interval become one column (see `with_interval`);
     the column's name decides the unit of numbers (see `text`). A terminal table wider than `width` is broken into
-    several, each starting with the first column.
+    several, each starting with the first column. With `overhang`, a few long labels get lines of their own instead.
     """
     if format == "csv":
         return to_csv(frame)
@@ -49,7 +56,7 @@ def render(frame: pd.DataFrame, format: str, headers: Mapping[str, str] | None =
     if format == "latex":
         return tabular(names, cells, right)
     if format == "table":
-        return "\n".join(_terminal(names, cells, right, width))
+        return "\n".join(_terminal(names, cells, right, width, overhang=overhang))
     raise ValueError(f"format={format}: choose from {', '.join(FORMATS)}")
 
 
@@ -147,10 +154,15 @@ def _bytes(number: float) -> str:
     return f"{number / 1000**step:.3g} {('B', 'kB', 'MB', 'GB', 'TB', 'PB')[step]}"
 
 
-def _terminal(names: list[str], cells: list[list[str]], right: list[bool], width: int | None) -> Iterator[str]:
+def _terminal(
+    names: list[str], cells: list[list[str]], right: list[bool], width: int | None, *, overhang: bool
+) -> Iterator[str]:
     """Yield tables no wider than `width`: the first column and as many others as fit, the rest in further tables."""
     lengths = [max(map(cell_len, [*name.split("\n"), *(row[i] for row in cells)])) for i, name in enumerate(names)]
     rest = list(range(1, len(names)))
+    if width and overhang:
+        room_for_labels = width - sum(lengths[1:]) - len(GAP[1:]) * len(rest)
+        lengths[0], cells = _overhang_labels(names[0], cells, room_for_labels) or (lengths[0], cells)
     spare = (width or WIDTH) - sum(lengths) - len(GAP) * len(rest)
     gap = GAP[1:] if -len(rest) <= spare < 0 else GAP  # narrower, if the table then fits
     room = max(NARROWEST, width - lengths[0] - len(gap)) if width else max(lengths)
@@ -170,6 +182,24 @@ def _terminal(names: list[str], cells: list[list[str]], right: list[bool], width
         yield "\n".join([*shown[:height], "─" * used, *shown[height:]]) + "\n"
         if not rest:
             return
+
+
+def _overhang_labels(name: str, cells: list[list[str]], room: int) -> tuple[int, list[list[str]]] | None:
+    """Return the width of the first column, and rows in which each label beyond `room` has a line of its own.
+
+    This keeps a few long labels from splitting a table. None if there are many.
+    """
+    fitting = [length for row in cells if (length := cell_len(row[0])) <= room]
+    name_length = max(map(cell_len, name.split("\n")))
+    if name_length > room or 2 * len(fitting) <= len(cells):
+        return None
+    rows = []
+    for label, *values in cells:
+        if cell_len(label) <= room:
+            rows.append([label, *values])
+        else:
+            rows += [[label, *[""] * len(values)], ["", *values]]
+    return max(name_length, *fitting), rows
 
 
 def _lines(row: list[str], taken: list[int], room: int) -> Iterator[list[str]]:

@@ -60,6 +60,21 @@ def test_terminal_table_keeps_to_the_width_and_repeats_the_first_column():
         assert cell in narrow
 
 
+def test_a_few_long_labels_get_their_own_line_instead_of_splitting_the_table():
+    frame = pd.DataFrame({"name": ["a", "a long label", "eight_ch"], "x": ["1", "2", "3"], "y": ["4", "5", "6"]})
+    assert render(frame, "table", width=14, overhang=True).splitlines() == [
+        "name      x  y",
+        "──────────────",
+        "a         1  4",
+        "a long label",
+        "          2  5",
+        "eight_ch  3  6",
+    ]
+    assert "a long label  2  5" in render(frame, "table", width=18, overhang=True)
+    assert render(frame, "table", width=13, overhang=True).count("name") == 2, "most labels are too long"
+    assert render(frame, "table", {"name": "long name"}, width=14, overhang=True).count("long name") == 2
+
+
 def test_terminal_table_cuts_no_cell():
     assert "…" not in render(FRAME, "table", width=20)
 

@@ -7,6 +7,7 @@ import pytest
 
 import distopt
 from distopt import datasets
+from distopt.commands.benchmark import _print_answers
 from distopt.compat import corrections
 from distopt.report.benchmark import RETIMED
 from distopt.report.figures.benchmark import draw_speedups
@@ -104,6 +105,12 @@ def test_the_controls_of_the_next_version_pass_and_are_published():
     assert [(row["control"], row["passed"]) for row in rows] == [(control.name, True) for control in placebos.CONTROLS]
     assert manual.read(NEXT.with_name("controls.md")) == placebos.compose_page(rows), "run `make benchmark`"
     assert schedule.read_baselines(read_request([str(NEXT)])), "the file has changed since its searches were stored"
+
+
+def test_the_long_labels_of_the_next_version_split_no_table(capsys):
+    _print_answers("table", page.compute_answers(read_request([str(NEXT), "workload=text", "cluster=homogeneous"])))
+    (header,) = [line.split() for line in capsys.readouterr().out.splitlines() if line.startswith("optimizer")]
+    assert header == ["optimizer", "0.1", "1", "3", "10", "30", "100"]
 
 
 def test_a_trained_row_is_no_finalist():

@@ -12,12 +12,14 @@ from importlib.metadata import version
 from pathlib import Path
 from typing import Any
 
+import hydra
 import pytest
 from xdist.scheduler import LoadGroupScheduling
 
 from distopt.launchers import reuse
 from scripts.tools.processes import ACCESS, JOINED, Cluster
 from tests import strictness
+from tests.compositions import CachedCompose
 from tests.launchers.ray import replays, threads
 from tests.processor_time import ProcessorTime
 
@@ -50,7 +52,8 @@ _shared_actors = ExitStack()  # open from one test that shares actors to the nex
 
 
 def pytest_configure(config: pytest.Config) -> None:
-    """Report where the processor time goes, and be strict in CI."""
+    """Cache compositions, report where the processor time goes, and be strict in CI."""
+    hydra.compose = CachedCompose(CACHES / "distopt-tests")
     if os.environ.get("DISTOPT_STRICT_TESTS"):
         config.pluginmanager.register(strictness)
     config.pluginmanager.register(ProcessorTime(Path(os.environ[SHARED])))

@@ -10,7 +10,6 @@ INSTALL := $(BIN)/python -m pip install --quiet --constraint constraints.txt --e
 LOWEST := build/lowest
 NEWEST := build/newest
 PEERS := build/peers
-NEXT_BENCHMARK := results/benchmark/next
 SAME_PYTHON = $(if $(filter file,$(origin PYTHON)),true,test "$$($(PYTHON) -V)" = "$$($(BIN)/python -V)")
 MAIN_JOB := workers=4 local.learning_rate=0.02
 
@@ -119,9 +118,8 @@ thesis: $(READY)  ## the thesis at full size: makes the runs that results/thesis
 reproduce: $(EXTRAS)  ## published results of others: makes the runs that results/reproductions lacks (all: half an hour on two cores); resumable
 	$(BIN)/python -m scripts.reproduce
 
-benchmark: $(READY)  ## the controls and baselines that the benchmark's next version lacks (all: about 6 hours on two cores); resumable
-	$(BIN)/python -m scripts.benchmark.placebos $(NEXT_BENCHMARK)/small.yaml
-	$(BIN)/python -m scripts.benchmark --file $(NEXT_BENCHMARK)/small.yaml --results $(NEXT_BENCHMARK)
+benchmark: $(READY)  ## the controls, baselines and finalists that the packaged benchmark lacks (all: about 8 hours on two cores); resumable
+	$(BIN)/python -m scripts.benchmark
 
 clean:
 	rm -rf $(VENV) build dist *.egg-info

@@ -1,21 +1,30 @@
 # two small models on 16 workers, with the tuned baselines that distopt ships
-version: 1  # names the folder of the stored baselines; raise it with any change that makes them stale
+version: 2  # names the folder of the stored baselines; raise it with any change that makes them stale
 workloads:  # overrides of `distopt advise`; final_seeds fresh seeds measure each window of a search
   mnist: >-
     dataset=mnist dataset.partition=dirichlet dataset.alpha=0.3 model=mlp model.hidden=[32] batch_size=16
-    metric=accuracy target=0.95 final_seeds=4
+    evaluate.average=polynomial metric=average_accuracy target=0.95 final_seeds=6
   text: >-
     dataset=austen dataset.context=16 dataset.validation_fraction=0.002
     model=gpt model.width=32 model.layers=1 model.heads=2 model.tied=false batch_size=8
-    metric=bits_per_byte target=2.9 final_seeds=2
+    evaluate.average=polynomial metric=average_bits_per_byte target=2.9 final_seeds=3
 settings: workers=16 epochs=null steps=20000 evaluate.samples=100  # of all workloads
-optimizers: [synchronous, averaging, diloco, scaffold, sgp, agn, adag]  # the baselines, beside one worker
-searches: 3  # of each method on each workload, with different seeds
+optimizers:  # the baselines, beside one worker
+  - synchronous
+  - averaging
+  - diloco
+  - diloco compression=both compression@compression.commits=int8  # int8 in both directions
+  - scaffold
+  - sgp
+  - agn
+  - adag
+  - fedbuff optimizer.buffer=1 optimizer.exponent=0  # asynchronous local SGD, whose server rate is searched
+searches: 2  # of each method on each workload, with different seeds
 windows: [1, 4, 16, 64, 256]
 trials: 12  # at most, at each window
 ratios: [0.1, 1, 3, 10, 30, 100]  # exchange time / step time
-clusters:  # where all workers have equal links, and the shards of a parameter server share these
-  homogeneous: cluster=homogeneous
-  stragglers: cluster=stragglers
+clusters:  # where all machines have equal links, and the shards of a parameter server share those of the workers
+  homogeneous: cluster=homogeneous cluster.network.shared=true
+  stragglers: cluster=stragglers cluster.stragglers.per=step cluster.network.shared=true
 other_clusters:  # shown on request, as in cluster=single_server
   single_server: cluster=homogeneous cluster.server.colocated=false cluster.network.shared=true

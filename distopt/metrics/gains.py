@@ -20,7 +20,7 @@ import scipy
 
 from distopt.metrics.statistics import CONFIDENCE, UNKNOWN, Array, Interval
 
-SEARCH_SPREAD = 0.1  # the packaged baselines have 0.08 against the best of the others
+SEARCH_SPREAD = 0.1  # the packaged baselines have up to 0.11 against the best of the others, most of them less
 POWER = 0.8  # the probability with which a detectable gain is significant
 FASTER, SLOWER, UNDECIDED = "faster", "slower", "undecided"
 

@@ -1,21 +1,33 @@
-"""`python -m scripts.benchmark`: search the packaged baselines that are missing, run the controls, write the page.
+"""`python -m scripts.benchmark`: run the controls, search the baselines, train the finalists, write the page.
 
-Every search and each workload's controls are saved when they end, and the same command resumes.
+Only what is missing runs. The controls, every search and each workload's finalists are saved when they end.
 """
 
 import argparse
 import json
 import sys
+from collections.abc import Callable, Iterable
+from functools import partial
 from pathlib import Path
+from typing import Any
+
+import pandas as pd
 
 from distopt import cli
+from distopt.report.table import records
 from distopt.search.benchmark.definition import read_benchmark
 from distopt.search.benchmark.request import read_request
 from distopt.system import process
 from distopt.system.files.atomic import write_atomically
-from scripts.benchmark import controls, page
+from scripts.benchmark import finalists, page, placebos
 
 RESULTS = Path(__file__).parents[2] / "results"
+
+
+def store_rows(path: Path, measure: Callable[[], Iterable[dict[str, Any]]]) -> None:
+    """Measure rows and save them as JSON, unless the file exists."""
+    if not path.exists():
+        write_atomically(path, json.dumps(records(pd.DataFrame(measure())), indent=1).encode())
 
 
 def main(argv: list[str] | None = None) -> None:
@@ -28,15 +40,17 @@ def main(argv: list[str] | None = None) -> None:
     process.set_up()
     arguments = [str(args.file), f"output={args.results / 'benchmark-runs'}", f"processes={args.processes}"]
     request, folder = read_request(arguments), args.results / "benchmark"
+    folder.mkdir(parents=True, exist_ok=True)
+
+    controls_file = page.locate_controls(folder)
+    store_rows(controls_file, partial(placebos.measure_controls, request))
+    if failed := [row["control"] for row in json.loads(controls_file.read_text("utf-8")) if not row["passed"]]:
+        sys.exit(f"these controls failed: {'; '.join(failed)}. Mend the protocol, and delete {controls_file}")
     for searches in range(1, request.searches + 1):  # so that all methods have a search before any has the next
         if code := cli.main(["benchmark", *arguments, f"searches={searches}"]):
             sys.exit(code)
-    folder.mkdir(exist_ok=True)
     for workload in request.workloads:
-        if not (path := folder / f"controls-{workload}.json").exists():
-            finalists = [*controls.train_finalists(request, workload)]
-            content = {"finalists": finalists, "users_file": controls.search_users_file(request, workload)}
-            write_atomically(path, json.dumps(content, indent=1).encode())
+        store_rows(page.locate_finalists(folder, workload), partial(finalists.train_finalists, request, workload))
     write_atomically(folder / "benchmark.md", page.compose_page(request, folder).encode())
     print(f"wrote {folder / 'benchmark.md'}")
 

@@ -7,16 +7,34 @@ from pathlib import Path
 import numpy as np
 import pandas as pd
 
-from distopt.report.benchmark import LEGEND, MARKS, list_tables
+from distopt.report.benchmark import LEGEND, MARKS, list_tables, shorten_label
 from distopt.report.figures.benchmark import draw_speedups
 from distopt.report.figures.literal import Figure
 from distopt.report.table import render
 from distopt.search.benchmark import answer, schedule
 from distopt.search.benchmark.answer import Answer
 from distopt.search.benchmark.request import Request
+from scripts.benchmark.placebos import TOLERANCE
 
 TITLES = {"mnist": "MNIST, non-IID; equally fast workers", "text": "text, IID; equally fast workers"}
-SHOWN = ("synchronous", "diloco", "scaffold", "sgp", "adag")  # in the README's figure
+#: the baselines of the README's figure, and their names there
+SHOWN = {
+    "synchronous": "synchronous",
+    "diloco": "diloco",
+    "diloco compression=both commits=int8": "diloco int8",
+    "scaffold": "scaffold",
+    "adag": "adag",
+}
+
+
+def locate_controls(folder: Path) -> Path:
+    """Return the file of the controls' scores."""
+    return folder / "controls.json"
+
+
+def locate_finalists(folder: Path, workload: str) -> Path:
+    """Return the file of the re-timed and trained times of a workload's finalists."""
+    return folder / f"finalists-{workload}.json"
 
 
 def compute_answers(request: Request) -> list[Answer]:
@@ -28,7 +46,7 @@ def draw_overview(request: Request) -> Figure:
     """Draw a panel per workload on the first cluster, with a few methods."""
     answers = compute_answers(request._replace(clusters=request.clusters[:1]))
     panels = [
-        (TITLES[workload], rows[rows["optimizer"].isin(SHOWN)])
+        (TITLES[workload], rows[rows["optimizer"].isin(SHOWN)].replace({"optimizer": SHOWN}))
         for workload, each in zip(request.workloads, answers, strict=True)
         for _, rows in answer.list_panels(each)
     ]
@@ -36,7 +54,7 @@ def draw_overview(request: Request) -> Figure:
 
 
 def compose_page(request: Request, folder: Path) -> str:
-    """Return the page, with the controls that are stored in a folder."""
+    """Return the page, with the finalists and controls that are stored in a folder."""
     parts = [
         "# The benchmark's baselines\n",
         f"{LEGEND} [The reference](../../docs/reference/benchmark.md) has the protocol.\n",
@@ -46,21 +64,32 @@ def compose_page(request: Request, folder: Path) -> str:
         parts += [f"## {result.workload}\n", " ".join(answer.list_notes(result)) + "\n"]
         for title, table in list_tables(result.rows):
             parts += [f"{title}.\n", render(table, "markdown")]
-        parts += _describe_controls(json.loads((folder / f"controls-{result.workload}.json").read_text("utf-8")))
+        parts += _describe_finalists(_read_rows(locate_finalists(folder, result.workload)))
+    parts += _describe_controls(_read_rows(locate_controls(folder)))
     return "\n".join(parts)
 
 
-def _describe_controls(controls: dict[str, list[dict[str, object]]]) -> Iterator[str]:
-    finalists, copies = pd.DataFrame(controls["finalists"]), pd.DataFrame(controls["users_file"])
+def _describe_finalists(finalists: pd.DataFrame) -> Iterator[str]:
     errors = np.abs(finalists["trained"] / finalists["retimed"] - 1)
     yield (
         f"**Finalists**, trained under these conditions on fresh seeds, differ from their re-timed times by a "
         f"median of {errors.median():.0%}, and by {errors.max():.0%} at most. Times are in steps.\n"
     )
-    yield render(finalists.assign(ratio=finalists["ratio"].map("{:g}".format)), "markdown", {"retimed": "re-timed"})
-    factors = copies[["from_file", "stored"]].max(axis=1) / copies[["from_file", "stored"]].min(axis=1)
-    yield (
-        f"**Local SGD from a file**, entered as a user's method with one search, differs from the stored "
-        f"`averaging` by a factor of {factors.median():.2f} in the median condition, "
-        f"and by {factors.max():.2f} at most.\n"
+    shown = finalists.assign(
+        optimizer=finalists["optimizer"].map(shorten_label), ratio=finalists["ratio"].map("{:g}".format)
     )
+    yield render(shown, "markdown", {"retimed": "re-timed"})
+
+
+def _describe_controls(controls: pd.DataFrame) -> Iterator[str]:
+    yield "## Controls\n"
+    yield (
+        "Each control has one search on the first workload. Its score over the baseline that it wraps is the geometric "
+        "mean of its gains in the default conditions [95 % interval]. The three placebos must stay within a factor of "
+        f"{TOLERANCE}, a second gradient must cost time, and int8 must gain at ratios from 30 on.\n"
+    )
+    yield render(controls.assign(passed=controls["passed"].map({True: "yes", False: "no"})), "markdown")
+
+
+def _read_rows(path: Path) -> pd.DataFrame:
+    return pd.DataFrame(json.loads(path.read_text("utf-8")))

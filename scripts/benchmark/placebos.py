@@ -1,26 +1,18 @@
-"""`python -m scripts.benchmark.placebos FILE`: whether a benchmark's protocol tells a real gain from none.
+"""Whether a benchmark's protocol tells a real gain from none.
 
 Each control gets one search on the first workload, and is compared with the baseline that it wraps. Only those
-baselines are searched, so a flawed protocol is found before the others are paid for. The same command resumes.
+baselines are searched, so a flawed protocol is found before the others are paid for.
 """
 
-import argparse
-import json
 import math
-import sys
 from pathlib import Path
 from typing import Any, NamedTuple
 
-import pandas as pd
-
 from distopt.config.request import parse_request
-from distopt.report.table import records, render
 from distopt.runner.display import Terminal
 from distopt.schema.overrides import Overrides
 from distopt.search.benchmark import schedule, verdict
-from distopt.search.benchmark.request import Request, read_request
-from distopt.system import process
-from distopt.system.files.atomic import write_atomically
+from distopt.search.benchmark.request import Request
 
 RULES, COPY = Path(__file__).with_name("placebo_rules.py"), Path(__file__).with_name("local_sgd.py")
 TOLERANCE = 1.25  # the factor by which a placebo may differ from its baseline
@@ -73,35 +65,3 @@ def measure_controls(request: Request) -> list[dict[str, Any]]:
         row = {"control": control.name, "baseline": control.baseline, **score.interval.columns("score")}
         rows.append(row | {"verdict": score.verdict, "passed": control.least < score.interval.value < control.most})
     return rows
-
-
-def compose_page(rows: list[dict[str, Any]]) -> str:
-    """Return the controls as Markdown."""
-    table = pd.DataFrame(rows)
-    return (
-        "# Controls of the benchmark's protocol\n\n"
-        "Each control has one search on the first workload. Its score over the baseline that it wraps is the geometric "
-        "mean of its gains in the default conditions [95 % interval]. The three placebos must stay within a factor of "
-        f"{TOLERANCE}, a second gradient must cost time, and int8 must gain at ratios from 30 on.\n\n"
-    ) + render(table.assign(passed=table["passed"].map({True: "yes", False: "no"})), "markdown")
-
-
-def main(argv: list[str] | None = None) -> int:
-    """Write `controls.json` and `controls.md` beside the benchmark's file; return 1 if a control fails."""
-    parser = argparse.ArgumentParser(prog="python -m scripts.benchmark.placebos", description=__doc__)
-    parser.add_argument("file", type=Path)
-    parser.add_argument("--processes", type=int, default=2)
-    args = parser.parse_args(argv)
-    process.set_up()
-    folder = args.file.parent
-    if not (stored := folder / "controls.json").exists():
-        request = read_request([str(args.file), f"output={folder / 'benchmark-runs'}", f"processes={args.processes}"])
-        write_atomically(stored, json.dumps(records(pd.DataFrame(measure_controls(request))), indent=1).encode())
-    rows = json.loads(stored.read_text("utf-8"))
-    write_atomically(folder / "controls.md", compose_page(rows).encode())
-    print(compose_page(rows))
-    return int(not all(row["passed"] for row in rows))
-
-
-if __name__ == "__main__":
-    sys.exit(main())

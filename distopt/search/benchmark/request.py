@@ -15,9 +15,11 @@ from distopt.schema.overrides import Overrides
 from distopt.search.benchmark.definition import DATA_LOCATION, METHOD, Benchmark, read_benchmark
 from distopt.search.study.file import split_name
 from distopt.settings import count, problem
+from distopt.system.terminal import warn_once
 
 KEYS = ("workload", "cluster", "target", "searches", "output")  # of the command itself, beside those of `Resources`
 OUTPUT = "benchmark"
+RELEASED_SEARCHES = 3  # of the packaged benchmark in release 0.5, whose commands keep working
 
 
 class Request(NamedTuple):
@@ -44,9 +46,7 @@ def read_request(arguments: Sequence[str], folder: str | None = None) -> Request
     overrides = request.parse_request(arguments)
     workloads = _choose_names("workload", overrides, benchmark.workloads) or [*benchmark.workloads]
     clusters = _choose_names("cluster", overrides, benchmark.clusters) or benchmark.default_clusters
-    searches = request.read_value("searches", overrides.get("searches", str(benchmark.searches)))
-    if text := problem("searches", searches, count(1, benchmark.searches)):
-        raise ConfigError(f"{text}: the baselines have no more")
+    searches = _read_searches(overrides, benchmark, is_packaged=name is None)
     others = overrides.filter(lambda key: key not in KEYS).without(*DATA_LOCATION)
     _refuse_changes(benchmark, workloads, others.without(*METHOD))
     return Request(
@@ -69,6 +69,16 @@ def _choose_names(key: str, overrides: Overrides, offered: Collection[str]) -> l
     if problems := [unknown(f"{key}={name}", name, [*offered], key) for name in names if name not in offered]:
         raise ConfigError(problems)
     return names
+
+
+def _read_searches(overrides: Overrides, benchmark: Benchmark, *, is_packaged: bool) -> int:
+    searches: int = request.read_value("searches", overrides.get("searches", str(benchmark.searches)))
+    if is_packaged and searches == RELEASED_SEARCHES > benchmark.searches:
+        warn_once(f"searches={searches}: version {benchmark.version} has {benchmark.searches} searches, and uses these")
+        return benchmark.searches
+    if text := problem("searches", searches, count(1, benchmark.searches)):
+        raise ConfigError(f"{text}: the baselines have no more")
+    return searches
 
 
 def _refuse_changes(benchmark: Benchmark, workloads: Sequence[str], overrides: Overrides) -> None:

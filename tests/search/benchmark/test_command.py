@@ -4,7 +4,6 @@ import json
 import re
 import shutil
 
-import numpy as np
 import pytest
 
 import distopt
@@ -15,7 +14,7 @@ from distopt.search.benchmark.definition import read_benchmark
 from distopt.search.benchmark.request import read_request
 from distopt.search.benchmark.stored import read_search
 from scripts.benchmark import __main__ as script
-from scripts.benchmark import controls, placebos
+from scripts.benchmark import finalists, placebos
 from tests.search.benchmark.conftest import BOWL
 
 pytestmark = [pytest.mark.thorough, pytest.mark.xdist_group("benchmark")]
@@ -205,11 +204,21 @@ def test_another_inner_optimizer_gets_no_verdict(command, copy, tmp_path):
     assert {(row["gain"] > 0, row["verdict"]) for row in rows if not row["baseline"]} == {(True, None)}
 
 
-def test_the_controls_agree_with_the_table(searched, monkeypatch):
-    monkeypatch.setattr(controls, "CONDITIONS", controls.CONDITIONS[1:])
+def test_finalists_and_controls_agree_with_the_table(searched, monkeypatch):
+    monkeypatch.setattr(finalists, "CONDITIONS", finalists.CONDITIONS[1:])
+    monkeypatch.setattr(placebos, "CONTROLS", [each for each in placebos.CONTROLS if each.name == "a renamed copy"])
     script.main(["--file", str(searched / "bowl.yaml"), "--results", str(searched), "--processes", "1"])
-    stored = json.loads((searched / "benchmark" / "controls-bowl.json").read_text())
-    assert len(stored["finalists"]) == len(stored["users_file"]) == 2
-    np.testing.assert_allclose([row["trained"] / row["retimed"] for row in stored["finalists"]], 1, rtol=0.01)
-    np.testing.assert_allclose([row["from_file"] / row["stored"] for row in stored["users_file"]], 1, rtol=0.05)
-    assert "by a median of 0%" in (searched / "benchmark" / "benchmark.md").read_text()
+    folder = searched / "benchmark"
+    rows = json.loads((folder / "finalists-bowl.json").read_text())
+    assert [row["trained"] / row["retimed"] for row in rows] == pytest.approx([1, 1], rel=0.01)
+    (control,) = json.loads((folder / "controls.json").read_text())
+    assert control["score"] == pytest.approx(1, rel=0.05)
+    assert re.search(r"by a median of 0%.*\| a renamed copy .* yes", (folder / "benchmark.md").read_text(), re.DOTALL)
+
+
+def test_a_failed_control_stops_before_the_baselines_are_searched(tmp_path, monkeypatch):
+    (tmp_path / "bowl.yaml").write_text(BOWL)
+    monkeypatch.setattr(placebos, "measure_controls", lambda request: [{"control": "a placebo", "passed": False}])
+    with pytest.raises(SystemExit, match=r"failed: a placebo.*controls\.json"):
+        script.main(["--file", str(tmp_path / "bowl.yaml"), "--results", str(tmp_path), "--processes", "1"])
+    assert not (tmp_path / "bowl").exists()

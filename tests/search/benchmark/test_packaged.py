@@ -7,7 +7,6 @@ import pytest
 
 import distopt
 from distopt import datasets
-from distopt.commands.benchmark import _print_answers
 from distopt.compat import corrections
 from distopt.report.benchmark import RETIMED
 from distopt.report.figures.benchmark import draw_speedups
@@ -19,11 +18,11 @@ from distopt.search.benchmark.request import read_request
 from distopt.search.benchmark.stored import read_search
 from scripts.benchmark import page, placebos
 from scripts.benchmark.__main__ import RESULTS
-from scripts.benchmark.controls import CONDITIONS, choose_finalists
+from scripts.benchmark.finalists import CONDITIONS, choose_finalists
 from scripts.tools import manual, mnist
 
 BENCHMARK = read_benchmark()
-NEXT = RESULTS / "benchmark" / "next" / "small.yaml"
+FOLDER = RESULTS / "benchmark"
 TUTORIAL = manual.DOCS / "tutorials" / "new-optimizer.md"
 
 
@@ -55,8 +54,8 @@ def test_an_incomplete_installation_warns(command, tmp_path, monkeypatch):
 
     monkeypatch.setattr(schedule, "read_search", read_all_but_one)
     _, printed, errors = command("benchmark", "workload=text", f"output={tmp_path}", "--format", "json")
-    assert "text: 1 of the baselines' 24 searches are not stored" in errors
-    assert {row["optimizer"] for row in json.loads(printed) if row["searches"] < 3} == {"sgp"}
+    assert "text: 1 of the baselines' 20 searches are not stored" in errors
+    assert {row["optimizer"] for row in json.loads(printed) if row["searches"] < 2} == {"sgp"}
 
 
 def test_they_are_printed_without_data(command, tmp_path, monkeypatch):
@@ -73,50 +72,49 @@ def test_they_are_printed_without_data(command, tmp_path, monkeypatch):
     assert all(row["speedup"] >= 4 for row in fastest if row["optimizer"] == "synchronous")
 
 
-@pytest.mark.parametrize(("searches", "is_shaded"), [(1, False), (3, True)])
+@pytest.mark.parametrize(("searches", "is_shaded"), [(1, False), (2, True)])
 def test_the_caption_explains_only_intervals_that_are_drawn(searches, is_shaded):
-    (answer,) = page.compute_answers(read_request(["workload=mnist", "cluster=homogeneous", f"searches={searches}"]))
-    figure = draw_speedups([("mnist", answer.rows)], 1, "version 1")
+    (answer,) = page.compute_answers(read_request(["workload=text", "cluster=homogeneous", f"searches={searches}"]))
+    figure = draw_speedups([("text", answer.rows)], 1, "version 2")
     texts = figure.findobj(lambda artist: hasattr(artist, "get_text"))
-    (caption,) = {text.get_text() for text in texts if "version 1" in text.get_text()}
+    (caption,) = {text.get_text() for text in texts if "version 2" in text.get_text()}
     assert ("shaded" in caption) == is_shaded
 
 
 def test_the_page_follows_from_the_stored_searches_and_controls():
-    folder = RESULTS / "benchmark"
-    assert manual.read(folder / "benchmark.md") == page.compose_page(read_request([]), folder), "run scripts.benchmark"
+    assert manual.read(FOLDER / "benchmark.md") == page.compose_page(read_request([]), FOLDER), "run `make benchmark`"
+
+
+def test_the_readmes_figure_has_every_method_that_it_names():
+    texts = page.draw_overview(read_request(["workload=text"])).findobj(lambda artist: hasattr(artist, "get_text"))
+    assert {text.get_text() for text in texts} >= {*page.SHOWN.values()}
 
 
 @pytest.mark.parametrize("workload", BENCHMARK.workloads)
-def test_the_controls_are_of_these_baselines_and_within_their_limits(workload):
-    controls = json.loads(manual.read(RESULTS / "benchmark" / f"controls-{workload}.json"))
+def test_the_finalists_are_of_these_baselines_and_take_their_retimed_times(workload):
+    finalists = json.loads(manual.read(page.locate_finalists(FOLDER, workload)))
     (answer,) = page.compute_answers(read_request([f"workload={workload}"]))
     steps = answer.rows[answer.rows["basis"] == RETIMED].set_index(["optimizer", "cluster", "ratio"])["steps"]
-    finalists = controls["finalists"]
     lines = [steps[row["optimizer"], row["cluster"], row["ratio"]] for row in finalists]
-    assert [row["retimed"] for row in finalists] == pytest.approx(lines), "delete the controls, and make benchmark"
+    assert [row["retimed"] for row in finalists] == pytest.approx(lines), "delete the finalists, and make benchmark"
     assert np.median([abs(row["trained"] / row["retimed"] - 1) for row in finalists]) <= 0.15
-    factors = [row["from_file"] / row["stored"] for row in controls["users_file"]]
-    assert 1 / 1.25 <= min(factors) <= max(factors) <= 1.25
 
 
-def test_the_controls_of_the_next_version_pass_and_are_published():
-    rows = json.loads(manual.read(NEXT.with_name("controls.json")))
+def test_the_controls_pass():
+    rows = json.loads(manual.read(page.locate_controls(FOLDER)))
     assert [(row["control"], row["passed"]) for row in rows] == [(control.name, True) for control in placebos.CONTROLS]
-    assert manual.read(NEXT.with_name("controls.md")) == placebos.compose_page(rows), "run `make benchmark`"
-    assert schedule.read_baselines(read_request([str(NEXT)])), "the file has changed since its searches were stored"
 
 
-def test_the_long_labels_of_the_next_version_split_no_table(capsys):
-    _print_answers("table", page.compute_answers(read_request([str(NEXT), "workload=text", "cluster=homogeneous"])))
-    (header,) = [line.split() for line in capsys.readouterr().out.splitlines() if line.startswith("optimizer")]
+def test_long_labels_split_no_table(command, tmp_path):
+    printed = command("benchmark", "workload=text", "cluster=homogeneous", f"output={tmp_path}")[1]
+    (header,) = [line.split() for line in printed.splitlines() if line.startswith("optimizer")]
     assert header == ["optimizer", "0.1", "1", "3", "10", "30", "100"]
 
 
 def test_a_trained_row_is_no_finalist():
     baselines = schedule.read_baselines(read_request(["workload=text"]))
     finalists = choose_finalists(baselines, BENCHMARK.ratios, CONDITIONS[0])
-    assert [*finalists] == ["sgp", "synchronous", "agn"], "ADAG is faster there, but was trained"
+    assert [*finalists] == ["synchronous", "sgp", "agn"], "ADAG is faster there, but was trained"
 
 
 def test_the_cost_of_a_workload_follows_from_its_own_baselines(tmp_path, monkeypatch):
@@ -186,7 +184,8 @@ def test_the_start_of_a_stored_curve_and_its_pace_come_out_again(workload, tmp_p
 def test_a_later_correction_warns_of_the_baselines_that_it_concerns(monkeypatch):
     request = read_request(["workload=mnist", "searches=2"])
     assert schedule.describe_outdated(read_request([])) == []
-    correction = corrections.Correction("0.6", lambda settings: settings["optimizer.name"] == "agn", "it was wrong")
+    monkeypatch.setattr(corrections, "RELEASES", (*corrections.RELEASES, "next"))
+    correction = corrections.Correction("next", lambda settings: settings["optimizer.name"] == "agn", "it was wrong")
     monkeypatch.setattr(corrections, "CORRECTIONS", (*corrections.CORRECTIONS, correction))
     (warning,) = schedule.describe_outdated(request)
-    assert "agn on mnist is of release 0.5, where it was wrong" in warning
+    assert "agn on mnist is of release 0.6, where it was wrong" in warning

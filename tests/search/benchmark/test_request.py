@@ -27,6 +27,8 @@ def test_an_override_that_changes_the_workload_is_refused(override):
         ("cluster=wan", "There are: homogeneous, stragglers, single_server"),
         ("cluster.step.cv=0.5", "no longer compare"),
         ("searches=4", "searches=4"),
+        ("searches=0", "searches=0"),
+        ("searches=2.5", "searches=2.5"),
         ("target=0.9", "add one such as workload=mnist"),
         ("workload=text target=low", "give values"),
         ("compression=int8", "none is named"),
@@ -38,6 +40,13 @@ def test_an_override_that_changes_the_workload_is_refused(override):
 def test_bad_arguments_get_a_remedy(arguments, message):
     with pytest.raises(ConfigError, match=message):
         read_request(arguments.split())
+
+
+def test_the_three_searches_of_a_released_command_mean_all_that_are_packaged(bowl, capsys):
+    assert read_request(["searches=3"]).searches == 2
+    assert "searches=3: version 2 has 2 searches" in capsys.readouterr().err
+    with pytest.raises(ConfigError, match=r"searches=3.*have no more"):
+        read_request([str(bowl), "searches=3"])
 
 
 def test_each_method_gets_the_settings_that_it_has():

@@ -1,7 +1,6 @@
-"""Whether the table can be trusted: finalists are trained under its conditions, and local SGD is entered as a file."""
+"""Whether re-timing can be trusted: the fastest baselines are trained under some of the conditions."""
 
 from collections.abc import Iterator, Sequence
-from pathlib import Path
 from typing import Any
 
 import numpy as np
@@ -23,7 +22,6 @@ from distopt.search.benchmark.stored import Searched, read_search
 CONDITIONS = (Condition("stragglers", 0.1), Condition("homogeneous", 30.0))
 FINALISTS = 2  # the fastest re-timed rows under each condition, beside `APPROXIMATE`
 APPROXIMATE = "agn"  # stands for the asynchronous methods, whose re-timing is not exact
-USERS_FILE, STORED = Overrides({"optimizer": str(Path(__file__).with_name("local_sgd.py"))}), "averaging"
 
 
 def choose_finalists(baselines: Sequence[Searched], ratios: Sequence[float], condition: Condition) -> dict[str, float]:
@@ -67,15 +65,3 @@ def _train_search(entry: Entry, searched: Searched, condition: Condition, consol
     seed = plan.experiment.seed + SEARCHES * searched.search + FRESH
     runs = conditions.train_setting(plan, conditions.spell_condition(benchmark, condition, pace), choice.steps, seed)
     return [run.value / pace.timing.model.plain_step_s for run in runs]
-
-
-def search_users_file(request: Request, workload: str) -> list[dict[str, Any]]:
-    """Return the times of local SGD from a file, and those of the stored one's first search, under every condition."""
-    request = request._replace(workloads=[workload], searches=1, methods=[USERS_FILE])
-    baselines = schedule.read_baselines(request)
-    _, (searched,) = schedule.run_jobs(request, schedule.plan_jobs(request, baselines), baselines, Terminal())
-    searches: Sequence[Searched] = [*baselines, searched]
-    rows = speedups.tabulate_speedups(searches, request.clusters, request.benchmark.ratios, searched.problem.target)
-    times = rows.pivot(index=speedups.CONDITION, columns="optimizer", values="steps")
-    times = times[[STORED, searched.optimizer]].set_axis(["stored", "from_file"], axis="columns")
-    return [{str(key): value for key, value in row.items()} for row in times.reset_index().to_dict("records")]

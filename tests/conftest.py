@@ -1,6 +1,5 @@
 """What all tests share."""
 
-import gc
 import json
 import os
 import shutil
@@ -20,6 +19,7 @@ from distopt.launchers import reuse
 from scripts.tools.processes import ACCESS, JOINED, Cluster
 from tests import strictness
 from tests.compositions import CachedCompose
+from tests.garbage import FrozenGarbage
 from tests.launchers.ray import replays, threads
 from tests.processor_time import ProcessorTime
 
@@ -52,8 +52,9 @@ _shared_actors = ExitStack()  # open from one test that shares actors to the nex
 
 
 def pytest_configure(config: pytest.Config) -> None:
-    """Cache compositions, report where the processor time goes, and be strict in CI."""
+    """Cache compositions, collect garbage, report where the processor time goes, and be strict in CI."""
     hydra.compose = CachedCompose(CACHES / "distopt-tests")
+    config.pluginmanager.register(FrozenGarbage())
     if os.environ.get("DISTOPT_STRICT_TESTS"):
         config.pluginmanager.register(strictness)
     config.pluginmanager.register(ProcessorTime(Path(os.environ[SHARED])))
@@ -123,12 +124,6 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
         mine.replace(_groups())
 
 
-def pytest_collection_finish() -> None:
-    """Exempt the imported modules and the collected tests from garbage collection, and collect less often."""
-    gc.freeze()
-    gc.set_threshold(50_000)
-
-
 @pytest.hookimpl(tryfirst=True)
 def pytest_runtest_setup(item: pytest.Item) -> None:
     """Let real runs join one cluster: starting one takes longer than a run. Commands of `Launched` start their own."""
@@ -144,7 +139,9 @@ def _cluster() -> dict[str, str]:
     from ray._private import ray_constants
 
     ray_constants.ENABLE_RAY_CLUSTER = False  # as `ACCESS` says; Ray reads that variable only when it is imported
-    return {"RAY_ADDRESS": _running.enter_context(Cluster(Path(os.environ[SHARED]))), **ACCESS}
+    # The log monitor would keep polling the logs of hundreds of ended actors.
+    cluster = Cluster(Path(os.environ[SHARED]), "--include-log-monitor=false")
+    return {"RAY_ADDRESS": _running.enter_context(cluster), **ACCESS}
 
 
 def pytest_sessionfinish() -> None:

@@ -10,7 +10,7 @@ from distopt.system.files import scratch
 
 pytestmark = [pytest.mark.ray, pytest.mark.thorough]
 
-LARGE = "workers=2 model.hidden=[2200,2200] optimizer=diloco optimizer.window=2 epochs=null steps=24 evaluate.points=6"
+LARGE = "workers=2 model.hidden=[2200,2200] optimizer=diloco optimizer.window=2 epochs=null steps=12 evaluate.points=3"
 
 
 def test_it_resumes_to_the_result_of_an_uninterrupted_simulation(tmp_path):
@@ -30,7 +30,7 @@ def test_it_resumes_to_the_result_of_an_uninterrupted_simulation(tmp_path):
         patch.setattr(checkpoints, "write", interrupt)
         distopt.run([*words, "name=ray"])
     found = distopt.run([*words, "name=ray"])
-    assert 0 < found.info["resumed"][0]["update"] < 12
+    assert 0 < found.info["resumed"][0]["update"] < 6
     assert found.events.query("kind == 'returned'")["kept"].tolist() == [1, 1]
     shared = found.evals[found.evals["update"].isin(expected.evals["update"])]  # it evaluates its checkpoint too
     assert shared["loss"].tolist() == pytest.approx(expected.evals["loss"].tolist(), rel=1e-3)

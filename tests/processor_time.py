@@ -10,7 +10,7 @@ import psutil
 import pytest
 
 SHOWN = 25  # files in the summary; with -v, all
-INTERVAL_S = 1.0  # between samples: so much of a process may go uncounted
+INTERVAL_S = 2.0  # between samples: so much of a process may go uncounted
 ROOT = psutil.Process()
 
 

@@ -18,6 +18,7 @@ import psutil
 
 EXECUTABLE = str(Path(sys.executable).with_name("distopt"))
 LIMIT_S = 480  # so that no command of a test hangs
+SCAN_S = 0.5  # between two searches for a command's descendants, each of which reads all processes of the machine
 ALL_INTERFACES = "RAY_ENABLE_WINDOWS_OR_OSX_CLUSTER"  # 0: nodes and drivers use loopback alone, also on Linux
 #: of the clusters that this process starts
 ACCESS = {"RAY_AUTH_MODE": "token", "RAY_AUTH_TOKEN": secrets.token_hex(32), ALL_INTERFACES: "0"}
@@ -109,12 +110,15 @@ class Launched:
 
     def wait_for(self, happened: Callable[[], Any]) -> Any:
         """Return the first true value of a condition, polled while the command runs."""
-        end = time.monotonic() + LIMIT_S
+        end, scanned_at = time.monotonic() + LIMIT_S, 0.0
         while not (value := happened()):
             assert self.process.poll() is None, f"ended with {self.process.returncode}:\n{self.output}"
             assert time.monotonic() < end, f"nothing happened:\n{self.output}"
             time.sleep(0.1)
-            self.processes()
+            if time.monotonic() - scanned_at > SCAN_S:
+                self.processes()
+                scanned_at = time.monotonic()
+        self.processes()
         return value
 
     def end(self) -> int:
@@ -122,7 +126,7 @@ class Launched:
         while self.process.poll() is None:
             self.processes()
             try:
-                self.process.wait(0.5)
+                self.process.wait(SCAN_S)
             except subprocess.TimeoutExpired:
                 continue
         return self.process.returncode

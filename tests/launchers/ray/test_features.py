@@ -8,7 +8,7 @@ from tests.launchers.ray.threads import command
 from tests.launchers.records import assert_complete
 from tests.marks import slow, threads
 
-pytestmark = [pytest.mark.ray, pytest.mark.thorough, pytest.mark.shared_actors]
+pytestmark = [pytest.mark.ray, pytest.mark.thorough]
 
 TASK = (
     "launcher=ray workers=3 launcher.cpus_per_actor=0.5 epochs=6 model.hidden=[16] optimizer.window=4 evaluate.points=3"

@@ -2,7 +2,7 @@
 
 `rules`, `models` and `functions` translate old spellings, with a DeprecationWarning that names the new one. `settings`
 and `checkpoints` migrate stored files as they are read. `modules` imports old paths, and `corrections` says which
-behaviour a stored run keeps.
+behaviour a stored run keeps. `spaces` has the former search spaces, by which old studies are recognized.
 """
 
 import functools

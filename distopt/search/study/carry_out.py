@@ -1,6 +1,5 @@
 """All runs of a study; what is finished is found in its folder and not repeated."""
 
-import hashlib
 import json
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
@@ -9,10 +8,8 @@ from typing import Any, NamedTuple
 
 from rich.console import Console
 
-from distopt.config import fingerprint, validate
-from distopt.config.identity import compute_former_fingerprint
+from distopt.config import validate
 from distopt.errors import ResultsError, listed
-from distopt.plugins import hash_reads
 from distopt.report.comparison.presets import warn_of_presets
 from distopt.report.tuning import record
 from distopt.report.tuning.audit import Finding, audit
@@ -22,9 +19,8 @@ from distopt.report.tuning.tuned import Tuned, by_label
 from distopt.runner.estimate import duration
 from distopt.runner.finished import History
 from distopt.runner.placement import count_processes
-from distopt.runs.identity import LOADED
-from distopt.runs.provenance import code_of
 from distopt.schema.overrides import Overrides
+from distopt.search.study.marks import Marks, compute_marks, describe_change, hash_value
 from distopt.search.study.plan import Study
 from distopt.search.study.transfer import offered
 from distopt.search.tuning.journal import turn
@@ -37,7 +33,6 @@ from distopt.training.pipeline.stages import can_weigh
 
 DERIVED = ("target", "within", "horizon", "equal")  # the parts of a goal that only a tuning finds
 FORMER_FINAL_SEEDS = 5  # the default up to 0.3
-Marks = dict[str, list[str | None]]  # the hash that this release stores under each key, then what earlier ones did
 
 
 class Result(NamedTuple):
@@ -116,7 +111,8 @@ def carry_out(study: Study, console: Console, *, any_code: bool = False) -> Iter
             tell_guesses(workload, console)
         if any_code and "final_seeds" not in names[name]:
             former = workload._replace(settings=workload.settings._replace(final_seeds=FORMER_FINAL_SEEDS))
-            workload = former if _stored(_file(former), former, _marks(former), any_code=True) else workload
+            if _stored(_file(former), former, compute_marks(former), Console(quiet=True), any_code=True):
+                workload = former
         done[name] = searched(workload, console, any_code=any_code)
         yield done[name]
         group = next((each for each in study.asked.transfer if name in each and {*each} <= {*done}), ())
@@ -135,8 +131,8 @@ def tell_guesses(workload: Workload, console: Console) -> None:
 
 def searched(workload: Workload, console: Console, *, any_code: bool = False) -> Result:
     """Return the result of a workload's searches: the stored one, or else a new one, which is stored."""
-    marks = _marks(workload)
-    result = _stored(_file(workload), workload, marks, any_code=any_code)
+    marks = compute_marks(workload)
+    result = _stored(_file(workload), workload, marks, console, any_code=any_code)
     if result is None:
         result = Result(workload, *tune(workload.contenders, workload.settings, workload.goal, console))
         _store(_file(workload), result, marks)
@@ -150,8 +146,9 @@ def transferred(group: Sequence[Result], console: Console, *, any_code: bool = F
         sources = tuple(other.name for other, _ in others)
         console.rule(f"{workload.name}, transfer from {listed(sources)}", align="left", style="dim")
         more = [offered(workload, each, others) for each in own.tuned]
-        marks = _marks(workload) | {"transfer": [_hashed([[_as_released(one.portable) for one in own.tuned], more])]}
-        result = _stored(_file(workload, "transfer"), workload, marks, any_code=any_code)
+        marks = compute_marks(workload)
+        marks["transfer"] = [hash_value([[_as_released(one.portable) for one in own.tuned], more])]
+        result = _stored(_file(workload, "transfer"), workload, marks, console, any_code=any_code)
         if result is None:
             tuning = retune(workload.contenders, workload.settings, Tuning(own.goal, own.tuned), more, console)
             result = Result(workload, *tuning)
@@ -163,23 +160,6 @@ def _file(workload: Workload, stage: str = "") -> Path:
     return workload.folder.parent / "searches" / stage / f"{workload.name}.json"
 
 
-def _marks(workload: Workload) -> Marks:
-    """Return hashes of all that was asked for on a workload, of the code that computes it, and of what that loads."""
-    every = [variant for each in workload.contenders for variant in (each, *each.variants)]
-    configs = [validate(each.config()) for each in every]
-    # Special cases that refer to another setting are newer than 0.3, whose studies must still match.
-    spaces = [
-        (each.label, sorted(each.space.items()), [r for r in each.includes if "${" not in str(r.set)]) for each in every
-    ]
-    reads = {read for config in configs for read in hash_reads(config).items()}
-    fingerprints = [[*map(compute, configs)] for compute in (fingerprint, compute_former_fingerprint)]
-    return {
-        "asked": [_hashed((spaces, hashes, workload.settings.identity)) for hashes in fingerprints],
-        "code": [_hashed([*map(code_of, configs)])],
-        "loaded": [_hashed([*map(workload.contents.get, LOADED), *sorted(reads)]), None],
-    }
-
-
 def _as_released(value: object) -> object:
     """Return a search with the fields of its scores that 0.3 had, whose stored transfers must still match."""
     if isinstance(value, Score):
@@ -187,14 +167,14 @@ def _as_released(value: object) -> object:
     return [*map(_as_released, value)] if isinstance(value, tuple) else value
 
 
-def _hashed(value: object) -> str:
-    return hashlib.sha256(json.dumps(value, default=Overrides.to_args).encode()).hexdigest()[:16]
-
-
-def _stored(path: Path, workload: Workload, marks: Marks, *, any_code: bool) -> Result | None:
+def _stored(path: Path, workload: Workload, marks: Marks, console: Console, *, any_code: bool) -> Result | None:
+    """Return the stored result of a workload if it is still valid, and print the reason if it is not."""
+    if not path.exists():
+        return None
     try:
-        kept = read_mapping(path) if path.exists() else {}
-        if any(kept.get(key) not in forms for key, forms in marks.items() if key != "code" or not any_code):
+        kept = read_mapping(path)
+        if change := describe_change(kept, marks, any_code=any_code):
+            console.print(f"{workload.name} is searched again: {change}", markup=False, highlight=False)
             return None
         goal = workload.goal._replace(**{key: kept["goal"][key] for key in DERIVED})
         return Result(workload, goal, [Tuned.from_json(each) for each in kept["searches"]])

@@ -1,0 +1,55 @@
+"""What makes a study search a finished workload again."""
+
+import pytest
+
+from distopt.config.spaces import Range
+from distopt.search.study.marks import compute_marks, describe_change
+from distopt.search.tune import plan_study
+
+WORKLOAD = "workloads:\n  booth: launcher=sim model=booth dataset=none workers=2 steps=10 target=9\n"
+
+
+def plan_workload(folder, optimizer, declared_space=None):
+    folder.mkdir(exist_ok=True)
+    (folder / "study.yaml").write_text(f"optimizers: ['{optimizer}']\n{WORKLOAD}")
+    if declared_space:
+        (folder / "optimizer").mkdir()
+        (folder / "optimizer/mine.yaml").write_text(f"defaults: [adag, _self_]\ntune:\n  gamma: {declared_space}\n")
+    return plan_study(str(folder / "study.yaml"), [f"output={folder / 'out'}"], str(folder)).workload("booth")
+
+
+def explain(before, after, *, any_code):
+    stored = {key: hashes[0] for key, hashes in compute_marks(before).items()}
+    return describe_change(stored, compute_marks(after), any_code=any_code)
+
+
+def test_a_packaged_space_counts_as_code(tmp_path):
+    today = plan_workload(tmp_path, "adag")
+    (adag,) = today.contenders
+    upgraded = today._replace(contenders=[adag._replace(space={**adag.space, "optimizer.gamma": Range(1e-9, 1.0)})])
+    assert explain(today, today, any_code=False) is None
+    assert explain(today, upgraded, any_code=True) is None
+    assert "--any-code" in explain(today, upgraded, any_code=False)
+
+
+@pytest.mark.parametrize(
+    ("before", "after"),
+    [
+        (["adag optimizer.gamma=interval(0.1,0.5)"], ["adag optimizer.gamma=interval(0.1,0.9)"]),
+        (["mine", "interval(0.1,0.5)"], ["mine", "interval(0.1,0.9)"]),
+    ],
+)
+def test_the_users_space_counts_with_any_code(tmp_path, before, after):
+    workloads = plan_workload(tmp_path / "before", *before), plan_workload(tmp_path / "after", *after)
+    assert "search spaces have changed" in explain(*workloads, any_code=True)
+
+
+@pytest.mark.parametrize(
+    ("optimizer", "key", "former_low"), [("adag", "optimizer.gamma", 1e-5), ("fedbuff", "optimizer.learning_rate", 0.1)]
+)
+def test_the_hashes_of_a_space_that_was_widened_still_match(tmp_path, optimizer, key, former_low):
+    today = plan_workload(tmp_path, f"{optimizer} local=sgd")
+    (contender,) = today.contenders
+    former_space = {**contender.space, key: contender.space[key]._replace(low=former_low)}
+    former = today._replace(contenders=[contender._replace(space=former_space)])
+    assert set(compute_marks(former)["asked"]) < set(compute_marks(today)["asked"])

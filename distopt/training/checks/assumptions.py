@@ -28,9 +28,34 @@ def require_assumptions(experiment: Experiment) -> None:
         raise ConfigError(f"optimizer={plugins.short(config['optimizer']['name'])}: {problem}")
 
 
+def warn_of_flat_fragments(experiment: Experiment) -> list[str]:
+    """Return a warning if the update of a fragment, which is one flat array, differs from that of the model's layers.
+
+    That is no reason to refuse: a rule that adds noise treats all layers alike, but draws other numbers for each shape.
+    """
+    if not _has_fragments(experiment):
+        return []
+    rules = unwrapped(experiment.config, experiment.layout)
+    if rules.server.elementwise:
+        return []
+    with suppress(TypeError, ValueError, LookupError):  # it needs the model's shapes, and then fails on a fragment too
+        if verification.refutes(verification.update_flat, rules, shapes(experiment).params, experiment.workers):
+            return [
+                f"optimizer={plugins.short(experiment.config['optimizer']['name'])}: a fragment is one flat array, on "
+                "which its update gives other numbers than on the model's layers. That is harmless if it only draws "
+                "other noise; if it works layer by layer, set fragments.count=1 and fragments.blend=0"
+            ]
+    return []
+
+
+def _has_fragments(experiment: Experiment) -> bool:
+    fragments = experiment.config["fragments"]
+    return bool(fragments["count"] > 1 or fragments["blend"])
+
+
 def _list_problems(bare: Experiment) -> Iterator[str]:
-    rules, fragments = bare.optimizer, bare.config["fragments"]
-    if fragments["count"] > 1 or fragments["blend"]:
+    rules = bare.optimizer
+    if _has_fragments(bare):
         for reason in _check_fragments(bare):
             yield f"{reason}; set fragments.count=1 and fragments.blend=0"
     if rules.above:
@@ -61,9 +86,6 @@ def _check_fragments(bare: Experiment) -> Iterator[str]:
     has_state = jax.tree.leaves(jax.eval_shape(rules.worker.init, params))
     if fragments["count"] > 1 and has_state and _is_refuted(verification.commit_randomly, bare):
         yield "its `commit` updates a state of all parameters, and would count the steps of unsent fragments repeatedly"
-    with suppress(TypeError, ValueError, LookupError):  # it needs the model's shapes, and then fails on a fragment too
-        if not rules.server.elementwise and verification.refutes(verification.update_flat, rules, params, bare.workers):
-            yield "its update depends on the model's layers, and a fragment is one flat array"
 
 
 def _check_regions(bare: Experiment) -> Iterator[str]:

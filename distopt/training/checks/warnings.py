@@ -7,6 +7,7 @@ from distopt.optimizers import schedules
 from distopt.optimizers.parts.federated import unweighable, weighted
 from distopt.optimizers.robust import attackers
 from distopt.rules import Judged, Rounds, WhenFree
+from distopt.training.checks.assumptions import warn_of_flat_fragments
 from distopt.training.checks.properties import sends_codes
 from distopt.training.evaluation import evaluation_budget
 from distopt.training.pipeline.stages import unwrapped
@@ -44,6 +45,7 @@ def warnings_of(experiment: Experiment) -> list[str]:
     words += _weights(experiment) + _unowned(experiment) + evaluation_budget.warnings(experiment)
     words += _departed(experiment) + _converted(experiment) + _warn_on_ray(experiment)
     words += _warn_of_graph(experiment) + _warn_of_lost_classes(experiment) + _warn_of_rate_zero(experiment)
+    words += warn_of_flat_fragments(experiment)
     for correction in corrections.list_missing(experiment.config):
         words.append(f"release={experiment.config['release']}: {correction.former}; {correction.release} corrects that")
     if experiment.config["refit_preprocessing"] and not experiment.config["init_from"]:

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any
 from distopt.commands import add_labels, add_measure, add_runs, gathered, remarks, skipped, titled
 from distopt.errors import ResultsError
 from distopt.records import FINISHED
+from distopt.system.files.generated import GeneratedFile
 from distopt.system.terminal import printable, say
 
 if TYPE_CHECKING:
@@ -81,7 +82,13 @@ BRIEF = (  # after a sweep
     *("time_to_target_s", "time_to_hold_s", "te_area", "useful_share"),
 )
 BRIEF_WIDTH = 80
-TABLE = "comparison"  # the name of the saved table
+CSV_TABLE = GeneratedFile("comparison.csv", "group,configuration,seeds,runs,status,metric,better,final,final_low,")
+MARKDOWN_TABLE = GeneratedFile(
+    "comparison.md",
+    r"(?!#|.*\n#)"  # no heading
+    r".*\n\n\| configuration \| n \|[^\n]*\n\|:---\|---:\|[^\n]*\n(\|[^\n]*\n)+"  # the last table
+    r"(\n+(warning|note|[^\n]*winner): [^\n]*)*\n?\Z",  # and nothing after it but a tuning's audit
+)
 TIMED = ("configuration", "seeds", "status", "time_to_target_s", "slowdown", "success_rate")  # of a tuning
 UNTIMED = ("configuration", "seeds", "status", "final", "difference", "p_value")
 ABOUT = {
@@ -144,12 +151,11 @@ def print_brief(comparison: "Comparison") -> None:
 
 def save_tables(comparison: "Comparison", folder: Path) -> str:
     """Write a comparison into a folder as CSV and Markdown; return a line that names the files."""
-    from distopt.system.files.atomic import write_atomically
-
-    for format, suffix in (("csv", ".csv"), ("markdown", ".md")):
+    paths = {}
+    for format, file in (("csv", CSV_TABLE), ("markdown", MARKDOWN_TABLE)):
         content = printable(_text(comparison, _parse_defaults(format)), keep="\n\t")
-        write_atomically(folder / f"{TABLE}{suffix}", content.encode())
-    return f"table: {folder / TABLE}.csv, and {TABLE}.md beside it"
+        paths[format] = file.write(folder, content.encode())
+    return f"table: {paths['csv']}, and {paths['markdown'].name} beside it"
 
 
 def _parse_defaults(format: str) -> argparse.Namespace:

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 
 from distopt.commands import add_measure, add_runs, gathered, skipped
 from distopt.errors import ResultsError
+from distopt.system.files.generated import GeneratedFile
 from distopt.system.terminal import say
 
 if TYPE_CHECKING:
@@ -40,32 +41,52 @@ def main(args: argparse.Namespace) -> int:
 
     if args.archive and args.output and args.output.suffix != ".zip":
         raise ResultsError(f"output={args.output}: an archive is a zip file; give a name that ends in .zip")
+    folder = _choose_folder(args)
     if _asks_for_benchmark(args):
-        output = args.output or Path(args.paths[0], "report.html")
-        page.save(render_benchmark(Path(args.paths[0])).encode(), output, "report.html")
-        say(output)
+        say(_save(page.REPORT, render_benchmark(Path(args.paths[0])).encode(), args))
         return 0
     found = gathered(args, lambda run: run.sent)
     if not found.empty:
         comparison = compare_runs(found, **{name: getattr(args, name) for name in COMPARED})
-        folder = Path(args.paths[0]) if len(args.paths) == 1 else Path()
         if args.archive:
-            say(_write_archive(args, found, comparison, args.output or folder / "archive.zip"))
+            say(_write_archive(args, found, comparison))
         else:
-            say(page.write(comparison, found.problems, args.output or folder / "report.html"))
+            say(_save(page.REPORT, page.render(comparison, found.problems, folder).encode(), args))
     return skipped(found.problems, f"{len(found.every)} in the report")
+
+
+def _choose_folder(args: argparse.Namespace) -> Path:
+    if args.output:
+        return Path(args.output).parent
+    return Path(args.paths[0]) if len(args.paths) == 1 else Path()
+
+
+def _save(file: GeneratedFile, content: bytes, args: argparse.Namespace) -> Path:
+    """Write to the file that `--output` names, or else to the default one; return its path. Raises ResultsError."""
+    folder = _choose_folder(args)
+    output: Path = args.output or folder / file.name
+    try:
+        if not args.output:
+            return file.write(folder, content)
+        if output.is_dir():
+            raise ResultsError(f"output={output}: is a folder; give the name of a file in it, such as {file.name}")
+        folder.mkdir(parents=True, exist_ok=True)
+        output.write_bytes(content)
+    except OSError as error:
+        raise ResultsError(f"output={output}: cannot be written ({error.strerror}); give another --output") from None
+    return output
 
 
 def _asks_for_benchmark(args: argparse.Namespace) -> bool:
     """Return whether the folder of a benchmark is given, and no option that concerns its runs."""
-    from distopt.report.benchmark import NAME
+    from distopt.report.benchmark import ROWS_FILE
 
     concerns_runs = args.trials or args.archive or any(getattr(args, name) is not None for name in COMPARED)
-    return len(args.paths) == 1 and Path(args.paths[0], f"{NAME}.json").is_file() and not concerns_runs
+    return len(args.paths) == 1 and ROWS_FILE.find(Path(args.paths[0])).is_file() and not concerns_runs
 
 
-def _write_archive(args: argparse.Namespace, sources: "Sources", comparison: "Comparison", output: Path) -> Path:
-    from distopt.report.archive import write_archive
+def _write_archive(args: argparse.Namespace, sources: "Sources", comparison: "Comparison") -> Path:
+    from distopt.report.archive import ARCHIVE, build_archive
     from distopt.report.comparison.concealed import Concealer
     from distopt.runs.results import load_all
 
@@ -78,6 +99,7 @@ def _write_archive(args: argparse.Namespace, sources: "Sources", comparison: "Co
     options = [f"--{name}={value}" for name, value in chosen.items() if value is not None]
     if args.trials:
         options.append("--trials")
-    for warning in write_archive(comparison, list(runs.values()), options, output):
+    content, warnings = build_archive(comparison, list(runs.values()), options)
+    for warning in warnings:
         say(f"warning: {warning}", file=sys.stderr)
-    return output
+    return _save(ARCHIVE, content, args)

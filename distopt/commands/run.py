@@ -15,6 +15,8 @@ from distopt.system.terminal import say
 
 if TYPE_CHECKING:
     from distopt.config import Combination
+    from distopt.report.comparison.compare import Comparison
+    from distopt.report.comparison.sources import Sources
     from distopt.runner.plugin import Plugin
     from distopt.runner.resources import Resources
     from distopt.runner.sweep import End
@@ -262,7 +264,7 @@ def _draw(run: "Run") -> None:
 
 
 def _compare_sweep(folders: Sequence[Path]) -> list[str]:
-    """Print and save the comparison of a sweep's runs; return lines on where to look next."""
+    """Print the comparison of a sweep's runs, and save that of their folder; return lines on where to look next."""
     from distopt.report.comparison.compare import compare_runs
     from distopt.report.comparison.sources import gather
 
@@ -281,7 +283,21 @@ def _compare_sweep(folders: Sequence[Path]) -> list[str]:
         return []
     compare.print_brief(comparison)
     try:
-        return [compare.save_tables(comparison, output), *next_steps]
+        return [_save_folder_table(output, sources, comparison), *next_steps]
     except OSError as error:
         say(f"distopt: the table is not saved: {unwritten(error)}", file=sys.stderr)
-        return next_steps
+    except DistoptError as error:
+        say(f"distopt: the table is not saved: {error}", file=sys.stderr)
+    return next_steps
+
+
+def _save_folder_table(output: Path, sweep: "Sources", comparison: "Comparison") -> str:
+    """Save the table of all runs in a folder, so that earlier sweeps keep their rows; return a line that names it."""
+    from distopt.report.comparison.compare import compare_runs
+    from distopt.report.comparison.sources import gather
+
+    sources = gather([output])
+    if {run.folder.resolve() for run in sources.every} <= {run.folder.resolve() for run in sweep.every}:
+        return compare.save_tables(comparison, output)
+    skipped(sources.problems, f"{len(sources.every)} in the saved table")
+    return f"{compare.save_tables(compare_runs(sources), output)}, with the folder's other runs"

@@ -23,6 +23,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 def main(args: argparse.Namespace) -> int:
     """Carry out the study; return 1 if an optimizer has no setting that finishes, 130 if interrupted."""
+    from distopt.report.tuning import study_files
     from distopt.runner.display import Terminal
     from distopt.search.study import page
     from distopt.search.study.carry_out import cost
@@ -41,5 +42,5 @@ def main(args: argparse.Namespace) -> int:
         say("interrupted; repeat the command to resume", file=sys.stderr)
         return 130
     say(*page.summary(results), sep="\n", file=sys.stderr)
-    say(study.output / "study.html")
+    say(study_files.PAGE.find(study.output))
     return int(not all(each.finished for result in results for each in result.tuned))

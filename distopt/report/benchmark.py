@@ -12,6 +12,7 @@ import pandas as pd
 from distopt.errors import ResultsError, listed
 from distopt.metrics.gains import UNDECIDED
 from distopt.records import AVERAGE
+from distopt.system.files.generated import GeneratedFile
 from distopt.system.files.untrusted import BROKEN, read_text, reason
 
 NAME = "benchmark"  # of its files
@@ -29,6 +30,7 @@ NOT_AVERAGED = (
 )
 NUMBERS = ("ratio", "target", "steps", "speedup", "gain", "score", "detectable")  # beginnings of the names of columns
 Table = tuple[str, pd.DataFrame]  # with its title
+ROWS_FILE = GeneratedFile(f"{NAME}.json", r'\[\n \{\n  "optimizer": .*\n  "speedup_low": ')
 
 
 def read_rows(path: Path) -> pd.DataFrame:

@@ -8,23 +8,26 @@ from distopt.report.comparison.sources import gather
 from distopt.report.figures import plots
 from distopt.report.figures.tuned import tuned_figures
 from distopt.report.table import render
+from distopt.report.tuning import study_files
 from distopt.report.tuning.result import TuningResult
-from distopt.system.files.atomic import write_atomically
+from distopt.system.files.generated import GeneratedFile
+
+TABLE = GeneratedFile("table.csv", r"optimizer,[^\n]*,chosen_by,typical_worse_by,")
 
 
 def summary_files(tuning: TuningResult) -> dict[str, Path]:
     """Return where the table, the main figure or a study's page, and the report are."""
     if tuning.names:
-        overview = {"study": tuning.folder / "study.html"}
+        overview = {"study": study_files.PAGE.find(tuning.folder)}
     else:
         overview = {"figure": tuning.folder / "plots" / f"{next(iter(tuned_figures(tuning)))}.png"}
-    return {"table": tuning.folder / "table.csv", **overview, "report": tuning.folder / "report.html"}
+    return {"table": TABLE.find(tuning.folder), **overview, "report": page.REPORT.find(tuning.folder)}
 
 
 def write_summary(tuning: TuningResult) -> None:
     """Write them; raises OSError or ResultsError."""
     files, found = summary_files(tuning), gather([tuning], read=lambda run: run.sent)
-    write_atomically(files["table"], render(tuning.table, "csv").encode())
+    TABLE.write(tuning.folder, render(tuning.table, "csv").encode())
     if "figure" in files:
         plots.write(tuned_figures(tuning), files["figure"].parent)
-    page.write(compare_runs(found), found.problems, files["report"])
+    page.REPORT.write(tuning.folder, page.render(compare_runs(found), found.problems, tuning.folder).encode())

@@ -25,9 +25,11 @@ from distopt.report.table import render
 from distopt.runs import code
 from distopt.runs.commands import read_commands
 from distopt.runs.results import Run
+from distopt.system.files.generated import GeneratedFile
 
 FOLDER = "project"  # of the archive, with all that the commands read and write
 SCRIPT = f"{FOLDER}/commands.sh"
+ARCHIVE = GeneratedFile("archive.zip", rf"PK\x03\x04.{{26}}README\.md.*{SCRIPT}")  # the names of two entries
 APART = ("python", "distopt")  # which a reviewer does not get from a package index
 GENERIC_NAMES = ("root", "user", "localhost")  # which identify nobody, and occur in any code
 README = """\
@@ -52,17 +54,16 @@ to rounding. Runs on the wall clock have other times, and asynchronous ones anot
 """
 
 
-def write_archive(comparison: Comparison, runs: Sequence[Run], options: Sequence[str], output: Path) -> list[str]:
-    """Write the archive of a comparison, and return warnings about what it lacks or may give away.
+def build_archive(comparison: Comparison, runs: Sequence[Run], options: Sequence[str]) -> tuple[bytes, list[str]]:
+    """Return the archive of a comparison, and warnings about what it lacks or may give away.
 
     Args:
         comparison: of the runs that the report shows.
         runs: these and, of tunings, the trials, whose commands are needed too.
         options: those of `distopt compare` that give this comparison.
-        output: the file.
 
     Raises:
-        ResultsError: it cannot be written, or a run's copy of the user's code is damaged.
+        ResultsError: a run's copy of the user's code is damaged.
     """
     shown = [run for group in comparison.groups for run in group.runs]
     runs = [*dict.fromkeys([*shown, *filter(_is_of_search, runs)])]  # without copies and superseded attempts
@@ -86,8 +87,7 @@ def write_archive(comparison: Comparison, runs: Sequence[Run], options: Sequence
     files = {name: text.encode(errors="replace") for name, text in generated.items()} | own
     warnings = [*caveats, *_find_identifying(files, own, runs)]
     files["report.html"] = page.fill(build_page_content(comparison, recipe)).encode(errors="replace")
-    page.save(_compress(files), output, "archive.zip")
-    return warnings
+    return _compress(files), warnings
 
 
 def _is_of_search(run: Run) -> bool:

@@ -49,6 +49,7 @@ from distopt.report.figures.timeline import timeline_figure
 from distopt.report.figures.traffic import traffic_figure
 from distopt.report.figures.tuned import named, tuned_figures
 from distopt.runs.results import Run
+from distopt.system.files.generated import GeneratedFile
 
 MOST_WORKLOADS = 6  # that get a panel
 UNDATED = {".svg": {"Date": None}, ".pdf": {"CreationDate": None}}
@@ -62,6 +63,7 @@ OVER_SETTINGS = {
     "sensitivity": sensitivity_figure,
 }
 Drawings = dict[str, Callable[[], Figure | None]]  # by name; None: the runs do not allow the figure
+EDGES_TABLE = GeneratedFile("edges.csv", "sender,receiver,messages,bytes")
 
 
 def plot_run(run: Run, folder: str | Path, x: Axis = "time", written: Sequence[Path] = ()) -> list[Path]:
@@ -91,9 +93,7 @@ def plot_run(run: Run, folder: str | Path, x: Axis = "time", written: Sequence[P
     if run.peering:
         table = edges(run.commits, run.peering)
         figures["traffic"] = partial(traffic_figure, one, table)
-        files.append(Path(folder) / "edges.csv")
-        files[0].parent.mkdir(parents=True, exist_ok=True)
-        table.to_csv(files[0], index=False)
+        files.append(EDGES_TABLE.write(Path(folder), table.to_csv(index=False).encode()))
     with matplotlib.rc_context(STYLE):
         for name, draw in figures.items():
             if (Path(folder) / name).resolve() not in drawn and (figure := draw()):

@@ -7,10 +7,11 @@ import pandas as pd
 
 from distopt.report.figures.crossover import TIME, bits, looks
 from distopt.report.figures.style import css
-from distopt.report.page.template import filled
+from distopt.report.page.template import SIGNATURE, filled
 from distopt.report.table import plain, records, with_interval
+from distopt.system.files.generated import GeneratedFile
 
-ADVICE_PAGE = "advice.html"  # beside the runs
+ADVICE_PAGE = GeneratedFile("advice.html", SIGNATURE)  # beside the runs
 
 
 def advice_page(

@@ -9,7 +9,7 @@ from distopt.report.page.template import filled
 
 def render_benchmark(folder: Path) -> str:
     """Return the page as HTML; raises ResultsError if the folder's rows cannot be read."""
-    rows, figure = benchmark.read_rows(folder / f"{benchmark.NAME}.json"), folder / f"{benchmark.NAME}.png"
+    rows, figure = benchmark.read_rows(benchmark.ROWS_FILE.find(folder)), folder / f"{benchmark.NAME}.png"
     values = {
         "verdicts": [*benchmark.list_verdicts(rows)],
         "tables": [*benchmark.list_tables(rows)],

@@ -51,7 +51,7 @@ def content(found: Comparison, problems: Sequence[str], folder: Path) -> dict[st
         "common": common,
         "runs": [each | files(run, folder) for each, run in zip(own, runs, strict=True)],
     }
-    advice = sorted({run.folder.resolve().parent / ADVICE_PAGE for run in runs})
+    advice = sorted(map(ADVICE_PAGE.find, {run.folder.resolve().parent for run in runs}))
     return {
         "title": _title([name for group in found.groups for name in group.optimizers]),
         "facts": _facts(runs, sum(len(group.labels) for group in found.groups)),

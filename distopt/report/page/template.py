@@ -5,6 +5,7 @@ from pathlib import Path
 from typing import Any
 
 HERE = Path(__file__).parent
+SIGNATURE = r"\s*<!doctype html>.{,1000}<title>[^<]* · distopt</title>.*</html>\s*\Z"  # of every template's pages
 
 
 def filled(template: str, values: Mapping[str, Any], scripts: Sequence[str]) -> str:

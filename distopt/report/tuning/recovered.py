@@ -9,6 +9,7 @@ from pathlib import Path
 import numpy as np
 import yaml
 
+from distopt.report.tuning import study_files
 from distopt.report.tuning.audit import Finding
 from distopt.report.tuning.goal import Goal, Score
 from distopt.report.tuning.names import resolved, short_name
@@ -91,7 +92,8 @@ def _goal(folder: Path, runs: Sequence[Run], finals: Sequence[Run]) -> Goal:
     stops = [run.config["stop"] for run in runs if run.config["stop"]["hold"] and last.config["evaluate"]["start"]]
     name, target = (stops[-1]["metric"], stops[-1]["target"]) if stops else (None, None)
     with suppress(*BROKEN):
-        row = read_csv(folder.parent / "workloads.csv", ["workload"]).set_index("workload").loc[[folder.name]].iloc[0]
+        workloads = read_csv(study_files.TABLES["workloads"].find(folder.parent), ["workload"])
+        row = workloads.set_index("workload").loc[[folder.name]].iloc[0]
         if target is None and np.isfinite(row["target"]):
             name, target = row["metric"].partition(" ")[2], float(row["target"])
     metric = next((each for each in last.metrics if each.name == name), last.metrics[0])

@@ -30,9 +30,10 @@ from distopt.search.advice.timing import describe_servers
 from distopt.search.tuning.contenders import Contender
 from distopt.search.tuning.journal import turn
 from distopt.system.files import formats
-from distopt.system.files.atomic import write_atomically
+from distopt.system.files.generated import GeneratedFile
 
 RUN, RETIMED, MISSED, UNTRIED = "measured", "re-timed", "missed", "not tried"
+ADVICE_DATA = GeneratedFile("advice.json", r'\{\n "format": 1,\n "overrides": ')
 
 
 def table(found: Measured) -> pd.DataFrame:
@@ -157,11 +158,10 @@ def write(found: Measured, rows: pd.DataFrame, audited: list[Finding], easier: p
     stored |= {"rows": records(rows), "updates": searched, "networks": records(grid)}
     alone = records(pd.DataFrame([describe_baseline(found.baseline)]))[0] if found.baseline else None
     stored |= {"one_worker": alone, "targets": records(easier)}
-    files = {"data": folder / "advice.json", "report": folder / ADVICE_PAGE}
-    write_atomically(files["data"], json.dumps(stored, indent=1).encode())
+    files = {"data": ADVICE_DATA.write(folder, json.dumps(stored, indent=1).encode())}
     about = str(plan.question.overrides.subtract({"launcher": "sim"}))
     page = advice_page(plan.goal.words, about, rows, grid, network, notes, alone_s)
-    write_atomically(files["report"], page.encode())
+    files["report"] = ADVICE_PAGE.write(folder, page.encode())
     for format in current().formats:  # the chart of an earlier question
         (folder / f"crossover.{format}").unlink(missing_ok=True)
     if len(grid):

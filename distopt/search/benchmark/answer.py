@@ -7,7 +7,7 @@ from typing import Any, NamedTuple
 
 import pandas as pd
 
-from distopt.report.benchmark import NAME, ONE_WORKER_LABEL, shorten_label
+from distopt.report.benchmark import NAME, ONE_WORKER_LABEL, ROWS_FILE, shorten_label
 from distopt.report.figures import plots
 from distopt.report.figures.benchmark import draw_speedups
 from distopt.report.table import records
@@ -16,7 +16,6 @@ from distopt.search.advice.speedups import SPEEDUP
 from distopt.search.benchmark import speedups, verdict
 from distopt.search.benchmark.request import Request
 from distopt.search.benchmark.stored import Problem, Searched
-from distopt.system.files.atomic import write_atomically
 
 
 class Answer(NamedTuple):
@@ -84,9 +83,7 @@ def list_records(answers: Sequence[Answer]) -> list[dict[str, Any]]:
 
 def write_answers(request: Request, answers: Sequence[Answer]) -> dict[str, Path]:
     """Write the rows and the figure into the output folder; return the files by what they are."""
-    request.output.mkdir(parents=True, exist_ok=True)
-    data = request.output / f"{NAME}.json"
-    write_atomically(data, json.dumps(list_records(answers), indent=1).encode())
+    data = ROWS_FILE.write(request.output, json.dumps(list_records(answers), indent=1).encode())
     panels = [
         (title, rows)
         for cluster in request.clusters

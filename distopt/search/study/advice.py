@@ -14,7 +14,7 @@ from distopt.config import words as split
 from distopt.config.request import compose_request, find_unused
 from distopt.errors import ConfigError, DistoptError, ResultsError, listed
 from distopt.launchers.workload import cluster, workload
-from distopt.report.tuning import record
+from distopt.report.tuning import record, study_files
 from distopt.runner.contents import hash_inputs
 from distopt.runs.identity import identify, select_problem
 from distopt.schema.overrides import NO_OVERRIDES, Overrides
@@ -218,7 +218,7 @@ def read(folder: Path) -> Ranks:
     """
     formats.check_folder("study", folder)
     try:
-        ranking, races, rows = (read_csv(folder / f"{name}.csv", TEXTS) for name in ("ranking", "races", "workloads"))
+        ranking, races, rows = (_read_table(folder, name) for name in ("ranking", "races", "workloads"))
         names = [str(name) for name in ranking["optimizer"]]
         sure = races[(races["p_holm"] < SURE) & (races["speed_ratio"] != 1)]  # 1: most pairs are equal
         first = sure["speed_ratio"] > 1
@@ -238,9 +238,13 @@ def read(folder: Path) -> Ranks:
         raise ResultsError(f"study={folder}: no study has ended there ({reason(error)})") from None
 
 
+def _read_table(folder: Path, name: str) -> pd.DataFrame:
+    return read_csv(study_files.TABLES[name].find(folder), TEXTS)
+
+
 def _audited(rows: pd.DataFrame, folder: Path) -> pd.DataFrame:
     """Return the rows of `workloads.csv` with the kinds of the findings on each, or on its whole workload."""
-    findings = read_csv(folder / "findings.csv", TEXTS).to_dict("records")
+    findings = _read_table(folder, "findings").to_dict("records")
     rows = rows.astype({"workload": str, "optimizer": str})
 
     def kinds(workload: str, optimizer: str) -> str:

@@ -17,6 +17,7 @@ from distopt.report.figures.style import styled
 from distopt.report.figures.tuned import scaling_of, scalings
 from distopt.report.markdown import code, escaped
 from distopt.report.table import render
+from distopt.report.tuning import study_files
 from distopt.report.tuning.audit import Finding
 from distopt.report.tuning.goal import HOLD
 from distopt.report.tuning.result import assembled
@@ -28,7 +29,6 @@ from distopt.search.study.plan import Study
 from distopt.search.tuning.conditions import Conditions
 from distopt.search.tuning.workload import Workload
 from distopt.system.files import formats
-from distopt.system.files.atomic import write_atomically
 from distopt.system.files.spreadsheet import to_csv
 
 HEADERS = {
@@ -108,7 +108,7 @@ def write(study: Study, results: Sequence[Result]) -> Path:
     audited = [(each.workload.name, *finding) for each in results for finding in each.findings]
     tables = {name: getattr(found, name) for name in ("workloads", "ranking", "races", "tiers")}
     for name, table in (tables | {"findings": pd.DataFrame(audited, columns=["workload", *Finding._fields])}).items():
-        write_atomically(study.output / f"{name}.csv", to_csv(table, "%.6g").encode())
+        study_files.TABLES[name].write(study.output, to_csv(table, "%.6g").encode())
     names = [each.workload.name for each in results if each.is_timed and len(each.workload.contenders) > 1]
     with styled():
         scaled = [
@@ -126,10 +126,8 @@ def write(study: Study, results: Sequence[Result]) -> Path:
     elif "map" in drawn and len(names) <= found.tiers["cluster"].nunique():  # no cluster pools several workloads
         drawn = [name for name in drawn if name not in ("times", "profile")]
     text = "\n".join(_lines(study, results, found, drawn))
-    write_atomically(study.output / "study.md", text.encode())
-    page = study.output / "study.html"
-    write_atomically(page, _html(study.asked.question, text, study.output).encode())
-    return page
+    study_files.MARKDOWN.write(study.output, text.encode())
+    return study_files.PAGE.write(study.output, _html(study.asked.question, text, study.output).encode())
 
 
 def summary(results: Sequence[Result]) -> list[str]:
@@ -169,7 +167,8 @@ def _lines(study: Study, results: Sequence[Result], found: Outcome, drawn: Seque
             yield f"Best settings were transferred from {escaped(', '.join(result.sources))}, where they apply.\n"
         yield _table(rows[:LISTED].drop(columns=HIDDEN), found)
         if len(rows) > LISTED:
-            yield f"The other {len(rows) - LISTED} are in `workloads.csv`.\n"
+            table = study_files.TABLES["workloads"].find(study.output)
+            yield f"The other {len(rows) - LISTED} are in `{table.name}`.\n"
         yield from (f"- **Audit:** {escaped(str(finding))}." for finding in result.findings)
         yield ""
     if told := failures(results):

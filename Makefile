@@ -6,7 +6,14 @@ INTERPRETER := $(VENV)/pyvenv.cfg
 RUNTIME := $(VENV)/.runtime
 READY := $(VENV)/.ready
 EXTRAS := $(VENV)/.extras
-INSTALL := $(BIN)/python -m pip install --quiet --constraint constraints.txt --editable
+# make clears and pins only an environment that it created, which has this file. Any other one is the user's.
+CREATED := $(VENV)/.created-by-make
+IS_USERS := $(shell test ! -e $(CREATED) && ls -A $(VENV) 2> /dev/null | head -1)
+# An environment from uv has no pip.
+PIP_INSTALL = $(shell if $(BIN)/python -c 'import pip' 2> /dev/null; then echo $(BIN)/python -m pip install; \
+  elif command -v uv > /dev/null; then echo uv pip install --python $(BIN)/python; \
+  else echo $(PYTHON) -m pip --python $(BIN)/python install; fi)
+INSTALL = $(PIP_INSTALL) --quiet $(if $(IS_USERS),,--constraint constraints.txt) --editable
 LOWEST := build/lowest
 NEWEST := build/newest
 PEERS := build/peers
@@ -16,16 +23,29 @@ MAIN_JOB := workers=4 local.learning_rate=0.02
 .PHONY: run test test-thorough test-all test-lowest run-newest pins check-pins fuzz chaos plots lint docs images bench thesis reproduce benchmark clean FORCE
 .DEFAULT_GOAL := $(READY)
 
+ifneq ($(IS_USERS),)
+$(INTERPRETER): FORCE
+	@{ $(BIN)/python scripts/check_python.py && $(SAME_PYTHON); } > /dev/null 2>&1 || { \
+	  echo "VENV=$(VENV): its Python is missing, unsupported, or not the one that PYTHON= names. make did not create it," \
+	    "and leaves it alone; remove it, or name another folder, as in VENV=build/venv" >&2; exit 1; }
+
+$(RUNTIME): $(INTERPRETER) pyproject.toml
+	@echo "Using your own $(VENV): make adds missing packages to it, without the versions of constraints.txt"
+	@test -x $(BIN)/distopt || $(INSTALL) .
+	@touch $@
+else
 # An existing environment stays, unless it is broken, its Python does not suit, or PYTHON= names another one.
 $(INTERPRETER): FORCE
 	@{ $(BIN)/python scripts/check_python.py && $(BIN)/python -c 'import pip' && $(SAME_PYTHON); } > /dev/null 2>&1 \
-	  || { $(PYTHON) scripts/check_python.py && echo "Creating $(VENV) with $$($(PYTHON) -V)" && $(PYTHON) -m venv --clear $(VENV); }
+	  || { $(PYTHON) scripts/check_python.py && echo "Creating $(VENV) with $$($(PYTHON) -V)" \
+	    && $(PYTHON) -m venv --clear --without-pip $(VENV) && touch $(CREATED) && $(PYTHON) -m venv $(VENV); }
 
 $(RUNTIME): $(INTERPRETER) pyproject.toml constraints.txt
 	@echo "Installing distopt with JAX, Ray and its other dependencies into $(VENV); the first time, this takes a few minutes"
 	@$(BIN)/python -m pip install --quiet --upgrade pip
 	$(INSTALL) .
 	@touch $@
+endif
 
 $(READY): $(RUNTIME)
 	@echo "Installing the tools for tests and documentation into $(VENV); the first time, this takes a few minutes"
@@ -122,4 +142,4 @@ benchmark: $(READY)  ## the controls, baselines and finalists that the packaged 
 	$(BIN)/python -m scripts.benchmark
 
 clean:
-	rm -rf $(VENV) build dist *.egg-info
+	rm -rf $(if $(IS_USERS),,$(VENV)) build dist *.egg-info

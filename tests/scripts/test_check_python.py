@@ -1,4 +1,4 @@
-"""`make` refuses a Python that does not suit, and recovers from an environment that one has left."""
+"""`make` refuses a Python that does not suit, recovers from an environment that one has left, and spares the user's."""
 
 import shutil
 import subprocess
@@ -15,7 +15,8 @@ PYTHON = """#!/bin/sh
 case "$*" in
   -V) echo {version} ;;
   *check_python.py) test {version} != old ;;
-  *venv*) rm -rf .venv; mkdir -p .venv/bin; cp "$0" .venv/bin/python; touch .venv/pyvenv.cfg ;;
+  *"venv --clear"*) rm -rf .venv; mkdir -p .venv/bin; cp "$0" .venv/bin/python; touch .venv/pyvenv.cfg ;;
+  "-c import pip") test {version} != without-pip ;;
   *--editable*) echo {version} > installed; echo "$*" >> log ;;
 esac
 """
@@ -41,6 +42,7 @@ def test_an_environment_is_replaced_only_if_its_python_is_wrong(tmp_path, existi
     for name in ("Makefile", "pyproject.toml", "constraints.txt"):
         shutil.copy(ROOT / name, tmp_path)
     (tmp_path / ".venv" / "bin").mkdir(parents=True)
+    (tmp_path / ".venv" / ".created-by-make").touch()
     for name, version in {".venv/bin/python": existing, "python3": default, "named": named}.items():
         (tmp_path / name).write_text(PYTHON.format(version=version))
         (tmp_path / name).chmod(0o755)
@@ -69,3 +71,49 @@ def test_a_run_installs_no_extra_and_again_only_for_another_python(tmp_path):
     assert install("first") == install("first") == ["."]
     time.sleep(1)  # some versions of make compare whole seconds
     assert install("second") == [".", "."]
+
+
+def make_in(folder, *arguments):
+    for name in ("Makefile", "pyproject.toml", "constraints.txt"):
+        shutil.copy2(ROOT / name, folder)
+    write_python(folder / "python3", "new")
+    command = [shutil.which("make"), *arguments]
+    return subprocess.run(command, cwd=folder, env={"PATH": f"{folder}:/usr/bin:/bin"}, capture_output=True, text=True)
+
+
+def write_python(path, version):
+    path.parent.mkdir(parents=True, exist_ok=True)
+    path.write_text(PYTHON.format(version=version))
+    path.chmod(0o755)
+
+
+@pytest.mark.parametrize(
+    ("existing", "arguments", "is_used"),
+    [("other", [], True), ("without-pip", [], True), ("old", [], False), ("other", ["PYTHON=python3"], False)],
+)
+def test_the_users_environment_is_neither_cleared_nor_pinned(tmp_path, existing, arguments, is_used):
+    write_python(tmp_path / ".venv/bin/python", existing)
+    write_python(tmp_path / "uv", "uv")
+    ended = make_in(tmp_path, ".venv/.ready", *arguments)
+    assert (ended.returncode == 0) == is_used
+    if is_used:
+        assert "--constraint" not in (tmp_path / "log").read_text()
+        assert (tmp_path / "installed").read_text().strip() == ("uv" if existing == "without-pip" else existing)
+    else:
+        assert "name another folder" in ended.stderr
+    assert make_in(tmp_path, "clean").returncode == 0
+    assert (tmp_path / ".venv/bin/python").read_text() == PYTHON.format(version=existing)
+
+
+def test_nothing_is_installed_where_the_user_has_installed_distopt(tmp_path):
+    for name in ("python", "distopt"):
+        write_python(tmp_path / ".venv/bin" / name, "other")
+    assert make_in(tmp_path, "run").returncode == 0
+    assert not (tmp_path / "log").exists()
+
+
+def test_its_own_environment_is_pinned_and_cleaned(tmp_path):
+    for target in (".venv/.runtime", ".venv/.ready", "clean"):
+        assert make_in(tmp_path, target).returncode == 0
+    assert (tmp_path / "log").read_text().count("--constraint constraints.txt") == 2
+    assert not (tmp_path / ".venv").exists()

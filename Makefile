@@ -18,9 +18,10 @@ LOWEST := build/lowest
 NEWEST := build/newest
 PEERS := build/peers
 SAME_PYTHON = $(if $(filter file,$(origin PYTHON)),true,test "$$($(PYTHON) -V)" = "$$($(BIN)/python -V)")
+SHARD = $(shell cat .ci/shard)
 MAIN_JOB := workers=4 local.learning_rate=0.02
 
-.PHONY: run test test-thorough test-all test-lowest run-newest pins check-pins fuzz chaos plots lint docs images bench thesis reproduce benchmark clean FORCE
+.PHONY: run test test-changed test-ci test-thorough test-all test-durations test-lowest run-newest pins check-pins fuzz chaos plots lint docs images bench thesis reproduce benchmark clean FORCE
 .DEFAULT_GOAL := $(READY)
 
 ifneq ($(IS_USERS),)
@@ -66,20 +67,31 @@ $(PEERS)/.ready: scripts/bench/peers/requirements.txt
 run: $(RUNTIME)  ## the main job: ADAG on the digits with 4 workers on real processes, at a tuned learning rate
 	$(BIN)/distopt run $(MAIN_JOB)
 
-test: $(READY)  ## the quick tests: every launcher, real Ray, a browser
-	DISTOPT_TESTS_XLA_LEVEL=0 $(BIN)/python -m pytest -n 2 --dist loadgroup -m "not slow and not thorough" --ignore tests/pytorch
+test: $(READY)  ## the quick tests: the cheapest cases, every command and launcher, one real Ray run, a browser
+	DISTOPT_TESTS_XLA_LEVEL=0 $(BIN)/python -m pytest -n 2 --tiers=quick --ignore=tests/pytorch
 
-test-thorough: $(EXTRAS)  ## what the quick tests leave out because it takes long, or needs PyTorch and the hub; CI runs both
-	$(BIN)/python -m pytest -n 2 --dist loadgroup -m "thorough and not slow"
+test-changed: $(READY)  ## the test files near what has changed since the last push, or since BASE=COMMIT
+	$(BIN)/python -m scripts.changed_tests $(BASE)
 
-test-all: $(EXTRAS)  ## all tests: also those marked slow, which repeat with other settings what the quick ones cover
-	$(BIN)/python -m pytest -n 2 --dist loadgroup
+test-ci: $(EXTRAS)  ## what CI runs after `make test`: the other cheap cases, each Ray mechanism, and one shard; SHARD= names another
+	$(BIN)/python -m pytest -n 2 --tiers=core,shard-$(SHARD)
+
+test-thorough: $(EXTRAS)  ## the quick and core tests and all shards
+	$(BIN)/python -m pytest -n 2 --tiers=quick,core,shards
+
+test-all: $(EXTRAS)  ## these, and their repetitions with other settings
+	$(BIN)/python -m pytest -n 2
+
+test-durations: $(EXTRAS)  ## add new cases to the table of durations, with an empty cache; TESTS=FILE measures a file again
+	rm -rf build/programs
+	JAX_COMPILATION_CACHE_DIR="$(CURDIR)/build/programs" JAX_PERSISTENT_CACHE_MIN_COMPILE_TIME_SECS=0 \
+	  $(BIN)/python -m pytest -n 2 -m "not repetition" --record-durations $(or $(TESTS),--unmeasured) || test $$? = 5
 
 test-lowest: $(READY)  ## the quick and tracker tests with every dependency at its lower bound
 	$(PYTHON) -m venv --clear $(LOWEST)
 	$(BIN)/python -m scripts.lowest > $(LOWEST)/bounds.txt
 	$(LOWEST)/bin/python -m pip install --quiet --constraint $(LOWEST)/bounds.txt --editable '.[dev]'
-	$(LOWEST)/bin/python -m pytest -n 2 --dist loadgroup -m "not slow and not thorough"
+	$(LOWEST)/bin/python -m pytest -n 2 --tiers=quick
 	$(LOWEST)/bin/python -m pytest tests/runner/trackers
 
 run-newest:  ## the main job with the newest release of every dependency; name the newest Python, as in PYTHON=python3.14

@@ -12,24 +12,19 @@ def needs_linux(feature: str) -> pytest.MarkDecorator:
     return pytest.mark.skipif(sys.platform != "linux", reason=f"needs Linux, for {feature}")
 
 
-def slow(*values: Any, id: str | None = None) -> Any:
-    """Return a row that only `make test-all` runs: it repeats with other settings what another row covers."""
-    return pytest.param(*values, marks=pytest.mark.slow, id=id)
+def repetition(*values: Any, id: str | None = None) -> Any:
+    """Return a row that repeats another row with other settings, and that only `make test-all` runs."""
+    return pytest.param(*values, marks=pytest.mark.repetition, id=id)
 
 
-def thorough(*values: Any) -> Any:
-    """Return a row that CI runs, and `make test` leaves out because it takes long."""
-    return pytest.param(*values, marks=pytest.mark.thorough)
+def mark_repetitions(rows: Iterable[Any], originals: Iterable[Any]) -> list[Any]:
+    """Return rows of one value each, of which all but the originals are repetitions."""
+    rows, originals = list(rows), list(originals)
+    missing = [row for row in originals if row not in rows]
+    assert not missing, f"no such rows: {missing}"
+    return [row if row in originals else repetition(row) for row in rows]
 
 
 def threads(*values: Any, id: str | None = None) -> Any:
-    """Return a row that CI runs with the Ray launcher's actors as threads."""
-    return pytest.param(*values, marks=[pytest.mark.threads, pytest.mark.thorough], id=id)
-
-
-def quick(rows: Iterable[Any], kept: Iterable[Any], others: Any = slow) -> list[Any]:
-    """Return rows of one value each, of which `make test` takes those to be kept."""
-    rows, kept = list(rows), list(kept)
-    missing = [row for row in kept if row not in rows]
-    assert not missing, f"no such rows: {missing}"
-    return [row if row in kept else others(row) for row in rows]
+    """Return a row that runs the Ray launcher's actors as threads."""
+    return pytest.param(*values, marks=pytest.mark.threads, id=id)

@@ -14,7 +14,7 @@ from distopt.cli import COMMANDS
 from distopt.config import GROUPS
 from distopt.runs import results
 from scripts.tools.processes import EXECUTABLE, LIMIT_S, distopt
-from tests.marks import slow
+from tests.marks import repetition
 
 TINY = ("run", "launcher=sim", "workers=2", "epochs=2", "evaluate.points=2")
 
@@ -33,7 +33,6 @@ def run(home: Path) -> Path:
     return home / "results" / "first"
 
 
-@pytest.mark.thorough
 @pytest.mark.parametrize("command", COMMANDS)
 def test_help_is_there_for_every_command(command: str, tmp_path: Path) -> None:
     ended = distopt(command, "--help", cwd=tmp_path)
@@ -42,7 +41,6 @@ def test_help_is_there_for_every_command(command: str, tmp_path: Path) -> None:
     assert list(tmp_path.iterdir()) == []
 
 
-@pytest.mark.thorough
 def test_wrong_usage_is_told_apart_from_failure(tmp_path: Path) -> None:
     assert distopt("nonsense", cwd=tmp_path).returncode == 2
     failed = distopt("replay", "nowhere", cwd=tmp_path)
@@ -51,7 +49,6 @@ def test_wrong_usage_is_told_apart_from_failure(tmp_path: Path) -> None:
     assert "Traceback" not in failed.stderr
 
 
-@pytest.mark.xdist_group("cli")
 def test_a_run_leaves_the_whole_contract(run: Path) -> None:
     files = {path.name for path in run.iterdir()}
     assert files == {
@@ -70,7 +67,6 @@ def test_list_names_every_choice(tmp_path: Path) -> None:
     assert only == listed["models"]
 
 
-@pytest.mark.thorough
 def test_doctor_tells_what_there_is(tmp_path: Path) -> None:
     ended = distopt("doctor", "--format", "json", cwd=tmp_path)
     told = json.loads(ended.stdout)
@@ -80,8 +76,6 @@ def test_doctor_tells_what_there_is(tmp_path: Path) -> None:
     assert told["datasets"]["digits"]
 
 
-@pytest.mark.thorough
-@pytest.mark.xdist_group("cli")
 def test_a_replay_is_identical_until_something_is_changed(run: Path, tmp_path: Path) -> None:
     same = distopt("replay", str(run), cwd=tmp_path)
     assert (same.returncode, same.stdout.partition(":")[0]) == (0, "identical")
@@ -96,8 +90,6 @@ def test_a_replay_is_identical_until_something_is_changed(run: Path, tmp_path: P
     assert list(tmp_path.iterdir()) == [changed]
 
 
-@pytest.mark.thorough
-@pytest.mark.xdist_group("cli")
 def test_a_replay_with_two_neighbouring_commits_swapped_is_different(run: Path, tmp_path: Path) -> None:
     swapped = shutil.copytree(run, tmp_path / "swapped")
     commits = pd.read_parquet(run / "commits.parquet")
@@ -108,7 +100,6 @@ def test_a_replay_with_two_neighbouring_commits_swapped_is_different(run: Path, 
     assert distopt("replay", str(swapped), cwd=tmp_path).returncode == 1
 
 
-@pytest.mark.thorough
 def test_a_sweep_goes_on_after_a_failure_and_ends_with_a_table(tmp_path: Path) -> None:
     ended = distopt("run", "-m", *TINY[1:], "optimizer=agn,adag", "workers=2,5000", cwd=tmp_path)
     assert ended.returncode == 1
@@ -122,8 +113,6 @@ def test_a_sweep_goes_on_after_a_failure_and_ends_with_a_table(tmp_path: Path) -
     assert "TE" in table
 
 
-@pytest.mark.thorough
-@pytest.mark.xdist_group("cli")
 def test_an_existing_name_is_refused_and_the_old_run_untouched(run: Path, home: Path) -> None:
     before = {path: path.read_bytes() for path in run.rglob("*") if path.is_file()}
     ended = distopt(*TINY, "name=first", "seed=1", cwd=home)
@@ -132,7 +121,6 @@ def test_an_existing_name_is_refused_and_the_old_run_untouched(run: Path, home: 
     assert {path: path.read_bytes() for path in run.rglob("*") if path.is_file()} == before
 
 
-@pytest.mark.thorough
 def test_a_run_that_diverges_says_where_and_keeps_its_records(tmp_path: Path) -> None:
     explosive = ("model=rosenbrock", "dataset=none", "local=sgd", "local.learning_rate=0.002", "optimizer=downpour")
     ended = distopt(*TINY, *explosive, "workers=4", "stop.updates=10000", "name=high", cwd=tmp_path)
@@ -144,19 +132,18 @@ def test_a_run_that_diverges_says_where_and_keeps_its_records(tmp_path: Path) ->
     assert ended.stdout.splitlines()[-1] == f"results: {run.folder}"
 
 
-@pytest.mark.thorough
 @pytest.mark.parametrize(
     ("overrides", "said"),
     [
         (["optimizer=adagg", "worker=2"], ["did you mean adag?", "did you mean workers?"]),
-        slow(["workers=0", "batch_size=0"], ["workers=0", "batch_size=0"]),
-        slow(["dataset=csv", "dataset.file=missing.csv"], ["missing.csv"]),
+        repetition(["workers=0", "batch_size=0"], ["workers=0", "batch_size=0"]),
+        repetition(["dataset=csv", "dataset.file=missing.csv"], ["missing.csv"]),
         (["dataset=csv", "dataset.file=damaged.csv"], ["damaged.csv"]),
-        slow(["model=cnn", "dataset=none", "stop.updates=1"], ["cnn"]),
-        slow(["model=mlp_thesis"], ["28x28"]),
-        slow(["launcher=replay"], ["launcher.trace"]),
-        slow(["~epochs"], ["epochs"]),
-        slow(["optimizer=null"], ["optimizer"]),
+        repetition(["model=cnn", "dataset=none", "stop.updates=1"], ["cnn"]),
+        repetition(["model=mlp_thesis"], ["28x28"]),
+        repetition(["launcher=replay"], ["launcher.trace"]),
+        repetition(["~epochs"], ["epochs"]),
+        repetition(["optimizer=null"], ["optimizer"]),
     ],
 )
 def test_mistakes_are_told_in_short_and_leave_nothing(tmp_path: Path, overrides: list[str], said: list[str]) -> None:
@@ -183,7 +170,6 @@ def folders(output: str) -> list[str]:
     return [line.removeprefix("results: ") for line in output.splitlines() if line.startswith("results: ")]
 
 
-@pytest.mark.slow
 def test_seeds_are_runs_like_any_other_and_finished_ones_are_not_repeated(tmp_path: Path) -> None:
     first = distopt("run", *SWEPT, "seed=1", cwd=tmp_path)
     (alone,) = folders(first.stdout)
@@ -197,7 +183,6 @@ def test_seeds_are_runs_like_any_other_and_finished_ones_are_not_repeated(tmp_pa
     assert folders(again.stdout) == [zero, one]
 
 
-@pytest.mark.slow
 def test_seeds_that_make_no_sense_are_refused(tmp_path: Path) -> None:
     for seeds in ("[0,0]", "[-1]", "[]", "3"):
         refused = distopt("run", *SWEPT, f"seeds={seeds}", cwd=tmp_path)
@@ -205,7 +190,6 @@ def test_seeds_that_make_no_sense_are_refused(tmp_path: Path) -> None:
         assert "seeds=" in refused.stderr
 
 
-@pytest.mark.thorough
 def test_a_run_goes_on_when_nobody_reads_what_it_prints(tmp_path: Path) -> None:
     command = [EXECUTABLE, "run", "launcher=sim", "epochs=1", "name=run", f"output={tmp_path}"]
     with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, cwd=tmp_path) as process:

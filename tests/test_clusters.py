@@ -32,7 +32,6 @@ def instructions() -> list[tuple[str, list[str]]]:
     return [(line.split()[0], shlex.split(line)[1:]) for line in text.splitlines() if line]
 
 
-@pytest.mark.thorough
 def test_the_image_has_all_that_the_package_is_made_of(tmp_path: Path) -> None:
     for instruction, words in instructions():
         if instruction == "COPY":

@@ -30,7 +30,7 @@ from scripts import references
 from scripts.images.__main__ import NAMES
 from scripts.images.examples import EXAMPLES, TRAINING
 from scripts.tools.manual import BLOCK, DOCS, blocks, commands, read, write_sources
-from tests.marks import slow
+from tests.marks import repetition
 
 ROOT = DOCS.parent
 README, QUICKSTART = ROOT / "README.md", DOCS / "quickstart.md"
@@ -60,7 +60,6 @@ def test_the_references_are_fresh():
     assert not stale, "run `python -m scripts.references`"
 
 
-@pytest.mark.thorough
 def test_the_site_builds_without_a_warning_and_links_every_page(tmp_path):
     built = subprocess.run(
         [sys.executable, "-m", "sphinx", "-W", "-q", "-c", DOCS, ROOT, tmp_path], capture_output=True, text=True
@@ -98,7 +97,6 @@ def own(tmp_path):
     return str(tmp_path)
 
 
-@pytest.mark.thorough
 @pytest.mark.parametrize("page", COMPOSED, ids=named)
 def test_commands_parse_and_compose(page, own, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
@@ -127,7 +125,6 @@ def test_commands_parse_and_compose(page, own, tmp_path, monkeypatch):
                 validate(run.config)
 
 
-@pytest.mark.thorough
 @pytest.mark.figures
 def test_the_quickstart_ends_with_a_figure_and_a_table(tmp_path, monkeypatch, capsys):
     monkeypatch.chdir(tmp_path)
@@ -147,7 +144,6 @@ def test_the_quickstart_ends_with_a_figure_and_a_table(tmp_path, monkeypatch, ca
     assert rows == ["averaging", "diloco", "synchronous"]
 
 
-@pytest.mark.thorough
 def test_a_model_in_a_file_is_trained_used_exported_and_trained_on(tmp_path, monkeypatch, capsys):
     monkeypatch.chdir(tmp_path)
     model, use = re.findall(r"^```python\n(.*?)^```", read(OWN), re.MULTILINE | re.DOTALL)
@@ -160,7 +156,6 @@ def test_a_model_in_a_file_is_trained_used_exported_and_trained_on(tmp_path, mon
     assert Path("results/first/model.safetensors").is_file()
 
 
-@pytest.mark.thorough
 @pytest.mark.figures
 def test_a_method_goes_through_a_papers_experiments_to_its_archive(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
@@ -181,7 +176,6 @@ def test_a_method_goes_through_a_papers_experiments_to_its_archive(tmp_path, mon
     assert script.count(b"\ndistopt run -m ") == len(fingerprints)  # the sweeps have some runs in common
 
 
-@pytest.mark.thorough
 def test_every_top_level_function_has_an_example_that_works(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     docstrings = [
@@ -201,14 +195,13 @@ def test_the_manual_lists_the_arguments_that_a_module_gets():
 PREDICTIONS = [block.split("\n\n") for block in BLOCK.findall(read(DOCS / "simulation.md")) if "\n\n" in block]
 
 
-@pytest.mark.parametrize(("command", "shown"), [slow(*PREDICTIONS[0]), *PREDICTIONS[1:]])
+@pytest.mark.parametrize(("command", "shown"), [repetition(*PREDICTIONS[0]), *PREDICTIONS[1:]])
 def test_predictions_are_what_the_command_prints(capsys, command, shown):
     assert main(shlex.split(command.replace("\\\n", " "))[1:]) == 0
     printed = capsys.readouterr().out.splitlines()
     assert [line for line in shown.splitlines() if line not in printed] == []
 
 
-@pytest.mark.thorough
 def test_the_example_of_the_readme_converges(tmp_path):
     run = distopt.run([*commands(README)[0][1:], "launcher=sim", f"output={tmp_path}"])
     (row,) = distopt.compare(run).to_dict("records")
@@ -234,7 +227,6 @@ def test_one_command_draws_every_image():
     assert all(example.commands()[0][0] in TRAINING for example in EXAMPLES.values())
 
 
-@pytest.mark.thorough
 def test_the_study_and_the_experiment_of_the_guides_are_valid(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     Path("mine.yaml").write_text(*blocks(DOCS / "tuning.md", "yaml"))

@@ -10,8 +10,6 @@ import pytest
 
 EXAMPLES = Path(__file__).parent.parent / "docs" / "examples"
 
-pytestmark = [pytest.mark.xdist_group("example"), pytest.mark.thorough]
-
 
 class Installed:
     """An example, installed into a folder of its own."""
@@ -61,7 +59,6 @@ def test_the_model_passes_its_tests(char_lm: Installed) -> None:
     assert "5 passed" in char_lm.python("-m", "pytest", "source/tests", "-p", "no:cacheprovider")
 
 
-@pytest.mark.slow
 def test_the_models_experiment_compares_three_optimizers(char_lm: Installed) -> None:
     conf = char_lm.folder / "site" / "char_lm" / "conf"
     (char_lm.folder / "short.txt").write_text("Far and few, far and few, are the lands where the Jumblies live.\n" * 60)

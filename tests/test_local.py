@@ -71,7 +71,6 @@ def test_gradients_are_clipped_before_anything_else() -> None:
     assert steps(settings, [1.0]) == steps(settings | {"clip_norm": None}, [1.0])
 
 
-@pytest.mark.thorough
 def test_incoming_weights_are_projected_after_the_step_and_nothing_else_is() -> None:
     """Columns of a dense kernel, and features of a convolution; biases and vectors called kernel are no units."""
     tx = local.build({"name": "adam", "learning_rate": 0.5, "clip_norm": 1.0, "max_norm": 2.0})
@@ -97,7 +96,6 @@ def test_incoming_weights_are_projected_after_the_step_and_nothing_else_is() -> 
     jax.tree.map(np.testing.assert_array_equal, inside, outside)
 
 
-@pytest.mark.thorough
 def test_the_mean_of_workers_keeps_the_bound_and_a_model_without_units_is_refused() -> None:
     bounded = SGD | {"learning_rate": 1.0, "max_norm": 0.7}
     task = {"model": {"name": "logistic"}, "data": blobs(), "batch_size": 4}

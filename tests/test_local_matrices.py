@@ -53,7 +53,6 @@ def test_singular_values_after_five_rounds() -> None:
         assert u[:, 0] @ found @ v[:, 0] == pytest.approx(after, abs=2e-4)
 
 
-@pytest.mark.thorough
 def test_steps_of_matrices_know_neither_the_size_of_gradients_nor_which_side_is_longer() -> None:
     wide = jnp.asarray(np.random.default_rng(0).normal(size=(4, 9)), jnp.float32)
     found, larger, tall = (step(MUON, {"a": {"kernel": g}})["a"]["kernel"] for g in (wide, 100 * wide, wide.T))
@@ -64,7 +63,6 @@ def test_steps_of_matrices_know_neither_the_size_of_gradients_nor_which_side_is_
     assert values.max() < 1.14
 
 
-@pytest.mark.thorough
 def test_stacked_layers_are_orthogonalised_each_for_itself_and_kernels_of_convolutions_as_one_matrix() -> None:
     rng = np.random.default_rng(0)
     layers, window = (jnp.asarray(rng.normal(size=shape), jnp.float32) for shape in ((6, 4, 5), (3, 3, 2, 5)))
@@ -80,7 +78,6 @@ def test_stacked_layers_are_orthogonalised_each_for_itself_and_kernels_of_convol
     np.testing.assert_allclose(outputs_first.T, step(MUON, {"a": {"kernel": layers[0]}})["a"]["kernel"], atol=1e-5)
 
 
-@pytest.mark.thorough
 def test_embeddings_head_and_vectors_are_left_to_adamw() -> None:
     shapes = {
         "embedding": {"embedding": (8, 4)}, "positions": (8, 4), "layer0": {"Dense_9": {"kernel": (4, 4)}},
@@ -100,7 +97,6 @@ def test_embeddings_head_and_vectors_are_left_to_adamw() -> None:
     assert by_adam(MUON | {"adam": ["*0/kernel"]}) == vectors | {"Dense_10/kernel"}
 
 
-@pytest.mark.thorough
 def test_all_layers_of_a_network_but_its_head_take_orthogonal_steps() -> None:
     rng = np.random.default_rng(0)
     gradient = {f"Dense_{i}": {"kernel": jnp.asarray(rng.normal(size=(6, 6)), jnp.float32)} for i in range(4)}

@@ -13,8 +13,6 @@ import pytest
 ROOT = Path(__file__).parent.parent
 SOURCES = ("pyproject.toml", "README.md", "LICENSE", "distopt", "conf")
 
-pytestmark = pytest.mark.xdist_group("package")
-
 
 def python(*arguments: str, cwd: Path, path: str = "") -> str:
     environment = os.environ | {"PYTHONPATH": path, "PIP_DISABLE_PIP_VERSION_CHECK": "1", "PIP_NO_INDEX": "1"}
@@ -59,7 +57,6 @@ def test_every_module_and_every_configuration_is_in_the_wheel(wheel: Path) -> No
     assert not [name for name in packed if name.startswith(("tests/", "conf/")) or name.endswith(".pyc")]
 
 
-@pytest.mark.thorough
 def test_the_installed_wheel_composes_and_validates_away_from_the_checkout(wheel: Path, tmp_path: Path) -> None:
     target = tmp_path / "site"
     python("-m", "pip", "install", str(wheel), "--no-deps", "--target", str(target), cwd=tmp_path)

@@ -122,7 +122,6 @@ print("as before")
 """
 
 
-@pytest.mark.thorough
 def test_an_application_that_uses_hydra_finds_it_as_it_was(tmp_path: Path) -> None:
     ended = subprocess.run([sys.executable, "-c", CALLER], cwd=tmp_path, capture_output=True, text=True)
     assert ended.stdout.strip() == "as before", ended.stderr

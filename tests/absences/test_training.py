@@ -14,9 +14,9 @@ from scripts.chaos.disturb import recorded
 from scripts.tools.processes import Launched
 from tests.absences.tools import CONTINUE, RATE, ROUNDS, WINDOW, build_task, list_overrides, write_trace
 from tests.clients import tools as clients
-from tests.clients.test_equations import COMMON, METHODS, expected, matrix
+from tests.clients.equations import COMMON, METHODS, expected, matrix
 from tests.clients.tools import trained
-from tests.marks import slow, thorough
+from tests.marks import repetition
 
 pytestmark = pytest.mark.vectorized
 
@@ -38,7 +38,7 @@ def read_start(experiment):
 
 
 @pytest.mark.parametrize(
-    ("fragments", "overrides"), [(1, "launcher.exchange=allreduce"), (2, ""), thorough(2, "launcher.width=4")]
+    ("fragments", "overrides"), [(1, "launcher.exchange=allreduce"), (2, ""), (2, "launcher.width=4")]
 )
 def test_diloco_averages_those_present_and_the_others_rejoin_from_the_center(tmp_path, fragments, overrides):
     trace = write_trace(tmp_path, "3,0,3 1,2,5 0,4,5 2,9,", ROUNDS)
@@ -58,7 +58,7 @@ def test_diloco_averages_those_present_and_the_others_rejoin_from_the_center(tmp
     np.testing.assert_allclose(*trained(experiment).center.values(), center, atol=1e-5)
 
 
-@pytest.mark.parametrize("engine", ["single", "batched", thorough("chained")])
+@pytest.mark.parametrize("engine", ["single", "batched", "chained"])
 def test_fedbuff_trains_the_sampled_clients_from_the_centers_that_they_pulled(tmp_path, monkeypatch, engine):
     monkeypatch.setattr(sim, "MANY", 1)
     width = {"single": 1, "batched": 4, "chained": "null"}[engine]
@@ -76,7 +76,6 @@ def test_fedbuff_trains_the_sampled_clients_from_the_centers_that_they_pulled(tm
     np.testing.assert_allclose(*run.center.values(), centers[-1], atol=1e-5)
 
 
-@pytest.mark.thorough
 def test_sampled_clients_keep_their_state_through_absences(tmp_path):
     trace = write_trace(tmp_path, " ".join(f"{client},{client % 3},{client % 3 + 4}" for client in range(7)), ROUNDS)
     experiment = clients.built(f"{COMMON} {METHODS['scaffold']} {trace} epochs=6 stop.updates=null")
@@ -112,10 +111,12 @@ def test_an_asynchronous_rule_counts_the_clients_that_train_at_once_unless_it_ke
     [
         f"{DECOUPLED} cluster=heterogeneous stop.updates=30",
         FEDBUFF,
-        slow(f"{DECOUPLED} quorum.size=3 quorum.grace=0 fragments.overlap=0 cluster=heterogeneous stop.updates=30"),
-        slow("optimizer=diloco fragments.count=2"),
-        slow("optimizer=ssp"),
-        slow("optimizer=diloco launcher.width=4"),
+        repetition(
+            f"{DECOUPLED} quorum.size=3 quorum.grace=0 fragments.overlap=0 cluster=heterogeneous stop.updates=30"
+        ),
+        repetition("optimizer=diloco fragments.count=2"),
+        repetition("optimizer=ssp"),
+        repetition("optimizer=diloco launcher.width=4"),
     ],
 )
 def test_a_run_resumes_from_every_checkpoint(tmp_path, overrides):
@@ -147,8 +148,8 @@ def test_events_end_where_a_run_diverges_and_count_the_commits_before_them(tmp_p
     [
         f"{DECOUPLED} cluster=heterogeneous stop.updates=60",
         f"{FEDBUFF} clients.epochs=2 stop.updates=null epochs=6",
-        thorough("optimizer=aeasgd optimizer.atomic=false cluster.network.up.latency_s=0.002 stop.updates=40"),
-        slow("optimizer=ssp optimizer.bound=0 stop.updates=40"),
+        "optimizer=aeasgd optimizer.atomic=false cluster.network.up.latency_s=0.002 stop.updates=40",
+        repetition("optimizer=ssp optimizer.bound=0 stop.updates=40"),
     ],
 )
 def test_a_run_replays_bit_for_bit(tmp_path, capsys, overrides):
@@ -203,7 +204,6 @@ def test_settings_without_effect_and_unequal_ends_warn(overrides, message):
 
 
 @pytest.mark.threads
-@pytest.mark.thorough
 def test_real_asynchronous_workers_sample_clients(tmp_path, capsys):
     overrides = [each for each in list_overrides(f"{FEDBUFF} workers=5 stop.updates=60") if "launcher" not in each]
     run = distopt.run([*overrides, "launcher=ray", f"output={tmp_path}"])
@@ -213,7 +213,6 @@ def test_real_asynchronous_workers_sample_clients(tmp_path, capsys):
 
 
 @pytest.mark.ray
-@pytest.mark.thorough
 def test_a_simulation_ends_where_real_workers_do_that_lose_the_same_worker_at_the_same_update(tmp_path):
     folder, task = tmp_path / "results" / "run", ["optimizer=diloco", "optimizer.momentum=0.5", "model=logistic"]
     task += ["local=sgd", "workers=3", "epochs=null", "evaluate.every=100000"]

@@ -28,10 +28,8 @@ from distopt.training.pipeline import statistics
 from scripts.tools.processes import JOINED
 from tests.adapters import documented
 from tests.adapters.documented import FRAMEWORKS
-from tests.launchers.test_replay import center
-from tests.marks import quick, slow
-
-pytestmark = pytest.mark.thorough
+from tests.launchers.records import center
+from tests.marks import mark_repetitions, repetition
 
 RNG = np.random.default_rng(0)
 X = RNG.normal(3, 2, size=(64, 6)).astype(np.float32)
@@ -56,7 +54,7 @@ def build(name: str, classes: int = 3, kind: Any = "classes") -> tuple[Task, Any
 
 
 @pytest.mark.parametrize("name", FRAMEWORKS)
-@pytest.mark.parametrize("kind", ["classes", slow("numbers")])
+@pytest.mark.parametrize("kind", ["classes", repetition("numbers")])
 def test_a_model_learns(folder: Path, name: str, kind: str) -> None:
     classes, y = (3, Y) if kind == "classes" else (1, NUMBERS / NUMBERS.std())
     task, params, state = build(name, classes, kind)
@@ -139,7 +137,7 @@ def test_equinox_workers_with_other_numbers_of_steps_have_a_mean_of_their_statis
     np.testing.assert_allclose(found, expected, atol=1e-3)
 
 
-@pytest.mark.parametrize("name", quick(FRAMEWORKS, ["own_nnx"]))
+@pytest.mark.parametrize("name", mark_repetitions(FRAMEWORKS, ["own_nnx"]))
 def test_a_run_in_virtual_time_is_repeated(folder: Path, name: str) -> None:
     run = documented.run(folder, name, "launcher=sim", "optimizer=adag", "epochs=3")
     losses = run.evals.loc[run.evals["split"] == "validation", "loss"].to_list()
@@ -166,7 +164,6 @@ def test_a_run_that_was_cut_off_goes_on_with_the_same_bits(folder: Path) -> None
 
 
 @pytest.mark.ray
-@pytest.mark.slow
 def test_real_processes_train_a_model_and_are_repeated(folder: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     for name in JOINED:  # the cluster of other tests does not know the folder
         monkeypatch.delenv(name, raising=False)

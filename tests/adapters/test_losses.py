@@ -121,7 +121,6 @@ def test_a_metric_is_a_target_and_counts_each_label_once(tmp_path, monkeypatch):
     assert run.evals["mae"].iloc[-1] == pytest.approx(error.mean(), 1e-4)
 
 
-@pytest.mark.thorough
 @pytest.mark.parametrize("more", [("Noisy", None), ("Single", None)], ids=str)
 def test_a_module_returns_its_loss(tmp_path, more):
     run = distopt.run(settings(*more, "steps=60", "local.learning_rate=0.05", f"output={tmp_path}"))

@@ -1,68 +1,19 @@
 """Whole runs on sampled, unequal clients against the papers' equations in NumPy, with a state for each client."""
 
-import math
-from collections import defaultdict
-
 import numpy as np
 import pytest
 
-from distopt.datasets.sampler import RoundSampler
 from distopt.launchers import sim
 from distopt.records import Watch
 from distopt.training.worker.worker_programs import beginning
 from distopt.trees import named
-from tests.clients.tools import SIZES, built, trained, users
-from tests.marks import slow, thorough
+from tests.clients.equations import COMMON, METHODS, expected, matrix
+from tests.clients.tools import built, trained
+from tests.marks import repetition
 
 pytestmark = pytest.mark.vectorized
 
-RATE, MOMENTUM, ALPHA = 0.1, 0.5, 0.2
-COMMON = f"clients.share=0.34 clients.epochs=2 local.learning_rate={RATE} evaluate.clients=false"
-METHODS = {
-    "fedavg": "optimizer=fedavg",
-    "scaffold": "optimizer=scaffold local=sgd clients.weighting=samples",
-    "fednova": "optimizer=fednova local=sgd clients.weighting=samples",
-    "momentum": f"optimizer=averaging local=momentum local.momentum={MOMENTUM}",
-    "reset": f"optimizer=averaging local=momentum local.momentum={MOMENTUM} local.on_pull=reset",
-    "easgd": f"optimizer=easgd local=sgd optimizer.rho=1 optimizer.elastic_learning_rate={ALPHA}",
-}
 ENGINES = {"single": "launcher.width=1", "batched": "launcher.width=4", "chained": ""}
-
-
-def matrix(arrays):
-    """Return kernel and bias as one array."""
-    bias, kernel = sorted(arrays.values(), key=np.ndim)
-    return np.vstack([kernel, bias]).astype(float)
-
-
-def gradient(theta, rows):
-    x, y = np.c_[users().train[0][rows], np.ones(len(rows))], users().train[1][rows]
-    p = np.exp(x @ theta)
-    return x.T @ (p / p.sum(axis=1, keepdims=True) - np.eye(3)[y]) / len(rows)
-
-
-def expected(method, center, rounds):
-    first, sampler, c = center, RoundSampler(4, seed=0), 0
-    own, velocity, position = defaultdict(float), defaultdict(float), defaultdict(lambda: first)
-    for number, cohort in enumerate(rounds):
-        deltas, steps, change = [], np.array([2 * math.ceil(SIZES[k] / 4) for k in cohort]), 0
-        for k, count in zip(cohort, steps, strict=True):
-            theta, total = position[k] if method == "easgd" else center, 0
-            velocity[k] *= method == "momentum"
-            for rows in sampler.batches(np.flatnonzero(users().keys == 10 * k), k, number, count):
-                g = gradient(theta, rows)
-                total = total + g
-                velocity[k] = MOMENTUM * velocity[k] + g
-                direction = {"scaffold": g + c - own[k], "momentum": velocity[k], "reset": velocity[k]}.get(method, g)
-                theta = theta - RATE * direction
-            change, own[k] = change + SIZES[k] / sum(SIZES) * (total / count - own[k]), total / count
-            position[k] = theta - ALPHA * (theta - center)
-            deltas.append(theta - center)
-        p = np.take(SIZES, cohort) / np.take(SIZES, cohort).sum()
-        equal = np.full(len(p), 1 / len(p))
-        weights = {"fedavg": p, "scaffold": p, "fednova": p @ steps * p / steps, "easgd": ALPHA * len(p) * equal}
-        center, c = center + np.tensordot(weights.get(method, equal), deltas, axes=1), c + change
-    return center
 
 
 @pytest.mark.parametrize(
@@ -71,12 +22,12 @@ def expected(method, center, rounds):
         ("fedavg", "batched"),
         ("scaffold", "single"),
         ("momentum", "batched"),
-        thorough("scaffold", "chained"),
-        thorough("momentum", "single"),
-        thorough("fednova", "single"),
-        thorough("easgd", "single"),
-        slow("reset", "single"),
-        slow("easgd", "batched"),
+        ("scaffold", "chained"),
+        ("momentum", "single"),
+        ("fednova", "single"),
+        ("easgd", "single"),
+        repetition("reset", "single"),
+        repetition("easgd", "batched"),
     ],
 )
 def test_a_run_follows_the_equations(method, engine, monkeypatch):
@@ -91,7 +42,6 @@ def test_a_run_follows_the_equations(method, engine, monkeypatch):
     assert set(run.commits["bytes_up"]) == set(run.commits["bytes_down"]) == {18 * 4 * (1 + (method == "scaffold"))}
 
 
-@pytest.mark.thorough
 def test_chains_of_rounds_give_what_single_windows_give(monkeypatch):
     words = f"{METHODS['scaffold']} clients.share=0.34 optimizer.window=3 evaluate.clients=false"
     single = trained(built(f"{words} launcher.width=1"))
@@ -101,7 +51,6 @@ def test_chains_of_rounds_give_what_single_windows_give(monkeypatch):
     np.testing.assert_allclose(matrix(chained.center), matrix(single.center), atol=1e-5)
 
 
-@pytest.mark.thorough
 def test_runs_that_train_together_keep_their_clients_apart():
     words = f"{METHODS['scaffold']} clients.share=0.34 optimizer.window=3 evaluate.clients=false"
     together = [built(f"{words} launcher.width=4 seed={seed} stop.updates={9 - 4 * seed}") for seed in (1, 0)]
@@ -126,7 +75,6 @@ def test_a_checkpoint_holds_the_absent_clients(method, engine):
     assert matrix(resumed.center).tobytes() == matrix(whole.center).tobytes()
 
 
-@pytest.mark.thorough
 def test_fedavg_on_equal_shards_is_averaging():
     words = "dataset.partition=iid workers=3 local=sgd launcher.width=1"
     fedavg, averaging = (trained(built(f"{words} optimizer={name}")) for name in ("fedavg", "averaging"))

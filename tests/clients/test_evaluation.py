@@ -85,7 +85,6 @@ def test_clients_are_measured_on_their_own_samples(room, monkeypatch):
         assert row["client_mean_loss"] != pytest.approx(row["loss"], rel=1e-3)
 
 
-@pytest.mark.thorough
 def test_a_run_leaves_a_table_and_a_figure_of_its_clients_and_replays(tmp_path, capsys):
     words = ["launcher=sim", "model=logistic", "optimizer=fedavg", "workers=20", "dataset.partition=dirichlet"]
     words += ["clients.share=0.1", "clients.epochs=1", "epochs=2", "evaluate.clients=true", "evaluate.points=4"]

@@ -17,7 +17,6 @@ from distopt.training.checks.warnings import warnings_of
 from distopt.training.plan.cohorts import Cohorts
 from distopt.training.worker.batches import Itinerary
 from tests.clients.tools import SIZES, built, configured, users
-from tests.marks import quick, thorough
 
 MODEL_BYTES = 18 * 4
 
@@ -104,7 +103,7 @@ ROUND_BASED = ["synchronous", "averaging", "post_local", "diloco", "slowmo", "fe
 ROUND_BASED += ["scaffold", "easgd", "eamsgd optimizer.synchronous=true", "fedavg", "fedadam", "fedyogi", "fedadagrad"]
 
 
-@pytest.mark.parametrize("name", quick(ROUND_BASED, ["post_local"], others=thorough))
+@pytest.mark.parametrize("name", ROUND_BASED)
 def test_every_method_with_rounds_takes_a_share(name):
     experiment = built(f"optimizer={name} clients.share=0.5 clients.epochs=1")
     check([experiment])

@@ -254,7 +254,6 @@ def test_distances_between_distributions_and_curves():
     assert np.isnan(relative_error(0.0, 1.0))
 
 
-@pytest.mark.thorough
 def test_virtual_time_repeats_the_run(tmp_path, capsys):
     overrides = ["launcher=sim", "model=booth", "dataset=none", "stop.updates=200", "cluster=ethernet_1g"]
     made = runner.run(

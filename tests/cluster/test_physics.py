@@ -17,7 +17,6 @@ from distopt.search.advice.timing import Exchanges, Network
 from distopt.search.tuning.contenders import build_contenders
 from distopt.training.building import outline
 from scripts.benchmark.placebos import RULES
-from tests.marks import quick, thorough
 
 WORKERS, STEP_S = 8, 0.01
 TASK = f"launcher=sim model=booth dataset=none workers={WORKERS} steps=48 cluster.step.law=deterministic"
@@ -33,7 +32,6 @@ METHODS = [
     "optimizer=downpour optimizer.fetch=8",
     *GRADIENTS,
 ]
-QUICK = ["optimizer=adag", "optimizer=dpsgd topology=complete", *GRADIENTS]
 
 
 def count_link_bytes(timing, updates):
@@ -52,7 +50,7 @@ def count_link_bytes(timing, updates):
     return crossing * max(*sent.values(), *received.values())
 
 
-@pytest.mark.parametrize("method", quick(METHODS, QUICK, others=thorough))
+@pytest.mark.parametrize("method", METHODS, ids=lambda method: method.rpartition("/")[2])
 def test_a_run_takes_the_time_of_its_gradients_and_of_its_bytes(method):
     (contender,) = build_contenders(Overrides.parse(f"{TASK} {method}".split()))
     # A machine of its own has one link only where that is asked for, as the benchmark does.

@@ -38,7 +38,6 @@ def test_deterministic_steps_make_all_commits_equally_stale():
     assert set(values[20:]) == {19}
 
 
-@pytest.mark.thorough
 def test_exponential_steps_make_staleness_geometric():
     n, commits = 10, 40_000
     values, _ = staleness(Cluster(Law(1.0, "exponential")), n, commits)
@@ -66,7 +65,6 @@ def mean_value_analysis(customers, think_s, *service_s):
     return throughput
 
 
-@pytest.mark.thorough
 @pytest.mark.parametrize("law", [Law(1.0, "exponential"), Law(1.0, "gamma", 0.3)])
 @pytest.mark.parametrize(("workers", "service"), [(3, 0.1), (8, 0.12), (20, 0.2)])
 def test_throughput_and_utilisation_are_those_of_a_closed_queue(law, workers, service):
@@ -91,7 +89,6 @@ def test_a_barrier_of_exponential_workers_waits_for_their_maximum():
     assert found["time_s"] / 4000 == pytest.approx(sum(1 / k for k in range(1, 11)), rel=0.02)
 
 
-@pytest.mark.thorough
 @pytest.mark.parametrize(("workers", "up", "down"), [(3, 0.5, 0.5), (8, 0.1, 0.3)])
 def test_messages_that_share_ports_are_a_closed_network_of_queues(workers, up, down):
     links = {"up": Link(0.1, 1 / up), "down": Link(0.2, 1 / down)}

@@ -6,7 +6,6 @@ from pathlib import Path
 import pytest
 
 from distopt.commands.completion import candidates
-from tests.marks import thorough
 
 PRESS_TAB = """eval "$(distopt completion bash)"
 function=$(complete -p distopt | sed 's/.*-F //; s/ .*//')
@@ -18,10 +17,10 @@ echo ${COMPREPLY[@]}"""
     ("line", "offered"),
     [
         ("distopt run -m optimizer=adag,dil", ["adag,diloco"]),
-        thorough("distopt rep", ["report", "replay"]),
-        thorough("distopt list to", ["topologies"]),
-        thorough("distopt plot results --no", ["--no-caption"]),
-        thorough("distopt tune optimizer=diloco optimizer.mom", ["optimizer.momentum="]),
+        ("distopt rep", ["report", "replay"]),
+        ("distopt list to", ["topologies"]),
+        ("distopt plot results --no", ["--no-caption"]),
+        ("distopt tune optimizer=diloco optimizer.mom", ["optimizer.momentum="]),
     ],
 )
 def test_bash_completes(line, offered):

@@ -12,8 +12,6 @@ from distopt.config import compose, validate
 from distopt.launchers.ray.hosts.network import PATTERNS
 from scripts.tools.processes import Launched, distopt
 
-pytestmark = pytest.mark.thorough
-
 
 @pytest.mark.ray
 def test_every_pattern_is_measured_and_the_file_is_a_cluster(tmp_path: Path) -> None:

@@ -72,7 +72,6 @@ def verify_before_and_after_damage(folder):
 
 
 @pytest.mark.ray
-@pytest.mark.thorough
 def test_every_check_passes_on_cpu_devices_and_notices_one_wrong_weight(tmp_path):
     with four_devices() as call:
         sound, damaged = call(verify_before_and_after_damage, tmp_path)
@@ -116,7 +115,6 @@ def run_out_of_memory():
     return patch.object(Single, "take", side_effect=RuntimeError("RESOURCE_EXHAUSTED: no room"))
 
 
-@pytest.mark.thorough
 @pytest.mark.parametrize(
     ("name", "fault", "detail"),
     [
@@ -132,7 +130,6 @@ def test_a_planted_fault_fails_its_check(tmp_path, name, fault, detail):
     assert result.detail.startswith(detail)
 
 
-@pytest.mark.thorough
 def test_a_run_that_falls_back_to_the_cpu_fails(tmp_path, monkeypatch):
     monkeypatch.setattr(CpuDevices, "is_gpu", Machine.is_gpu)
     with pytest.raises(Failure, match="it trained on the CPU"):
@@ -169,7 +166,6 @@ def test_only_references_are_kept_off_the_gpus_and_no_command_joins_a_cluster(tm
     assert [Machine(tmp_path).call(["run"], on_cpu=on_cpu) for on_cpu in (True, False)] == ["cpu,\n", ",\n"]
 
 
-@pytest.mark.thorough
 def test_without_a_gpu_the_command_fails_and_writes_its_report(tmp_path, monkeypatch, capsys):
     monkeypatch.setenv("JAX_PLATFORMS", "cpu")
     assert main(["doctor", "--gpu", "--output", str(tmp_path / "gpu.json")]) == 1

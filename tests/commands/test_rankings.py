@@ -83,7 +83,6 @@ def test_every_command_says_whether_it_ranks():
     assert sorted(COMMANDS) == sorted([*TRAINERS, *READERS, *UNRANKED])
 
 
-@pytest.mark.thorough
 @pytest.mark.parametrize("command", TRAINERS)
 def test_a_command_that_trains_keeps_methods_and_problems_apart(command):
     ended = train(command, "./v1.py,./v2.py")
@@ -104,7 +103,6 @@ def test_a_command_that_trains_keeps_methods_and_problems_apart(command):
         write(0)
 
 
-@pytest.mark.thorough
 def test_a_command_that_reads_keeps_them_apart_too():
     train("run", "./v1.py")
     Path("v1.py").write_text(METHOD.format(3))
@@ -122,7 +120,6 @@ def test_a_command_that_reads_keeps_them_apart_too():
     assert all(text in page for text in (*versions, *rows["group"]))
 
 
-@pytest.mark.thorough
 def test_an_edited_baseline_gets_no_further_search():
     benchmark = BENCHMARK | {"optimizers": ["./v1.py"], "searches": 2}
     Path("benchmark.yaml").write_text(json.dumps(benchmark))

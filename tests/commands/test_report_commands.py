@@ -1,4 +1,3 @@
-import argparse
 import json
 import subprocess
 import sys
@@ -9,12 +8,7 @@ import pytest
 from distopt import compare as comparison
 from distopt.commands import compare, plot
 from scripts.tools import folders
-
-
-def call(command, *arguments) -> int:
-    parser = argparse.ArgumentParser()
-    command.add_arguments(parser)
-    return command.main(parser.parse_args([str(argument) for argument in arguments]))
+from tests.commands.calls import call
 
 
 @pytest.fixture
@@ -101,7 +95,6 @@ def test_compare_as_json(sweep, capsys):
     assert low < value < high
 
 
-@pytest.mark.thorough
 @pytest.mark.parametrize(
     ("format", "infinite", "missing"),
     [("csv", ",inf,", ",,"), ("json", ': "inf"', ": null"), ("markdown", "∞", "–"), ("latex", r"$\infty$", "--")],
@@ -151,7 +144,6 @@ def test_compare_without_a_run(tmp_path, capsys, format):
         assert json.loads(printed.out)["problems"]
 
 
-@pytest.mark.thorough
 def test_plot_writes_into_the_folder_and_into_each_run(tmp_path, capsys):
     for name in ("agn", "adag"):
         folders.write(tmp_path / name, settings=folders.config(name))
@@ -163,7 +155,6 @@ def test_plot_writes_into_the_folder_and_into_each_run(tmp_path, capsys):
     assert (tmp_path / "plots" / "temporal_efficiency.png").is_file()
 
 
-@pytest.mark.thorough
 def test_plot_of_one_run_with_another_axis_into_another_folder(sweep, tmp_path):
     assert call(plot, sweep / "agn-0", "--x", "bytes", "--metric", "loss", "--output", tmp_path / "out") == 0
     names = {path.name for path in (tmp_path / "out").iterdir()}
@@ -172,7 +163,6 @@ def test_plot_of_one_run_with_another_axis_into_another_folder(sweep, tmp_path):
     assert not (sweep / "agn-0" / "plots").exists()
 
 
-@pytest.mark.thorough
 def test_plot_goes_on_without_the_run_it_cannot_read(tmp_path, capsys):
     folders.write(tmp_path / "good")
     bad = folders.write(tmp_path / "bad")
@@ -184,7 +174,6 @@ def test_plot_goes_on_without_the_run_it_cannot_read(tmp_path, capsys):
     assert str(tmp_path / "plots" / "convergence_time.png") in printed.out
 
 
-@pytest.mark.thorough
 def test_plot_says_which_runs_have_no_such_metric(tmp_path, capsys):
     folders.write(tmp_path / "digits", settings=folders.config(batch_size=64))
     folders.near_optimum(tmp_path / "function")
@@ -192,7 +181,6 @@ def test_plot_says_which_runs_have_no_such_metric(tmp_path, capsys):
     assert capsys.readouterr().err == "1 folder left out: 1 without accuracy\n"
 
 
-@pytest.mark.thorough
 def test_help_needs_no_heavy_import():
     code = "import sys, distopt.commands.compare, distopt.commands.plot\n"
     code += "print({'pandas', 'matplotlib'} & set(sys.modules))"

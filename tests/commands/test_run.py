@@ -12,8 +12,6 @@ from distopt import cli
 from distopt.config import compose, validate
 from scripts.tools.processes import Launched, distopt
 
-pytestmark = pytest.mark.thorough
-
 SMALL = ("launcher=sim", "model=booth", "dataset=none", "local=sgd", "local.learning_rate=0.001", "evaluate.points=2")
 SWEEP = ("run", *SMALL, "optimizer=agn,adag", "-m", "workers=4", "stop.updates=20000")
 
@@ -26,7 +24,6 @@ def statuses(folder: Path) -> list[str]:
     return sorted(json.loads(path.read_text())["status"] for path in folder.glob("[!.]*/run.json"))
 
 
-@pytest.mark.slow
 def test_a_sweep_that_was_killed_goes_on_where_it_was(tmp_path: Path) -> None:
     runs = tmp_path / "results"
     with Launched(*SWEEP, cwd=tmp_path) as command:

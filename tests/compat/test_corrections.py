@@ -55,7 +55,6 @@ def test_a_configuration_without_a_release_is_a_request_for_this_one():
     assert fingerprint(without) == fingerprint(config)
 
 
-@pytest.mark.thorough
 def test_a_stored_run_is_replayed_and_compared_by_its_release(tmp_path):
     old, new = (distopt.run(f"{RUN} output={tmp_path}/runs release={release}") for release in ("0.4", RELEASE))
     assert not np.allclose(old.params["Dense_0/kernel"], new.params["Dense_0/kernel"])

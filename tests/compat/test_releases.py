@@ -17,11 +17,9 @@ from distopt.config import compose, validate
 from distopt.runs import checkpoints
 from distopt.search.tuning.journal import JOURNAL
 from scripts import snapshot
-from tests.marks import thorough
+from tests.compat.snapshots import FIRST, RELEASES, SECOND
 
-RELEASES = Path(__file__).with_name("releases")
-FIRST, SECOND = "7886642", "95efe95"
-NUMBERS = {FIRST: "0.1", SECOND: "0.2", "f9d0c71": "0.3", "e12a176": "0.4", "9518bdf": "0.5"}
+NUMBERS = {FIRST: "0.1", SECOND: "0.2", "f9d0c71": "0.3", "e12a176": "0.4", "9518bdf": "0.5", "78ea888": "0.6"}
 #: old parameters of functions that `distopt.compat` translates; test_spellings.py calls them
 RENAMED = {"metric": "better", "commits": "sent"}
 keys_of = cache(snapshot.keys)  # the releases have most choices in common
@@ -62,8 +60,6 @@ def test_every_command_takes_its_flags(stored):
         assert set(before) <= set(snapshot.flags(command)), command
 
 
-@pytest.mark.thorough
-@pytest.mark.xdist_group("choices")
 def test_every_choice_has_its_keys(stored):
     for choice, before in api(stored, "keys").items():
         assert set(before) <= set(keys_of(choice)), choice
@@ -79,7 +75,7 @@ def test_a_run_loads_whole_with_the_settings_of_its_time(stored, name):
     )
 
 
-@pytest.mark.parametrize("name", ["single", thorough("vectorized"), thorough("ray")])
+@pytest.mark.parametrize("name", ["single", "vectorized", "ray"])
 def test_a_run_is_replayed(stored, name):
     assert main(["replay", f"runs/{name}"]) == 0
 
@@ -88,14 +84,14 @@ def resumed(folder):
     (folder / "summary.json").unlink()
     first = min(int(file.stem) for file in folder.glob("checkpoints/*.json"))
     checkpoints.forget(folder, after=first)
-    run = distopt.run([f"resume={folder}", *["launcher.address=${oc.env:RAY_ADDRESS}"] * (folder.name == "ray")])
+    run = distopt.run([f"resume={folder}"])
     assert run.finished, run.info["reason"]
     assert run.info["resumed"][0]["update"] == first
     assert run.info["resumed"][0]["previous"]["code"] != run.info["code"]
     return run
 
 
-@pytest.mark.parametrize("name", ["single", thorough("vectorized")])
+@pytest.mark.parametrize("name", ["single", "vectorized"])
 def test_a_checkpoint_resumes_to_the_end_that_its_release_reached(stored, name):
     before = distopt.load(RELEASES / stored.name / "runs" / name)
     run = resumed(stored / "runs" / name)
@@ -103,13 +99,22 @@ def test_a_checkpoint_resumes_to_the_end_that_its_release_reached(stored, name):
     np.testing.assert_allclose(run.evals["loss"], before.evals["loss"], rtol=1e-4)
 
 
-@pytest.mark.thorough
-@pytest.mark.parametrize("name", ["port", pytest.param("ray", marks=pytest.mark.ray)])
-@pytest.mark.shared_actors
+@pytest.mark.parametrize("name", ["port", pytest.param("ray", marks=pytest.mark.threads)])
 def test_a_checkpoint_resumes_in_another_order_without_losing_a_commit(stored, name):
     run = resumed(stored / "runs" / name)
     assert run.commits["time_s"].is_monotonic_increasing
     assert main(["replay", str(run.folder)]) == 0
+
+
+@pytest.mark.parametrize("stored", [commit for commit in NUMBERS if commit not in (FIRST, SECOND)], indirect=True)
+def test_a_finished_study_is_kept_with_any_code_and_replaces_its_tables(stored):
+    searches = stored / "study/searches/booth.json"
+    before = searches.read_bytes()
+    runs = set(stored.rglob("run.json"))
+    assert main(["study", "study.yaml", "--any-code"]) == 0
+    assert searches.read_bytes() == before
+    assert set(stored.rglob("run.json")) == runs
+    assert list(stored.glob("study/?*.distopt.*")) == []
 
 
 def test_a_cluster_file_gets_later_settings(stored):
@@ -117,7 +122,6 @@ def test_a_cluster_file_gets_later_settings(stored):
     assert (cluster["network"]["collective"], cluster["server"]["count"]) == ("server", 2)
 
 
-@pytest.mark.thorough
 @pytest.mark.parametrize("stored", [SECOND], indirect=True)
 def test_a_tuning_keeps_its_trials_and_a_study_its_ranks(stored, capsys):
     def trials():

@@ -42,7 +42,6 @@ def test_groups_within_a_group_are_filled_too() -> None:
     assert config["cluster"]["network"].keys() == {"shared", "group_size"}
 
 
-@pytest.mark.thorough
 def test_an_older_run_is_one_configuration_with_later_ones_and_replayed(tmp_path: Path) -> None:
     overrides = ["launcher=sim", "workers=2", "steps=10", "evaluate.points=1", f"output={tmp_path}"]
     old, new = (distopt.run([*overrides, f"name={name}"]) for name in ("old", "new"))

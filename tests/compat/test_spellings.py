@@ -30,7 +30,7 @@ from distopt.rules import (
 )
 from distopt.training.server.messages import Delivery
 from distopt.training.server.server import Server
-from tests.compat.test_releases import FIRST, RELEASES
+from tests.compat.snapshots import FIRST, RELEASES
 
 pytestmark = pytest.mark.filterwarnings("ignore:.* is deprecated; use:DeprecationWarning")
 HALVES = commit_delta, adopt_center
@@ -98,7 +98,6 @@ def by_hand(*, shape, classes):
     return models.Model(task.init, loss, logits=logits)
 
 
-@pytest.mark.thorough
 @pytest.mark.parametrize("optimizer", ["agn", "ensemble"])
 def test_a_model_trains_like_its_task(tmp_path, optimizer):
     words = f"launcher=sim model=logistic local=sgd workers=2 steps=20 optimizer={optimizer} output={tmp_path}"

@@ -130,7 +130,6 @@ def test_several_values_need_a_sweep() -> None:
     assert len(combine(["seed=0,1", "hydra.mode=MULTIRUN"], multirun=False)) == 2
 
 
-@pytest.mark.thorough
 def test_an_experiment_says_what_is_swept_and_the_command_line_goes_first(folder: str) -> None:
     found = combine(["experiment=mine", "seed=5,6,7"], folder)
     assert [run.config.seed for run in found] == [5, 6, 7] * 2

@@ -10,7 +10,6 @@ from omegaconf import DictConfig
 from distopt.config import GROUPS, check_overrides, choices, compose, fingerprint, validate
 from distopt.errors import ConfigError
 from distopt.schema.choices import descriptions
-from tests.marks import quick
 
 CHOICES = [(group, name) for group in GROUPS for name in choices(group)]
 NEEDED = {
@@ -39,7 +38,6 @@ def problems_of(*overrides: str) -> list[str]:
 
 
 @pytest.mark.parametrize(("group", "name"), CHOICES)
-@pytest.mark.thorough
 def test_every_file_in_conf_composes_and_is_explained(group: str, name: str) -> None:
     needed = ["optimizer=dpsgd"] if (group, name) in TOPOLOGIES else NEEDED.get(name, [])
     plain = validate(compose([f"{group}={name}", *needed]))
@@ -168,10 +166,7 @@ OUT_OF_RANGE = [
 ]
 
 
-FIRST = {override.partition("=")[0]: override for override in reversed(OUT_OF_RANGE)}  # of each setting
-
-
-@pytest.mark.parametrize("override", quick(OUT_OF_RANGE, FIRST.values()))
+@pytest.mark.parametrize("override", OUT_OF_RANGE)
 def test_values_out_of_range_are_refused(override: str) -> None:
     (problem,) = problems_of(override)
     key = override.partition("=")[0]

@@ -14,7 +14,7 @@ from distopt.config.overrides import base, parse
 from distopt.config.resolvers import first_found
 from distopt.errors import ConfigError
 from distopt.settings import flat
-from tests.marks import quick, slow
+from tests.marks import mark_repetitions, repetition
 
 EXPERIMENTS = choices("experiment")
 OFFLINE = [name for name in EXPERIMENTS if not name.startswith("finetune")]  # see tests/pytorch for those
@@ -42,8 +42,7 @@ def test_there_are_the_experiments_that_the_documentation_names() -> None:
     assert sum(name.startswith("thesis/") for name in EXPERIMENTS) >= 13
 
 
-@pytest.mark.thorough
-@pytest.mark.parametrize("name", quick(OFFLINE, ["compare", "thesis/grid"]))
+@pytest.mark.parametrize("name", mark_repetitions(OFFLINE, ["compare", "thesis/grid"]))
 def test_the_smallest_version_runs(name: str, tmp_path: Path) -> None:
     run = distopt.run([*smallest(name), f"output={tmp_path}"])
     assert run.finished
@@ -59,8 +58,9 @@ def test_every_experiment_says_what_it_answers_and_how_long_it_takes(name: str) 
     assert "?" in comments[1] or name == "thesis/setup"
 
 
-@pytest.mark.thorough
-@pytest.mark.parametrize("name", ["bandwidth", slow("stragglers"), slow("thesis/grid"), slow("thesis/learning_rate")])
+@pytest.mark.parametrize(
+    "name", ["bandwidth", repetition("stragglers"), repetition("thesis/grid"), repetition("thesis/learning_rate")]
+)
 def test_what_an_experiment_sweeps_is_valid_at_both_ends(name: str) -> None:
     swept = combine([f"experiment={name}", "seed=0,1"])
     assert len(swept) >= 42
@@ -69,7 +69,6 @@ def test_what_an_experiment_sweeps_is_valid_at_both_ends(name: str) -> None:
     assert [swept[0].config.seed, swept[-1].config.seed] == [0, 1]
 
 
-@pytest.mark.thorough
 def test_compare_takes_every_optimizer() -> None:
     swept = combine(["experiment=compare", "seed=0,1"])
     assert [c.config.optimizer.name for c in swept[::2]] == list(choices("optimizer"))
@@ -111,7 +110,6 @@ def test_an_experiment_of_ones_own_must_say_that_it_is_about_everything(tmp_path
     assert compose(["experiment=mine"], str(tmp_path)).workers == 64
 
 
-@pytest.mark.thorough
 @pytest.mark.parametrize("name", EXPERIMENTS)
 def test_with_and_without_multirun_an_experiment_is_what_it_describes(name):
     text = (Path(configuration.__file__).parents[2] / "conf" / "experiment" / f"{name}.yaml").read_text()

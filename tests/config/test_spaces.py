@@ -84,7 +84,6 @@ def test_the_papers_inner_optimizer_is_searched_unless_the_user_chose_one():
         assert build_contenders(Overrides.parse(["optimizer=fedopt", word]))[0].variants == ()
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("group", METHOD)
 def test_the_ends_of_every_space_are_valid(group: str) -> None:
     for name in choices(group):

@@ -19,7 +19,7 @@ from distopt.datasets.mapped import Lazy, Mapped, extent, moments
 from distopt.datasets.tabular import conversion, frames
 from distopt.errors import DataError
 from distopt.system.files import memory
-from tests.datasets.test_own import load
+from tests.datasets.tables import load
 
 PIECE = 13  # rows
 ROWS = 70
@@ -137,7 +137,6 @@ def test_several_processes_may_convert_it_at_once(tmp_path: Path, cache: Path, m
     assert len(list(cache.iterdir())) == 1
 
 
-@pytest.mark.thorough
 def test_a_run_trains_on_it_as_in_memory(tmp_path: Path, cache: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     file = save(table(200).assign(label=lambda frame: frame["price"] > 100), tmp_path / "t.parquet")
     overrides = ["launcher=sim", "model=logistic", "dataset=parquet", f"dataset.file={file}", "workers=2", "epochs=9"]

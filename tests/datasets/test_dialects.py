@@ -21,7 +21,7 @@ from distopt.datasets.cells import number
 from distopt.datasets.dataset import leaves
 from distopt.datasets.tabular import conversion, frames
 from distopt.errors import DataError
-from tests.datasets.test_own import load
+from tests.datasets.tables import load
 
 ROWS = 40
 RNG = np.random.default_rng(0)

@@ -17,8 +17,8 @@ from distopt import datasets
 from distopt.datasets import joined
 from distopt.errors import DataError
 from distopt.system.files import digest
-from tests.datasets.test_own import load, save, table
-from tests.launchers.test_replay import center
+from tests.datasets.tables import load, save, table
+from tests.launchers.records import center
 
 TEXTS = ["the owl", "", "and the pussycat é", None, "went to sea\r\n", "x", "in a beautiful pea-green boat"]
 STREAM = b"\0".join(text.encode() for text in TEXTS if text)
@@ -90,7 +90,6 @@ def test_they_are_encoded_once_and_anew_when_the_file_changes(
     assert len(list(cache.iterdir())) == 2
 
 
-@pytest.mark.thorough
 def test_two_at_once_make_one_file(tmp_path: Path, cache: Path) -> None:
     file = written(tmp_path, "parquet", TEXTS * 300)
     with ThreadPoolExecutor(4) as pool:
@@ -99,7 +98,6 @@ def test_two_at_once_make_one_file(tmp_path: Path, cache: Path) -> None:
     assert len({digest.of_arrays(blocks(each)) for each in found}) == 1
 
 
-@pytest.mark.slow
 def test_a_model_learns_documents_in_both_engines_and_is_repeated(tmp_path: Path) -> None:
     file = written(tmp_path, "parquet", [f"{i % 7} owls and {i % 5} cats" for i in range(200)])
     overrides = ["model=gpt", "model.width=16", "model.heads=2", "model.layers=1", "dataset=parquet", "batch_size=4"]

@@ -16,8 +16,8 @@ from distopt.datasets.objects import scan
 from distopt.errors import ConfigError, DataError
 from distopt.training.building import build
 from distopt.training.worker.batches import Itinerary
-from tests.runner.test_resume import cut
-from tests.training.test_gathering import assert_equal
+from tests.runner.interruptions import cut
+from tests.training.equality import assert_equal
 
 HELD = []
 RNG = np.random.default_rng(0)
@@ -194,7 +194,6 @@ def test_large_data_are_read_on_demand(monkeypatch):
         whole(pickle.loads(pickle.dumps(data)).train)
 
 
-@pytest.mark.thorough
 def test_an_augmented_run_is_replayed_and_resumed_exactly(tmp_path):
     words = f"output={tmp_path}", "steps=120"
     run = distopt.run(config(*words, "launcher.width=1", "checkpoint.every=20"))

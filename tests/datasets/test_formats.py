@@ -19,7 +19,7 @@ from distopt.errors import DataError
 from distopt.schema.overrides import Overrides
 from distopt.search.tuning.contenders import build_contenders
 from distopt.system.files.untrusted import read_mapping
-from tests.datasets.test_own import load
+from tests.datasets.tables import load
 
 BLOCKS = {"context": 4, "validation_fraction": 0.2}
 TEXT = "Die Möwe taucht, und der Alk sieht zu.\nEr wartet, bis sie müde ist, und fliegt.\n" * 9

@@ -3,7 +3,6 @@
 import gzip
 import hashlib
 import io
-import struct
 import urllib.error
 from collections.abc import Callable
 from functools import partial
@@ -16,21 +15,9 @@ from distopt import datasets
 from distopt.datasets.builtin import idx, sources
 from distopt.datasets.builtin.sources import Source
 from distopt.errors import DataError
+from tests.datasets.idx_files import contents, encoded
 
 DEBIAN = Path("/usr/share/datasets/fashion-mnist")
-RNG = np.random.default_rng(0)
-
-
-def encoded(values: np.ndarray) -> bytes:
-    return struct.pack(f">HBB{values.ndim}I", 0, 8, values.ndim, *values.shape) + values.astype(np.uint8).tobytes()
-
-
-def contents() -> dict[str, bytes]:
-    parts = {}
-    for part, size in (("train", 30), ("t10k", 20)):
-        parts[f"{part}-images-idx3-ubyte"] = encoded(RNG.integers(0, 256, (size, 28, 28)))
-        parts[f"{part}-labels-idx1-ubyte"] = encoded(np.arange(size) % 10)
-    return parts
 
 
 def write(folder: Path, parts: dict[str, bytes], compress: bool = True) -> Path:

@@ -65,7 +65,6 @@ def test_a_trained_model_brings_its_normalization():
         assert "only one of the two runs normalizes" in normalize_images(COLOUR, setting, other).warnings[0]
 
 
-@pytest.mark.thorough
 def test_a_run_predicts_from_raw_pixels_and_is_fine_tuned(tmp_path):
     common = f"launcher=sim model=logistic optimizer=sequential workers=1 evaluate.points=1 output={tmp_path}"
     run = distopt.run(f"{common} epochs=3 local.learning_rate=0.01 dataset.normalize=[2,0.5]")

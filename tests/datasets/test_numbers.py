@@ -9,8 +9,8 @@ import pytest
 
 import distopt
 from distopt.errors import ConfigError, DataError
-from tests.datasets.test_own import load, save
-from tests.launchers.test_replay import center
+from tests.datasets.tables import load, save
+from tests.launchers.records import center
 
 RNG = np.random.default_rng(0)
 X = RNG.normal(size=(200, 3))
@@ -55,7 +55,6 @@ def test_columns_that_are_no_numbers_to_predict(tmp_path: Path, column: list[Any
         load("csv", file=save(FRAME.assign(price=column), tmp_path / "t.csv"), label="price", kind="numbers")
 
 
-@pytest.mark.thorough
 @pytest.mark.parametrize("optimizer", ["agn", "easgd", "ensemble"])
 def test_regression_is_learnt_compared_and_repeated(tmp_path: Path, optimizer: str) -> None:
     """The prices are linear in three features but for noise of 1 % of their spread."""

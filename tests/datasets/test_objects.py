@@ -8,7 +8,7 @@ import pytest
 
 from distopt import datasets
 from distopt.errors import ConfigError, DataError
-from tests.datasets.test_own import load
+from tests.datasets.tables import load
 
 RNG = np.random.default_rng(0)
 X, CLASSES, NUMBERS = RNG.normal(size=(3000, 2, 3)), np.arange(3000) % 3, RNG.normal(size=3000)

@@ -13,7 +13,7 @@ from distopt.config import compose, validate
 from distopt.errors import ConfigError, DataError
 from distopt.system.files import memory
 from distopt.training.building import outline
-from tests.datasets.test_own import load
+from tests.datasets.tables import load
 
 RNG = np.random.default_rng(0)
 X = np.where(RNG.random((60, 12)) < 0.3, RNG.normal(size=(60, 12)), 0).round(3)

@@ -18,7 +18,7 @@ from distopt import datasets
 from distopt.config import compose
 from distopt.errors import DataError
 from distopt.runner import run as runner
-from tests.datasets.test_own import load, save
+from tests.datasets.tables import load, save
 
 ROWS = 60
 CLASSES = [i % 2 for i in range(ROWS)]
@@ -59,7 +59,6 @@ def test_what_was_taken_is_told(tmp_path: Path) -> None:
     assert "60 to validate on, of dataset.validation_file" in some.told[2]
 
 
-@pytest.mark.thorough
 def test_a_run_says_it_once_before_training_and_keeps_it(tmp_path: Path) -> None:
     file = save(pd.DataFrame({"a": NOISE, "label": CLASSES}), tmp_path / "t.csv")
     words = io.StringIO()

@@ -9,7 +9,7 @@ import pytest
 from distopt import datasets
 from distopt.config import compose, fingerprint, validate
 from distopt.errors import DataError
-from tests.datasets.test_own import load
+from tests.datasets.tables import load
 
 SETTINGS = {"context": 4, "validation_fraction": 0.25}
 

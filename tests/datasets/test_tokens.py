@@ -10,17 +10,11 @@ import distopt
 from distopt import datasets, models
 from distopt.errors import DataError
 from distopt.tasks import ratios, tokens
-from tests.datasets.test_own import load
+from tests.datasets.tables import load
+from tests.datasets.token_files import llm_c
 
 SETTINGS = {"context": 4, "validation_fraction": 0.25, "dtype": "uint16"}
 TOKENS = np.random.default_rng(0).integers(300, size=100)
-
-
-def llm_c(tokens: Any, magic: int = 20240520, version: int = 1, count: int | None = None, dtype: str = "<u2") -> bytes:
-    """A file as `write_datafile` of llm.c writes it."""
-    header = np.zeros(256, "<i4")
-    header[:3] = magic, version, len(tokens) if count is None else count
-    return header.tobytes() + np.asarray(tokens, dtype).tobytes()
 
 
 def read(folder: Path, content: bytes, **settings: Any) -> datasets.Dataset:
@@ -110,7 +104,6 @@ def test_only_bytes_are_told_in_bits_per_byte(vocabulary: int, name: str) -> Non
     assert list(task.measured({"loss": (np.log(4.0), 1.0)}, np).values()) == pytest.approx([2, np.log(4), 4])
 
 
-@pytest.mark.slow
 def test_a_model_of_other_tokens_than_bytes_is_told_in_bits_per_token(tmp_path: Path) -> None:
     np.tile(np.arange(8), 200).astype("<u2").tofile(tmp_path / "t.bin")
     overrides = ["launcher=sim", "model=gpt", "model.width=8", "model.heads=1", "model.layers=1", "dataset=tokens"]

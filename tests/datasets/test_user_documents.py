@@ -8,7 +8,7 @@ import distopt
 from distopt import datasets
 from distopt.errors import DataError
 from distopt.search.tuning.trivial import trivial
-from tests.datasets.test_own import load
+from tests.datasets.tables import load
 
 TABLE = pd.DataFrame(
     {

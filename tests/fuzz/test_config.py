@@ -3,7 +3,6 @@
 from pathlib import Path
 from typing import Any
 
-import pytest
 import yaml
 from hypothesis import example, given
 from hypothesis import strategies as st
@@ -30,7 +29,6 @@ WORDS = st.text(alphabet="abwk=.,[]{}()'\"\\$:@~+/|é\n 01-", max_size=20)
 FILE = yaml.safe_dump({"name": "agn", "window": 5, "more": [1, {"a": None}]}).encode()
 
 
-@pytest.mark.thorough
 @example(key="fragments", value={"": None})
 @example(key="quorum", value={"sise": 2})
 @example(key="diagnostics", value=[[]])
@@ -53,7 +51,6 @@ def test_any_word_on_the_command_line(word: str) -> None:
     assert runs is None or len(runs) >= 1
 
 
-@pytest.mark.thorough
 @given(content=damaged(FILE) | st.binary(max_size=60))
 def test_any_file_in_a_folder_of_ones_own(tmp_path: Path, content: bytes) -> None:
     (tmp_path / "optimizer").mkdir(exist_ok=True)

@@ -17,9 +17,9 @@ from hypothesis import strategies as st
 from distopt import datasets
 from distopt.datasets.builtin import austen, cifar10
 from distopt.datasets.tabular import columns
-from tests.datasets import test_austen
-from tests.datasets.test_idx import contents
-from tests.datasets.test_tokens import llm_c
+from tests.datasets import novels
+from tests.datasets.idx_files import contents
+from tests.datasets.token_files import llm_c
 from tests.fuzz.damage import damaged, read_or_refuse
 
 FRAME = pd.DataFrame({"a": np.arange(12.0), "b": np.arange(12) % 5, "text": "x", "label": ["owl", "cat"] * 6})
@@ -172,7 +172,7 @@ def test_damaged_tokens(tmp_path: Path, content: bytes) -> None:
 
 @given(data=st.data())
 def test_damaged_novels(tmp_path: Path, data: st.DataObject) -> None:
-    test_austen.written(tmp_path, [*map(test_austen.record, test_austen.NOVELS)])
+    novels.written(tmp_path, [*map(novels.record, novels.NOVELS)])
     path = tmp_path / data.draw(st.sampled_from([austen.INDEX, austen.RECORDS]))
     content = path.read_bytes()
     if path.name == austen.INDEX and data.draw(st.booleans()):

@@ -54,7 +54,6 @@ def test_damaged_files_of_a_run(tmp_path: Path, run: Path, name: str, data: st.D
 
 
 @given(data=st.data(), value=VALUES)
-@pytest.mark.thorough
 def test_any_value_in_the_records_of_a_run(tmp_path: Path, run: Path, value: Any, data: st.DataObject) -> None:
     copy = shutil.copytree(run, tmp_path / "run", dirs_exist_ok=True)
     info, config = json.loads((run / "run.json").read_text()), yaml.safe_load((run / "config.yaml").read_text())

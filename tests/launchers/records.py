@@ -3,6 +3,10 @@
 import numpy as np
 import pandas as pd
 
+from distopt.runs.results import Run
+
+REPEATED = ["worker", "staleness", "update", "steps", "loss", "commit_norm", "distance", "time_s", "sequence"]
+
 
 def assert_complete(commits: pd.DataFrame, workers: int) -> None:
     """Check that every commit was applied exactly once, in each worker's order, as serial updates."""
@@ -30,3 +34,8 @@ def assert_same(a: pd.DataFrame, b: pd.DataFrame, columns: list[str]) -> None:
     """Check that columns of two tables are equal bit by bit."""
     for name in columns:
         np.testing.assert_array_equal(a[name].to_numpy(), b[name].to_numpy(), err_msg=name)
+
+
+def center(run: Run) -> dict[str, bytes]:
+    with np.load(run.folder / "model.npz") as model:
+        return {name: model[name].tobytes() for name in model.files}

@@ -5,7 +5,7 @@ import pytest
 
 import distopt
 from distopt.training.plan.cadence import Cadence
-from tests.marks import slow, threads
+from tests.marks import repetition, threads
 
 BOOTH = "model=booth dataset=none local=sgd local.learning_rate=0.001 workers=2 stop.seconds=3 evaluate.points=10"
 
@@ -38,7 +38,7 @@ def test_in_simulation_the_first_update_of_every_interval_is_evaluated(tmp_path,
         threads("optimizer=dpsgd"),
         threads("launcher.servers=2 launcher.consistency=per_shard"),
         threads("optimizer=adag"),
-        slow("optimizer=averaging launcher.exchange=allreduce"),
+        repetition("optimizer=averaging launcher.exchange=allreduce"),
         threads("optimizer=hierarchical"),
     ],
 )

@@ -1,42 +1,12 @@
 """A run that goes on from a checkpoint is the run that was never cut off, bit by bit."""
 
-from collections.abc import Sequence
-from typing import Any
-
 import pytest
 
-from distopt import config as configuration
-from distopt.launchers import sim
 from distopt.launchers.inprocess import loop, windows
 from distopt.launchers.inprocess.one_by_one import Single
 from distopt.launchers.inprocess.vectorized.run import Batched
-from distopt.records import Checkpoint, Watch
-from distopt.training import building
-from tests.marks import slow, thorough
-
-FAILING = ["cluster.failures.mean_time_s=0.1", "cluster.failures.downtime_s=0.05", "cluster.step.law=exponential"]
-SMALL = ["launcher=sim", "local=adam", "workers=5", "optimizer.window=3", "stop.updates=60", "evaluate.every=9"]
-SMALL += ["checkpoint.every=7"]
-BOOTH = ["model=booth", "dataset=none", "model.noise=1"]
-Ended = tuple[list[Any], list[Any], list[tuple[int, int, Checkpoint]], Any]
-
-
-def train(overrides: Sequence[str], start: Checkpoint | None = None) -> Ended:
-    """Rows, evaluations, checkpoints with the number of rows before them, and the outcome."""
-    config = configuration.validate(configuration.compose([*SMALL, *overrides]))
-    training = sim.launch([building.build(config)._replace(start=start)], Watch(), lambda: False)
-    commits: list[Any] = []
-    evals: list[Any] = []
-    taken = []
-    for news in training:
-        if news.outcome:
-            return commits, evals, taken, news.outcome
-        commits += news.commits
-        evals += news.evals
-        if held := news.checkpoint:  # its arrays are views of what training goes on to change
-            copied = {name: array.copy() for name, array in held.arrays.items()}
-            taken.append((len(commits), len(evals), held._replace(arrays=copied)))
-    raise AssertionError("no outcome")
+from tests.launchers.checkpointed import BOOTH, FAILING, train
+from tests.marks import repetition
 
 
 @pytest.mark.parametrize(
@@ -44,27 +14,27 @@ def train(overrides: Sequence[str], start: Checkpoint | None = None) -> Ended:
     [
         (Single, ["optimizer=adag", *BOOTH, *FAILING]),
         (Single, ["optimizer=adag", *BOOTH, *FAILING, "cluster.server.pull=queued", "cluster.server.seconds=0.02"]),
-        thorough(Single, ["optimizer=gem", *BOOTH, *FAILING]),
-        slow(Single, ["optimizer=aeasgd", "optimizer.equilibrium=relative", *BOOTH, *FAILING]),
-        slow(Single, ["optimizer=fedbuff", "optimizer.buffer=3", "compression=topk", "model=logistic"]),
-        slow(Single, ["optimizer=zealous", "cluster.server.seconds=0.02", *BOOTH, *FAILING]),
-        slow(Batched, ["optimizer=downpour", "optimizer.warm_start=10", *BOOTH, *FAILING]),
-        slow(Single, ["optimizer=ssp", "optimizer.bound=0", *BOOTH, "cluster.step.law=exponential"]),
+        (Single, ["optimizer=gem", *BOOTH, *FAILING]),
+        repetition(Single, ["optimizer=aeasgd", "optimizer.equilibrium=relative", *BOOTH, *FAILING]),
+        repetition(Single, ["optimizer=fedbuff", "optimizer.buffer=3", "compression=topk", "model=logistic"]),
+        repetition(Single, ["optimizer=zealous", "cluster.server.seconds=0.02", *BOOTH, *FAILING]),
+        repetition(Batched, ["optimizer=downpour", "optimizer.warm_start=10", *BOOTH, *FAILING]),
+        repetition(Single, ["optimizer=ssp", "optimizer.bound=0", *BOOTH, "cluster.step.law=exponential"]),
         (Batched, ["optimizer=aeasgd", *BOOTH, *FAILING]),
-        slow(Batched, ["optimizer=downpour", "model=logistic", "stop.updates=null", "epochs=4"]),
-        thorough(Single, ["optimizer=sgp", "optimizer.overlap=2", *BOOTH, *FAILING]),
-        slow(Single, ["optimizer=adpsgd", *BOOTH, *FAILING]),
-        thorough(Single, ["optimizer=diloco", "fragments.count=2", "fragments.overlap=2", "compression=int8", *BOOTH]),
-        slow(Single, ["optimizer=downpour", "fragments.overlap=1", *BOOTH, *FAILING]),
-        thorough(Single, ["optimizer=hierarchical", "optimizer.period=2", "cluster=wan", *BOOTH, *FAILING]),
-        slow(Single, ["optimizer=halos", "optimizer.period=4", "cluster=wan", *BOOTH, *FAILING]),
-        slow(Batched, ["optimizer=adpsgd", *BOOTH, *FAILING]),
-        slow(Batched, ["optimizer=ssp", "optimizer.bound=0", *BOOTH, *FAILING]),
-        slow(Batched, ["optimizer=ringmaster", "optimizer.threshold=2", *BOOTH, *FAILING]),
-        slow(Batched, ["optimizer=d2", *BOOTH, *FAILING]),
-        slow(Batched, ["optimizer=gem", *BOOTH, *FAILING]),
-        slow(Batched, ["optimizer=zealous", "cluster.server.seconds=0.02", *BOOTH, *FAILING]),
-        slow(Batched, ["optimizer=choco", "model=logistic", "stop.updates=null", "epochs=12"]),
+        repetition(Batched, ["optimizer=downpour", "model=logistic", "stop.updates=null", "epochs=4"]),
+        (Single, ["optimizer=sgp", "optimizer.overlap=2", *BOOTH, *FAILING]),
+        repetition(Single, ["optimizer=adpsgd", *BOOTH, *FAILING]),
+        (Single, ["optimizer=diloco", "fragments.count=2", "fragments.overlap=2", "compression=int8", *BOOTH]),
+        repetition(Single, ["optimizer=downpour", "fragments.overlap=1", *BOOTH, *FAILING]),
+        (Single, ["optimizer=hierarchical", "optimizer.period=2", "cluster=wan", *BOOTH, *FAILING]),
+        repetition(Single, ["optimizer=halos", "optimizer.period=4", "cluster=wan", *BOOTH, *FAILING]),
+        repetition(Batched, ["optimizer=adpsgd", *BOOTH, *FAILING]),
+        repetition(Batched, ["optimizer=ssp", "optimizer.bound=0", *BOOTH, *FAILING]),
+        repetition(Batched, ["optimizer=ringmaster", "optimizer.threshold=2", *BOOTH, *FAILING]),
+        repetition(Batched, ["optimizer=d2", *BOOTH, *FAILING]),
+        repetition(Batched, ["optimizer=gem", *BOOTH, *FAILING]),
+        repetition(Batched, ["optimizer=zealous", "cluster.server.seconds=0.02", *BOOTH, *FAILING]),
+        repetition(Batched, ["optimizer=choco", "model=logistic", "stop.updates=null", "epochs=12"]),
     ],
 )
 def test_every_checkpoint_leads_to_the_same_end(
@@ -90,7 +60,6 @@ def test_every_checkpoint_leads_to_the_same_end(
         assert all(end.center[name].tobytes() == array.tobytes() for name, array in outcome.center.items())
 
 
-@pytest.mark.thorough
 def test_checkpoints_change_nothing() -> None:
     for width in (1, 4):
         overrides = [*BOOTH, "optimizer=downpour", f"launcher.width={width}"]

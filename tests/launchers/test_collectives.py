@@ -10,7 +10,7 @@ from distopt.config import compose, validate
 from distopt.errors import ConfigError
 from distopt.launchers.workload import workload_from_config
 from distopt.runs.results import Run
-from tests.marks import slow
+from tests.marks import repetition
 
 SMALL = ["model=rosenbrock", "dataset=none", "workers=5", "steps=7", "optimizer=diloco", "optimizer.window=3"]
 LINKS = ["cluster=ethernet_1g", "cluster.step.law=exponential", "cluster.network.group_size=2"]
@@ -20,8 +20,7 @@ def run(folder: Path, *overrides: str, launcher: str = "sim") -> Run:
     return distopt.run([f"launcher={launcher}", *SMALL, *LINKS, f"output={folder}", *overrides])
 
 
-@pytest.mark.thorough
-@pytest.mark.parametrize("width", [4, slow(1)])
+@pytest.mark.parametrize("width", [4, repetition(1)])
 def test_a_run_takes_the_time_and_bytes_that_are_predicted(tmp_path: Path, width: int) -> None:
     chosen = "cluster.network.collective=hierarchical"
     summary = run(tmp_path, chosen, f"launcher.width={width}").summary
@@ -33,7 +32,6 @@ def test_a_run_takes_the_time_and_bytes_that_are_predicted(tmp_path: Path, width
     assert found["bytes_up"] == 3 * (4 * (size + -(-4 * size // 6)) + -(-4 * size // 3))
 
 
-@pytest.mark.thorough
 def test_who_adds_up_changes_time_and_bytes_and_no_parameter(tmp_path: Path) -> None:
     server, tree = (
         run(tmp_path, "launcher.width=1", f"cluster.network.collective={name}") for name in ("server", "tree")

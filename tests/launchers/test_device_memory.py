@@ -1,8 +1,6 @@
 """What the devices of a run hold, and what is refused since it cannot fit on them."""
 
-import gc
 import threading
-from unittest.mock import patch
 
 import jax
 import pytest
@@ -14,40 +12,19 @@ from distopt.launchers import footprint, sim
 from distopt.launchers.ray import launch
 from distopt.launchers.ray.hosts.calls import Calls
 from distopt.launchers.ray.memory import count_device_bytes
-from distopt.system import gpus
 from distopt.training.building import build
 from distopt.training.checks import capacity
-from distopt.training.evaluation.evaluator import Evaluator
 from distopt.training.worker import devices
 from distopt.training.worker.worker_programs import Replica
 from tests.launchers.four_devices import four_devices
-from tests.marks import slow
+from tests.launchers.shard_shapes import watch_shards
+from tests.marks import repetition
 from tests.stand_in_gpus import StandIns
 
 MODEL = 4 * (64 * 100 + 100 + 100 * 10 + 10)  # bytes
 
 
-def watch_shards(overrides, shapes):
-    """Train on two devices, with the last one as the host; return the shapes of what these two held of some arrays."""
-    seen, evaluate = set(), Evaluator.__call__
-
-    def look(evaluator, center, **options):
-        assert {device.id for array in jax.tree.leaves(center) for device in array.devices()} == {0, 1}
-        rows = evaluate(evaluator, center, **options)
-        gc.collect()
-        shards = [shard for array in jax.live_arrays() if array.shape in shapes for shard in array.addressable_shards]
-        seen.update(shard.data.shape for shard in shards if shard.device.id < 2)
-        return rows
-
-    with patch.object(gpus, "find_host", lambda: jax.devices()[-1]), patch.object(Evaluator, "__call__", look):
-        run = distopt.run(f"launcher=sim workers=2 steps=4 evaluate.points=1 launcher.devices_per_worker=2 {overrides}")
-    assert run.finished, run.info["reason"]
-    assert jax.numpy.ones(1).device.id == 0, "the default device is restored"
-    return seen
-
-
-@pytest.mark.thorough
-@pytest.mark.parametrize("overrides", ["optimizer=diloco model.sharding=fsdp", slow("model.sharding=tensor")])
+@pytest.mark.parametrize("overrides", ["optimizer=diloco model.sharding=fsdp", repetition("model.sharding=tensor")])
 def test_no_device_holds_a_whole_array_of_a_sharded_model(tmp_path, overrides):
     with four_devices() as call:
         assert call(watch_shards, f"model.hidden=[100] {overrides} output={tmp_path}", [(64, 100)]) == {(64, 50)}

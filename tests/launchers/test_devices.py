@@ -11,7 +11,7 @@ import pytest
 
 from distopt.runs import results
 from scripts.tools.processes import LIMIT_S
-from tests.marks import slow
+from tests.marks import repetition
 
 RUN = ["workers=2", "batch_size=8", "epochs=null", "steps=6", "optimizer.window=3", "evaluate.points=1"]
 FAST = ["local=momentum", "local.learning_rate=0.05"]  # Adam would make steps of rounding errors where a gradient is 0
@@ -51,20 +51,19 @@ def close(a: Path, b: Path) -> None:
         assert np.linalg.norm(array - other[name]) <= 1e-4 * np.linalg.norm(array) + 1e-5, name
 
 
-@pytest.mark.thorough
 @pytest.mark.parametrize(
     ("model", "sharding", "optimizer"),
     [
         ("mlp", "fsdp", "adag"),
-        slow("mlp", "none", "adag"),
-        slow("mlp", "tensor", "eamsgd"),  # pulls the center before its commit
-        slow("mlp", "fsdp", "dpsgd"),  # has no server
-        slow("mlp", "fsdp", "zealous"),  # its windows end when the server is free
-        slow("apart", "fsdp", "adag"),
-        slow("gpt", "fsdp", "adag"),
-        slow("gpt", "tensor", "adag"),
-        slow("resnet", "fsdp", "adag"),
-        slow("resnet", "tensor", "downpour"),
+        repetition("mlp", "none", "adag"),
+        repetition("mlp", "tensor", "eamsgd"),  # pulls the center before its commit
+        repetition("mlp", "fsdp", "dpsgd"),  # has no server
+        repetition("mlp", "fsdp", "zealous"),  # its windows end when the server is free
+        repetition("apart", "fsdp", "adag"),
+        repetition("gpt", "fsdp", "adag"),
+        repetition("gpt", "tensor", "adag"),
+        repetition("resnet", "fsdp", "adag"),
+        repetition("resnet", "tensor", "downpour"),
     ],
 )
 def test_replicas_over_two_devices_agree_with_one_and_repeat_their_bits(
@@ -82,7 +81,7 @@ def test_replicas_over_two_devices_agree_with_one_and_repeat_their_bits(
 
 
 RESUMED = """
-from tests.launchers.test_checkpoints import FAILING, train
+from tests.launchers.checkpointed import FAILING, train
 
 over = ["model=mlp", "launcher.devices_per_worker=2", "model.sharding=fsdp", "workers=3", "stop.updates=20", *FAILING]
 commits, _, taken, outcome = train(over)
@@ -93,7 +92,6 @@ assert all(end.center[name].tobytes() == array.tobytes() for name, array in outc
 """
 
 
-@pytest.mark.slow
 def test_a_checkpoint_leads_to_the_same_end() -> None:
     given = os.environ | {"JAX_NUM_CPU_DEVICES": "2"}
     ended = subprocess.run([sys.executable, "-c", RESUMED], env=given, capture_output=True, text=True, timeout=LIMIT_S)
@@ -111,7 +109,6 @@ def command(*arguments: str, folder: Path) -> subprocess.CompletedProcess[str]:
     )
 
 
-@pytest.mark.slow
 @pytest.mark.ray
 def test_a_run_of_real_workers_over_two_devices_each_is_repeated_bit_by_bit(tmp_path: Path) -> None:
     given = [*RUN, *FAST, *MODELS["mlp"], "launcher.devices_per_worker=2", "model.sharding=fsdp"]
@@ -124,7 +121,6 @@ def test_a_run_of_real_workers_over_two_devices_each_is_repeated_bit_by_bit(tmp_
     assert replayed.returncode == 0, replayed.stdout + replayed.stderr
 
 
-@pytest.mark.thorough
 def test_a_process_that_has_begun_with_fewer_devices_says_how_to_get_more(tmp_path: Path) -> None:
     code = (
         "import distopt, jax; jax.device_count(); "

@@ -36,7 +36,6 @@ def held(server: Server) -> int:
 
 
 @pytest.mark.parametrize("optimizer", ["downpour", "aeasgd", "dcasgd", "synchronous", "omnivore", "ensemble"])
-@pytest.mark.thorough
 def test_a_server_holds_what_is_predicted(optimizer: str) -> None:
     run = experiment(f"optimizer={optimizer}")
     layout, rules = shapes(run), run.optimizer
@@ -75,7 +74,6 @@ def test_a_worker_that_adopts_the_center_holds_parameters_a_gradient_and_its_loc
     }
 
 
-@pytest.mark.thorough
 @pytest.mark.parametrize(("optimizer", "in_slot"), [("adag", 1), ("synchronous", 1), ("aeasgd", 0)])
 def test_the_compiled_window_takes_what_is_predicted(optimizer: str, in_slot: int) -> None:
     wide = ["model=mlp", "model.hidden=[1024,1024]", "batch_size=2", f"optimizer={optimizer}"]

@@ -7,12 +7,9 @@ import numpy as np
 import pytest
 
 import distopt
-from tests.launchers.records import assert_same
-from tests.launchers.test_checkpoints import BOOTH, FAILING, train
-from tests.launchers.test_replay import REPEATED, center
-from tests.marks import slow
-
-pytestmark = pytest.mark.thorough
+from tests.launchers.checkpointed import BOOTH, FAILING, train
+from tests.launchers.records import REPEATED, assert_same, center
+from tests.marks import repetition
 
 EXACTLY = ("update", "worker", "staleness", "partner", "time_s", "steps", "sequence", "bytes_up", "bytes_down")
 
@@ -22,11 +19,11 @@ EXACTLY = ("update", "worker", "staleness", "partner", "time_s", "steps", "seque
     [
         ["optimizer=sgp", "optimizer.overlap=2", *BOOTH],
         ["optimizer=adpsgd", "cluster.step.law=exponential", *BOOTH],
-        slow(["optimizer=dpsgd", "optimizer.order=cta", "topology=path", *BOOTH, *FAILING]),
-        slow(["optimizer=gossip_pga", "optimizer.period=3", *BOOTH]),
-        slow(["optimizer=choco", "model=logistic"]),
-        slow(["optimizer=noloco", "model=logistic"]),
-        slow(["optimizer=adpsgd", *BOOTH, *FAILING]),
+        repetition(["optimizer=dpsgd", "optimizer.order=cta", "topology=path", *BOOTH, *FAILING]),
+        repetition(["optimizer=gossip_pga", "optimizer.period=3", *BOOTH]),
+        repetition(["optimizer=choco", "model=logistic"]),
+        repetition(["optimizer=noloco", "model=logistic"]),
+        repetition(["optimizer=adpsgd", *BOOTH, *FAILING]),
     ],
     ids=" ".join,
 )
@@ -47,9 +44,9 @@ def told(row: dict[str, Any]) -> dict[str, Any]:
     [
         ["optimizer=sgp", "optimizer.overlap=1"],
         ["optimizer=adpsgd", "cluster.failures.mean_time_s=0.5"],
-        slow(["optimizer=dpsgd", "cluster.failures.mean_time_s=0.5"]),
-        slow(["optimizer=choco"]),
-        slow(["optimizer=gossip_pga", "optimizer.period=2"]),
+        repetition(["optimizer=dpsgd", "cluster.failures.mean_time_s=0.5"]),
+        repetition(["optimizer=choco"]),
+        repetition(["optimizer=gossip_pga", "optimizer.period=2"]),
     ],
     ids=" ".join,
 )

@@ -6,9 +6,7 @@ import pytest
 import distopt
 from distopt.cluster import Cluster, Workload, schedule
 from distopt.cluster.laws import Law
-from tests.launchers.records import assert_same
-from tests.launchers.test_replay import REPEATED, center
-from tests.marks import thorough
+from tests.launchers.records import REPEATED, assert_same, center
 
 BOOTH = "model=booth dataset=none workers=5 optimizer.window=3 steps=30 evaluate.every=1 cluster.step.law=exponential"
 QUEUED, BUSY = "cluster.server.pull=queued", "cluster.server.seconds=0.02"
@@ -52,8 +50,8 @@ def test_without_a_queue_the_run_is_that_of_an_immediate_pull(tmp_path):
     "more",
     [
         f"optimizer=adag {FAILING}",
-        thorough("optimizer=downpour optimizer.fetch=2 optimizer.warm_start=3"),
-        thorough("optimizer=fedbuff cluster.network.shared=true cluster.network.down.bytes_per_s=1000"),
+        "optimizer=downpour optimizer.fetch=2 optimizer.warm_start=3",
+        "optimizer=fedbuff cluster.network.shared=true cluster.network.down.bytes_per_s=1000",
     ],
 )
 def test_a_run_replays(tmp_path, more):
@@ -63,7 +61,6 @@ def test_a_run_replays(tmp_path, more):
     assert_same(again.commits, original.commits, REPEATED)
 
 
-@pytest.mark.thorough
 @pytest.mark.parametrize(("optimizer", "warns"), [("aeasgd", True), ("ssp", True), ("averaging", False)])
 def test_other_rules_are_unaffected(tmp_path, optimizer, warns):
     queued, immediate = (run(tmp_path, f"optimizer={optimizer} {BUSY} {more}") for more in (QUEUED, ""))

@@ -13,10 +13,9 @@ from distopt.launchers import sim
 from distopt.rules.synchrony import ASYNCHRONOUS, BARRIER, Synchrony
 from distopt.training import building
 from distopt.training.server.trips import Trip
-from tests.launchers.records import assert_same
-from tests.launchers.test_checkpoints import BOOTH, SMALL, train
-from tests.launchers.test_replay import REPEATED, center
-from tests.marks import slow
+from tests.launchers.checkpointed import BOOTH, SMALL, train
+from tests.launchers.records import REPEATED, assert_same, center
+from tests.marks import repetition
 
 PLAIN = [*BOOTH, "local=sgd", "local.learning_rate=0.01", "checkpoint.every=null", "launcher.width=1"]
 HALOS = [*BOOTH, "optimizer=halos"]
@@ -25,7 +24,6 @@ ONES += [f"optimizer.global_{name}=1" for name in ("learning_rate", "refresh")]
 ONES += ["optimizer.momentum=0", "optimizer.global_momentum=0"]
 
 
-@pytest.mark.thorough
 def test_one_region_is_averaging_to_the_bit() -> None:
     region = ["optimizer=hierarchical", "optimizer.regions=1", "optimizer.period=1"]
     one, plain = (train([*PLAIN, *rules]) for rules in (region, ["optimizer=averaging"]))
@@ -34,16 +32,15 @@ def test_one_region_is_averaging_to_the_bit() -> None:
         assert one[3].center[name].tobytes() == values.tobytes()
 
 
-@pytest.mark.thorough
 @pytest.mark.parametrize(
     ("rules", "plain"),
     [
-        slow(
+        repetition(
             ["optimizer=hierarchical", "optimizer.period=1"],
             ["optimizer=averaging"],
             id="an average over all at once",
         ),
-        slow(
+        repetition(
             ["optimizer=hierarchical", "optimizer.regions=5", "optimizer.period=2"],
             ["optimizer=averaging", "optimizer.window=6"],
             id="regions of one worker",
@@ -60,8 +57,7 @@ def test_special_cases_are_simpler_optimizers(rules: list[str], plain: list[str]
         np.testing.assert_allclose(levels.center[name], values, rtol=1e-4, atol=1e-5)
 
 
-@pytest.mark.thorough
-@pytest.mark.parametrize("name", ["halos", slow("hierarchical")])
+@pytest.mark.parametrize("name", ["halos", repetition("hierarchical")])
 def test_the_replay_of_a_run_has_the_same_bits(tmp_path: Path, name: str) -> None:
     common = [*BOOTH, "workers=5", "steps=30", "evaluate.points=2", f"optimizer={name}", "optimizer.window=3"]
     common = [*common, "optimizer.period=2", f"output={tmp_path}"]

@@ -14,14 +14,13 @@ from distopt.launchers.replay import differences
 from distopt.launchers.trace import Trace
 from distopt.records import Event
 from distopt.runs.results import Run
-from tests.launchers.records import assert_same
-from tests.marks import slow, thorough
+from tests.launchers.records import REPEATED, assert_same, center
+from tests.marks import repetition
 
 pytestmark = pytest.mark.vectorized
 
 SETTINGS = ["workers=3", "epochs=4", "evaluate.points=2"]
 FAILING = ["cluster.failures.mean_time_s=0.3", "cluster.failures.downtime_s=0.1", "workers=3", "epochs=1"]
-REPEATED = ["worker", "staleness", "update", "steps", "loss", "commit_norm", "distance", "time_s", "sequence"]
 
 
 def simulated(folder: Path, optimizer: str) -> Run:
@@ -34,12 +33,7 @@ def replayed(folder: Path, trace: Path, *overrides: str) -> Run:
     return distopt.run(["launcher=replay", f"launcher.trace={trace}", *SETTINGS, f"output={folder}", *overrides])
 
 
-def center(run: Run) -> dict[str, bytes]:
-    with np.load(run.folder / "model.npz") as model:
-        return {name: model[name].tobytes() for name in model.files}
-
-
-@pytest.mark.parametrize("optimizer", ["adag", slow("aeasgd"), thorough("easgd"), slow("synchronous")])
+@pytest.mark.parametrize("optimizer", ["adag", repetition("aeasgd"), "easgd", repetition("synchronous")])
 def test_the_replay_of_a_run_has_the_same_bits(tmp_path: Path, optimizer: str) -> None:
     original = simulated(tmp_path, optimizer)
     again = replayed(tmp_path, original.folder, f"optimizer={optimizer}")
@@ -90,8 +84,7 @@ def test_a_trace_of_another_configuration_is_refused_with_what_differs(tmp_path:
         replayed(tmp_path, original.folder, "workers=3", "epochs=1", "optimizer.gamma=0.5")
 
 
-@pytest.mark.thorough
-@pytest.mark.parametrize("optimizer", ["adag", slow("softsync"), slow("easgd"), slow("backup")])
+@pytest.mark.parametrize("optimizer", ["adag", repetition("softsync"), repetition("easgd"), repetition("backup")])
 def test_a_run_whose_workers_failed_is_repeated_from_its_events(tmp_path: Path, optimizer: str) -> None:
     failing = [*FAILING, f"optimizer={optimizer}"]
     original = distopt.run(["launcher=sim", *failing, f"output={tmp_path}"])
@@ -144,7 +137,6 @@ def test_a_relative_path_of_an_older_run_is_the_file_it_named(tmp_path: Path, mo
     assert told.startswith("dataset.file was u.csv, is ")
 
 
-@pytest.mark.thorough
 def test_a_run_on_gpus_is_the_same_within_a_tolerance(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     """Here the run was on a CPU, and its folder says otherwise."""
     folder = distopt.run(["launcher=sim", "workers=2", "steps=10", "evaluate.points=1", f"output={tmp_path}"]).folder
@@ -181,7 +173,6 @@ def test_a_run_without_commits_is_refused_with_its_status(tmp_path: Path, capsys
     assert f"{run.folder}: has no commits to repeat; the run is diverged" in capsys.readouterr().err
 
 
-@pytest.mark.thorough
 def test_windows_that_were_computed_together_and_schedules_are_repeated(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
@@ -193,7 +184,6 @@ def test_windows_that_were_computed_together_and_schedules_are_repeated(
     assert capsys.readouterr().out.startswith("alike: 240 commits replayed")
 
 
-@pytest.mark.thorough
 def test_a_difference_is_inconclusive_only_if_the_run_was_vectorized_with_others(tmp_path, capsys):
     folder = distopt.run(f"launcher=sim model=booth dataset=none steps=20 evaluate.points=1 output={tmp_path}").folder
     np.savez(folder / "model.npz", x=np.ones(2, np.float32))
@@ -207,7 +197,6 @@ def test_a_difference_is_inconclusive_only_if_the_run_was_vectorized_with_others
     assert together.endswith("repeat it with launcher.width=1")
 
 
-@pytest.mark.thorough
 def test_a_simulation_that_amplifies_rounding_is_repeated_in_its_own_engine(tmp_path, capsys):
     settings = "launcher=sim model.hidden=[16] evaluate.points=1 steps=600 optimizer=diloco optimizer.window=4"
     run = distopt.run(f"{settings} compression=topk local.learning_rate=0.03 output={tmp_path}")
@@ -237,7 +226,6 @@ def build():
 """
 
 
-@pytest.mark.thorough
 def test_a_model_with_boolean_state_is_replayed(tmp_path, capsys):
     (tmp_path / "flagged.py").write_text(FLAGGED)
     run = distopt.run(f"launcher=sim model={tmp_path}/flagged.py:build workers=2 steps=5 output={tmp_path}")

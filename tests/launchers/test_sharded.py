@@ -15,10 +15,9 @@ from distopt.training.worker import devices
 from distopt.training.worker.batches import Itinerary
 from distopt.training.worker.worker_programs import Replica
 from distopt.trees import named, paths
+from tests.launchers.checkpointed import FAILING, train
 from tests.launchers.four_devices import four_devices
-from tests.launchers.test_checkpoints import FAILING, train
 
-pytestmark = pytest.mark.xdist_group("sharded")
 FLEET = ["model=logistic", "local=momentum", "workers=7", "stop.updates=16", "evaluate.every=8", "checkpoint.every=8"]
 GPT = ["model=gpt", "model.width=8", "model.heads=2", "dataset=pydoc", "dataset.context=4", "batch_size=8"]
 PIPELINE = ["model.sharding=pipeline", "launcher.devices_per_worker=2"]
@@ -40,7 +39,6 @@ def assert_close(one, other, tolerance=1e-5):
         np.testing.assert_allclose(other[name], array, rtol=0, atol=tolerance, err_msg=name)
 
 
-@pytest.mark.thorough
 @pytest.mark.parametrize(
     "words", [["optimizer=gem", *FAILING], ["optimizer=scaffold", "local=sgd", "workers=14", "clients.share=0.5"]]
 )
@@ -72,7 +70,6 @@ def window(words):
     return named(flight.window.end), {len(leaf.addressable_data(0)) for leaf in leaves}
 
 
-@pytest.mark.thorough
 @pytest.mark.parametrize("layers", [2, 7])  # the second are scanned, and make unequal stages
 def test_a_pipeline_takes_the_steps_of_one_device_also_with_dropout(there, layers):
     words = [f"model.layers={layers}", "micro_batch_size=2", "model.dropout=0.2", "local.learning_rate=0.1"]

@@ -28,7 +28,6 @@ def asynchronous() -> pd.DataFrame:
     return recorded(experiment("aeasgd", workers=3, window=2, settings=ELASTIC, local=ADAM), UNEVEN)
 
 
-@pytest.mark.thorough
 @pytest.mark.parametrize(
     ("optimizer", "order", "settings"),
     [("easgd", ROUNDS, ELASTIC), ("eamsgd", UNEVEN, EAMSGD), ("aeasgd", UNEVEN, {**ELASTIC, "atomic": False})],
@@ -39,7 +38,6 @@ def test_only_local_steps_change_the_sum(optimizer: str, order: list[int], setti
     assert conservation.violations(frame) == 0
 
 
-@pytest.mark.thorough
 def test_the_sum_is_kept_with_data_and_compressed_replies() -> None:
     data = {"data": blobs(), "model": {"name": "logistic"}, "batch_size": 4}
     built = experiment("aeasgd", workers=3, window=2, settings=ELASTIC, **data)

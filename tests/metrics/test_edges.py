@@ -11,7 +11,7 @@ from distopt import topologies
 from distopt.metrics.edges import edges
 from distopt.rules.peering import Peering
 from distopt.runs.results import Run
-from tests.marks import slow
+from tests.marks import repetition
 
 SMALL = ["model=rosenbrock", "dataset=none", "epochs=null", "cluster.step.law=exponential"]
 
@@ -85,8 +85,7 @@ def test_without_commits_there_are_no_edges() -> None:
         assert found["bytes"].sum() == 0
 
 
-@pytest.mark.thorough
-@pytest.mark.parametrize("width", ["launcher.width=8", slow("launcher.width=1")])
+@pytest.mark.parametrize("width", ["launcher.width=8", repetition("launcher.width=1")])
 def test_a_run_sends_what_it_records(tmp_path: Path, width: str) -> None:
     unequal = ["workers=6", "steps=9", "optimizer.window=2"]
     found = run(tmp_path, "optimizer=dpsgd", "topology=one_peer", *unequal, width)
@@ -97,7 +96,6 @@ def test_a_run_sends_what_it_records(tmp_path: Path, width: str) -> None:
     assert table(again).equals(sent)
 
 
-@pytest.mark.thorough
 def test_meetings_of_a_run_send_what_it_records(tmp_path: Path) -> None:
     found = run(tmp_path, "optimizer=adpsgd", "topology=ring", "workers=5", "stop.updates=40")
     sent = table(found)
@@ -108,7 +106,6 @@ def test_meetings_of_a_run_send_what_it_records(tmp_path: Path) -> None:
 
 
 @pytest.mark.threads
-@pytest.mark.thorough
 @pytest.mark.parametrize("overrides", [["optimizer=dpsgd", "topology=star"], ["optimizer=adpsgd", "topology=ring"]])
 def test_real_workers_send_what_is_recorded(tmp_path: Path, overrides: list[str]) -> None:
     found = run(tmp_path, *overrides, "workers=3", "stop.updates=20", launcher="ray")

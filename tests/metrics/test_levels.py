@@ -24,7 +24,6 @@ def accuracies(samples, chance, *shape):
 
 @SEEDS
 @pytest.mark.parametrize(("samples", "chance"), [(359, 0.9), (359, 0.99), (30, 0.98)])
-@pytest.mark.thorough
 def test_means_and_paired_differences_of_accuracies(seeds, samples, chance):
     drawn = accuracies(samples, chance, 2, seeds)
     differences, p_values = zip(*(statistics.paired_difference(a, b) for a, b in drawn), strict=True)
@@ -36,7 +35,6 @@ def test_means_and_paired_differences_of_accuracies(seeds, samples, chance):
 
 
 @SEEDS
-@pytest.mark.thorough
 def test_medians_ratios_and_signs_of_times_on_a_grid(seeds):
     drawn = np.random.default_rng(0).integers(1, 42, (DRAWS, 2, seeds)).astype(float)
     drawn[drawn > 38] = np.inf
@@ -48,7 +46,6 @@ def test_medians_ratios_and_signs_of_times_on_a_grid(seeds):
 
 
 @SEEDS
-@pytest.mark.thorough
 def test_temporal_efficiency(seeds):
     def efficiency(pair):
         curves = [[Curve(np.array([0.0, 1.0]), np.array([0.1, final])) for final in each] for each in pair]
@@ -58,7 +55,6 @@ def test_temporal_efficiency(seeds):
 
 
 @SEEDS
-@pytest.mark.thorough
 def test_implicit_momentum_of_sgd(seeds):
     noise, curvature = np.random.default_rng(0).choice([-0.03, 0.03], (DRAWS, seeds, 41, 2)), np.array([1.0, 3.0])
     x = np.ones(noise.shape)

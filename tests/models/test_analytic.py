@@ -47,7 +47,6 @@ def test_values_and_gradients(name: str, start: list[float], value: float, gradi
     np.testing.assert_allclose(actual[1], gradient, rtol=1e-5, atol=1e-6)
 
 
-@pytest.mark.thorough
 @pytest.mark.parametrize("name", models.ANALYTIC)
 def test_noise_has_the_given_standard_deviation_and_no_bias(name: str) -> None:
     model, sigma, draws = build(name, [0.3, 0.7], noise=0.4), 0.4, 5000

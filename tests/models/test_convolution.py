@@ -14,7 +14,6 @@ CASES = [((8, 8, 1), 4, (3, 3), 1), ((9, 7, 3), 5, (3, 3), 2), ((28, 28, 1), 2, 
 CASES += [((8, 8, 2), 3, (5, 3), 1), ((4, 4, 1), 1, (3, 3), 3)]
 
 
-@pytest.mark.thorough
 @pytest.mark.parametrize(("shape", "features", "kernel", "stride"), CASES)
 def test_values_and_gradients_are_those_of_xla(
     shape: tuple[int, ...], features: int, kernel: tuple[int, int], stride: int
@@ -36,7 +35,6 @@ def test_values_and_gradients_are_those_of_xla(
         jax.tree.map(lambda a, b: np.testing.assert_allclose(a, b, rtol=1e-4, atol=1e-4), found[0], other)
 
 
-@pytest.mark.thorough
 def test_initial_values_are_those_of_flax() -> None:
     x = jnp.zeros((1, 8, 8, 3))
     ours, theirs = (module.init(jax.random.key(0), x)["params"] for module in (Conv(4), nn.Conv(4, (3, 3))))

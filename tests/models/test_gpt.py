@@ -14,8 +14,8 @@ from distopt import models
 from distopt.errors import ConfigError
 from distopt.report.ends import summary
 from distopt.tasks import Task
-from tests.launchers.test_replay import center
-from tests.marks import slow
+from tests.launchers.records import center
+from tests.marks import repetition
 
 SETTINGS = {"name": "gpt", "width": 16, "layers": 2, "heads": 2, "dropout": 0.0, "tied": True}
 BLOCKS = np.random.default_rng(0).integers(50, size=(3, 9)).astype(np.uint8)
@@ -25,8 +25,7 @@ def build(**settings: Any) -> Task:
     return models.build(SETTINGS | settings, (8,), 50, "tokens")
 
 
-@pytest.mark.thorough
-@pytest.mark.parametrize("settings", [slow({}), {"tied": False}, {"layers": 7}])
+@pytest.mark.parametrize("settings", [repetition({}), {"tied": False}, {"layers": 7}])
 def test_the_first_loss_is_that_of_guessing(settings: dict[str, Any]) -> None:
     task = build(**settings)
     params, state = task.init(jax.random.key(0))
@@ -34,7 +33,6 @@ def test_the_first_loss_is_that_of_guessing(settings: dict[str, Any]) -> None:
     assert float(loss) == pytest.approx(math.log(50), abs=0.15)
 
 
-@pytest.mark.thorough
 @pytest.mark.parametrize("layers", [1, 7])
 def test_no_position_sees_the_ones_after_it(layers: int) -> None:
     task = build(layers=layers)
@@ -47,7 +45,6 @@ def test_no_position_sees_the_ones_after_it(layers: int) -> None:
     assert (one[:, 5:] != other[:, 5:]).any(axis=(0, 2)).all()
 
 
-@pytest.mark.thorough
 def test_layers_that_are_scanned_drop_different_units() -> None:
     task = build(layers=7, dropout=0.5)
     params, state = task.init(jax.random.key(0))
@@ -58,7 +55,6 @@ def test_layers_that_are_scanned_drop_different_units() -> None:
     assert len({leaf.shape[0] for leaf in jax.tree.leaves(params["layers"])}) == 1
 
 
-@pytest.mark.thorough
 def test_number_of_parameters() -> None:
     task = build()
     sizes = sum(leaf.size for leaf in jax.tree.leaves(task.init(jax.random.key(0))[0]))
@@ -119,8 +115,9 @@ def text(tmp_path: Path) -> str:
     return f"dataset.file={path}"
 
 
-@pytest.mark.thorough
-@pytest.mark.parametrize("optimizer", ["adag", slow("averaging"), slow("diloco"), slow("easgd"), slow("ensemble")])
+@pytest.mark.parametrize(
+    "optimizer", ["adag", repetition("averaging"), repetition("diloco"), repetition("easgd"), repetition("ensemble")]
+)
 def test_it_learns_a_text_in_both_engines_and_is_repeated(tmp_path: Path, text: str, optimizer: str) -> None:
     overrides = [*RUN, text, f"optimizer={optimizer}", f"output={tmp_path}"]
     one, other = (distopt.run(["launcher=sim", *overrides, f"launcher.width={width}"]) for width in (1, 4))
@@ -134,7 +131,6 @@ def test_it_learns_a_text_in_both_engines_and_is_repeated(tmp_path: Path, text: 
     assert center(again) == center(one)
 
 
-@pytest.mark.thorough
 def test_a_sample_of_text_is_kept_and_shown(tmp_path: Path, text: str, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("distopt.tasks.tokens.WRITTEN", 40)
     overrides = [*RUN, text, "launcher=sim", "optimizer=adag"]
@@ -151,7 +147,6 @@ def test_a_sample_of_text_is_kept_and_shown(tmp_path: Path, text: str, monkeypat
     assert not (ensemble.folder / "sample.txt").exists()
 
 
-@pytest.mark.thorough
 def test_lower_is_better_wherever_runs_are_compared(tmp_path: Path, text: str) -> None:
     overrides = [*RUN, text, f"output={tmp_path}", "launcher=sim"]
     good = distopt.run([*overrides, "optimizer=averaging"])
@@ -172,7 +167,6 @@ def test_lower_is_better_wherever_runs_are_compared(tmp_path: Path, text: str) -
     assert "stop.target=7.5 reached: validation bits_per_byte" in stopped.info["reason"]
 
 
-@pytest.mark.thorough
 @pytest.mark.parametrize(
     ("overrides", "told"),
     [
@@ -188,7 +182,6 @@ def test_criteria_that_make_no_sense(tmp_path: Path, text: str, overrides: list[
 
 
 @pytest.mark.threads
-@pytest.mark.thorough
 @pytest.mark.parametrize("optimizer", ["downpour", "easgd"])
 def test_real_processes_train_it_and_are_repeated(tmp_path: Path, text: str, optimizer: str) -> None:
     overrides = [*RUN, text, f"optimizer={optimizer}", f"output={tmp_path}"]
@@ -199,7 +192,6 @@ def test_real_processes_train_it_and_are_repeated(tmp_path: Path, text: str, opt
     assert center(again) == center(run)
 
 
-@pytest.mark.thorough
 def test_logits_of_tied_embeddings_share_their_gradient() -> None:
     task = build()
     params, state = task.init(jax.random.key(0))

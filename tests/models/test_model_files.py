@@ -197,7 +197,6 @@ def test_a_file_that_cannot_be_imported_says_why(project, source, told):
 
 
 @pytest.mark.ray
-@pytest.mark.thorough
 def test_workers_that_cannot_see_the_files_get_their_sources(project, tmp_path):
     # The driver has built its model when the run's folder appears, and starts Ray after that.
     words = ["launcher=ray", *SMALL[1:], "launcher.workers_per_actor=2", f"output={tmp_path}", "name=run"]
@@ -211,7 +210,6 @@ def test_workers_that_cannot_see_the_files_get_their_sources(project, tmp_path):
     assert command("replay", str(tmp_path / "run"), cwd=tmp_path).stdout.startswith("identical")
 
 
-@pytest.mark.thorough
 def test_hydra_shows_the_configuration(project):
     shown = command("run", "model=model.py", "model.width=5", "--cfg", "job", "-p", "model", cwd=project)
     assert "model.py:Net" in shown.stdout, shown.stderr

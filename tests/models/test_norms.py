@@ -18,10 +18,8 @@ from distopt.models.mlp import ACTIVATIONS, NORMS, maxout
 from distopt.models.norms import divisor, inverse_root, norm
 from distopt.training.evaluation.evaluator import Evaluator
 from distopt.training.pipeline import statistics
-from tests.launchers.test_replay import center
-from tests.marks import slow
-
-pytestmark = pytest.mark.thorough
+from tests.launchers.records import center
+from tests.marks import repetition
 
 X = np.random.default_rng(0).normal(3, 2, size=(64, 6)).astype(np.float32)
 Y = (np.arange(64) % 3).astype(np.int32)
@@ -44,7 +42,8 @@ PAIRS = list(zip(itertools.cycle(ACTIVATIONS), NORMS, strict=False))
 
 
 @pytest.mark.parametrize(
-    ("activation", "norm"), [pair if pair in PAIRS else slow(*pair) for pair in itertools.product(ACTIVATIONS, NORMS)]
+    ("activation", "norm"),
+    [pair if pair in PAIRS else repetition(*pair) for pair in itertools.product(ACTIVATIONS, NORMS)],
 )
 def test_every_combination_has_a_finite_gradient(activation: str, norm: str) -> None:
     task, params, state = build(activation=activation, norm=norm, dropout=0.5, dropout_input=0.2)
@@ -176,7 +175,9 @@ RUN = ["workers=4", "epochs=15", "model.norm=batch", "evaluate.points=2", "local
 RUN += ["local.learning_rate=0.05"]
 
 
-@pytest.mark.parametrize(("norm", "partition"), [("batch", "iid"), slow("batch", "label"), slow("whitening", "iid")])
+@pytest.mark.parametrize(
+    ("norm", "partition"), [("batch", "iid"), repetition("batch", "label"), repetition("whitening", "iid")]
+)
 def test_the_center_is_evaluated_with_statistics_of_its_own(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, norm: str, partition: str
 ) -> None:
@@ -193,7 +194,7 @@ def test_the_center_is_evaluated_with_statistics_of_its_own(
 
 @pytest.mark.parametrize(
     ("optimizer", "norm"),
-    [("adag", "batch"), slow("easgd", "batch"), slow("ensemble", "batch"), slow("adag", "whitening")],
+    [("adag", "batch"), repetition("easgd", "batch"), repetition("ensemble", "batch"), repetition("adag", "whitening")],
 )
 def test_both_engines_and_a_replay_agree(tmp_path: Path, optimizer: str, norm: str) -> None:
     overrides = [*RUN, "epochs=3", f"optimizer={optimizer}", f"model.norm={norm}", f"output={tmp_path}"]

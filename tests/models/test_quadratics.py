@@ -11,10 +11,8 @@ from distopt import datasets, models
 from distopt.errors import ConfigError, DataError
 from distopt.testing import train
 from distopt.training.evaluation.optimum import Known
-from tests.marks import slow
+from tests.marks import repetition
 from tests.small import SGD, experiment
-
-pytestmark = pytest.mark.thorough
 
 H, B = np.array([1.0, 2.0, 3.0, 4.0]), np.array([0.0, 1.0, 2.0, 3.0])
 DRAWN = {"curvatures": None, "optima": None, "functions": None, "dimension": None}
@@ -82,7 +80,7 @@ def paced(folder: Path, rate: float, periods: int, start: float) -> np.ndarray:
 
 
 @pytest.mark.parametrize(
-    ("rate", "periods", "start", "mean"), [(1e-2, 40, 1.2, 1.227034), slow(1e-3, 250, 1.2304, 1.230394)]
+    ("rate", "periods", "start", "mean"), [(1e-2, 40, 1.2, 1.227034), repetition(1e-3, 250, 1.2304, 1.230394)]
 )
 def test_asynchronous_sgd_leans_towards_fast_workers(
     tmp_path: Path, rate: float, periods: int, start: float, mean: float

@@ -13,8 +13,8 @@ from distopt import models
 from distopt.errors import ConfigError
 from distopt.models.resnet import NORMS, Block
 from distopt.tasks import Task
-from tests.launchers.test_replay import center
-from tests.marks import slow
+from tests.launchers.records import center
+from tests.marks import repetition
 
 
 def build(shape: tuple[int, ...] = (8, 8), classes: int = 5, kind: Any = "classes", **settings: Any) -> Task:
@@ -40,8 +40,7 @@ def test_images_of_any_size_have_an_output_per_class(shape: tuple[int, ...], kin
     assert jax.tree.structure(after) == jax.tree.structure(state)
 
 
-@pytest.mark.thorough
-@pytest.mark.parametrize(("features", "stride"), [slow(8, 1), (16, 2)])
+@pytest.mark.parametrize(("features", "stride"), [repetition(8, 1), (16, 2)])
 def test_blocks_begin_as_their_shortcuts(features: int, stride: int) -> None:
     x = jax.random.uniform(jax.random.key(0), (2, 5, 5, 8))
     block = Block(features, stride, "group")
@@ -75,13 +74,12 @@ def test_what_makes_no_sense_is_refused(settings: dict[str, Any], told: str) -> 
 RUN = ["model=resnet", "model.width=8", "workers=3", "local.learning_rate=0.01", "evaluate.points=2"]
 
 
-@pytest.mark.thorough
 def test_it_learns_the_digits(tmp_path: Path) -> None:
     run = distopt.run([*RUN, "launcher=sim", "optimizer=averaging", "epochs=12", f"output={tmp_path}"])
     assert run.evals["accuracy"].iloc[-1] > 0.9
 
 
-@pytest.mark.parametrize("norm", [slow(norm) for norm in NORMS])
+@pytest.mark.parametrize("norm", NORMS)
 def test_both_engines_and_a_replay_agree(tmp_path: Path, norm: str) -> None:
     overrides = [*RUN, "epochs=2", f"model.norm={norm}", "optimizer=adag", f"output={tmp_path}"]
     one, other = (distopt.run([*overrides, "launcher=sim", f"launcher.width={width}"]) for width in (1, 3))

@@ -76,7 +76,6 @@ def test_what_does_not_fit_is_refused(settings: dict[str, Any], shape: tuple[int
         models.build(settings, shape, 10)
 
 
-@pytest.mark.thorough
 @pytest.mark.parametrize("settings", [MLP, CNN, {"name": "logistic"}], ids=lambda settings: settings["name"])
 def test_the_loss_is_the_cross_entropy_of_the_logits(settings: dict[str, Any]) -> None:
     model = models.build(settings, (8, 8), 5)
@@ -91,7 +90,6 @@ def test_the_loss_is_the_cross_entropy_of_the_logits(settings: dict[str, Any]) -
     assert float(model.finish(sums, jnp)["accuracy"]) == 0.25
 
 
-@pytest.mark.thorough
 @pytest.mark.parametrize("settings", [MLP, CNN], ids=lambda settings: settings["name"])
 def test_initial_values_depend_on_the_key_alone(settings: dict[str, Any]) -> None:
     first, again, other = (models.build(settings, (8, 8), 5).init(jax.random.key(seed))[0] for seed in (0, 0, 1))
@@ -101,7 +99,6 @@ def test_initial_values_depend_on_the_key_alone(settings: dict[str, Any]) -> Non
     assert not all(jax.tree.leaves(different))
 
 
-@pytest.mark.thorough
 def test_dropout_acts_in_training_only() -> None:
     model = models.build(MLP | {"hidden": [50], "dropout": 0.5}, (8, 8), 5)
     params, state = model.init(jax.random.key(0))

@@ -12,7 +12,6 @@ from distopt.errors import ResultsError
 from distopt.optimizers.downpour import downpour
 from distopt.optimizers.parts.averaged import averaged
 from distopt.rules import NOBODY, Commits
-from tests.marks import thorough
 
 SMALL = ["launcher=sim", "model=logistic", "local=sgd", "local.learning_rate=0.3", "workers=3", "epochs=1"]
 
@@ -42,7 +41,6 @@ def test_values() -> None:
         assert averages(kind, 0.5, [1], worker=NOBODY) == [0]  # an update without commits does not count
 
 
-@pytest.mark.thorough
 @pytest.mark.parametrize("optimizer", ["adag", "synchronous"])
 def test_the_average_is_evaluated_beside_the_center_and_changes_nothing(tmp_path: Path, optimizer: str) -> None:
     overrides = [*SMALL, f"optimizer={optimizer}", "evaluate.points=2", f"output={tmp_path}"]
@@ -78,10 +76,10 @@ def train_on_bowl(folder: Path, *overrides: str) -> tuple[np.ndarray, np.ndarray
     [
         "optimizer=sgp optimizer.overlap=1",
         "optimizer=sgp launcher.width=4",
-        thorough("optimizer=gradient_tracking"),
-        thorough("optimizer=adpsgd cluster.failures.mean_time_s=0.05"),
-        thorough("optimizer=adpsgd launcher.width=4"),
-        thorough("optimizer=fedbuff optimizer.buffer=1"),
+        "optimizer=gradient_tracking",
+        "optimizer=adpsgd cluster.failures.mean_time_s=0.05",
+        "optimizer=adpsgd launcher.width=4",
+        "optimizer=fedbuff optimizer.buffer=1",
     ],
 )
 def test_the_polynomial_average_is_that_of_what_is_evaluated(tmp_path: Path, method: str) -> None:
@@ -95,7 +93,6 @@ def test_the_polynomial_average_is_that_of_what_is_evaluated(tmp_path: Path, met
     assert evals["average_loss"].iloc[-1] != evals["loss"].iloc[-1]
 
 
-@pytest.mark.thorough
 def test_the_moving_average_of_gossip_counts_the_steps_of_all_workers(tmp_path: Path) -> None:
     points, saved, evals = train_on_bowl(tmp_path, "optimizer=dpsgd evaluate.average=ema evaluate.decay=0.9")
     average = points[0]
@@ -105,7 +102,6 @@ def test_the_moving_average_of_gossip_counts_the_steps_of_all_workers(tmp_path: 
     assert "worst_replica_loss" in evals
 
 
-@pytest.mark.thorough
 def test_regions_average_the_global_center(tmp_path: Path) -> None:
     points, saved, _ = train_on_bowl(tmp_path, "optimizer=hierarchical optimizer.period=2 evaluate.average=polyak")
     centers = points[[True, *(np.diff(points, axis=0) != 0).any(axis=1)]]
@@ -113,7 +109,6 @@ def test_regions_average_the_global_center(tmp_path: Path) -> None:
     np.testing.assert_allclose(saved, centers.mean(axis=0), rtol=1e-5)
 
 
-@pytest.mark.thorough
 def test_each_member_of_an_ensemble_is_averaged(tmp_path: Path) -> None:
     run = distopt.run(SMALL, "optimizer=ensemble evaluate.average=ema evaluate.decay=0", output=str(tmp_path))
     np.testing.assert_allclose(run.evals["average_loss"], run.evals["loss"], rtol=1e-5)
@@ -121,7 +116,6 @@ def test_each_member_of_an_ensemble_is_averaged(tmp_path: Path) -> None:
         run.export(average=True, member=0)
 
 
-@pytest.mark.thorough
 @pytest.mark.parametrize("width", [1, 4])
 def test_gossip_resumes_with_its_averages(tmp_path: Path, width: int) -> None:
     method = f"optimizer=sgp evaluate.average=polynomial launcher.width={width}"

@@ -14,8 +14,6 @@ from distopt.optimizers.gap_aware import gap_aware
 from tests.optimizers.tools import array, centers, equal, follow, server, window
 from tests.small import BOOTH, SGD, UNEVEN
 
-pytestmark = pytest.mark.thorough
-
 ELASTIC = {"rho": 5.0, "elastic_learning_rate": 0.04}
 CONSTANT: dict[str, Any] = {"compensation": 0.0, "adaptive": False, "decay": 0.95, "eps": 1e-7}
 

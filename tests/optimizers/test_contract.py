@@ -1,21 +1,20 @@
 """Every optimizer: the shipped contract suite, and short runs on real data. A new optimizer is a new row."""
 
 import inspect
-from functools import cache
 from pathlib import Path
 from typing import Any
 
 import numpy as np
 import optax
 import pytest
-from omegaconf import OmegaConf
 
 import distopt
 from distopt import config, optimizers
 from distopt.optimizers import GIVEN, LAUNCHER_SETTINGS
 from distopt.runs.results import Run
 from distopt.testing import check
-from tests.marks import quick, thorough
+from tests.marks import mark_repetitions
+from tests.optimizers.defaults import from_yaml
 
 #: optimizer -> settings that suit three workers on small problems, besides those of its YAML
 TABLE: dict[str, dict[str, Any]] = {
@@ -77,21 +76,11 @@ TABLE: dict[str, dict[str, Any]] = {
 }
 
 
-@cache
-def from_yaml(name: str) -> dict[str, Any]:
-    settings: Any = OmegaConf.to_container(config.compose([f"optimizer={name}"])["optimizer"])
-    return settings
-
-
 def test_every_optimizer_has_a_row() -> None:
     assert set(TABLE) == set(config.choices("optimizer"))
 
 
-#: whose contracts `make test` checks; CI checks all
-KINDS = ("synchronous", "aeasgd", "adag", "fedbuff", "dpsgd")
-
-
-@pytest.mark.parametrize("name", quick(TABLE, KINDS, others=thorough))
+@pytest.mark.parametrize("name", TABLE)
 def test_contract(name: str) -> None:
     check(optimizers.factory(name), **from_yaml(name) | TABLE[name])
 
@@ -108,15 +97,7 @@ def test_it_says_what_it_commits(name: str) -> None:
     assert built.worker.sends is not None or built.peers is not None
 
 
-def tried(name: str) -> Any:
-    """Runs take seconds: some kinds of rule are quick, and those who read the same runs do so in one process."""
-    marks = [pytest.mark.xdist_group(f"runs of {name}")]
-    return pytest.param(
-        name, marks=marks if name in ("easgd", "adag", "rennala", "gem") else [*marks, pytest.mark.slow]
-    )
-
-
-@pytest.fixture(scope="module", params=[tried(name) for name in TABLE])
+@pytest.fixture(scope="module", params=mark_repetitions(TABLE, ["easgd", "adag", "rennala", "gem"]))
 def runs(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> list[Run]:
     """An optimizer's runs with the seeds 0, 0 and 1: some four hundred samples per worker on the digits."""
     name, output = request.param, tmp_path_factory.mktemp(request.param)
@@ -132,7 +113,6 @@ def center(run: Run) -> dict[str, bytes]:
         return {key: array.tobytes() for key, array in arrays.items()}
 
 
-@pytest.mark.thorough
 def test_loss_falls_on_digits(runs: list[Run]) -> None:
     for run in runs:
         loss = run.evals.loc[run.evals["split"] == "validation", "loss"].to_numpy()
@@ -140,7 +120,6 @@ def test_loss_falls_on_digits(runs: list[Run]) -> None:
         assert loss[-1] < 0.95 * loss[0]
 
 
-@pytest.mark.thorough
 def test_the_seed_decides_every_bit(runs: list[Run]) -> None:
     first, again, other = runs
     assert center(first) == center(again)

@@ -39,7 +39,6 @@ def test_the_cosine_of_commit_and_progress(kind: str, expected: float) -> None:
     np.testing.assert_array_equal(update.center, plain.center)
 
 
-@pytest.mark.thorough
 def test_it_is_recorded_for_compressed_commits_too_and_changes_no_bit() -> None:
     built = experiment("downpour", workers=3, settings={"server": None})
     watched = diagnostics.observed(built.optimizer, ["progress"])

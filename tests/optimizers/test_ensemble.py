@@ -15,8 +15,6 @@ from distopt.training.worker.worker_programs import Replica
 from tests.optimizers.tools import array, equal
 from tests.small import ADAM, UNEVEN, blobs, experiment
 
-pytestmark = pytest.mark.thorough
-
 LOGISTIC = {"model": {"name": "logistic"}, "data": blobs(), "batch_size": 4, "window": 2}
 ROUNDS = [0, 1, 2] * 4
 

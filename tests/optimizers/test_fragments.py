@@ -42,7 +42,6 @@ def test_one_fragment_is_the_plain_rule() -> None:
     assert fragmented(plain, 5, **cut(1)) is plain
 
 
-@pytest.mark.thorough
 @pytest.mark.parametrize(("blend", "overlap"), [(0.0, 0), (0.5, 0), (0.0, 2), (0.5, 2)])
 def test_each_fragment_has_windows_and_an_outer_momentum_of_its_own(blend: float, overlap: int) -> None:
     """Coordinates of a quadratic do not know of each other: each is trained as if it were alone, in its own phase."""
@@ -139,7 +138,6 @@ def test_a_run_too_short_to_exchange_all_fragments_is_warned_of() -> None:
     assert warnings_of(enough) == []
 
 
-@pytest.mark.thorough
 def test_steps_hide_what_an_exchange_takes(tmp_path: Path) -> None:
     """On a slow line a window of 10 steps of 10 ms and an exchange of 60 ms take 160 ms, and 100 ms with an overlap."""
     line = ["cluster.network.up.latency_s=0.03", "cluster.network.down.latency_s=0.03", "cluster.server.seconds=0"]
@@ -196,7 +194,6 @@ def test_each_fragment_is_compressed_with_a_residual_of_its_own() -> None:
     assert centers == [[3, 0, 0, 0], [3, 0, 0, 5], [3, 1, 0, 5], [3, 1, 2, 5]]
 
 
-@pytest.mark.thorough
 def test_quantized_fragments_send_a_quarter_and_train_as_well(tmp_path: Path) -> None:
     task = ["launcher=sim", "optimizer=diloco", "optimizer.window=4", "fragments.count=2", f"output={tmp_path}"]
     exact, quantized = (distopt.run([*task, f"compression={name}"]) for name in ("none", "int8"))

@@ -20,7 +20,6 @@ def warns(words):
     return any("does not forget" in each for each in warnings_of(build(validate(compose(words)))))
 
 
-@pytest.mark.thorough
 @pytest.mark.parametrize("name", STATEFUL)
 def test_exactly_the_rules_that_miss_the_survivors_optimum_warn(name):
     experiment = build(validate(compose(f"{TASK} optimizer={name} launcher=sim launcher.width=1")))

@@ -23,11 +23,9 @@ from distopt.rules import DistributedOptimizer, Meetings
 from distopt.topologies import Topology, from_edges
 from distopt.training import building
 from distopt.training.checks.warnings import warnings_of
-from tests.marks import quick, slow
+from tests.marks import mark_repetitions, repetition
 from tests.optimizers.peers import drawn, graph, rounds, steps, still
 from tests.small import blobs, experiment
-
-pytestmark = pytest.mark.thorough
 
 ATC, CTA = dpsgd(order="atc"), dpsgd(order="cta")
 NOBODY = from_edges("nobody", 4, [], [])
@@ -104,7 +102,12 @@ def test_cta_differs_from_averaging_by_the_last_steps() -> None:
 
 @pytest.mark.parametrize(
     "optimizer",
-    [ATC, slow(CTA), choco(gamma=0.0, order="paper", encoder=SIGN), slow(choco(gamma=0.0, order="code", encoder=SIGN))],
+    [
+        ATC,
+        repetition(CTA),
+        choco(gamma=0.0, order="paper", encoder=SIGN),
+        repetition(choco(gamma=0.0, order="code", encoder=SIGN)),
+    ],
 )
 def test_where_nobody_hears_anybody_each_trains_alone(optimizer: DistributedOptimizer) -> None:
     topology = NOBODY if optimizer in (ATC, CTA) else graph("ring", 4)
@@ -125,7 +128,9 @@ CONSERVING = {
 }
 
 
-@pytest.mark.parametrize("name", quick(CONSERVING, ["cta", "d2", "gradient_tracking", "gossip_pga", "choco, paper"]))
+@pytest.mark.parametrize(
+    "name", mark_repetitions(CONSERVING, ["cta", "d2", "gradient_tracking", "gossip_pga", "choco, paper"])
+)
 def test_the_mean_moves_by_local_steps_alone(name: str) -> None:
     found = rounds(CONSERVING[name], graph("path", 5), drawn, 25)
     close(np.diff(found.where.mean(axis=1)), found.moved.mean(axis=1), 1e-10)
@@ -137,11 +142,11 @@ def test_the_mean_moves_by_local_steps_alone(name: str) -> None:
     [
         ("atc", "exponential"),
         ("exact_diffusion", "one_peer"),
-        slow("gradient_tracking", "pairs"),
-        slow("cta", "one_peer"),
-        slow("sgp", "pairs"),
-        slow("gossip_pga", "exponential"),
-        slow("gradient_tracking", "exponential"),
+        repetition("gradient_tracking", "pairs"),
+        repetition("cta", "one_peer"),
+        repetition("sgp", "pairs"),
+        repetition("gossip_pga", "exponential"),
+        repetition("gradient_tracking", "exponential"),
     ],
 )
 def test_so_it_does_in_graphs_that_are_directed_or_change(name: str, topology: str) -> None:
@@ -154,9 +159,9 @@ def test_so_it_does_in_graphs_that_are_directed_or_change(name: str, topology: s
     [
         (d2(), "path"),
         (exact_diffusion(), "ring"),
-        slow(exact_diffusion(), "one_peer"),
+        repetition(exact_diffusion(), "one_peer"),
         (gradient_tracking(), "ring"),
-        slow(gradient_tracking(), "exponential"),
+        repetition(gradient_tracking(), "exponential"),
     ],
 )
 def test_corrections_end_at_the_optimum_of_unequal_data(optimizer: DistributedOptimizer, topology: str) -> None:
@@ -189,7 +194,7 @@ def test_tracked_vectors_sum_to_the_last_steps_and_are_stable_on_a_hypercube() -
     close(ends, (h * b).sum() / h.sum(), 1e-9)
 
 
-@pytest.mark.parametrize("optimizer", [d2(), slow(exact_diffusion()), gradient_tracking()])
+@pytest.mark.parametrize("optimizer", [d2(), repetition(exact_diffusion()), gradient_tracking()])
 def test_who_leaves_is_heard_as_if_its_last_update_were_repeated(optimizer: DistributedOptimizer) -> None:
     found = rounds(optimizer, graph("path", 4), steps(0.1), 2500, until=[2500, 2500, 2500, 200])
     last = found.moved[199, 3]
@@ -214,7 +219,7 @@ def test_late_messages_keep_the_sums_with_what_is_on_its_way() -> None:
     close(found.states.w.sum() + away.sum(), 4.0, 1e-9)
 
 
-@pytest.mark.parametrize("overlap", [slow(1), 3])
+@pytest.mark.parametrize("overlap", [repetition(1), 3])
 def test_with_late_messages_x_moves_by_local_steps_alone(overlap: int) -> None:
     found = rounds(sgp(overlap=overlap), graph("ring", 5), drawn, 7)
     away = found.server.sent.x[:, :, 0] * (1 - 1 / 3)  # a worker keeps a third
@@ -227,7 +232,7 @@ def test_where_rows_sum_to_1_push_sum_is_dpsgd() -> None:
     assert (found.states.w == 1).all()
 
 
-@pytest.mark.parametrize("optimizer", [slow(ATC), sgp(overlap=0)])
+@pytest.mark.parametrize("optimizer", [repetition(ATC), sgp(overlap=0)])
 def test_one_peer_after_the_other_gives_the_mean_after_three_rounds_of_eight(optimizer: DistributedOptimizer) -> None:
     start = np.random.default_rng(0).normal(size=8)
     found = rounds(optimizer, graph("one_peer", 8), still, 3, start).where
@@ -242,7 +247,8 @@ def test_choco_that_sends_all_is_dpsgd(order: str, expected: DistributedOptimize
 
 
 @pytest.mark.parametrize(
-    ("order", "encoder"), [("paper", SIGN), slow("code", TOPK), slow("code", {"name": "bf16", "rounding": "nearest"})]
+    ("order", "encoder"),
+    [("paper", SIGN), repetition("code", TOPK), repetition("code", {"name": "bf16", "rounding": "nearest"})],
 )
 def test_workers_know_the_mix_of_the_estimates_of_their_neighbours(order: str, encoder: dict[str, Any]) -> None:
     topology = graph("path", 5)
@@ -387,7 +393,7 @@ def test_a_clock_of_all_workers_needs_a_server(clock: str) -> None:
 
 
 def configured(name: str, topology: dict[str, Any], workers: int) -> dict[str, Any]:
-    from tests.optimizers.test_contract import from_yaml
+    from tests.optimizers.defaults import from_yaml
 
     rest = {"compression": {"name": "none"}, "seed": 0, "on_bad_commit": "stop"}
     return {"optimizer": from_yaml(name), "topology": topology, "workers": workers, **rest}

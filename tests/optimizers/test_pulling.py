@@ -15,8 +15,6 @@ from distopt.testing import train
 from tests.optimizers.tools import Order, array, centers, equal, server, window
 from tests.small import ADAM, BEALE, UNEVEN, experiment
 
-pytestmark = pytest.mark.thorough
-
 ELASTIC = {"rho": 5.0, "elastic_learning_rate": 0.04}
 OFFICIAL: dict[str, Any] = {"kappa": 1.0, "momentum": 0.5, "eps": 1e-12, "most": 5.0, "ahead": True}
 PAPER = OFFICIAL | {"most": None, "ahead": False}

@@ -12,8 +12,8 @@ from distopt.cluster import Cluster, Law, Workload, schedule
 from distopt.config import compose, validate
 from distopt.errors import ConfigError
 from distopt.rules.synchrony import BARRIER, Synchrony
-from tests.launchers.test_checkpoints import BOOTH, train
-from tests.launchers.test_replay import center
+from tests.launchers.checkpointed import BOOTH, train
+from tests.launchers.records import center
 
 PLAIN = [*BOOTH, "optimizer=diloco", "local=sgd", "local.learning_rate=0.01", "checkpoint.every=null"]
 
@@ -46,7 +46,6 @@ def test_a_quorum_of_all_is_a_barrier() -> None:
     assert others == [one, one]
 
 
-@pytest.mark.thorough
 def test_workers_that_were_late_go_on_with_the_fragment_of_the_others() -> None:
     """On a quadratic each coordinate is a fragment: all of them fall, though every worker is late now and then."""
     settings = ["fragments.count=2", "fragments.overlap=1", "cluster=stragglers", "cluster.stragglers.chance=0.2"]
@@ -58,7 +57,6 @@ def test_workers_that_were_late_go_on_with_the_fragment_of_the_others() -> None:
     assert evals[-1]["loss"] < 0.01 * evals[0]["loss"]
 
 
-@pytest.mark.slow
 def test_runs_with_a_grace_time_are_repeated_bit_by_bit(tmp_path: Path) -> None:
     given = ["fragments.count=3", "fragments.overlap=2", "quorum.size=2", "quorum.grace=0.01", "optimizer=diloco"]
     given += ["workers=4", "optimizer.window=4", "steps=40", f"output={tmp_path}", "model=logistic"]

@@ -11,7 +11,6 @@ from distopt.optimizers import local
 from distopt.optimizers.fedopt import adaptive
 from distopt.training.building import build
 from distopt.training.checks.warnings import warnings_of
-from tests.marks import thorough
 
 DELTAS = np.random.default_rng(0).normal(size=(5, 3)) * [1.0, 1e-2, 1e-5]
 
@@ -49,7 +48,7 @@ def test_rmsprop_has_its_eps_where_optax_or_pytorch_has_it(inside):
         np.testing.assert_allclose(step, -1e-3 * g / ((v + 1e-8) ** 0.5 if inside else v**0.5 + 1e-8), rtol=1e-5)
 
 
-@pytest.mark.parametrize("overlap", [thorough(1), 2, thorough(4)])
+@pytest.mark.parametrize("overlap", [1, 2, 4])
 def test_overlap_sgp_trains_at_the_nominal_learning_rate(tmp_path, overlap):
     words = "launcher=sim model=quadratic dataset=none local=sgd local.learning_rate=0.001 steps=200 evaluate.every=100"
     x = distopt.run(f"{words} optimizer=sgp optimizer.overlap={overlap} output={tmp_path}").evals["x0"]

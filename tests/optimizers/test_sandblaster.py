@@ -20,8 +20,6 @@ from distopt.training.worker.batches import portion_indices
 from tests.optimizers.tools import array, equal
 from tests.small import SGD, UNEVEN, blobs, experiment
 
-pytestmark = pytest.mark.thorough
-
 SETTINGS = {"portions": 4, "memory": 10, "sufficient_decrease": 1e-4, "curvature": 0.9, "trials": 20}
 EXACT = SETTINGS | {"portions": 1, "curvature": 1e-3}
 CURVATURES = [1.0, 3.0, 10.0, 30.0]

@@ -64,7 +64,6 @@ def test_as_many_backups_as_workers_are_refused() -> None:
         backup(backups=3, local=SGD, workers=3)
 
 
-@pytest.mark.thorough
 @pytest.mark.parametrize(
     ("groups", "other", "order"), [(1, "synchronous", ROUNDS), (3, "downpour", UNEVEN), (9, "downpour", UNEVEN)]
 )

@@ -27,13 +27,11 @@ from distopt.optimizers.scaffold import scaffold
 from distopt.rules import Commits, DistributedOptimizer, Steps
 from distopt.testing import train
 from distopt.training.server.update import idle
-from tests.marks import slow
+from tests.marks import repetition
 from tests.optimizers.compression.tools import NOTHING
 from tests.optimizers.quadratics import MINIMUM, TIMES, B, H, order, settle, together
 from tests.optimizers.tools import array, centers, equal, follow, server, window
 from tests.small import experiment
-
-pytestmark = pytest.mark.thorough
 
 SGD = optax.sgd(0.02)
 CYCLE = 15  # commits in the 8 seconds of the slowest worker
@@ -51,7 +49,7 @@ def weighted(weights: np.ndarray) -> float:
     return float(np.sum(weights * B) / np.sum(weights))
 
 
-@pytest.mark.parametrize("rate", [1e-2, slow(1e-3)])
+@pytest.mark.parametrize("rate", [1e-2, repetition(1e-3)])
 def test_plain_asynchronous_sgd_weighs_by_frequency_and_rescaled_does_not(rate: float) -> None:
     who = order(TIMES, 2000 * CYCLE)
     plain, scaled = (settle(rule, who, rate)[-CYCLE:].mean() for rule in (downpour(), rescaled(limit=None)))
@@ -245,7 +243,9 @@ def test_one_worker_alone_is_sequential(name: str) -> None:
 SMALL = ["workers=3", "epochs=2", "model=logistic", "local=sgd", "optimizer.window=4", "evaluate.points=1"]
 
 
-@pytest.mark.parametrize("name", ["fednova", slow("scaffold"), slow("ca2fl"), slow("ringleader"), slow("rescaled")])
+@pytest.mark.parametrize(
+    "name", ["fednova", repetition("scaffold"), repetition("ca2fl"), repetition("ringleader"), repetition("rescaled")]
+)
 def test_every_engine_gives_the_server_the_same(tmp_path: Path, name: str) -> None:
     """Among others the steps of windows, and the state of a worker's rule to its corrections."""
     cluster = ["cluster=heterogeneous", "cluster.step.spread=1"]

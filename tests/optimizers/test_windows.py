@@ -14,11 +14,9 @@ from distopt.optimizers.post_local import post_local
 from distopt.rules.windows import count, lengths
 from distopt.runs.results import Run
 from tests.launchers.records import assert_complete, assert_same
-from tests.marks import slow
+from tests.marks import repetition
 from tests.optimizers.tools import array, centers, equal, window
 from tests.small import BEALE, SGD
-
-pytestmark = pytest.mark.thorough
 
 SMALL = ["workers=3", "epochs=2", "model=logistic", "local=sgd", "optimizer.window=4", "evaluate.points=1"]
 UNEQUAL = "cluster.stragglers.workers=[1]", "cluster.stragglers.factor=2.5"
@@ -83,7 +81,7 @@ def test_slower_workers_commit_as_often_with_dynamic_local_updates(tmp_path: Pat
 
 @pytest.mark.parametrize(
     ("optimizer", "settings"),
-    [("async_diloco", ["optimizer.dynamic=true", *UNEQUAL]), slow("post_local", ["optimizer.warmup=5"])],
+    [("async_diloco", ["optimizer.dynamic=true", *UNEQUAL]), repetition("post_local", ["optimizer.warmup=5"])],
 )
 def test_every_engine_and_the_replay_take_the_same_windows(tmp_path: Path, optimizer: str, settings: list[str]) -> None:
     single, batched = (simulate(tmp_path, optimizer, *settings, f"launcher.width={width}") for width in (1, 4))

@@ -10,7 +10,6 @@ import pytest
 import distopt
 from distopt.cli import main
 from distopt.errors import ConfigError
-from tests.marks import thorough
 from tests.own.sources import center
 
 RULE = """
@@ -101,7 +100,7 @@ def assert_server_is_blamed(run, update):
 @pytest.mark.parametrize("update", [2, 4])
 @pytest.mark.parametrize(
     "engine",
-    ["launcher.width=1", "launcher.width=4", thorough("steps=1000"), thorough("launcher.width=4 evaluate.average=ema")],
+    ["launcher.width=1", "launcher.width=4", "steps=1000", "launcher.width=4 evaluate.average=ema"],
 )
 def test_a_nan_of_the_server_rule_is_blamed_on_it_and_not_saved(engine, update):
     write_rule()
@@ -129,7 +128,6 @@ def watched(*, breaks_at=0, start=0.0):
 """
 
 
-@pytest.mark.thorough
 @pytest.mark.threads
 @pytest.mark.parametrize(("servers", "start", "update"), [(1, 1, 2), (2, 1, 2), (2, 2, 2), (2, 2, 4)])
 def test_real_servers_blame_the_rule_whichever_shard_is_not_finite(servers, start, update):
@@ -138,7 +136,6 @@ def test_real_servers_blame_the_rule_whichever_shard_is_not_finite(servers, star
     assert_server_is_blamed(distopt.run(TASK, "workers=2 model.start=[1,2] evaluate.points=1", settings), update)
 
 
-@pytest.mark.slow
 @pytest.mark.ray
 def test_workers_that_all_reduce_blame_the_rule():
     write_rule()

@@ -13,7 +13,6 @@ from distopt.errors import ConfigError
 from distopt.runner.run import check
 from distopt.training.building import build
 from scripts.tools.manual import DOCS, read
-from tests.marks import thorough
 from tests.own.sources import center, edit
 
 PAGE = read(DOCS / "reference" / "extending.md")
@@ -42,9 +41,9 @@ def test_the_exchange_by_hand_prints_what_the_page_shows():
     "feature",
     [
         "",
-        thorough("launcher.width=4"),
-        thorough("compression=topk compression.share=1"),
-        thorough("schedule=warmup schedule.warmup=1 schedule.clock=samples"),
+        "launcher.width=4",
+        "compression=topk compression.share=1",
+        "schedule=warmup schedule.warmup=1 schedule.clock=samples",
     ],
 )
 def test_adopt_replaces_the_momentum(feature):

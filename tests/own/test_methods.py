@@ -18,7 +18,7 @@ from distopt.runs import checkpoints
 from distopt.training.building import build
 from scripts.tools.manual import DOCS
 from tests.launchers.ray.threads import command
-from tests.marks import slow, thorough
+from tests.marks import mark_repetitions, repetition
 
 SAMPLES, FEATURES, WORKERS, STEPS, WINDOW, RATE = 16, 3, 4, 26, 2, 0.05
 MODEL = f"""
@@ -143,7 +143,7 @@ def test_an_example_has_at_most_40_lines(method):
     assert len((DOCS / "examples" / f"{method}.py").read_text().splitlines()) <= 40
 
 
-@pytest.mark.parametrize("engine", ["one by one", "vectorized", thorough("chained")])
+@pytest.mark.parametrize("engine", ["one by one", "vectorized", "chained"])
 @each_method
 def test_a_simulation_follows_the_equations_and_resumes(monkeypatch, method, engine):
     width = {"one by one": 1, "vectorized": 4, "chained": "null"}[engine]
@@ -159,7 +159,6 @@ def test_a_simulation_follows_the_equations_and_resumes(monkeypatch, method, eng
     assert_follows_equations(resumed, method)
 
 
-@pytest.mark.thorough
 @pytest.mark.threads
 @each_method
 def test_real_workers_follow_the_equations_and_resume(method):
@@ -171,9 +170,8 @@ def test_real_workers_follow_the_equations_and_resume(method):
     assert command("replay", str(run.folder), cwd=run.folder).stdout.startswith("identical")
 
 
-@pytest.mark.slow
 @pytest.mark.ray
-@each_method
+@pytest.mark.parametrize("method", mark_repetitions(METHODS, ["fedsam"]))
 def test_real_processes_that_all_reduce_agree_with_the_simulation(method):
     settings = choose(method, "workers=2 batch_size=8 launcher.exchange=allreduce")
     real, simulated = distopt.run(settings), distopt.run(settings, ONE_BY_ONE)
@@ -181,8 +179,7 @@ def test_real_processes_that_all_reduce_agree_with_the_simulation(method):
     assert real.commits["bytes_up"].tolist() == simulated.commits["bytes_up"].tolist()
 
 
-@pytest.mark.thorough
-@pytest.mark.parametrize("method", ["desloc", slow("fedsam"), slow("qsr")])
+@pytest.mark.parametrize("method", ["desloc", repetition("fedsam"), repetition("qsr")])
 def test_an_example_keeps_the_contract(monkeypatch, method):
     monkeypatch.syspath_prepend(DOCS / "examples")
     testing.check(getattr(__import__(method), method), window=4)
@@ -191,19 +188,19 @@ def test_an_example_keeps_the_contract(monkeypatch, method):
 @pytest.mark.parametrize(
     ("method", "feature"),
     [
-        *(thorough(method, "launcher.exchange=allreduce") for method in METHODS),
-        *(slow(method, "launcher.servers=2") for method in METHODS),
-        *(thorough(method, "compression=topk compression.share=1") for method in ("fedsam", "qsr")),
-        *(slow(method, "clients.weighting=samples") for method in METHODS),
-        slow("desloc", "debug=true"),
-        slow("fedsam", "debug=true"),
+        *((method, "launcher.exchange=allreduce") for method in METHODS),
+        *(repetition(method, "launcher.servers=2") for method in METHODS),
+        *((method, "compression=topk compression.share=1") for method in ("fedsam", "qsr")),
+        *(repetition(method, "clients.weighting=samples") for method in METHODS),
+        repetition("desloc", "debug=true"),
+        repetition("fedsam", "debug=true"),
     ],
 )
 def test_features_that_change_no_number_leave_the_equations(method, feature):
     assert_follows_equations(distopt.run(choose(method, ONE_BY_ONE, feature)), method)
 
 
-@pytest.mark.parametrize("width", [1, thorough(4)])
+@pytest.mark.parametrize("width", [1, 4])
 def test_sampled_clients_keep_their_moments_and_get_the_averages_that_are_due(width):
     settings = f"launcher=sim launcher.width={width} clients.share=0.5"
     run = distopt.run(choose("desloc", settings))
@@ -225,9 +222,8 @@ def test_sampled_clients_keep_their_moments_and_get_the_averages_that_are_due(wi
     assert run.commits["bytes_up"][::2].tolist()[: len(DESLOC_BYTES)] == DESLOC_BYTES
 
 
-@pytest.mark.thorough
 @pytest.mark.parametrize("method", ["fedsam", "qsr"])
-@pytest.mark.parametrize("feature", ["clients.share=0.5 compression=int8", slow("fragments.count=2")])
+@pytest.mark.parametrize("feature", ["clients.share=0.5 compression=int8", repetition("fragments.count=2")])
 def test_other_features_train(method, feature):
     run = distopt.run(choose(method, ONE_BY_ONE, feature))
     assert run.status == "done"

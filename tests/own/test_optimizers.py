@@ -229,7 +229,6 @@ def test_predict_and_hydras_own_options_take_a_file(capsys, monkeypatch):
 
 
 @pytest.mark.ray
-@pytest.mark.thorough
 def test_server_and_workers_that_cannot_see_the_files_get_them(project, tmp_path):
     words = f"{BOOTH} {BOTH} launcher.workers_per_actor=2 output={tmp_path} name=run".replace("=sim", "=ray").split()
     with Launched("run", *words, cwd=project) as launched:

@@ -24,7 +24,7 @@ from distopt.search.tuning.contenders import build_contenders
 from distopt.training.building import build
 from distopt.training.checks.properties import sends_codes
 from scripts.tools.manual import DOCS, read
-from tests.marks import thorough
+from tests.marks import repetition
 from tests.own.sources import SGD, center, edit
 
 PARTS = re.search(r"^# parts\.py\n(.*?)^```", read(DOCS / "reference" / "extending.md"), re.MULTILINE | re.DOTALL)[1]
@@ -118,7 +118,9 @@ def test_a_part_computes_its_equations_and_an_edit_counts_as_its_setting_does(pr
     assert edited.summary["bytes_up"] == changed.summary["bytes_up"]
 
 
-@pytest.mark.parametrize("launcher", ["sim", pytest.param(SLOW_RAY, marks=[pytest.mark.threads, pytest.mark.slow])])
+@pytest.mark.parametrize(
+    "launcher", ["sim", pytest.param(SLOW_RAY, marks=[pytest.mark.threads, pytest.mark.repetition])]
+)
 @each_kind
 def test_a_run_resumes_and_replays_from_its_copy_if_that_is_trusted(group, launcher, capsys):
     run = distopt.run(TASK, choose(group), f"launcher={launcher} checkpoint.every=1 name=one")
@@ -136,9 +138,10 @@ def test_a_run_resumes_and_replays_from_its_copy_if_that_is_trusted(group, launc
     assert main(["replay", foreign, "--trust-code"]) == 0
 
 
-@pytest.mark.slow
 @pytest.mark.ray
-@pytest.mark.parametrize("groups", [("compression", "schedule"), ("fold", "attack"), ("topology",)])
+@pytest.mark.parametrize(
+    "groups", [("compression", "schedule"), repetition(("fold", "attack")), repetition(("topology",))]
+)
 def test_real_workers_get_the_code(groups):
     overrides = [choose(group) for group in groups]
     real = distopt.run(TASK, *overrides, "launcher.workers_per_actor=3")
@@ -277,7 +280,6 @@ def test_indices_and_values_are_charged_as_all_gathered(declared):
     assert set(run.commits["bytes_down"]) == {(WORKERS - 1) * 8}
 
 
-@pytest.mark.slow
 @pytest.mark.ray
 def test_real_workers_all_gather_indices_and_values():
     Path("sparse.py").write_text(SPARSE)
@@ -287,7 +289,6 @@ def test_real_workers_all_gather_indices_and_values():
     np.testing.assert_allclose(center(real), center(distopt.run(SIMULATED, settings)), rtol=1e-5)
 
 
-@pytest.mark.thorough
 def test_packaged_optimizers_with_a_barrier_send_no_codes():
     experiments = {
         name: build(validate(compose(f"{SIMULATED} workers=8 optimizer={name}"))) for name in descriptions("optimizer")
@@ -307,7 +308,7 @@ def halved(*, summable=True):
 """
 
 
-@pytest.mark.parametrize("exchange", ["launcher.exchange=allreduce", thorough("cluster.network.collective=tree")])
+@pytest.mark.parametrize("exchange", ["launcher.exchange=allreduce", "cluster.network.collective=tree"])
 def test_codes_are_summed_only_if_they_are_declared_and_found_to_add_up(exchange):
     Path("halved.py").write_text(HALVED)
     chosen = f"{SIMULATED} {AVERAGED} {exchange}"

@@ -171,7 +171,6 @@ def cell(project, tmp_path):
         manager.shutdown_kernel()
 
 
-@pytest.mark.thorough
 def test_a_notebook_tunes_its_function_and_shows_table_and_figure(cell, capsys):
     words = f"{BOOTH} {SGD} optimizer.window=2 target=30 trials=2 seeds=1 final_seeds=2"
     cell(MINE)

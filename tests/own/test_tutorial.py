@@ -20,7 +20,6 @@ SMALL += " optimizer.window=2 local.learning_rate=0.02"
 TIME = "time_to_target_s"
 
 
-@pytest.mark.thorough
 @pytest.mark.figures
 def test_it_ends_with_a_table_a_figure_and_a_report_that_agree(capsys):
     write_sources(PAGE)

@@ -28,6 +28,8 @@ def rules(local, *, part="steps", regions=False, overlap=0, bound=None):
         velocity = each(lambda v, d: 0.5 * v + d, velocity, mean(commits.message))
         if part == "layers":
             velocity = each(lambda v: v / jnp.linalg.norm(v), velocity)
+        if part == "noise":
+            velocity = each(lambda v: v + 0.001 * jax.random.normal(jax.random.key(0), v.shape), velocity)
         if part != "reply":
             return Update(each(jnp.add, center, velocity), velocity)
         replies = each(lambda v, pulled: v - 0.1 * pulled, velocity, commits.pulled)
@@ -127,7 +129,6 @@ def test_the_law_knows_every_feature_and_mode():
     assert sorted([*NEUTRAL, *WITHOUT_NEUTRAL]) == sorted([*FEATURES, *get_args(ModeName)])
 
 
-@pytest.mark.thorough
 @pytest.mark.threads
 @pytest.mark.parametrize(("settings", "refused"), [row for rows in NEUTRAL.values() for row in rows])
 def test_a_rule_follows_its_equations_or_is_refused(settings, refused):
@@ -139,7 +140,6 @@ def test_a_rule_follows_its_equations_or_is_refused(settings, refused):
         np.testing.assert_allclose(center(train(part, settings)), follow_equations(part), rtol=1e-4, err_msg=part)
 
 
-@pytest.mark.thorough
 @pytest.mark.parametrize("part", PARTS)
 def test_an_overlap_only_delays_the_adoption(part):
     np.testing.assert_allclose(center(train(part, "optimizer.overlap=1")), follow_equations(part, 1), rtol=1e-4)
@@ -171,8 +171,19 @@ def test_a_refusal_names_what_the_server_of_a_region_lacks(worker):
         train("steps", "optimizer.regions=true")
 
 
-def test_fragments_refuse_an_update_by_layer_except_in_a_run_of_an_earlier_release():
-    task = "launcher=sim model=logistic steps=2 evaluate.points=1 optimizer=rules.py:rules optimizer.part=layers"
-    with pytest.raises(ConfigError, match="one flat array"):
+@pytest.mark.parametrize(
+    ("part", "blend", "warns"),
+    [("layers", 0.5, True), ("noise", 0.5, True), ("noise", 0, False), ("steps", 0.5, False)],
+)
+def test_fragments_warn_of_an_update_that_differs_on_a_flat_array(part, blend, warns):
+    task = f"launcher=sim model=logistic steps=2 evaluate.points=1 optimizer=rules.py:rules optimizer.part={part}"
+    run = distopt.run(task, f"fragments.blend={blend}")
+    assert run.finished
+    assert any("one flat array" in warning for warning in run.info["warnings"]) == warns
+
+
+def test_fragments_refuse_own_replies_except_in_a_run_of_an_earlier_release():
+    task = "launcher=sim model=logistic steps=2 evaluate.points=1 optimizer=rules.py:rules optimizer.part=reply"
+    with pytest.raises(ConfigError, match="replies of its own"):
         distopt.run(task, "fragments.blend=0.5")
     assert distopt.run(task, "fragments.blend=0.5 release=0.5").finished

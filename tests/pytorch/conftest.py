@@ -1,4 +1,4 @@
-"""These tests need the extra `hf`, which `make test-thorough` installs; `make test` leaves the folder out."""
+"""These tests need the extra `hf`, which `make test-ci` installs; `make test` leaves the folder out."""
 
 import importlib.util
 from pathlib import Path

@@ -18,7 +18,6 @@ from distopt.errors import ConfigError
 from distopt.training.building import build
 from distopt.training.checks.warnings import warnings_of
 
-pytestmark = pytest.mark.thorough
 CALLS = []
 
 

@@ -30,10 +30,8 @@ from distopt.system.torch_redirection import DeviceRedirection
 from distopt.tasks.converted import Inputs, Placement
 from distopt.training.building import build
 from distopt.training.plan import module_device
-from tests.pytorch.test_eager import split_weights
+from tests.pytorch.eager import split_weights
 from tests.stand_in_gpus import StandIns
-
-pytestmark = pytest.mark.thorough
 
 DEVICE = "cpu"  # what a script's `"cuda" if torch.cuda.is_available() else "cpu"` gives while it is imported
 TEMPERATURES = torch.tensor([1.0, 2.0, 0.5])
@@ -360,7 +358,6 @@ assert jax.numpy.ones(3).device == gpu
 """
 
 
-@pytest.mark.slow
 def test_jax_stays_on_the_cpu_beside_its_gpu(tmp_path):
     variables = os.environ | StandIns(tmp_path, 1).variables
     variables["PYTHONPATH"] += f"{os.pathsep}{os.getcwd()}"

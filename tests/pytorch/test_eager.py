@@ -1,7 +1,7 @@
 """A module that does not convert runs eagerly, and trains as in plain PyTorch."""
 
 import threading
-from functools import cache, partial
+from functools import partial
 
 import jax
 import numpy as np
@@ -20,20 +20,7 @@ from distopt.training.checks import probes
 from distopt.training.evaluation import whole_split
 from distopt.training.worker.batches import Itinerary
 from tests.pytorch import dynamic
-
-pytestmark = pytest.mark.thorough
-
-HERE = dynamic.__name__
-EAGER = "adapter.execution=eager"
-
-
-def list_overrides(model, data="points", loss=None):
-    return f"launcher=sim model={HERE}:{model} dataset={HERE}:{data} " + (f"model.loss={HERE}:{loss}" if loss else "")
-
-
-@cache
-def build_experiment(model, overrides="", **problem):
-    return build(validate(compose(f"{list_overrides(model, **problem)} {overrides}")))
+from tests.pytorch.eager import EAGER, HERE, build_experiment, list_overrides, split_weights
 
 
 def make_samples(name):
@@ -118,13 +105,6 @@ def test_a_fused_layer_shows_its_products():
     projections, attention, head = 3 * (2 * 6 + 2 * 2 + 2 * 4 + 4 * 2), 2 * 3 * 3 * 2, 6 * 3
     flops = 2 * (projections + attention + head)
     assert build_experiment("Attending", EAGER).model.eager["flops"] == [flops, 3 * flops]
-
-
-def split_weights(experiment):
-    params, state = experiment.model.initial
-    return {name: experiment.weights[name] for name in params}, {
-        name: experiment.weights[f"state/{name}"] for name in state
-    }
 
 
 def make_inputs(experiment, seed, size=8):

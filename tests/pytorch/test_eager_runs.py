@@ -26,9 +26,7 @@ from distopt.training.worker.batches import Itinerary
 from distopt.training.worker.worker_programs import Replica
 from tests.marks import threads
 from tests.pytorch import dynamic, tiny, twins
-from tests.pytorch.test_eager import EAGER, HERE, build_experiment, list_overrides
-
-pytestmark = pytest.mark.thorough
+from tests.pytorch.eager import EAGER, HERE, build_experiment, list_overrides
 
 SHORT = "workers=2 steps=4 batch_size=8 evaluate.points=1"
 METHODS = [f"optimizer={name}" for name in descriptions("optimizer")]

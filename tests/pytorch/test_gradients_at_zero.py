@@ -1,14 +1,11 @@
 """Where a function has no derivative or overflows, its conversion has PyTorch's gradient."""
 
 import numpy as np
-import pytest
 import torch
 from torch import nn
 from torch.nn import functional as f
 
-from tests.pytorch.test_operators import results
-
-pytestmark = pytest.mark.thorough
+from tests.pytorch.conversions import results
 
 ROWS = [[0.0, 0.0, 0.0, 0.0], [0.0, 2.0, 0.0, -1.0], [1.0, 1.0, 1.0, 1.0], [0.5, -0.25, 1.5, 0.75]]
 FUNCTIONS = {

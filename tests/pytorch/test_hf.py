@@ -23,10 +23,8 @@ from distopt.training.plan.loading import tokenizer
 from distopt.training.worker.batches import Itinerary
 from distopt.training.worker.worker_programs import Replica
 from scripts.tools.processes import distopt as command
-from tests.marks import slow
+from tests.marks import repetition
 from tests.pytorch import tiny
-
-pytestmark = pytest.mark.thorough
 
 SMALL = ["model=hf", "launcher=sim", "workers=2", "steps=12", "evaluate.points=1", "local.learning_rate=0.01"]
 SMALL += ["optimizer=averaging", "optimizer.window=3", "output=out"]
@@ -55,7 +53,8 @@ def losses(run):
 
 
 @pytest.mark.parametrize(
-    ("family", "more"), [("gpt2", [LORA]), slow("gpt_neox", []), slow("llama", [LORA]), slow("mixtral", [])]
+    ("family", "more"),
+    [("gpt2", [LORA]), repetition("gpt_neox", []), repetition("llama", [LORA]), repetition("mixtral", [])],
 )
 def test_a_language_model_starts_and_ends_with_the_loss_that_transformers_computes(folders, family, more):
     words = [*TEXT, f"model.id={folders[family]}", *more]
@@ -71,7 +70,7 @@ def test_a_language_model_starts_and_ends_with_the_loss_that_transformers_comput
     np.testing.assert_allclose(run.predict_proba("the class")[0], expected, atol=1e-5)
 
 
-@pytest.mark.parametrize(("family", "more"), [("bert", []), slow("gpt2", [LORA])])
+@pytest.mark.parametrize(("family", "more"), [("bert", []), repetition("gpt2", [LORA])])
 def test_a_classifier_learns_a_table_of_texts_and_is_exported_with_its_labels(folders, family, more):
     texts = [f"{'the ' * (i % 5)}{('class', 'loop')[i % 2]}" for i in range(80)]
     pd.DataFrame({"review": texts, "label": ["noun", "verb"] * 40}).to_csv("mine.csv", index=False)
@@ -117,7 +116,6 @@ def test_seeds_draw_the_adapters_and_nothing_else(folders):
     assert {name.split(".")[-2] for name, a in one.weights.items() if (a != other.weights[name]).any()} == {"lora_A"}
 
 
-@pytest.mark.slow
 def test_the_prepared_experiment_runs_its_four_optimizers(folders, tmp_path):
     words = f"model.id={folders['gpt2']}", LORA, *TEXT, "steps=5", "output=out"
     command("run", "-m", "experiment=finetune", *words, cwd=tmp_path).check_returncode()
@@ -130,7 +128,7 @@ def test_patterns_freeze_parameters(folders):
     assert names.keys() == {"transformer.wpe.weight", "transformer.ln_f.weight", "transformer.ln_f.bias"}
 
 
-@pytest.mark.parametrize("exports", [False, slow(True)])
+@pytest.mark.parametrize("exports", [False, repetition(True)])
 def test_a_moved_lora_run_finds_its_base_model(folders, tmp_path, monkeypatch, exports):
     shutil.copytree(folders["gpt2"], tmp_path / "first" / "base")
     monkeypatch.chdir("first")
@@ -229,7 +227,6 @@ def test_an_unreachable_hub_is_told(tmp_path, monkeypatch):
     assert "config.json is not cached, and http://127.0.0.1" in line
 
 
-@pytest.mark.slow
 def test_a_pretrained_model_from_the_hub_has_pytorchs_loss(tmp_path):
     words = [*TEXT, "dataset.context=64", "model.id=distilbert/distilgpt2", "model.lora.rank=8", "steps=1", "name=hub"]
     found = command("run", *SMALL, *words, cwd=tmp_path)

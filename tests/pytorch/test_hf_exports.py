@@ -10,7 +10,7 @@ from distopt.models.hf.layout import WEIGHTS
 from distopt.schema.choices import packaged
 from tests.pytorch import tiny
 
-pytestmark = [pytest.mark.thorough, pytest.mark.filterwarnings("ignore::UserWarning")]  # peft warns of the ties
+pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")  # peft warns of the ties
 
 TOKENS = torch.arange(5, 13)[None]
 

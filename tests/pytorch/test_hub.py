@@ -13,8 +13,6 @@ from distopt.launchers.ray.hosts import versions
 from distopt.runner.executor.cluster import list_converters
 from distopt.system.files import hub
 
-pytestmark = pytest.mark.thorough
-
 
 class Refusing(BaseHTTPRequestHandler):
     def do_HEAD(self):

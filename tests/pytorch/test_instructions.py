@@ -1,7 +1,6 @@
 """Instruction tuning: records in a chat template, with the loss on their answers."""
 
 import json
-from pathlib import Path
 
 import numpy as np
 import pandas as pd
@@ -11,49 +10,16 @@ import torch
 import transformers
 
 import distopt
-from distopt import datasets
 from distopt.config import compose, validate
-from distopt.datasets.language.tokenizer import Tokenizer
 from distopt.errors import DataError, ResultsError
-from distopt.schema.choices import packaged
-from distopt.schema.run import RELEASE
 from distopt.trained.export import usage_of
 from distopt.training.plan import loading
 from scripts.tools.processes import distopt as command
 from tests.pytorch import tiny
+from tests.pytorch.chats import TURNS, loaded, said, shown, written
 
-pytestmark = pytest.mark.thorough
-
-PROMPT = "{% if add_generation_prompt %}[a]{% endif %}"
-TURNS = "{% for m in messages %}[{{ m.role[0] }}]{{ m.content }}{{ eos_token }}{% endfor %}" + PROMPT
 SMALL = ["model=hf", "launcher=sim", "evaluate.points=1", "output=out", "dataset.file=rows.jsonl"]
 WORDS = ["the", "class", "of", "a", "loop", "is", "not", "an", "object"]
-
-
-def said(*texts):
-    return [{"role": ("user", "assistant")[i % 2], "content": text} for i, text in enumerate(texts)]
-
-
-def written(records, name="rows.jsonl"):
-    Path(name).write_text("".join(json.dumps(each) + "\n" for each in records))
-    return name
-
-
-def loaded(file, template=TURNS, start=(), release=RELEASE, **settings):
-    backend = tiny.tokenizer().backend_tokenizer.to_str()
-    own = Tokenizer("tiny", None, backend, tiny.VOCABULARY, 200, 0, start, (), template, (("eos_token", "<end>"),))
-    return datasets.load(
-        packaged(f"dataset/{Path(file).suffix[1:]}") | {"file": file, "context": "auto"} | settings,
-        own,
-        release=release,
-    )
-
-
-def shown(data):
-    """Return the first sample as text, with what is learnt in braces."""
-    ids, learnt = data.train[0][0], [0, *data.train[1][0], 0]
-    stretches = np.split(ids, np.flatnonzero(np.diff(learnt)) + 1)[:-1]
-    return "".join(tiny.tokenizer().decode(each) + "{}"[i % 2] for i, each in enumerate(stretches))
 
 
 @pytest.fixture(autouse=True)
@@ -219,7 +185,6 @@ def test_the_chat_template_can_be_switched_off(folder):
 
 
 @pytest.mark.ray
-@pytest.mark.slow
 def test_a_run_on_ray_replays(folder, tmp_path):
     distopt.run([*lora(folder), "launcher=ray", "optimizer=adag", "name=real", "checkpoint.every=2"])
     assert "identical" in command("replay", "out/real", cwd=tmp_path).stdout

@@ -14,8 +14,6 @@ from distopt.system import randomness
 from distopt.training.building import build
 from tests.pytorch import dynamic
 
-pytestmark = pytest.mark.thorough
-
 DATA = f"dataset={dynamic.__name__}:points launcher=sim workers=2 steps=8 batch_size=8 evaluate.points=1"
 
 

@@ -5,8 +5,6 @@ import pytest
 
 import distopt
 
-pytestmark = pytest.mark.thorough
-
 NET = """\
 import numpy as np
 import torch

@@ -17,9 +17,7 @@ from distopt.errors import ConfigError, ResultsError
 from distopt.training.building import build
 from scripts.tools.processes import distopt as command
 from tests.launchers.ray.replays import run_here
-from tests.marks import slow
-
-pytestmark = pytest.mark.thorough
+from tests.marks import repetition
 
 MODELS = """
 import os
@@ -135,7 +133,7 @@ def test_the_seed_of_a_run_is_pytorchs(models):
     assert len(set(first)) == 2
 
 
-@pytest.mark.parametrize("family", [slow("resnet"), "vit"])
+@pytest.mark.parametrize("family", [repetition("resnet"), "vit"])
 def test_image_models_learn(family):
     run = distopt.run([*SMALL, f"model=nets.py:{family}"])
     assert run.info["execution"] == "converted"

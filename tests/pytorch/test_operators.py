@@ -1,7 +1,5 @@
 """Converted layers against eager PyTorch, with a tolerance far below that of a conversion's own check."""
 
-import json
-
 import jax
 import numpy as np
 import pytest
@@ -12,11 +10,9 @@ from torch import nn
 from torch.nn import functional as f
 
 from distopt.adapters import aten
-from distopt.adapters.aten.evaluation import Point, Program
-from distopt.adapters.pytorch import eager, export
-from distopt.adapters.pytorch.modules import Wrapped, held, to_numpy
-
-pytestmark = pytest.mark.thorough
+from distopt.adapters.pytorch import export
+from distopt.adapters.pytorch.modules import Wrapped
+from tests.pytorch.conversions import results
 
 
 class Branches(nn.Module):
@@ -188,19 +184,6 @@ KINDS = {
         lambda x: f.scaled_dot_product_attention(x, x, x, is_causal=True),
     ],
 }
-
-
-def results(module, x, mode="train"):
-    """Return what the conversion computes, and what PyTorch does."""
-    wrapped = Wrapped(module, lambda module, x: module(x))
-    found = export.exported(wrapped, x[:2], training=mode == "train")
-    graph = json.loads(json.dumps(found.graph))
-    assert not found.branches
-    arrays = {name: to_numpy(tensor) for name, tensor in held(module).items()} | found.constants
-    point = Point(x.numpy(), {})
-    expected = eager.reference(wrapped, point, training=mode == "train").result
-    (ours,) = Program(graph, arrays, [*expected.gradients], expected.outputs.shape).at(point)
-    return ours._replace(buffers={name: arrays[name] for name in expected.buffers} | ours.buffers), expected
 
 
 @pytest.mark.parametrize("kind", KINDS)

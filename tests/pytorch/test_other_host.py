@@ -4,11 +4,11 @@ import pytest
 
 from scripts.tools.network import Network, unavailable
 from scripts.tools.processes import Launched
-from tests.launchers.ray.test_network import arguments, assert_replayed
-from tests.pytorch.test_tutorial import blocks
+from tests.launchers.ray.network_runs import arguments, assert_replayed
+from tests.pytorch.tutorial import blocks
 
 WHY = unavailable()
-pytestmark = [pytest.mark.ray, pytest.mark.thorough, pytest.mark.skipif(WHY is not None, reason=str(WHY))]
+pytestmark = [pytest.mark.ray, pytest.mark.skipif(WHY is not None, reason=str(WHY))]
 
 WITNESS = """
 import os

@@ -10,8 +10,6 @@ import distopt
 from distopt.errors import ConfigError
 from distopt.system.torch_version import OLDEST
 
-pytestmark = pytest.mark.thorough
-
 
 @pytest.fixture(autouse=True)
 def outdated(monkeypatch, tmp_path):

@@ -13,8 +13,6 @@ from distopt.training.building import build
 from distopt.training.worker.batches import Itinerary
 from tests.pytorch import workloads
 
-pytestmark = pytest.mark.thorough
-
 FILE = workloads.__file__
 BERT = {"vocab_size": 20, "hidden_size": 8, "intermediate_size": 8, "num_hidden_layers": 1, "num_attention_heads": 2}
 BERT |= {"hidden_dropout_prob": 0.0, "attention_probs_dropout_prob": 0.0}

@@ -27,8 +27,6 @@ from distopt.tasks.fields import Structure
 from distopt.training.building import build
 from distopt.training.pipeline import statistics
 
-pytestmark = pytest.mark.thorough
-
 
 class Pair(NamedTuple):
     ids: Any

@@ -22,11 +22,9 @@ from distopt.config import compose, validate
 from distopt.training.building import build
 from distopt.training.checks import probes
 from distopt.training.plan.loading import loaded
-from tests.marks import slow
+from tests.marks import repetition
 from tests.pytorch import tiny
 from tests.trained.exports import predictions, score
-
-pytestmark = pytest.mark.thorough
 
 SMALL = "launcher=sim optimizer=sequential workers=1 steps=10 evaluate.points=1 local.learning_rate=0.01"
 OBJECTS = f"dataset=object dataset.factory={__name__}:samples dataset.validation_factory={__name__}:samples"
@@ -86,7 +84,9 @@ def exported(run, module):
     return module.eval().requires_grad_(False)
 
 
-@pytest.mark.parametrize(("make", "shape"), [(Cnn, [3, 8, 8]), slow(vit, [3, 8, 8]), slow(Recurrent, [3, 5])])
+@pytest.mark.parametrize(
+    ("make", "shape"), [(Cnn, [3, 8, 8]), repetition(vit, [3, 8, 8]), repetition(Recurrent, [3, 5])]
+)
 def test_the_samples_of_a_dataset_reach_a_module_unchanged(make, shape):
     run = distopt.run(
         [*f"{SMALL} {OBJECTS} model={__name__}:{make.__name__}".split(), f"+dataset.arguments.shape={shape}"]
@@ -116,7 +116,6 @@ def test_an_mlp_with_a_softmax_learns_a_channels_first_file_and_a_stored_run_pre
     assert "adapter.channels=null keeps it" in warning
 
 
-@pytest.mark.slow
 def test_a_binary_classifier_may_end_in_a_sigmoid():
     x, y = samples().tensors
     np.savez("mine.npz", train_x=x.numpy(), train_y=(y := y[:, None] % 2).numpy())
@@ -237,7 +236,6 @@ def test_a_pretrained_classifier_keeps_its_outputs_also_for_some_of_its_classes(
     assert not any(tmp_path.name.encode() in file.read_bytes() for file in folder.iterdir())
 
 
-@pytest.mark.slow
 def test_a_regression_on_texts_tells_the_units_of_its_target(tmp_path):
     table = pd.DataFrame({"text": ["the " * (i % 5) + "class" for i in range(40)], "label": np.arange(40) % 5 * 7.5})
     table.to_csv("mine.csv", index=False)

@@ -12,9 +12,7 @@ from distopt.errors import DataError
 from distopt.schema.run import RELEASE
 from distopt.trained.text_inputs import prompts
 from tests.pytorch import tiny
-from tests.pytorch.test_instructions import PROMPT, TURNS, loaded, said, shown, written
-
-pytestmark = pytest.mark.thorough
+from tests.pytorch.chats import PROMPT, TURNS, loaded, said, shown, written
 
 CONTENT = "{{ m.content }}"
 CALLS = "{% for c in m.tool_calls %}{{ c.function.name }}{{ c.function.arguments | tojson }}{% endfor %}"

@@ -18,8 +18,6 @@ from distopt.training.plan.shapes import shapes
 from distopt.trees import named, repeated, tree_bytes, unnamed
 from tests.pytorch import tiny, twins
 
-pytestmark = [pytest.mark.thorough, pytest.mark.xdist_group("twins")]
-
 OTHERS = ("Equinox", "Torch", "HuggingFace")
 compile_quickly = partial(jax.jit, compiler_options={"xla_backend_optimization_level": 0})
 

@@ -1,11 +1,8 @@
 """The frozen weights of a converted model over several devices."""
 
-import pytest
-
 from tests.launchers.four_devices import four_devices
-from tests.launchers.test_device_memory import watch_shards
+from tests.launchers.shard_shapes import watch_shards
 
-pytestmark = pytest.mark.thorough
 NET = """
 from torch import nn
 

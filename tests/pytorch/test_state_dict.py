@@ -78,7 +78,6 @@ def test_frozen_weights_come_from_the_module_unless_they_have_changed(override, 
         export_without(EXPORT, run, monkeypatch)
 
 
-@pytest.mark.thorough
 def test_a_hugging_face_model_needs_no_conversion_unless_its_frozen_weights_may_differ(tmp_path, monkeypatch):
     pretrained = tiny.saved("gpt2", tmp_path) / "model.safetensors"
     (tmp_path / "mine.txt").write_text(tiny.TEXT)

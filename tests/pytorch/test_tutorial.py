@@ -1,6 +1,5 @@
 """The PyTorch tutorial runs as it is written."""
 
-import re
 import sys
 from pathlib import Path
 
@@ -8,15 +7,8 @@ import pytest
 
 import distopt
 from distopt.cli import main
-from tests.test_docs import DOCS, commands, read
-
-pytestmark = pytest.mark.thorough
-
-PAGE = DOCS / "tutorials" / "pytorch.md"
-
-
-def blocks(language):
-    return re.findall(rf"^```{language}\n(.*?)^```", read(PAGE), re.MULTILINE | re.DOTALL)
+from scripts.tools.manual import commands
+from tests.pytorch.tutorial import PAGE, blocks
 
 
 def test_a_script_is_compared_and_its_weights_come_back(tmp_path, monkeypatch, capsys):

@@ -89,7 +89,6 @@ def repeat_elsewhere(archive, home, monkeypatch, capsys):
     return pd.read_csv(place / "tables/table.csv"), pd.read_csv(io.StringIO(capsys.readouterr().out))
 
 
-@pytest.mark.thorough
 def test_the_archive_of_sweeps_gives_the_same_table_elsewhere(home, monkeypatch, capsys):
     shared = [*BOOTH.split(), "--config-dir", "../conf", "cluster=lab", f"output={home}/out", "optimizer.factor=0.5,1"]
     assert main(["run", "-m", *shared, f"optimizer={home}/methods/mine.py,averaging"]) == 0
@@ -111,7 +110,6 @@ def test_the_archive_of_sweeps_gives_the_same_table_elsewhere(home, monkeypatch,
     pd.testing.assert_frame_equal(repeated, table)
 
 
-@pytest.mark.thorough
 def test_the_archive_of_a_tuning_gives_the_same_table_elsewhere(home, monkeypatch, capsys):
     search = f"optimizer=../methods/mine.py optimizer.window=10 seeds=1 final_seeds=2 trials=2 output={home}/tuned"
     assert main(["tune", *BOOTH.replace("workers=2", "workers=2,3").split(), *search.split()]) == 0
@@ -175,7 +173,6 @@ def test_what_an_archive_lacks_or_gives_away_is_said(home, capsys):
     assert main(["report", "old", "--archive", "--output", "page.html"]) == 1
 
 
-@pytest.mark.thorough
 def test_a_run_that_was_trained_for_longer_is_repeated_too(home, monkeypatch, capsys):
     first = distopt.run(BOOTH, "optimizer=averaging optimizer.window=5 checkpoint.every=1")
     longer = distopt.run(resume=str(first.folder), steps=40)
@@ -212,7 +209,6 @@ def test_the_script_keeps_working_folders_and_modules_but_not_the_authors_cluste
     assert (ended.returncode, ended.stdout, ended.stderr) == (1, "1-a\n2-b\n", "failed steps: 1\n")
 
 
-@pytest.mark.thorough
 def test_the_script_makes_the_runs_that_are_there_also_from_anothers_weights(home, monkeypatch, capsys):
     first, deleted, diverged = distopt.sweep(BOOTH, "local.learning_rate=0.01,0.02,1e9", progress=False)
     shutil.rmtree(deleted.folder)
@@ -226,7 +222,6 @@ def test_the_script_makes_the_runs_that_are_there_also_from_anothers_weights(hom
     pd.testing.assert_frame_equal(repeated, table)
 
 
-@pytest.mark.thorough
 def test_text_from_the_environment_reaches_neither_archive_nor_report(home, monkeypatch, capsys):
     source = METHOD.replace("factor=1.0", "factor=1.0, token='', header=''").replace("SCALE *", "1 / len(token) *")
     (home / "methods/mine.py").write_text("import PIL\n" + source)

@@ -56,7 +56,6 @@ def test_a_narrow_figure_stacks_its_panels_below_the_legend(configurations):
     assert figure.get_supxlabel() == ""
 
 
-@pytest.mark.thorough
 def test_every_figure_is_a_pdf_of_column_width_with_own_labels(runs, tmp_path):
     options = ["--format", "pdf", "--format", "svg", "--width", "column", "--no-caption", "--label", "ASGD", "Mine"]
     assert main(["plot", runs, "--output", str(tmp_path), *options]) == 0

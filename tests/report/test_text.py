@@ -139,7 +139,6 @@ def test_no_figure_is_matplotlibs_own() -> None:
     assert [name for name in making if "figures.literal import Figure" not in sources[name]] == []
 
 
-@pytest.mark.thorough
 @pytest.mark.parametrize("module", ["report.figures.plots", "report.page", "study.page"])
 def test_figures_need_no_backend_of_a_notebook(tmp_path: Path, module: str) -> None:
     program = f"import distopt.{module}, distopt.report.figures.literal as f; f.Figure().savefig('a.png')"

@@ -10,7 +10,7 @@ from distopt.cli import main
 from distopt.errors import ConfigError, ResultsError
 from distopt.runner.kept import Records
 from distopt.runs import checkpoints
-from tests.marks import slow, thorough
+from tests.marks import repetition
 
 pytestmark = pytest.mark.vectorized
 
@@ -44,13 +44,13 @@ def assert_same_training(one, other):
         (BOOTH, "steps=21", "steps=50", 6),
         (BOOTH, "stop.updates=7", "stop.updates=15", 6),
         (f"{BOOTH} schedule=warmup schedule.warmup=5", "steps=21", "steps=50", 6),
-        thorough(f"{BOOTH} schedule=cosine schedule.length=20", "steps=21", "steps=50", 6),
-        thorough(f"{BOOTH} optimizer=downpour cluster=heterogeneous", "steps=30", "steps=50", None),
-        thorough(f"{DIGITS} dataset.partition=dirichlet dataset.alpha=0.3", "epochs=1", "epochs=2", None),
-        slow(f"{DIGITS} launcher.width=1", "epochs=1", "epochs=2", None),
-        slow(f"{DIGITS} optimizer=dpsgd", "epochs=1", "epochs=2", None),
-        slow(f"{DIGITS} fragments.count=2 fragments.overlap=1 compression=int8", "epochs=1", "epochs=2", None),
-        slow(f"{DIGITS} clients.share=0.5 clients.epochs=0.25", "epochs=1", "epochs=2", None),
+        (f"{BOOTH} schedule=cosine schedule.length=20", "steps=21", "steps=50", 6),
+        (f"{BOOTH} optimizer=downpour cluster=heterogeneous", "steps=30", "steps=50", None),
+        (f"{DIGITS} dataset.partition=dirichlet dataset.alpha=0.3", "epochs=1", "epochs=2", None),
+        repetition(f"{DIGITS} launcher.width=1", "epochs=1", "epochs=2", None),
+        repetition(f"{DIGITS} optimizer=dpsgd", "epochs=1", "epochs=2", None),
+        repetition(f"{DIGITS} fragments.count=2 fragments.overlap=1 compression=int8", "epochs=1", "epochs=2", None),
+        repetition(f"{DIGITS} clients.share=0.5 clients.epochs=0.25", "epochs=1", "epochs=2", None),
     ],
 )
 def test_a_continued_run_is_the_longer_run(problem, shorter, longer, update):
@@ -64,7 +64,6 @@ def test_a_continued_run_is_the_longer_run(problem, shorter, longer, update):
     assert_same_training(continued, distopt.run(problem, longer, "output=whole"))
 
 
-@pytest.mark.thorough
 @pytest.mark.threads
 def test_real_workers_continue_too():
     problem = BOOTH.replace("launcher=sim", "launcher=ray").replace("checkpoint.every=2", "checkpoint.every=1")
@@ -77,7 +76,7 @@ def test_real_workers_continue_too():
 
 @pytest.mark.parametrize(
     ("shorter", "longer"),
-    [("steps=6", "steps=50"), thorough("workers=4 evaluate.every=100 checkpoint.every=100 steps=900", "steps=1500")],
+    [("steps=6", "steps=50"), ("workers=4 evaluate.every=100 checkpoint.every=100 steps=900", "steps=1500")],
 )
 def test_without_a_shared_checkpoint_training_starts_over_with_a_warning(shorter, longer):
     """The only checkpoint is at the very end, or only the longer run is long enough for chains."""
@@ -136,7 +135,6 @@ def test_only_a_run_that_needs_it_keeps_a_third_checkpoint():
     assert list_updates("steps=20 checkpoint.every=1") == [5, 6, 7]
 
 
-@pytest.mark.thorough
 def test_the_command_of_an_undertrained_run_continues_it(capsys):
     assert (
         main(["run", *BOOTH.split(), "steps=21", "local.learning_rate=0.0001", "evaluate.every=1", "name=my run"]) == 0

@@ -160,8 +160,7 @@ def interrupt(overrides):
     return folder
 
 
-@pytest.mark.thorough
-@pytest.mark.parametrize("seed", [3, pytest.param(4, marks=pytest.mark.slow)])
+@pytest.mark.parametrize("seed", [3, pytest.param(4, marks=pytest.mark.repetition)])
 def test_no_history_changes_a_result_or_makes_a_command_repeat_its_work(move, seed):
     generator, history = random.Random(seed), [Version()]
     trained, tuned = {}, set()  # updates that a run of each version has; the versions with a tuning
@@ -202,7 +201,6 @@ def test_no_history_changes_a_result_or_makes_a_command_repeat_its_work(move, se
     assert len(gather(["tuning"]).tunings) == len({version.problem for version in tuned})
 
 
-@pytest.mark.thorough
 def test_a_sweep_names_what_has_changed_and_tunings_on_two_problems_are_not_ranked_together(move):
     sweep(f"{OWN} optimizer=./mine.py")
     tune("./mine.py")
@@ -322,7 +320,6 @@ def test_a_journal_has_a_study_for_each_version_and_keeps_that_of_an_earlier_rel
     assert open_studies(current) == 2
 
 
-@pytest.mark.thorough
 def test_a_moved_teacher_teaches_with_the_code_that_it_had(move):
     source = "import flax.linen as nn\ndef net(classes):\n    return nn.Sequential([nn.Dense(classes), nn.tanh])\n"
     Path("teacher.py").write_text(source)

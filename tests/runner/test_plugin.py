@@ -12,13 +12,12 @@ from distopt.config import combine
 from distopt.errors import ConfigError
 from distopt.runs.results import load_all
 from scripts.tools.processes import distopt as command
-from tests.marks import slow
+from tests.marks import repetition
 
 TASK = ["launcher=sim", "model=booth", "dataset=none", "local=sgd", "workers=2", "stop.updates=20"]
 
 
-@pytest.mark.thorough
-@pytest.mark.parametrize("launcher", [slow("joblib hydra.launcher.n_jobs=2"), "submitit_local"])
+@pytest.mark.parametrize("launcher", [repetition("joblib hydra.launcher.n_jobs=2"), "submitit_local"])
 def test_a_sweep_makes_one_job_for_each_missing_run(tmp_path, launcher):
     words = ["run", "-m", *TASK, *f"hydra/launcher={launcher}".split(), "output=my runs"]
     first = command(*words, "optimizer=agn", cwd=tmp_path)
@@ -34,7 +33,6 @@ def test_a_sweep_makes_one_job_for_each_missing_run(tmp_path, launcher):
     assert runs["adag"].evals["loss"].tolist() == here.evals["loss"].tolist()
 
 
-@pytest.mark.thorough
 def test_a_launcher_that_cannot_start_is_one_line(tmp_path):
     told = command("run", "-m", *TASK, "seed=0,1", "hydra/launcher=joblib", "hydra.launcher.n_jobs=0", cwd=tmp_path)
     assert told.returncode == 1
@@ -47,7 +45,6 @@ def test_a_tuning_does_not_ignore_a_launcher():
         combine(["seed=0,1", "hydra/launcher=joblib"])
 
 
-@pytest.mark.thorough
 def test_a_preempted_job_is_requeued_and_resumes(tmp_path):
     words = [*TASK[:-1], "stop.updates=3000", "launcher.width=1", "checkpoint.every=100", "name=job"]
     with ThreadPoolExecutor(1) as pool:

@@ -18,13 +18,14 @@ from distopt.errors import ConfigError, ResultsError
 from distopt.runner import run as runner
 from distopt.runner.resume import pick_up
 from distopt.runner.sweep import Sweep
-from distopt.runs import checkpoints, results
+from distopt.runs import results
 from distopt.runs.provenance import code_of
 from distopt.runs.recorder import make_folder
 from distopt.runs.results import Run
 from distopt.system.files.lock import Lock
 from scripts.tools.processes import Launched
-from tests.marks import quick
+from tests.marks import mark_repetitions
+from tests.runner.interruptions import assert_equal, cut, last_checkpoint
 
 BOOTH = ["launcher=sim", "model=booth", "dataset=none", "local=sgd", "local.learning_rate=0.001", "optimizer=adag"]
 SMALL = [*BOOTH, "workers=2", "stop.updates=60", "evaluate.every=20", "checkpoint.every=20"]
@@ -38,33 +39,6 @@ def run(output: Path, *overrides: str) -> Run:
     return distopt.run([*SMALL, f"output={output}", *overrides])
 
 
-def cut(finished: Run, rows: int = 45, keep: int = 2) -> Path:
-    """Leave what a kill would have left after some rows, with the checkpoints of the first so many taken."""
-    folder = finished.folder
-    for name in ("model.npz", "summary.json"):
-        (folder / name).unlink()
-    table = finished.commits[:rows]
-    table.to_parquet(folder / "commits.parquet")
-    (folder / "run.json").write_text(json.dumps(finished.info | {"status": "running"}))
-    checkpoints.forget(folder, after=20 * keep)
-    return folder
-
-
-def last_checkpoint(folder: Path) -> int:
-    return max((int(path.stem) for path in folder.glob("checkpoints/*.json")), default=0)
-
-
-def assert_equal(one: Run, other: Run) -> None:
-    """Check that nothing but times and names of the two runs differs."""
-    assert repr(one.commits.to_dict("records")) == repr(other.commits.to_dict("records"))
-    assert repr(one.evals.to_dict("records")) == repr(other.evals.to_dict("records"))
-    assert one.summary == other.summary
-    assert (one.folder / "model.npz").read_bytes() == (other.folder / "model.npz").read_bytes()
-    kept = ("status", "reason", "seed", "fingerprint", "code")
-    assert [one.info[key] for key in kept] == [other.info[key] for key in kept]
-
-
-@pytest.mark.slow
 def test_a_run_killed_three_times_is_the_run_that_was_not(tmp_path: Path) -> None:
     folder = tmp_path / "results" / "killed"
     words, reached = [*LONG, "name=killed"], 0
@@ -103,7 +77,6 @@ def test_a_damaged_checkpoint_is_told_and_the_one_before_is_used(tmp_path: Path,
     assert [path.name for path in sorted((folder / "undone").iterdir())] == ["1-commits.parquet", "1-evals.parquet"]
 
 
-@pytest.mark.thorough
 def test_without_a_checkpoint_a_run_starts_anew(tmp_path: Path, whole: Run) -> None:
     folder = cut(run(tmp_path), rows=15, keep=0)
     resumed = distopt.run([f"resume={folder}"])
@@ -137,9 +110,8 @@ def killed_at(moment: int, words: list[str], monkeypatch: pytest.MonkeyPatch) ->
     return left[0] < 0
 
 
-@pytest.mark.thorough
 @pytest.mark.filterwarnings("ignore::ResourceWarning", "ignore::pytest.PytestUnraisableExceptionWarning")
-@pytest.mark.parametrize("first", quick(MOMENTS, [6, 18]))
+@pytest.mark.parametrize("first", mark_repetitions(MOMENTS, [6, 18]))
 def test_killed_at_any_moment_a_run_can_be_read_and_goes_on(
     tmp_path: Path, whole: Run, monkeypatch: pytest.MonkeyPatch, first: int
 ) -> None:
@@ -155,7 +127,6 @@ def test_killed_at_any_moment_a_run_can_be_read_and_goes_on(
     assert_equal(results.load(folder), whole)
 
 
-@pytest.mark.thorough
 def test_what_would_be_another_run_is_refused(tmp_path: Path) -> None:
     folder = cut(run(tmp_path))
     before = {path: path.read_bytes() for path in folder.rglob("*") if path.is_file()}
@@ -196,7 +167,6 @@ def test_a_run_that_has_ended_is_not_resumed(whole: Run) -> None:
         distopt.run([f"resume={whole.folder}"])
 
 
-@pytest.mark.thorough
 def test_a_sweep_goes_on_with_what_was_cut_off(tmp_path: Path, whole: Run) -> None:
     folder = cut(run(tmp_path))
     found: list[Any] = []

@@ -108,7 +108,6 @@ def test_what_the_machine_lacks_is_a_reason_and_no_traceback(
     assert run.info["reason"].startswith(told)
 
 
-@pytest.mark.thorough
 def test_runs_that_ended_before_another_failed_are_kept(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """With room for a single run at a time the second one fails."""
     train = sim.train

@@ -14,8 +14,8 @@ from distopt.runs import results
 from distopt.system.signals import Interrupt
 from distopt.training.evaluation.evaluator import Evaluator
 from scripts.tools.processes import Launched
-from tests.marks import slow, thorough
-from tests.runner.test_resume import assert_equal, last_checkpoint
+from tests.marks import repetition
+from tests.runner.interruptions import assert_equal, last_checkpoint
 
 pytestmark = pytest.mark.vectorized
 
@@ -35,9 +35,7 @@ class After(Interrupt):
         return self.left < 0
 
 
-@pytest.mark.parametrize(
-    "more", ["workers=8", "launcher.width=1", thorough("optimizer=fedbuff"), thorough("optimizer=backup")]
-)
+@pytest.mark.parametrize("more", ["workers=8", "launcher.width=1", "optimizer=fedbuff", "optimizer=backup"])
 def test_a_stop_takes_a_checkpoint_at_once_and_changes_no_bit(tmp_path, more):
     words = ["launcher=sim", *BOOTH, *RARELY, "stop.updates=200", "cluster=heterogeneous", f"output={tmp_path}", more]
     whole = distopt.run(words)
@@ -63,7 +61,7 @@ def test_model_and_checkpoint_are_saved_before_the_last_evaluation(tmp_path, mon
 
 
 @pytest.mark.ray
-@pytest.mark.parametrize("number", [thorough(signal.SIGTERM), slow(signal.SIGUSR1)])
+@pytest.mark.parametrize("number", [signal.SIGTERM, repetition(signal.SIGUSR1)])
 def test_a_signal_to_every_process_of_a_job_loses_nothing(tmp_path, number):
     words = [*BOOTH, "workers=2", "stop.seconds=8", "checkpoint.seconds=3600", "name=job", f"output={tmp_path}"]
     folder = tmp_path / "job"
@@ -86,7 +84,6 @@ def test_a_signal_to_every_process_of_a_job_loses_nothing(tmp_path, number):
     assert resumed.evals["update"].tolist()[: len(stopped.evals)] == stopped.evals["update"].tolist()
 
 
-@pytest.mark.thorough
 def test_a_sweep_passes_a_signal_on_and_waits_for_its_processes(tmp_path):
     words = ["-m", "launcher=sim", *BOOTH, *RARELY, "steps=100000000", "optimizer=agn,adag", "processes=2"]
     with Launched("run", *words, cwd=tmp_path) as job:

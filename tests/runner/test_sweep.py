@@ -1,7 +1,6 @@
 """A sweep keeps what is finished, repeats what is not, and goes on after what fails."""
 
 import gc
-import io
 import json
 import signal
 from collections.abc import Sequence
@@ -11,27 +10,16 @@ from typing import Any
 
 import jax
 import pytest
-from rich.console import Console
 
-from distopt.config import combine, compose
+from distopt.config import compose
 from distopt.runner import run as runner
 from distopt.runner.attempts import Job, Made
 from distopt.runner.finished import claim
 from distopt.runner.sweep import End, Sweep, duration
 from distopt.runs.results import load
 from scripts.tools.processes import Launched
-from tests.marks import slow
-
-SMALL = ["launcher=sim", "model=booth", "dataset=none", "optimizer=agn", "local=sgd", "local.learning_rate=0.01"]
-SMALL += ["workers=2", "stop.updates=6", "evaluate.points=2"]
-
-
-def sweep(output: Path, *overrides: str, **options: Any) -> tuple[list[End], str]:
-    """The ends of a sweep whose labels are the last words of its combinations, and what was told about it."""
-    told = io.StringIO()
-    runs = combine([*SMALL, f"output={output}", *overrides])
-    ends = Sweep(Console(file=told, width=1000), **options).run([(run.words[-1], run.config) for run in runs])
-    return ends, told.getvalue()
+from tests.marks import repetition
+from tests.runner.sweeps import SMALL, sweep
 
 
 def change(folder: Path | None, **info: Any) -> None:
@@ -56,7 +44,6 @@ def test_finished_runs_are_kept_and_seeds_are_added(tmp_path: Path) -> None:
     assert len(list(tmp_path.glob("*/run.json"))) == 3
 
 
-@pytest.mark.thorough
 def test_seeds_of_each_configuration_are_trained_together(tmp_path: Path) -> None:
     made: list[Any] = []
     ends, told = sweep(tmp_path, "seed=0,1", "optimizer=agn,adag", ended=lambda end, run: made.append(run))
@@ -65,7 +52,6 @@ def test_seeds_of_each_configuration_are_trained_together(tmp_path: Path) -> Non
     assert "runs 3 to 4 of 4 (about " in told
 
 
-@pytest.mark.thorough
 def test_what_failed_or_was_computed_by_other_code_is_repeated(tmp_path: Path) -> None:
     first, _ = sweep(tmp_path, "seed=0,1,2,3")
     change(first[0].folder, status="failed")
@@ -80,7 +66,6 @@ def test_what_failed_or_was_computed_by_other_code_is_repeated(tmp_path: Path) -
     assert told.count("other code") == 1
 
 
-@pytest.mark.thorough
 def test_a_run_that_diverges_is_an_answer(tmp_path: Path) -> None:
     overrides = (
         "optimizer=downpour",
@@ -95,7 +80,6 @@ def test_a_run_that_diverges_is_an_answer(tmp_path: Path) -> None:
     assert all(end.before for end in again)
 
 
-@pytest.mark.thorough
 def test_a_run_diverged_if_only_its_last_update_spoiled_the_center(tmp_path: Path) -> None:
     once = ["optimizer=averaging", "workers=2", "optimizer.window=1", "steps=1"]
     ends, _ = sweep(tmp_path, "model=rosenbrock", *once, "local.learning_rate=0.001,1e12")
@@ -116,7 +100,6 @@ def test_a_run_that_fails_is_named_at_once_and_the_others_go_on(tmp_path: Path) 
     assert [end.folder is None for end in ends] == [False, True, True, True, False, True]
 
 
-@pytest.mark.thorough
 def test_few_runs_that_share_programs_train_in_equal_numbers(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     sizes = []
 
@@ -130,7 +113,6 @@ def test_few_runs_that_share_programs_train_in_equal_numbers(tmp_path: Path, mon
     assert sizes == [2, 2, 2]
 
 
-@pytest.mark.thorough
 @pytest.mark.parametrize(
     ("words", "small"), [("launcher=sim", True), ("launcher=sim model=mlp_thesis", False), ("", False)]
 )
@@ -138,14 +120,12 @@ def test_only_small_runs_in_virtual_time_leave_cores_idle(words: str, small: boo
     assert runner.is_small(compose(words)) == small
 
 
-@pytest.mark.thorough
 def test_of_runs_that_train_together_one_may_be_refused(tmp_path: Path) -> None:
     ends, _ = sweep(tmp_path, "optimizer=downpour", "local=momentum", "local.clip_norm=0.5,-0.5,1.5")
     assert [end.status for end in ends] == ["stopped", "failed", "stopped"]
     assert "local.clip_norm=-0.5 must be" in str(ends[1].reason)
 
 
-@pytest.mark.thorough
 def test_a_mistake_of_ours_costs_one_run(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
@@ -164,7 +144,6 @@ def test_a_mistake_of_ours_costs_one_run(
     assert "fails_once" in capsys.readouterr().err
 
 
-@pytest.mark.thorough
 def test_an_interruption_ends_the_sweep_and_keeps_what_is_there(tmp_path: Path) -> None:
     def interrupt(end: End, run: Any) -> None:
         if end.label == "batch_size=2":
@@ -176,7 +155,6 @@ def test_an_interruption_ends_the_sweep_and_keeps_what_is_there(tmp_path: Path) 
     assert [end.before for end in again] == [True, True, False]
 
 
-@pytest.mark.thorough
 def test_the_same_run_twice_in_a_sweep_is_made_once(tmp_path: Path) -> None:
     ends, _ = sweep(tmp_path, "seed=0,1,0")
     assert [end.before for end in ends] == [False, False, True]
@@ -184,7 +162,6 @@ def test_the_same_run_twice_in_a_sweep_is_made_once(tmp_path: Path) -> None:
     assert len(list(tmp_path.glob("*/run.json"))) == 2
 
 
-@pytest.mark.thorough
 def test_two_sweeps_at_once_make_every_run_once(tmp_path: Path) -> None:
     words = ["run", "-m", *SMALL, "batch_size=1,2,3,4", f"output={tmp_path / 'runs'}"]
     folders = [tmp_path / name for name in ("a", "b")]
@@ -195,10 +172,9 @@ def test_two_sweeps_at_once_make_every_run_once(tmp_path: Path) -> None:
         told = first.output + second.output
     assert len(list((tmp_path / "runs").glob("*/run.json"))) == 4
     assert told.count("finished before, not repeated") == 4
-    assert [path.name for path in (tmp_path / "runs").glob(".*")] == []
+    assert [path.name for path in (tmp_path / "runs").glob(".*")] == [".distopt.sha256"], "no lock is left"
 
 
-@pytest.mark.thorough
 @pytest.mark.parametrize("processes", [1, 2])
 def test_what_another_process_makes_comes_last_and_is_made_if_that_one_ends_without_it(
     tmp_path: Path, processes: int
@@ -220,7 +196,6 @@ def test_what_another_process_makes_comes_last_and_is_made_if_that_one_ends_with
     assert "waiting for runs of another process: batch_size=1" in told
 
 
-@pytest.mark.thorough
 def test_a_run_that_another_process_made_under_a_name_is_not_made_again(tmp_path: Path) -> None:
     first, _ = sweep(tmp_path, "seed=5", "name=mine")
     assert first[0].folder
@@ -239,7 +214,6 @@ def test_a_run_that_another_process_made_under_a_name_is_not_made_again(tmp_path
     assert [(end.folder and end.folder.name == "mine", end.before) for end in ends] == [(True, True), (False, False)]
 
 
-@pytest.mark.thorough
 def test_a_run_with_a_name_that_was_cut_off_is_made_anew_and_the_old_one_kept(tmp_path: Path) -> None:
     ends, _ = sweep(tmp_path, "name=mine")
     change(ends[0].folder, status="interrupted")
@@ -249,7 +223,6 @@ def test_a_run_with_a_name_that_was_cut_off_is_made_anew_and_the_old_one_kept(tm
     assert (tmp_path / "mine-before" / "run.json").is_file()
 
 
-@pytest.mark.thorough
 def test_seeds_that_train_together_wait_for_the_one_that_is_made_elsewhere(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -270,7 +243,6 @@ def test_seeds_that_train_together_wait_for_the_one_that_is_made_elsewhere(
     assert told.count("waiting for runs of another process") == 1
 
 
-@pytest.mark.thorough
 @pytest.mark.parametrize("moment", ["between", "meanwhile"])
 def test_ctrl_c_ends_a_sweep_of_several_processes(tmp_path: Path, moment: str) -> None:
     def interrupt(end: End, run: Any) -> None:
@@ -287,7 +259,6 @@ def test_ctrl_c_ends_a_sweep_of_several_processes(tmp_path: Path, moment: str) -
     assert {end.status for end in again} == {"stopped"}
 
 
-@pytest.mark.thorough
 def test_a_killed_sweep_leaves_no_process_and_its_runs_go_on(tmp_path: Path) -> None:
     def told() -> list[str]:
         # A new run's folder has a hidden name until it is complete.
@@ -302,7 +273,6 @@ def test_a_killed_sweep_leaves_no_process_and_its_runs_go_on(tmp_path: Path) -> 
     assert told() == ["interrupted"] * 2
 
 
-@pytest.mark.thorough
 def test_damaged_folders_are_named_and_cost_nothing(tmp_path: Path) -> None:
     sweep(tmp_path, "seed=0")
     (tmp_path / "damaged").mkdir()
@@ -312,7 +282,6 @@ def test_damaged_folders_are_named_and_cost_nothing(tmp_path: Path) -> None:
     assert f"warning: {tmp_path / 'damaged' / 'run.json'}: cannot be read" in told
 
 
-@pytest.mark.thorough
 def test_times_are_told_in_two_units() -> None:
     assert [duration(seconds) for seconds in (3.4, 60, 3599.9, 3600, 8000)] == [
         *("3 s", "1 min 0 s", "60 min 0 s", "1 h 0 min", "2 h 13 min")
@@ -330,8 +299,7 @@ PARTS = [
 ]
 
 
-@pytest.mark.thorough
-@pytest.mark.parametrize("processes", [1, slow(2)])
+@pytest.mark.parametrize("processes", [1, repetition(2)])
 def test_a_student_waits_for_its_teacher_and_is_known_by_it(tmp_path: Path, processes: int) -> None:
     student, teacher = (
         compose([*PARTS, f"output={tmp_path}", *more])
@@ -347,7 +315,6 @@ def test_a_student_waits_for_its_teacher_and_is_known_by_it(tmp_path: Path, proc
     assert [(end.before, end.folder) for end in again] == [(True, end.folder) for end in ends]
 
 
-@pytest.mark.thorough
 def test_a_teacher_is_made_where_its_student_looks_for_it(tmp_path: Path) -> None:
     words = [*PARTS, f"output={tmp_path}"]
     runner.run(compose([*words, "name=other"]))
@@ -356,7 +323,6 @@ def test_a_teacher_is_made_where_its_student_looks_for_it(tmp_path: Path) -> Non
     assert [(end.status, end.before) for end in ends] == [("done", False)] * 2
 
 
-@pytest.mark.thorough
 def test_students_of_a_teacher_that_fails_fail_with_a_line_and_others_go_on(tmp_path: Path) -> None:
     (tmp_path / "first").mkdir()
     student, teacher, alone = (

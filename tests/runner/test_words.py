@@ -22,7 +22,6 @@ CHOSEN = [
 ]
 
 
-@pytest.mark.thorough
 @pytest.mark.parametrize(("overrides", "what", "served"), CHOSEN)
 def test_the_end_of_a_run_says_what_its_numbers_are_of(
     tmp_path: Path, overrides: list[str], what: str, served: bool

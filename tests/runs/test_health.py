@@ -43,6 +43,12 @@ def test_overfitting_is_no_instability(tmp_path):
     assert judge(tmp_path, FALLING, [2.3, 1.2, 0.9, 1.0, 1.3, 1.6, 2.0, 2.4, 2.8]) == "converged"
 
 
+def test_improvement_is_judged_by_the_validation_loss(tmp_path):
+    falling, rising = [2.3, 2.0, 1.7, 1.4, 1.1], [2.3, 1.5, 1.4, 1.45, 1.5]
+    assert judge(tmp_path / "overfitting", train=falling, validation=rising) != "still improving"
+    assert judge(tmp_path / "generalizing", train=rising, validation=falling) == "still improving"
+
+
 @pytest.mark.parametrize(("status", "health"), [("diverged", "unstable"), ("interrupted", None)])
 def test_runs_that_did_not_finish(tmp_path, status, health):
     assert judge(tmp_path, FALLING, status=status) == health

@@ -61,7 +61,6 @@ def test_a_folder_can_neither_opt_in_nor_choose_a_cluster():
     assert trust.privileged(config) == ["launcher.address=127.0.0.1:1", "teacher=other"]
 
 
-@pytest.mark.thorough
 def test_the_opt_in_runs_the_code(here):
     folder = received(distopt.run(SMALL).folder, "model", name="marker:model")
     with pytest.raises(ConfigError, match="trust_code=true"):
@@ -71,7 +70,6 @@ def test_the_opt_in_runs_the_code(here):
     assert main(["replay", str(folder), "--trust-code"]) == 0
 
 
-@pytest.mark.thorough
 def test_readers_import_nothing(here):
     for seed in range(3):
         run = distopt.run(f"launcher=sim model=booth dataset=none workers=1 steps=50 evaluate.every=1 seed={seed}")

@@ -54,7 +54,6 @@ def test_unequal_work_is_refused(theirs):
         [*measures(WORK, [(1.0, Result(1.0, 5, 1.0))], "PyTorch", [(1.0, theirs)])]
 
 
-@pytest.mark.thorough
 def test_both_sides_have_the_same_models_and_samples(tmp_path, monkeypatch):
     pytest.importorskip("torch")
     from scripts.bench.peers.networks import NETWORKS

@@ -32,7 +32,6 @@ def test_each_slow_method_is_published_with_its_worst_size_or_else_the_slowest()
     assert [line.values for line in scan.select_worst([rows[4], rows[2]])] == [[10]]
 
 
-@pytest.mark.thorough
 def test_a_round_has_a_step_of_every_worker_also_without_a_barrier():
     overrides = "optimizer=downpour workers=3 model.hidden=[4] optimizer.window=2"
     assert next(scan.time_rounds(overrides, count().__next__)) == 1e3 * 3 / 4  # one tick for two commits of two steps

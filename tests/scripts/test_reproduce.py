@@ -70,7 +70,6 @@ def test_the_mean_of_all_seeds_decides(published, values, verdict):
     assert Comparison(REPRODUCTIONS["fedavg_rounds"], Cell("", (), (result,)), result, values).verdict == verdict
 
 
-@pytest.mark.thorough
 def test_the_page_follows_from_the_committed_summaries():
     pytest.importorskip("torch")
     store = Store(PLAN, RESULTS / "runs")
@@ -79,7 +78,6 @@ def test_the_page_follows_from_the_committed_summaries():
     assert (RESULTS / PAGE).read_text("utf-8") == render_page(store), "run `python -m scripts.reproduce --only`"
 
 
-@pytest.mark.thorough
 @pytest.mark.parametrize(("name", "cells"), [("relaysgd", (0, 1, 3, 4, 6)), ("powersgd", (0, 1, 2))])
 def test_deterministic_results_are_reproduced(tmp_path, name, cells):
     pytest.importorskip("torch")

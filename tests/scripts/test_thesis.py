@@ -21,7 +21,6 @@ RESULTS = Path(__file__).parents[2] / "results" / "thesis"
 REPRODUCED, NOT_REPRODUCED, CONTRADICTED, INCONCLUSIVE, NOT_TESTED = Verdict
 
 
-@pytest.mark.thorough
 def test_the_cluster_has_the_published_times_and_staleness():
     cluster = fit.cluster()
     errors = fit.times(cluster).relative_error
@@ -33,7 +32,6 @@ def test_the_cluster_has_the_published_times_and_staleness():
     assert staleness.largest > 40  # twice the mean; the page says that the published tail is longer
 
 
-@pytest.mark.thorough
 def test_the_page_follows_from_the_committed_summaries():
     store = Store(PLAN, RESULTS / "runs")
     lines = sum(len(path.read_text(encoding="utf-8").splitlines()) for path in (RESULTS / "runs").iterdir())
@@ -45,7 +43,6 @@ def test_the_page_follows_from_the_committed_summaries():
     assert f"There are {lines} runs" in page
 
 
-@pytest.mark.thorough
 def test_runs_with_a_summary_are_not_repeated_without_their_folders(tmp_path):
     plan = [run for run in PLAN if run.study == "direction"][:2]
     assert SUITE.make(plan[:1], Store(plan, tmp_path / "kept"), tmp_path / "first", 1) == []

@@ -10,7 +10,7 @@ from distopt.runner import placement
 from distopt.system import gpus, process
 from distopt.system.gpus import Gpu, build_trial_environment
 from scripts.tools.processes import LIMIT_S
-from tests.marks import slow
+from tests.marks import repetition
 from tests.stand_in_gpus import StandIns, pretend_gpus
 
 FOUR = [Gpu(name) for name in ("7", "5", "GPU-a", "1")]
@@ -119,14 +119,13 @@ def start(folder, machine, *arguments):
     return started.pid, output
 
 
-@pytest.mark.thorough
 @pytest.mark.parametrize(
     "command",
     [
         f"tune {SHORT} trials=1 seeds=1 final_seeds=2",
-        slow(f"tune {SHORT} trials=2 seeds=1 final_seeds=1 searches=2"),
-        slow(f"run -m {SHORT} batch_size=4,8"),
-        slow("advise model=logistic workers=2 steps=40 optimizer=adag,diloco target=0.2 trials=1 final_seeds=1"),
+        repetition(f"tune {SHORT} trials=2 seeds=1 final_seeds=1 searches=2"),
+        repetition(f"run -m {SHORT} batch_size=4,8"),
+        repetition("advise model=logistic workers=2 steps=40 optimizer=adag,diloco target=0.2 trials=1 final_seeds=1"),
     ],
 )
 def test_trials_take_one_gpu_each_and_their_driver_none(tmp_path, command):
@@ -138,16 +137,16 @@ def test_trials_take_one_gpu_each_and_their_driver_none(tmp_path, command):
     assert "2 of 2 GPUs, in 2 processes" in output
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize("command", [f"run {SHORT}", f"run -m {SHORT} batch_size=4,8", f"tune {SHORT} trials=1"])
+@pytest.mark.parametrize(
+    "command", [f"run {SHORT}", repetition(f"run -m {SHORT} batch_size=4,8"), repetition(f"tune {SHORT} trials=1")]
+)
 def test_with_one_gpu_the_command_trains_on_it(tmp_path, command):
     machine = StandIns(tmp_path, 1)
     driver, _ = start(tmp_path, machine, "-m", "distopt", *command.split())
     assert machine.list_openings() == [(driver, "all")]
 
 
-@pytest.mark.thorough
-@pytest.mark.parametrize(("accelerator", "openings"), [("a100", 0), slow("here", 1)])
+@pytest.mark.parametrize(("accelerator", "openings"), [("a100", 0), repetition("here", 1)])
 def test_a_prediction_opens_a_gpu_only_to_time_it(tmp_path, accelerator, openings):
     machine = StandIns(tmp_path, 1)
     start(tmp_path, machine, "-m", "distopt", "predict", "model=cnn", f"cluster.step.accelerator={accelerator}")
@@ -181,7 +180,6 @@ assert distopt.run("{SHORT}").finished
 """
 
 
-@pytest.mark.thorough
 def test_a_program_that_drives_ray_gets_the_gpu_only_afterwards(tmp_path):
     machine = StandIns(tmp_path, 1)
     driver, _ = start(tmp_path, machine, "-c", PROGRAM)

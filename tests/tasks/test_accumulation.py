@@ -12,7 +12,7 @@ from distopt.tasks import tokens
 from distopt.tasks.accumulation import value_and_grad
 from distopt.training.building import build
 from distopt.training.plan.flops import step_bytes
-from tests.marks import quick
+from tests.marks import mark_repetitions
 
 SMALL = ["launcher=sim", "workers=2", "steps=4", "batch_size=8", "evaluate.points=1", "local=sgd"]
 GPT = {"name": "gpt", "width": 8, "layers": 1, "heads": 1}
@@ -36,8 +36,7 @@ def test_micro_batches_give_the_loss_the_sums_and_the_gradient_of_the_batch(case
     jax.tree.map(lambda a, b: np.testing.assert_allclose(a, b, rtol=1e-4, atol=1e-6), whole, parts)
 
 
-@pytest.mark.thorough
-@pytest.mark.parametrize("name", quick(choices("optimizer"), ["scaffold", "sandblaster"]))
+@pytest.mark.parametrize("name", mark_repetitions(choices("optimizer"), ["scaffold", "sandblaster"]))
 def test_accumulation_leaves_every_optimizers_result(name, tmp_path):
     words = [*SMALL, "workers=4", f"optimizer={name}", f"output={tmp_path}"]
     whole, parts = (distopt.run([*words, f"micro_batch_size={micro}"]).params for micro in ("null", 2))

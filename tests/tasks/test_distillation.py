@@ -31,7 +31,6 @@ def logits() -> tuple[np.ndarray, np.ndarray, np.ndarray]:
     return RNG.normal(size=(3, 7, 5)), RNG.normal(size=(7, 5)), RNG.integers(5, size=7)
 
 
-@pytest.mark.thorough
 @pytest.mark.parametrize(("temperature", "share"), [(4, 0.5), (1, 1.0), (2.5, 0.0)])
 def test_a_share_of_the_divergence_from_the_mean_probabilities_is_minimized(temperature: float, share: float) -> None:
     z, f, y = logits()

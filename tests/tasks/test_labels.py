@@ -15,7 +15,7 @@ from distopt import models
 from distopt.errors import ConfigError, DataError
 from distopt.tasks import labels
 from distopt.training.evaluation.evaluator import Evaluator
-from tests.datasets.test_own import load, save
+from tests.datasets.tables import load, save
 from tests.small import experiment
 
 RNG = np.random.default_rng(0)
@@ -59,7 +59,6 @@ def test_labels_without_pairs_have_no_area() -> None:
     assert (float(none["f1"]), float(none["accuracy"])) == (0, 1)
 
 
-@pytest.mark.thorough
 def test_members_have_metrics_of_their_own_and_a_mean_probability() -> None:
     z, y = scored(2.0, 0.0)
     members = jnp.array(np.stack([z, -z]))

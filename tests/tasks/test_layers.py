@@ -124,7 +124,6 @@ def test_sparse_features_have_layers_and_a_run_says_what_muon_takes():
         build_with("model=logistic dataset=zipf local=muon")
 
 
-@pytest.mark.thorough
 def test_stacked_layers_are_treated_as_separate_ones():
     tasks = [gpt(shape=(4,), classes=9, width=8, layers=2, heads=1, pipeline=stacked) for stacked in (False, True)]
     rng = np.random.default_rng(0)

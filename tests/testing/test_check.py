@@ -41,12 +41,10 @@ def noisy(*, noise: float) -> DistributedOptimizer:
     return with_commit(commit)
 
 
-@pytest.mark.thorough
 def test_rules_may_draw_random_numbers() -> None:
     check(noisy, noise=0.01)
 
 
-@pytest.mark.thorough
 @pytest.mark.parametrize("late", [0, 1, 2])
 def test_other_peoples_optimizers_pass_at_every_quorum(late: int) -> None:
     check(backup_workers, late=late)
@@ -187,7 +185,6 @@ def divides_by_zero() -> DistributedOptimizer:
     return with_commit(lambda window, state: (jax.tree.map(lambda a, b: (a - b) / 0, window.end, window.start), state))
 
 
-@pytest.mark.thorough
 @pytest.mark.parametrize(
     ("factory", "promise"),
     [

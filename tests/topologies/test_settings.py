@@ -96,7 +96,6 @@ defaults:
 """
 
 
-@pytest.mark.thorough
 def test_an_optimizer_chooses_its_topology_and_whoever_starts_the_run_another_one(tmp_path: Path) -> None:
     (tmp_path / "experiment").mkdir()
     (tmp_path / "experiment" / "mine.yaml").write_text(EXPERIMENT)

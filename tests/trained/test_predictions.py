@@ -12,7 +12,7 @@ from sklearn.datasets import dump_svmlight_file, load_digits
 import distopt
 from distopt.datasets.dataset import stratified
 from distopt.errors import DataError, ResultsError
-from tests.marks import slow
+from tests.marks import repetition
 
 SMALL = "launcher=sim workers=2 epochs=4 evaluate.points=1 local.learning_rate=0.02 model.hidden=[16]"
 DIGITS = load_digits()
@@ -63,13 +63,12 @@ def test_a_model_with_batch_norm_comes_back_with_its_accuracy(normalized):
     assert not normalized.state.keys() & normalized.params.keys()
 
 
-@pytest.mark.thorough
 @pytest.mark.parametrize(
     "words",
     [
         "model.norm=batch model.statistics=average",
         "model.norm=batch optimizer=ensemble",
-        slow("model.norm=batch optimizer=dpsgd workers=3"),
+        repetition("model.norm=batch optimizer=dpsgd workers=3"),
         "dataset.whiten=0.1 model.dropout=0.3",
     ],
 )
@@ -141,14 +140,12 @@ def test_numbers_come_back_in_their_units(tmp_path):
         run.predict_proba(new)
 
 
-@pytest.mark.thorough
 def test_labels_come_back_in_the_order_of_their_names(tmp_path):
     run, new = on_table(tmp_path, "dataset.label=[long,heavy]", "dataset.kind=labels")
     assert run.classes.tolist() == ["long", "heavy"]
     assert np.mean(run.predict(new) == new[["long", "heavy"]].to_numpy(bool)) > 0.9
 
 
-@pytest.mark.thorough
 def test_sparse_features_are_taken_as_a_matrix_or_an_array(tmp_path):
     dump_svmlight_file(DIGITS.data / 16, DIGITS.target * 2, str(tmp_path / "digits.svm"))
     run = trained(tmp_path, "dataset=svmlight", "dataset.zero_based=true", f"dataset.file={tmp_path / 'digits.svm'}")
@@ -157,7 +154,6 @@ def test_sparse_features_are_taken_as_a_matrix_or_an_array(tmp_path):
     np.testing.assert_array_equal(run.predict(DIGITS.data[HELD_OUT] / 16), found)
 
 
-@pytest.mark.thorough
 def test_a_language_model_continues_texts_of_any_length(tmp_path):
     (tmp_path / "abc.txt").write_text("abcde" * 2000)
     base = "launcher=sim workers=1 steps=150 evaluate.points=1 local.learning_rate=0.02 optimizer=sequential"
@@ -169,8 +165,7 @@ def test_a_language_model_continues_texts_of_any_length(tmp_path):
         run.predict("")
 
 
-@pytest.mark.thorough
-@pytest.mark.parametrize("kind", ["ratings", slow("ranking")])
+@pytest.mark.parametrize("kind", ["ratings", repetition("ranking")])
 def test_users_and_items_keep_their_identifiers(tmp_path, kind):
     rng = np.random.default_rng(0)
     pairs = [(100 + user, f"film {item}") for user in range(30) for item in range(12) if rng.random() < 1 - item / 14]

@@ -12,7 +12,7 @@ from distopt import config, datasets
 from distopt.datasets.inherited import Source
 from distopt.errors import ConfigError, DataError
 from distopt.training.plan.loading import loaded, require_preprocessing
-from tests.marks import slow
+from tests.marks import repetition
 
 SMALL = ["launcher=sim", "workers=1", "steps=40", "batch_size=8", "evaluate.points=1", "local.learning_rate=0.05"]
 GAPS = ["dataset.na_values=[-999]", "dataset.keep_default_na=false"]
@@ -61,7 +61,7 @@ def first(tmp_path_factory):
     return distopt.run([*SMALL, "model=logistic", *GAPS, *files(table, folder / "t.csv"), f"output={folder}"]), table
 
 
-@pytest.mark.parametrize("seed", [1, 2, *map(slow, range(3, 9))])
+@pytest.mark.parametrize("seed", [1, 2, *map(repetition, range(3, 9))])
 def test_predictions_on_the_own_file_give_the_score_in_any_order_and_row_by_row(seed):
     table, regression = untidy(rng := np.random.default_rng(seed)), seed % 2
     table = table.assign(label=rng.integers(100, 900, len(table))) if regression else table

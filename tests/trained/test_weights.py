@@ -48,14 +48,12 @@ def test_a_run_begins_where_another_ended(first, tmp_path, source):
     assert losses(second)[-1] < losses(first)[-1]
 
 
-@pytest.mark.thorough
 def test_carried_statistics_begin_with_the_saved_ones(first, tmp_path):
     second = trained(tmp_path, f"init_from={first.folder}", "model.statistics=average")
     assert losses(second)[0] == pytest.approx(losses(first)[-1], rel=1e-6)
 
 
 @pytest.mark.ray
-@pytest.mark.thorough
 @pytest.mark.shared_actors
 def test_real_workers_begin_with_the_weights_and_replay(first, tmp_path):
     second = trained(tmp_path, f"init_from={first.folder}", "launcher=ray", "launcher.workers_per_actor=2")
@@ -115,7 +113,6 @@ def test_weights_that_are_not_finite_are_refused(first, tmp_path):
         trained(tmp_path, f"init_from={tmp_path / 'a.safetensors'}")
 
 
-@pytest.mark.thorough
 def test_a_member_of_an_ensemble_is_a_model(tmp_path):
     ensemble = trained(tmp_path, "optimizer=ensemble")
     with pytest.raises(ConfigError, match="an ensemble is no single model"):
@@ -125,7 +122,6 @@ def test_a_member_of_an_ensemble_is_a_model(tmp_path):
     assert best == pytest.approx(ensemble.evals["best_member_loss"].iloc[-1], rel=1e-5)
 
 
-@pytest.mark.thorough
 def test_the_average_is_exported_with_statistics_of_its_own(tmp_path):
     run = trained(tmp_path, "evaluate.average=ema", "evaluate.decay=0.99")
     file = run.export(average=True)

@@ -15,7 +15,7 @@ from distopt.testing.rules import check_declarations
 from distopt.training.building import build
 from distopt.training.checks.properties import apart, inseparable
 from distopt.training.checks.warnings import warnings_of
-from tests.optimizers.test_contract import from_yaml
+from tests.optimizers.defaults import from_yaml
 
 
 def trimmed(declared=None):
@@ -51,7 +51,6 @@ def test_an_undeclared_rule_is_probed_with_all_its_workers_and_warned_of():
     assert "declare(mean_only=True)" in " ".join(warnings_of(few))
 
 
-@pytest.mark.thorough
 def test_false_declarations_fail_the_contract():
     with pytest.raises(AssertionError, match="mean_only=True"):
         check(trimmed, declared=True)
@@ -67,7 +66,6 @@ def test_a_server_that_clips_cannot_be_sharded(name):
     assert "local.clip_norm" in inseparable(made)
 
 
-@pytest.mark.thorough
 @pytest.mark.parametrize(
     "words",
     [

@@ -2,8 +2,6 @@
 
 from pathlib import Path
 
-import pytest
-
 import distopt
 from distopt.config import combine, compose
 from distopt.runner.run import run_together
@@ -14,7 +12,6 @@ SETTING = ["experiment=distillation/alone", "evaluate.points=1"]
 LOSS = "validation_loss_final"
 
 
-@pytest.mark.slow
 def test_a_student_of_an_ensemble_has_a_lower_loss(tmp_path: Path) -> None:
     """301 labels; 4 members of 30 passes, students of 120 passes, in pairs of equal seeds."""
     setting = [*SETTING, "batch_size=32", "epochs=120", f"output={tmp_path}"]
@@ -29,7 +26,6 @@ def test_a_student_of_an_ensemble_has_a_lower_loss(tmp_path: Path) -> None:
     assert all(run.summary["validation_agreement_final"] > 0.95 for run in students)
 
 
-@pytest.mark.slow
 def test_the_prepared_experiment_shows_it_in_nearly_all_seeds(tmp_path: Path) -> None:
     runs = combine(["experiment=distillation", f"seed={','.join(map(str, range(8)))}", f"output={tmp_path}"])
     ends = Sweep().run([(" ".join(run.words), run.config) for run in runs])

@@ -12,11 +12,10 @@ from distopt.runs.results import Run
 from distopt.training.worker import gathering
 from distopt.training.worker.batches import Itinerary
 from distopt.training.worker.gathering import Gatherer
-from tests.launchers.records import assert_same
-from tests.marks import slow
+from tests.marks import repetition
 from tests.small import blobs, experiment
+from tests.training.equality import assert_equal
 
-REPEATED = ["worker", "staleness", "update", "steps", "loss", "commit_norm", "sequence"]
 DATA = (np.arange(40).reshape(20, 2), np.arange(20))
 
 
@@ -73,24 +72,15 @@ def trained(folder: Path, launcher: str, resident: object, *more: str) -> Run:
     return run
 
 
-def assert_equal(one: Run, other: Run) -> None:
-    assert_same(one.commits, other.commits, REPEATED)
-    assert one.evals.drop(columns="time_s").equals(other.evals.drop(columns="time_s"))
-    with np.load(one.folder / "model.npz") as a, np.load(other.folder / "model.npz") as b:
-        for name in a.files:
-            np.testing.assert_array_equal(a[name], b[name])
-
-
-@pytest.mark.thorough
 @pytest.mark.parametrize(
     "more",
     [
         ["launcher.width=1"],
-        slow(["launcher.width=4", "cluster.failures.mean_time_s=0.1", "cluster.failures.downtime_s=0.05"]),
-        slow(["optimizer=zealous"]),
-        slow(["model=cnn", "dataset=digits", "launcher.width=1"]),
-        slow(["model=gpt", "dataset=pydoc", "dataset.context=16", "batch_size=4", "launcher.width=1"]),
-        slow(["optimizer=ensemble", "model.norm=batch"]),
+        repetition(["launcher.width=4", "cluster.failures.mean_time_s=0.1", "cluster.failures.downtime_s=0.05"]),
+        repetition(["optimizer=zealous"]),
+        repetition(["model=cnn", "dataset=digits", "launcher.width=1"]),
+        repetition(["model=gpt", "dataset=pydoc", "dataset.context=16", "batch_size=4", "launcher.width=1"]),
+        repetition(["optimizer=ensemble", "model.norm=batch"]),
     ],
     ids=str,
 )
@@ -98,7 +88,6 @@ def test_streamed_and_resident_samples_give_the_same_bits(tmp_path: Path, more: 
     assert_equal(trained(tmp_path, "sim", False, *more), trained(tmp_path, "sim", True, *more))
 
 
-@pytest.mark.thorough
 @pytest.mark.ray
 @pytest.mark.shared_actors
 def test_real_workers_stream_from_a_file(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -64,7 +64,6 @@ def test_what_a_notebook_defines_again_is_built_again(monkeypatch: pytest.Monkey
     assert (one.optimizer, one.model) != (other.optimizer, other.model)
 
 
-@pytest.mark.thorough
 def test_optimizers_that_leave_local_steps_alone_share_their_program() -> None:
     program, names = stepping(built("optimizer=adag"))
     assert "local.learning_rate" in names

@@ -65,7 +65,6 @@ def slope(kind: str, outputs: np.ndarray) -> np.ndarray:
     return expit(outputs) - HOLDS if kind == "labels" else outputs - TARGET[:, None].astype(np.float64)
 
 
-@pytest.mark.thorough
 @pytest.mark.parametrize("kind", ["classes", "labels", "numbers"])
 def test_the_optimum_is_that_of_scipy(kind: str) -> None:
     far, x, outputs = known(OF[kind], linear(kind)), X.astype(np.float64), OF[kind].classes
@@ -129,7 +128,6 @@ def test_an_optimum_is_kept_and_checked(folder: Path, monkeypatch: pytest.Monkey
     assert len(list(folder.iterdir())) == 2
 
 
-@pytest.mark.thorough
 def test_a_task_in_chunks_has_the_same_objective() -> None:
     task = models.build(linear("classes"), (6,), 3)
     whole, parts = (Objective(task._replace(at_once=size), (X, CLASS)) for size in (240, 100))
@@ -177,7 +175,6 @@ def test_whole_ranks_and_ties() -> None:
     assert np.isnan(known(exact, {**FACTORS, "rank": 3})(zeros)["distance_to_optimum"])
 
 
-@pytest.mark.thorough
 def test_a_run_gets_there(tmp_path: Path) -> None:
     rules = ["launcher=sim", "optimizer=averaging", "optimizer.window=1", "workers=2", "local=sgd", "evaluate.points=3"]
     sizes = ["dataset=matrix", "dataset.rows=8", "dataset.columns=6", "dataset.spectrum=[4,2,1]", "batch_size=24"]
@@ -190,7 +187,6 @@ def test_a_run_gets_there(tmp_path: Path) -> None:
     assert run.commits.groupby("worker")["samples"].sum().tolist() == [14400, 14400]
 
 
-@pytest.mark.thorough
 def test_members_of_an_ensemble_are_judged_by_the_best(tmp_path: Path) -> None:
     rules = ["launcher=sim", "optimizer=ensemble", "workers=2", "local=sgd", "evaluate.points=1", "epochs=null"]
     data = ["model=quadratics", "dataset=quadratics", "dataset.curvatures=[1,2]", "dataset.optima=[0,3]"]
@@ -216,7 +212,6 @@ def test_where_there_is_no_optimum(data: Dataset, model: dict[str, Any], words: 
     assert "\n" not in str(caught.value)
 
 
-@pytest.mark.thorough
 def test_what_a_teacher_says_has_no_known_optimum(tmp_path: Path) -> None:
     settings = ["launcher=sim", "workers=2", "epochs=1", "evaluate.points=1", f"output={tmp_path}", "local=sgd"]
     run = distopt.run([*settings, "model=logistic"])

@@ -20,10 +20,10 @@ from distopt.training.plan.experiment import Experiment
 from distopt.training.worker.batches import Itinerary
 from distopt.training.worker.worker_programs import Replica
 from tests.launchers.records import assert_same
-from tests.marks import slow
+from tests.marks import repetition
 from tests.small import BOOTH, SGD, experiment
 
-pytestmark = [pytest.mark.thorough, pytest.mark.vectorized]
+pytestmark = pytest.mark.vectorized
 
 COSINE = {"name": "cosine", "clock": None, "length": None, "warmup": 0.25, "final": 0.1}
 RATE = SGD["learning_rate"]
@@ -192,7 +192,7 @@ def scheduled(folder: Path, launcher: str, *more: str) -> Run:
     return distopt.run([f"launcher={launcher}", *common, f"output={folder}", *more])
 
 
-@pytest.mark.parametrize("clock", ["samples", slow("steps"), slow("updates")])
+@pytest.mark.parametrize("clock", ["samples", repetition("steps"), repetition("updates")])
 def test_both_engines_and_the_replay_schedule_alike(tmp_path: Path, clock: str) -> None:
     chosen = f"schedule.clock={clock}"
     alone = scheduled(tmp_path, "sim", chosen, "launcher.width=1", "cluster=heterogeneous")
@@ -217,7 +217,6 @@ def test_real_runs_are_repeated_to_the_bit(tmp_path: Path, optimizer: str, clock
             np.testing.assert_array_equal(real[name], repeated[name])
 
 
-@pytest.mark.slow
 def test_seeds_of_other_budgets_have_schedules_of_their_own(tmp_path: Path) -> None:
     """Shards of other sizes make other budgets, and so other lengths in updates; these runs do not share programs."""
     settings = ["launcher=sim", "workers=3", "epochs=1", "schedule=cosine", "schedule.clock=updates"]

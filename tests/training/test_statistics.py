@@ -27,10 +27,8 @@ from distopt.training.worker.worker import Position
 from distopt.training.worker.worker_programs import Replica
 from distopt.trees import named
 from tests.launchers.records import assert_same
-from tests.marks import slow
-from tests.runner.test_resume import assert_equal, cut
-
-pytestmark = pytest.mark.thorough
+from tests.marks import repetition
+from tests.runner.interruptions import assert_equal, cut
 
 NET = ["model=mlp", "model.hidden=[8]", "model.norm=batch", "local=sgd", "local.learning_rate=0.05"]
 RUN = [*NET, "launcher=sim", "launcher.width=1", "workers=3", "steps=60", "optimizer.window=2", "evaluate.points=1"]
@@ -173,7 +171,7 @@ def test_training_is_the_same_and_bytes_count(runs: dict[str, Run]) -> None:
     assert len({tuple(run.commits["bytes_down"]) for run in runs.values()}) == 1
 
 
-@pytest.mark.parametrize("name", [slow("average"), "local"])
+@pytest.mark.parametrize("name", [repetition("average"), "local"])
 def test_they_are_the_workers_own_by_hand(tmp_path: Path, name: str) -> None:
     """Windows of two workers and the mean of their parameters, one after the other, with nothing carried anywhere."""
     settings = [*RUN, "optimizer=averaging", "workers=2", "steps=8", f"output={tmp_path}"]
@@ -203,7 +201,7 @@ def test_they_are_the_workers_own_by_hand(tmp_path: Path, name: str) -> None:
     assert run.evals["loss"].iloc[-1] == pytest.approx(np.mean(measured), rel=1e-4)
 
 
-@pytest.mark.parametrize("name", ["average", slow("local")])
+@pytest.mark.parametrize("name", ["average", repetition("local")])
 def test_a_replay_has_the_same_bits(
     runs: dict[str, Run], tmp_path: Path, capsys: pytest.CaptureFixture[str], name: str
 ) -> None:
@@ -222,8 +220,7 @@ def test_seeds_share_their_programs() -> None:
     assert experiments[0].optimizer is experiments[1].optimizer
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize("width", [1, 4])
+@pytest.mark.parametrize("width", [1, repetition(4)])
 def test_a_run_that_was_cut_off_ends_as_if_nothing_had_happened(tmp_path: Path, width: int) -> None:
     settings = [*RUN, "model.statistics=average", f"launcher.width={width}", "stop.updates=60", "steps=150"]
     settings += ["checkpoint.every=20", "evaluate.every=20"]
@@ -232,7 +229,9 @@ def test_a_run_that_was_cut_off_ends_as_if_nothing_had_happened(tmp_path: Path, 
     assert_equal(distopt.run([f"resume={folder}"]), whole)
 
 
-@pytest.mark.parametrize(("optimizer", "name"), [("adag", "average"), slow("adag", "local"), slow("ensemble", "local")])
+@pytest.mark.parametrize(
+    ("optimizer", "name"), [("adag", "average"), repetition("adag", "local"), repetition("ensemble", "local")]
+)
 def test_a_teacher_says_what_its_run_measured(tmp_path: Path, optimizer: str, name: str) -> None:
     words = [*RUN, f"optimizer={optimizer}", f"model.statistics={name}", f"output={tmp_path}"]
     teacher = distopt.run(words)
@@ -262,8 +261,18 @@ def test_a_teacher_without_its_statistics_is_refused(runs: dict[str, Run], tmp_p
         build(validate(compose([*RUN, f"teacher={folder}"])))
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize("optimizer", ["gem", "backup", "ssp", "fedbuff", "sandblaster", "post_local", "synchronous"])
+@pytest.mark.parametrize(
+    "optimizer",
+    [
+        "gem",
+        repetition("backup"),
+        repetition("ssp"),
+        repetition("fedbuff"),
+        repetition("sandblaster"),
+        repetition("post_local"),
+        repetition("synchronous"),
+    ],
+)
 def test_every_kind_of_exchange_carries_them(tmp_path: Path, optimizer: str) -> None:
     words = [*RUN, f"optimizer={optimizer}", "model.statistics=average", "on_bad_commit=drop", f"output={tmp_path}"]
     if optimizer == "sandblaster":

@@ -34,7 +34,6 @@ def checked(launcher, words):
     return experiment
 
 
-@pytest.mark.thorough
 @pytest.mark.parametrize("mode", MODES)
 @pytest.mark.parametrize("name", FEATURES)
 def test_a_cell_is_refused_with_its_reason_or_passes_all_checks(mode, name):

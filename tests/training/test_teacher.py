@@ -16,8 +16,6 @@ from distopt.runs.results import Run
 from distopt.training.building import build, taught
 from distopt.training.plan.experiment import Experiment
 
-pytestmark = pytest.mark.thorough
-
 RUN = ["workers=2", "epochs=4", "evaluate.points=1", "local.learning_rate=0.01"]
 TINY = [*RUN, "launcher=sim", "model=logistic"]
 OTHER = [*RUN, "launcher=sim", "model=mlp", "model.hidden=[8]"]
@@ -75,7 +73,6 @@ def test_members_teach_the_mean_of_their_softened_probabilities(teachers: dict[s
     np.testing.assert_allclose(np.exp(says), (z / z.sum(axis=-1, keepdims=True)).mean(axis=0), rtol=1e-3)
 
 
-@pytest.mark.slow
 def test_statistics_of_a_teacher_are_computed_anew(tmp_path: Path) -> None:
     normal = [*OTHER, "model.norm=batch", "optimizer=adag", f"output={tmp_path}"]
     teacher = distopt.run(normal)
@@ -126,7 +123,6 @@ def test_real_workers_hear_the_teacher(
     assert "identical" in capsys.readouterr().out
 
 
-@pytest.mark.slow
 def test_numbers_are_taught_as_well(tmp_path: Path) -> None:
     x = np.random.default_rng(0).normal(size=(60, 3))
     np.savez(tmp_path / "n.npz", train_x=x, train_y=x.sum(axis=1))

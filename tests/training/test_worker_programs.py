@@ -42,7 +42,6 @@ def identical(a: Any, b: Any) -> bool:
     return all(jax.tree.leaves(jax.tree.map(lambda x, y: np.array_equal(x, y), a, b)))
 
 
-@pytest.mark.thorough
 @pytest.mark.parametrize("counts", [False, True], ids=["as on a CPU", "as on a GPU"])
 def test_a_window_is_a_loop_of_optax_steps(monkeypatch: pytest.MonkeyPatch, counts: bool) -> None:
     monkeypatch.setattr(worker, "counts", lambda: counts)
@@ -67,7 +66,6 @@ def test_a_window_is_a_loop_of_optax_steps(monkeypatch: pytest.MonkeyPatch, coun
     assert 0 <= float(flight.measured["accuracy"]) <= 1
 
 
-@pytest.mark.thorough
 def test_a_synchronous_worker_stays_and_sums_gradients() -> None:
     it = small("synchronous")
     replica, batches = Replica(it), Itinerary(it, 0).next()
@@ -179,7 +177,6 @@ def test_full_and_tail_windows_share_one_program() -> None:
     assert len(traces) == after_first > 0
 
 
-@pytest.mark.thorough
 @pytest.mark.parametrize("optimizer", ["downpour", "synchronous", "dana"])
 def test_a_commit_that_waits_for_the_center_is_the_one_made_at_once(optimizer: str) -> None:
     it = small(optimizer, settings={"momentum": 0.5} if optimizer == "dana" else None)
@@ -203,7 +200,6 @@ def test_shapes_are_those_of_what_travels(optimizer: str) -> None:
     assert layout.center == ()
 
 
-@pytest.mark.thorough
 def test_steps_taken_one_by_one_have_the_bits_of_those_taken_at_once() -> None:
     replica = Replica(small("zealous", settings={"explore": True}, model=MLP | {"dropout": 0.5}))
     batches, position = Itinerary(replica.experiment, 1).next(), replica.begin()

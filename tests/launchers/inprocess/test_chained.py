@@ -17,9 +17,9 @@ from distopt.runner.run import is_small
 from distopt.training.building import build
 from distopt.training.plan import program_cache
 from distopt.training.worker.batches import Itinerary
-from tests.launchers.inprocess.test_vectorized import CLOSE, FAILING, HETEROGENEOUS, SAME
-from tests.launchers.test_checkpoints import BOOTH, train
-from tests.marks import slow, thorough
+from tests.launchers.checkpointed import BOOTH, train
+from tests.launchers.inprocess.agreement import CLOSE, FAILING, HETEROGENEOUS, SAME
+from tests.marks import repetition
 
 pytestmark = pytest.mark.vectorized
 
@@ -40,18 +40,21 @@ def chains(monkeypatch):
     "settings",
     [
         ["optimizer=adag", *HETEROGENEOUS],
-        thorough(
-            ["optimizer=diloco", "dataset.partition=dirichlet", "schedule=cosine", *HETEROGENEOUS]
-        ),  # workers end at unequal times
-        thorough(["optimizer=sgp"]),
-        thorough(["optimizer=downpour", *FAILING]),
-        slow(["optimizer=adpsgd", *FAILING]),
-        slow(["optimizer=aeasgd", *FAILING]),
-        slow(["optimizer=zealous", *HETEROGENEOUS]),
-        slow(["optimizer=fedbuff", *HETEROGENEOUS]),
-        slow(["optimizer=scaffold"]),
-        slow(["optimizer=softsync", *HETEROGENEOUS]),
-        slow(["optimizer=dcasgd", "compression=topk"]),
+        [
+            "optimizer=diloco",
+            "dataset.partition=dirichlet",
+            "schedule=cosine",
+            *HETEROGENEOUS,
+        ],  # workers end at unequal times
+        ["optimizer=sgp"],
+        ["optimizer=downpour", *FAILING],
+        repetition(["optimizer=adpsgd", *FAILING]),
+        repetition(["optimizer=aeasgd", *FAILING]),
+        repetition(["optimizer=zealous", *HETEROGENEOUS]),
+        repetition(["optimizer=fedbuff", *HETEROGENEOUS]),
+        repetition(["optimizer=scaffold"]),
+        repetition(["optimizer=softsync", *HETEROGENEOUS]),
+        repetition(["optimizer=dcasgd", "compression=topk"]),
     ],
     ids=" ".join,
 )
@@ -70,7 +73,6 @@ def test_chains_give_what_single_windows_give(tmp_path, chains, settings):
     assert single.events.equals(chained.events)
 
 
-@pytest.mark.thorough
 @pytest.mark.parametrize(("release", "is_batched"), [("0.5", True), ("0.6", False)])
 def test_only_earlier_releases_batch_a_single_window(chains, monkeypatch, release, is_batched):
     monkeypatch.setattr(program_cache, "_programs", OrderedDict())
@@ -80,7 +82,6 @@ def test_only_earlier_releases_batch_a_single_window(chains, monkeypatch, releas
     assert spy.called != is_batched
 
 
-@pytest.mark.thorough
 def test_checkpoints_change_no_bit_and_resume_with_chains(chains, monkeypatch):
     words = ["optimizer=downpour", *BOOTH, *FAILING, "workers=5", "launcher.width=null"]
     plain = train([*words, "checkpoint.every=null"])

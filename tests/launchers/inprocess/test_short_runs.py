@@ -26,7 +26,6 @@ def test_only_work_that_repays_compiling_is_vectorized(overrides, runs, is_vecto
     assert (sim.choose_width([experiment] * runs) > 1) == is_vectorized
 
 
-@pytest.mark.thorough
 def test_a_short_run_continued_to_a_vectorized_length_has_the_bits_of_the_long_run(tmp_path, monkeypatch):
     monkeypatch.setattr(sim, "MANY", 50)
     overrides = f"launcher=sim model=logistic optimizer=aeasgd optimizer.window=20 checkpoint.every=4 output={tmp_path}"

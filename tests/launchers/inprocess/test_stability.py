@@ -11,9 +11,7 @@ import numpy as np
 import pytest
 
 import distopt
-from tests.marks import slow
-
-pytestmark = pytest.mark.thorough
+from tests.marks import repetition
 
 DETERMINISTIC = ["cluster.step.law=deterministic"]
 GAMMA_25 = ["cluster.step.law=gamma", "cluster.step.cv=0.2"]
@@ -35,12 +33,12 @@ def final(folder: Path, optimizer: str, workers: int, gain: float, law: list[str
     ("optimizer", "workers", "gain", "law"),
     [
         ("downpour", 10, 2 * np.sin(np.pi / (2 * 19)), DETERMINISTIC),
-        slow("downpour", 20, 2 * np.sin(np.pi / (2 * 39)), DETERMINISTIC),
-        slow("downpour", 40, 2 * np.sin(np.pi / (2 * 79)), DETERMINISTIC),
-        slow("agn", 20, 2 * np.sin(np.pi / (2 * 39)), DETERMINISTIC),
-        slow("dynsgd", 10, 10 * 2 * np.sin(np.pi / (2 * 19)), DETERMINISTIC),
-        slow("downpour", 10, 0.177, GAMMA_25),
-        slow("downpour", 10, 0.60, EXPONENTIAL),
+        repetition("downpour", 20, 2 * np.sin(np.pi / (2 * 39)), DETERMINISTIC),
+        repetition("downpour", 40, 2 * np.sin(np.pi / (2 * 79)), DETERMINISTIC),
+        repetition("agn", 20, 2 * np.sin(np.pi / (2 * 39)), DETERMINISTIC),
+        repetition("dynsgd", 10, 10 * 2 * np.sin(np.pi / (2 * 19)), DETERMINISTIC),
+        repetition("downpour", 10, 0.177, GAMMA_25),
+        repetition("downpour", 10, 0.60, EXPONENTIAL),
     ],
 )
 def test_the_critical_gain_is_where_it_should_be(

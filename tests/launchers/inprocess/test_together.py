@@ -11,10 +11,10 @@ from distopt.config import compose
 from distopt.launchers import sim
 from distopt.runner.run import run_together
 from distopt.runs.results import Run
-from tests.launchers.inprocess.test_vectorized import CLOSE, FAILING, HETEROGENEOUS, SAME
-from tests.marks import slow
+from tests.launchers.inprocess.agreement import CLOSE, FAILING, HETEROGENEOUS, SAME
+from tests.marks import repetition
 
-pytestmark = [pytest.mark.thorough, pytest.mark.vectorized]
+pytestmark = pytest.mark.vectorized
 
 SEEDS = (3, 4, 9)
 SMALL = ["launcher=sim", "workers=6", "epochs=2", "evaluate.points=3"]
@@ -45,7 +45,7 @@ def assert_alike(one: Run, other: Run) -> None:
 
 @pytest.mark.parametrize(
     ("optimizer", "cluster"),
-    [("easgd", [*HETEROGENEOUS, *PLAIN]), slow("aeasgd", FAILING), slow("easgd", HETEROGENEOUS)],
+    [("easgd", [*HETEROGENEOUS, *PLAIN]), repetition("aeasgd", FAILING), repetition("easgd", HETEROGENEOUS)],
 )
 def test_seeds_together_are_the_seeds_alone(tmp_path: Path, optimizer: str, cluster: list[str]) -> None:
     overrides = [f"optimizer={optimizer}", f"output={tmp_path}", *cluster]
@@ -73,7 +73,6 @@ def test_large_replicas_are_trained_one_run_after_the_other(tmp_path: Path) -> N
         assert (run.status, len(run.commits)) == ("stopped", 5)
 
 
-@pytest.mark.slow
 def test_what_does_not_fit_together_is_split(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     overrides = [f"output={tmp_path}", "stop.updates=20", *PLAIN]
     expected = together(*overrides)

@@ -8,48 +8,29 @@ import pytest
 
 import distopt
 from distopt.launchers.inprocess.vectorized.programs import Programs
-from tests.marks import slow
-
-HETEROGENEOUS = ["cluster.step.law=exponential", "cluster.step.spread=0.5"]
-FAILING = ["cluster.failures.mean_time_s=0.3", "cluster.failures.downtime_s=0.1", "local.on_pull=reset"]
-SAME = [
-    "update",
-    "worker",
-    "staleness",
-    "time_s",
-    "steps",
-    "samples",
-    "sequence",
-    "compute_s",
-    "exchange_s",
-    "server_s",
-    "accepted",
-    "bytes_up",
-    "bytes_down",
-]
-CLOSE = ["loss", "accuracy", "commit_norm", "distance"]
+from tests.launchers.inprocess.agreement import CLOSE, FAILING, HETEROGENEOUS, SAME
+from tests.marks import repetition
 
 
-@pytest.mark.thorough
 @pytest.mark.parametrize(
     ("optimizer", "cluster"),
     [
         ("adag", HETEROGENEOUS),
-        slow("downpour", FAILING),
-        slow("aeasgd", FAILING),
-        slow("easgd", HETEROGENEOUS),
-        slow("synchronous", []),
+        repetition("downpour", FAILING),
+        repetition("aeasgd", FAILING),
+        repetition("easgd", HETEROGENEOUS),
+        repetition("synchronous", []),
         ("ssp", HETEROGENEOUS),  # fast workers wait
         ("ringmaster", HETEROGENEOUS),  # late commits are dropped
         ("gem", HETEROGENEOUS),  # workers pull the center before they commit
         ("zealous", HETEROGENEOUS),  # the server's load decides how long windows are
-        slow("ssp", FAILING),
+        repetition("ssp", FAILING),
         ("adpsgd", FAILING),  # who returns starts from its own value
-        slow("aeasgd", [*FAILING, "optimizer.atomic=false"]),
-        slow("adag", [*HETEROGENEOUS, "optimizer.placement=worker"]),
-        slow("zealous", FAILING),
-        slow("rennala", HETEROGENEOUS),
-        slow("backup", [*HETEROGENEOUS, "optimizer.backups=4"]),
+        repetition("aeasgd", [*FAILING, "optimizer.atomic=false"]),
+        repetition("adag", [*HETEROGENEOUS, "optimizer.placement=worker"]),
+        repetition("zealous", FAILING),
+        repetition("rennala", HETEROGENEOUS),
+        repetition("backup", [*HETEROGENEOUS, "optimizer.backups=4"]),
     ],
 )
 def test_a_batch_gives_what_single_windows_give(tmp_path: Path, optimizer: str, cluster: list[str]) -> None:
@@ -77,7 +58,6 @@ def test_a_diverging_batch_keeps_the_last_finite_center(tmp_path: Path) -> None:
         assert np.isfinite(model["x"]).all()
 
 
-@pytest.mark.thorough
 @pytest.mark.vectorized
 def test_a_run_compiles_what_an_earlier_one_could_not(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     pull, errors = Programs._pull, [MemoryError()]

@@ -2,7 +2,6 @@
 
 import jax
 import numpy as np
-import pytest
 
 import distopt
 from distopt.config import compose, validate
@@ -10,8 +9,6 @@ from distopt.launchers import sim
 from distopt.launchers.inprocess.vectorized.pool import Pool
 from distopt.training.building import build
 from distopt.training.plan.flops import step_bytes
-
-pytestmark = pytest.mark.thorough
 
 
 def test_activations_bound_a_batch_on_a_gpu(monkeypatch):

@@ -9,7 +9,7 @@ import pytest
 
 import distopt
 from distopt.launchers.inprocess import cores, windows
-from tests.marks import slow
+from tests.marks import repetition
 
 UNEVEN = ["cluster.step.law=exponential", "cluster.step.spread=0.5"]
 FAILING = [*UNEVEN, "cluster.failures.mean_time_s=0.1", "cluster.failures.downtime_s=0.05"]
@@ -21,14 +21,13 @@ FAILING = [*UNEVEN, "cluster.failures.mean_time_s=0.1", "cluster.failures.downti
         ("downpour", FAILING),
         ("gem", FAILING),  # workers pull the center before they commit
         ("backup", UNEVEN),  # late commits are dropped
-        slow("synchronous", FAILING),
-        slow("zealous", FAILING),  # a worker's window ends when the server is free
-        slow("adpsgd", FAILING),
-        slow("dpsgd", UNEVEN),
-        slow("hierarchical", FAILING),
+        repetition("synchronous", FAILING),
+        repetition("zealous", FAILING),  # a worker's window ends when the server is free
+        repetition("adpsgd", FAILING),
+        repetition("dpsgd", UNEVEN),
+        repetition("hierarchical", FAILING),
     ],
 )
-@pytest.mark.thorough
 def test_windows_ahead_change_no_bit(
     monkeypatch: pytest.MonkeyPatch, tmp_path: Path, optimizer: str, cluster: list[str]
 ) -> None:

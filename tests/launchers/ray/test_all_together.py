@@ -16,7 +16,7 @@ from scripts.chaos.disturb import recorded
 from scripts.tools.processes import Launched
 from tests.launchers.ray.threads import command
 from tests.launchers.records import assert_complete, assert_same
-from tests.marks import slow
+from tests.marks import repetition
 
 TASK = ["epochs=3", "evaluate.points=4", "model=logistic", "optimizer.window=2"]
 TOGETHER = ["launcher=ray", "launcher.exchange=allreduce", "launcher.cpus_per_actor=0.5"]
@@ -30,17 +30,16 @@ def center(run: Run) -> np.ndarray:
         return np.concatenate([arrays[name].ravel() for name in sorted(arrays.files)])
 
 
-@pytest.mark.thorough
 @pytest.mark.ray
 @pytest.mark.parametrize(
     "chosen",
     [
         ("diloco", "local.on_pull=reset"),
-        slow(("synchronous", "schedule=cosine", "schedule.clock=updates")),
-        slow(("averaging", CHAOS)),
-        slow(("slowmo", "stop.updates=7")),
-        slow(("fedopt",)),
-        slow(("post_local", "optimizer.warmup=5")),
+        repetition(("synchronous", "schedule=cosine", "schedule.clock=updates")),
+        repetition(("averaging", CHAOS)),
+        repetition(("slowmo", "stop.updates=7")),
+        repetition(("fedopt",)),
+        repetition(("post_local", "optimizer.warmup=5")),
     ],
     ids=lambda chosen: chosen[0],
 )
@@ -64,7 +63,6 @@ def test_two_workers_have_the_numbers_of_a_server_and_a_rings_bytes(tmp_path: Pa
 
 
 @pytest.mark.ray
-@pytest.mark.slow
 def test_fragments_are_added_up_each_for_itself(tmp_path: Path) -> None:
     task = ["workers=2", *TASK, "optimizer=fedopt", "fragments.count=3"]
     run = distopt.run([*TOGETHER, *task, f"output={tmp_path}"])
@@ -72,7 +70,6 @@ def test_fragments_are_added_up_each_for_itself(tmp_path: Path) -> None:
     assert told.returncode == 0, told.stdout + told.stderr
 
 
-@pytest.mark.slow
 @pytest.mark.ray
 def test_three_workers_with_unequal_budgets_repeat_their_bits_and_come_close_to_a_server(tmp_path: Path) -> None:
     task = ["workers=3", *TASK, "optimizer=averaging", "dataset.partition=dirichlet", "dataset.alpha=1"]
@@ -90,15 +87,14 @@ def test_three_workers_with_unequal_budgets_repeat_their_bits_and_come_close_to_
     assert "had no server to calibrate" in told.stderr
 
 
-@pytest.mark.thorough
 @pytest.mark.ray
 @pytest.mark.parametrize(
     ("workers", "which", "how", "why"),
     [
-        slow(2, 1, signal.SIGKILL, r"workers \d failed: ActorDiedError"),
+        repetition(2, 1, signal.SIGKILL, r"workers \d failed: ActorDiedError"),
         (4, 1, signal.SIGKILL, r"workers \d failed: ActorDiedError"),  # one of them is no neighbour of the lost one
-        slow(2, 0, signal.SIGKILL, r"workers \d failed: ActorDiedError"),
-        slow(2, 1, signal.SIGSTOP, r"workers \d failed: silent for launcher.timeout=40 seconds"),
+        repetition(2, 0, signal.SIGKILL, r"workers \d failed: ActorDiedError"),
+        repetition(2, 1, signal.SIGSTOP, r"workers \d failed: silent for launcher.timeout=40 seconds"),
     ],
 )
 def test_a_lost_worker_ends_the_run_which_says_why(

@@ -8,12 +8,12 @@ import pytest
 import distopt
 from distopt.runs import results
 from scripts.tools.processes import Launched
+from tests.launchers.ray.recovery import has_recovered, last_checkpoint
 from tests.launchers.ray.replays import run_here
-from tests.launchers.ray.test_restore import has_recovered, last_checkpoint
 from tests.launchers.ray.threads import command
 from tests.launchers.records import assert_complete
 
-pytestmark = [pytest.mark.ray, pytest.mark.thorough]
+pytestmark = pytest.mark.ray
 
 TASK = ["optimizer=scaffold", "local=momentum", "local.learning_rate=0.01", "model=logistic", "batch_size=4"]
 TASK += ["workers=40", "dataset.partition=dirichlet", "clients.share=0.1", "clients.epochs=2", "epochs=120"]

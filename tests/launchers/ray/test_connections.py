@@ -6,7 +6,7 @@ import distopt
 from distopt.launchers.ray.control.controller import Controller
 from distopt.launchers.ray.transport.link import Link
 
-pytestmark = [pytest.mark.threads, pytest.mark.thorough]
+pytestmark = pytest.mark.threads
 
 
 @pytest.mark.parametrize(

@@ -12,7 +12,7 @@ from distopt.runs.results import Run
 from scripts.chaos.disturb import recorded
 from scripts.tools.processes import Launched
 from tests.launchers.records import assert_complete
-from tests.marks import slow
+from tests.marks import repetition
 
 pytestmark = pytest.mark.ray
 
@@ -48,8 +48,7 @@ def start(tmp_path: Path, *more: str, **environment: Any) -> Launched:
     return Launched(*ENDLESS, *more, cwd=tmp_path, **environment)
 
 
-@pytest.mark.parametrize("optimizer", ["agn", slow("easgd"), slow("halos")])
-@pytest.mark.thorough
+@pytest.mark.parametrize("optimizer", ["agn", repetition("easgd"), repetition("halos")])
 def test_a_killed_worker_fails_the_run_and_keeps_its_records(tmp_path: Path, optimizer: str) -> None:
     folder = tmp_path / "results" / "run"
     with start(tmp_path, f"optimizer={optimizer}") as launched:
@@ -64,7 +63,6 @@ def test_a_killed_worker_fails_the_run_and_keeps_its_records(tmp_path: Path, opt
     assert_center_evaluated(run)
 
 
-@pytest.mark.thorough
 def test_a_killed_server_fails_the_run_and_keeps_its_records(tmp_path: Path) -> None:
     folder = tmp_path / "results" / "run"
     with start(tmp_path, "optimizer=agn") as launched:
@@ -78,7 +76,6 @@ def test_a_killed_server_fails_the_run_and_keeps_its_records(tmp_path: Path) -> 
     assert len(run.commits) > 10
 
 
-@pytest.mark.slow
 def test_a_killed_server_of_a_region_fails_the_run_and_is_named(tmp_path: Path) -> None:
     folder = tmp_path / "results" / "run"
     with start(tmp_path, "optimizer=halos") as launched:
@@ -92,8 +89,7 @@ def test_a_killed_server_of_a_region_fails_the_run_and_is_named(tmp_path: Path) 
     assert len(run.commits) > 10
 
 
-@pytest.mark.thorough
-@pytest.mark.parametrize("optimizer", [slow("agn"), "easgd"])
+@pytest.mark.parametrize("optimizer", [repetition("agn"), "easgd"])
 def test_ctrl_c_ends_the_run_with_records_evaluations_and_no_process_left(tmp_path: Path, optimizer: str) -> None:
     folder = tmp_path / "results" / "run"
     with start(tmp_path, f"optimizer={optimizer}") as launched:
@@ -106,7 +102,6 @@ def test_ctrl_c_ends_the_run_with_records_evaluations_and_no_process_left(tmp_pa
     assert_center_evaluated(run)
 
 
-@pytest.mark.slow
 def test_ctrl_c_before_training_ends_the_run_at_once(tmp_path: Path) -> None:
     folder = tmp_path / "results" / "run"
     with start(tmp_path, "optimizer=agn") as launched:
@@ -117,7 +112,6 @@ def test_ctrl_c_before_training_ends_the_run_at_once(tmp_path: Path) -> None:
     assert results.load(folder).status == "interrupted"
 
 
-@pytest.mark.slow
 def test_a_lost_evaluator_is_replaced_and_training_goes_on(tmp_path: Path) -> None:
     folder = tmp_path / "results" / "run"
     settings = ("optimizer=agn", "evaluate.every=10", "stop.loss=1e-9", "stop.seconds=15", "launcher.timeout=60")

@@ -6,9 +6,9 @@ import pytest
 import distopt
 from tests.launchers.ray.threads import command
 from tests.launchers.records import assert_complete
-from tests.marks import slow, threads
+from tests.marks import repetition, threads
 
-pytestmark = [pytest.mark.ray, pytest.mark.thorough]
+pytestmark = pytest.mark.ray
 
 TASK = (
     "launcher=ray workers=3 launcher.cpus_per_actor=0.5 epochs=6 model.hidden=[16] optimizer.window=4 evaluate.points=3"
@@ -31,11 +31,12 @@ def replayed(tmp_path, settings):
     "settings",
     [
         threads(f"{SHARDS} {KEPT} fragments.overlap=2"),
-        f"{REDUCED} {KEPT} fragments.overlap=2",
+        f"{REDUCED} {KEPT} fragments.overlap=2 fragments.count=2 compression=randomk",
+        repetition(f"{REDUCED} {KEPT} fragments.count=2 compression=bf16 clients.epochs=1"),
         threads(f"optimizer=downpour launcher.servers=2 launcher.consistency=per_shard {KEPT}"),
     ],
 )
-def test_averages_and_statistics_are_kept(tmp_path, settings):
+def test_averages_and_statistics_are_kept_with_fragments_and_shards(tmp_path, settings):
     run = replayed(tmp_path, settings)
     with np.load(run.folder / "model.npz") as model:
         assert {name.partition("/")[0] for name in model.files} >= {"average", "state"}
@@ -45,9 +46,9 @@ def test_averages_and_statistics_are_kept(tmp_path, settings):
 @pytest.mark.parametrize(
     "settings",
     [
-        "fold=median attack=sign_flip attack.attackers=[1] schedule=cosine schedule.clock=updates",
-        slow("attack=noise attack.attackers=[1] evaluate.average=ema"),
-        slow("fold=krum attack=alie attack.attackers=[1] workers=5 launcher.cpus_per_actor=0.25"),
+        "fold=median attack=sign_flip attack.attackers=[1] schedule=cosine schedule.clock=updates clients.epochs=1",
+        repetition("attack=noise attack.attackers=[1] evaluate.average=ema"),
+        repetition("fold=krum attack=alie attack.attackers=[1] workers=5 launcher.cpus_per_actor=0.25"),
     ],
 )
 def test_robust_aggregation_and_attacks_by_all_gather_equal_a_simulated_server(tmp_path, settings):
@@ -62,11 +63,6 @@ def test_robust_aggregation_and_attacks_by_all_gather_equal_a_simulated_server(t
     assert real["bytes_up"].iloc[0] == (run.config["workers"] - 1) * expected["bytes_up"].iloc[0]
 
 
-@pytest.mark.parametrize("compression", ["randomk", slow("bf16")])
-def test_compressed_fragments_are_all_reduced(tmp_path, compression):
-    replayed(tmp_path, f"{REDUCED} fragments.count=2 compression={compression} clients.epochs=1")
-
-
 @pytest.mark.threads
 def test_shards_close_an_update_at_the_leaders_grace_time(tmp_path):
     run = replayed(tmp_path, f"{SHARDS} quorum.size=1 quorum.grace=0.0005")
@@ -75,7 +71,13 @@ def test_shards_close_an_update_at_the_leaders_grace_time(tmp_path):
 
 @pytest.mark.parametrize(
     ("compression", "gathered"),
-    [slow("randomk", False), slow("bf16", True), ("int8", True), slow("both", True), slow("ef21", True)],
+    [
+        repetition("randomk", False),
+        repetition("bf16", True),
+        ("int8", True),
+        repetition("both", True),
+        repetition("ef21", True),
+    ],
 )
 def test_codes_are_summed_or_gathered_with_the_traffic_that_simulation_predicts(tmp_path, compression, gathered):
     run = replayed(tmp_path / "real", f"{REDUCED} compression={compression}")

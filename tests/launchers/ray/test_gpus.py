@@ -2,7 +2,6 @@
 
 import os
 from types import SimpleNamespace
-from typing import Any
 
 import pytest
 
@@ -10,19 +9,13 @@ import distopt
 from distopt.errors import ConfigError
 from distopt.launchers.ray import launch
 from distopt.launchers.ray.hosts import layout as module
-from distopt.launchers.ray.hosts.layout import Layout, layout, unlike, unused
+from distopt.launchers.ray.hosts.layout import Layout, unlike, unused
 from distopt.system.gpus import build_environment
 from distopt.training.worker import devices
 from scripts.tools.processes import ACCESS, Cluster, Launched
+from tests.launchers.ray.layouts import planned
 from tests.small import experiment
 from tests.stand_in_gpus import StandIns, pretend_gpus
-
-
-def planned(monkeypatch: pytest.MonkeyPatch, workers: int, cpus: float, gpus: float, **settings: Any) -> Layout:
-    pretend_gpus(monkeypatch)
-    made = experiment("downpour", workers=workers)
-    launcher = {**made.config["launcher"], **settings}
-    return layout(made._replace(config={**made.config, "launcher": launcher}), cpus, gpus)
 
 
 def test_by_default_each_gpu_has_an_actor_whose_workers_are_threads(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -84,7 +77,6 @@ def test_idle_gpus_are_told_and_one_evaluates(monkeypatch: pytest.MonkeyPatch) -
 
 
 @pytest.mark.ray
-@pytest.mark.thorough
 @pytest.mark.parametrize("plugin", [False, True], ids=["nodes without CUDA", "nodes with the plugin"])
 def test_the_nodes_decide_whether_logical_gpus_are_used(tmp_path, plugin):
     """The driver never has the plugin. The nodes' stand-in computes on their CPU."""

@@ -4,8 +4,6 @@ import json
 import subprocess
 import sys
 
-import pytest
-
 from distopt.launchers.ray.transport.collective import place
 
 MEMBER = """
@@ -19,7 +17,6 @@ print(json.dumps([[link.laddr.port, link.raddr.port] for link in links]))
 """
 
 
-@pytest.mark.thorough
 def test_gloo_connects_before_the_first_program_which_may_compile_for_longer_than_it_waits():
     address = place("127.0.0.1")
     commands = [[sys.executable, "-c", MEMBER, address, str(rank)] for rank in range(2)]

@@ -10,9 +10,7 @@ from distopt.cli import main
 from distopt.runs import results
 from distopt.runs.results import Run
 from tests.launchers.ray.threads import command
-from tests.marks import slow, threads
-
-pytestmark = pytest.mark.thorough
+from tests.marks import repetition, threads
 
 EXPLOSIVE = ["model=rosenbrock", "dataset=none", "local=momentum", "model.noise=60", "evaluate.points=2"]
 EXPLOSIVE += ["workers=4", "optimizer.window=5", "local.learning_rate=0.002", "stop.updates=60"]
@@ -36,9 +34,9 @@ def assert_some_refused(run: Run) -> None:
     [
         ("drop", "easgd"),
         ("restart", "adag"),
-        slow("drop", "downpour"),
-        slow("drop", "fedbuff"),
-        slow("restart", "aeasgd"),
+        repetition("drop", "downpour"),
+        repetition("drop", "fedbuff"),
+        repetition("restart", "aeasgd"),
     ],
 )
 def test_training_goes_on_without_them(tmp_path: Path, setting: str, optimizer: str) -> None:

@@ -61,7 +61,6 @@ def test_the_recorder_sees_the_metadata_queries_of_ray(tmp_path, recorded):
     assert "metadata" in (tmp_path / "requests").read_text()
 
 
-@pytest.mark.thorough
 def test_a_local_run_sends_nothing_and_leaves_the_home_empty(tmp_path, recorded):
     with Launched(*RUN.split(), cwd=tmp_path, **recorded) as launched:
         assert launched.end() == 0, launched.output
@@ -72,14 +71,12 @@ def test_a_local_run_sends_nothing_and_leaves_the_home_empty(tmp_path, recorded)
     assert list((tmp_path / "home").iterdir()) == []
 
 
-@pytest.mark.thorough
 def test_the_clusters_of_tests_and_scripts_send_no_request(tmp_path, recorded):
     with Cluster(tmp_path, **recorded):
         assert "dashboard.py" in (tmp_path / "processes").read_text()
     assert (tmp_path / "requests").read_text() == ""
 
 
-@pytest.mark.thorough
 def test_a_process_joins_an_authenticated_cluster_after_a_local_one(monkeypatch, tmp_path):
     token = tmp_path / "token"
     token.write_text(os.environ["RAY_AUTH_TOKEN"])
@@ -94,7 +91,6 @@ def test_a_process_joins_an_authenticated_cluster_after_a_local_one(monkeypatch,
             assert ray.get(ray.remote(lambda: 2).remote()) == 2
 
 
-@pytest.mark.thorough
 @pytest.mark.parametrize("variable", [("RAY_AUTH_MODE", "disabled"), ("RAY_AUTH_TOKEN", "x" * 64)], ids=["no", "wrong"])
 def test_a_rejected_token_is_named_as_the_cause(variable, monkeypatch):
     monkeypatch.setenv(*variable)

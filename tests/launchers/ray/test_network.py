@@ -15,10 +15,12 @@ from distopt.runs.results import Run
 from scripts.chaos.disturb import recorded
 from scripts.tools.network import LIMIT_S, Network, unavailable
 from scripts.tools.processes import EXECUTABLE, Launched
+from tests.launchers.ray.network_runs import arguments, assert_replayed
 from tests.launchers.records import assert_complete
+from tests.marks import repetition
 
 WHY = unavailable()
-pytestmark = [pytest.mark.ray, pytest.mark.slow, pytest.mark.skipif(WHY is not None, reason=str(WHY))]
+pytestmark = [pytest.mark.ray, pytest.mark.skipif(WHY is not None, reason=str(WHY))]
 
 LOST_ANSWERS = json.dumps(
     {
@@ -56,11 +58,6 @@ def network() -> Iterator[Network]:
         yield network
 
 
-def arguments(network: Network, *more: str) -> list[str]:
-    fixed = ("run", f"launcher.address={network.address}", "launcher.placement=SPREAD", "workers=2", "name=run")
-    return [*fixed, "evaluate.points=1", "output=results", *more]
-
-
 def start(network: Network, cwd: Path, *more: str) -> Launched:
     return Launched(*arguments(network, *more), cwd=cwd, before=network.on(1), **network.environment)
 
@@ -72,12 +69,6 @@ def run(network: Network, cwd: Path, *more: str) -> Run:
     made = results.load(cwd / "results" / "run")
     assert_complete(made.commits, workers=2)
     return made
-
-
-def assert_replayed(cwd: Path) -> None:
-    replayed = subprocess.run([EXECUTABLE, "replay", "results/run"], cwd=cwd, capture_output=True, text=True)
-    assert replayed.returncode == 0, replayed.stdout + replayed.stderr
-    assert "identical" in replayed.stdout
 
 
 def settled(network: Network, hosts: int) -> None:
@@ -99,7 +90,7 @@ def hosts_a_worker(network: Network, host: int) -> bool:
     return any("WorkerHost" in title for title in network.titles(host))
 
 
-@pytest.mark.parametrize("optimizer", ["adag", "dpsgd"])
+@pytest.mark.parametrize("optimizer", ["adag", repetition("dpsgd")])
 def test_actors_are_where_they_are_told_and_the_run_is_repeated_bit_by_bit(
     network: Network, tmp_path: Path, optimizer: str
 ) -> None:
@@ -191,7 +182,7 @@ def test_a_line_that_is_down_at_the_start_is_named(network: Network, tmp_path: P
     assert "Traceback" not in launched.output
 
 
-@pytest.mark.parametrize("loss", ["continue", "replace"])
+@pytest.mark.parametrize("loss", ["continue", repetition("replace")])
 def test_a_host_that_dies_takes_no_commit_along(tmp_path: Path, loss: str) -> None:
     folder = tmp_path / "results" / "run"
     waiting = ("optimizer=easgd", f"launcher.on_worker_loss={loss}")  # a barrier: the others cannot end the run alone

@@ -20,10 +20,7 @@ from distopt.training.plan.shapes import shapes
 from distopt.training.server.messages import Delivery
 from tests.launchers.ray.local import started
 from tests.launchers.ray.threads import command
-from tests.launchers.records import assert_complete, assert_same
-from tests.launchers.test_replay import REPEATED, center
-
-pytestmark = pytest.mark.thorough
+from tests.launchers.records import REPEATED, assert_complete, assert_same, center
 
 BOOTH = ["model=booth", "dataset=none", "local=sgd", "local.learning_rate=0.005", "evaluate.every=1", "workers=4"]
 SLOW = ["cluster.network.up.latency_s=0.02", "cluster.network.down.latency_s=0.02", "cluster.step.law=exponential"]

@@ -15,14 +15,13 @@ from distopt.runs.results import Run
 from distopt.training.building import build
 from tests.launchers.ray.threads import command
 from tests.launchers.records import assert_complete, staleness_from_order
-from tests.marks import thorough
 
 pytestmark = [pytest.mark.ray, pytest.mark.shared_actors]
 
 SETTINGS = ["launcher=ray", "workers=4", "launcher.workers_per_actor=2", "epochs=24", "evaluate.points=4"]
 
 
-@pytest.fixture(scope="module", params=["adag", thorough("easgd")])
+@pytest.fixture(scope="module", params=["adag", "easgd"])
 def run(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Run:
     folder = tmp_path_factory.mktemp("ray")
     return distopt.run([*SETTINGS, f"optimizer={request.param}", f"output={folder}"])
@@ -62,7 +61,7 @@ def test_evaluations_carry_the_time_and_samples_of_their_update(run: Run) -> Non
         assert row.samples == after["samples"][: row.update].sum()
 
 
-@pytest.mark.parametrize("run", [thorough("easgd")], indirect=True)
+@pytest.mark.parametrize("run", ["easgd"], indirect=True)
 def test_a_barrier_needs_no_trace_to_be_repeated(run: Run, tmp_path: Path) -> None:
     simulated = distopt.run(
         ["launcher=sim", "launcher.width=1", *SETTINGS[1:2], *SETTINGS[3:], "optimizer=easgd", f"output={tmp_path}"]
@@ -94,7 +93,6 @@ def test_the_replay_is_bit_identical(run: Run) -> None:
     assert replayed.returncode == 0, replayed.stdout + replayed.stderr
 
 
-@pytest.mark.slow
 def test_the_replay_of_wide_layers_is_bit_identical(tmp_path: Path) -> None:
     """Large products are cut into as many pieces as there are threads: the replay must use as many as the run."""
     wide = ["model.hidden=[1000,2000,1000]", "batch_size=128", "epochs=2", "evaluate.points=1"]
@@ -104,7 +102,6 @@ def test_the_replay_of_wide_layers_is_bit_identical(tmp_path: Path) -> None:
 
 
 @pytest.mark.threads
-@pytest.mark.thorough
 def test_criteria_end_training_early(tmp_path: Path) -> None:
     run = distopt.run([*SETTINGS, "epochs=300", "stop.accuracy=0.6", "evaluate.every=10", f"output={tmp_path}"])
     assert run.status == "stopped"
@@ -116,7 +113,6 @@ def test_criteria_end_training_early(tmp_path: Path) -> None:
 
 
 @pytest.mark.threads
-@pytest.mark.thorough
 def test_portions_that_replies_name_and_a_result_beside_the_center(tmp_path: Path) -> None:
     """Sandblaster's workers take what the server hands out, and its trial points are not what is kept."""
     run = distopt.run([*SETTINGS, "optimizer=sandblaster", "model=logistic", f"output={tmp_path}"])
@@ -129,7 +125,6 @@ def test_portions_that_replies_name_and_a_result_beside_the_center(tmp_path: Pat
 
 
 @pytest.mark.threads
-@pytest.mark.thorough
 def test_updates_are_counted_exactly(tmp_path: Path) -> None:
     run = distopt.run([*SETTINGS, "epochs=null", "stop.updates=33", "optimizer=dynsgd", f"output={tmp_path}"])
     assert (run.status, run.commits["update"].max(), len(run.commits)) == ("stopped", 33, 33)

@@ -7,13 +7,13 @@ import pytest
 
 import distopt
 from scripts.tools.processes import Launched
+from tests.launchers.ray.recovery import has_recovered, hold_back, last_checkpoint
 from tests.launchers.ray.replays import run_here
-from tests.launchers.ray.test_restore import has_recovered, hold_back, last_checkpoint
 from tests.launchers.ray.threads import command
 from tests.launchers.records import assert_complete
-from tests.marks import slow
+from tests.marks import repetition
 
-pytestmark = [pytest.mark.ray, pytest.mark.thorough]
+pytestmark = pytest.mark.ray
 
 TASK = ["model.hidden=[64]", "batch_size=64", "optimizer.window=40", "evaluate.every=100", "epochs=null"]
 TRAIN = ["run", "launcher=ray", "name=run", *TASK, "checkpoint.every=10", hold_back(rounds=150)]
@@ -42,17 +42,17 @@ def center(folder):
 @pytest.mark.parametrize(
     ("workers", "settings"),
     [
-        slow(4, "optimizer=adag launcher.servers=2"),
+        repetition(4, "optimizer=adag launcher.servers=2"),
         (2, "optimizer=diloco launcher.exchange=allreduce"),
         (4, "optimizer=hierarchical optimizer.period=3"),
         (4, "optimizer=sgp optimizer.overlap=1"),
         (4, "optimizer=dynsgd launcher.servers=2 launcher.consistency=per_shard"),
-        slow(2, f"optimizer=diloco {STREAMING}"),
-        slow(2, f"optimizer=diloco launcher.exchange=allreduce {STREAMING} {CHAOS}"),
-        slow(4, f"optimizer=ssp optimizer.bound=1 launcher.servers=2 {CHAOS}"),
-        slow(4, f"optimizer=halos optimizer.period=3 {CHAOS}"),
-        slow(4, f"optimizer=dpsgd {CHAOS}"),
-        slow(4, f"optimizer=adpsgd {CHAOS}"),
+        repetition(2, f"optimizer=diloco {STREAMING}"),
+        repetition(2, f"optimizer=diloco launcher.exchange=allreduce {STREAMING} {CHAOS}"),
+        repetition(4, f"optimizer=ssp optimizer.bound=1 launcher.servers=2 {CHAOS}"),
+        repetition(4, f"optimizer=halos optimizer.period=3 {CHAOS}"),
+        repetition(4, f"optimizer=dpsgd {CHAOS}"),
+        repetition(4, f"optimizer=adpsgd {CHAOS}"),
     ],
 )
 @pytest.mark.shared_actors
@@ -80,9 +80,9 @@ def test_a_run_survives_a_killed_worker_and_resumes_after_a_signal(tmp_path, wor
     ("victim", "settings"),
     [
         ("RegionHost", "optimizer=halos optimizer.period=3"),
-        slow("ServerHost", "optimizer=adag launcher.servers=2"),
-        slow("CoordinatorHost", "optimizer=diloco launcher.exchange=allreduce"),
-        slow("RegistryHost", "optimizer=dpsgd"),
+        repetition("ServerHost", "optimizer=adag launcher.servers=2"),
+        repetition("CoordinatorHost", "optimizer=diloco launcher.exchange=allreduce"),
+        repetition("RegistryHost", "optimizer=dpsgd"),
     ],
 )
 def test_a_killed_server_side_actor_is_restored(tmp_path, victim, settings):

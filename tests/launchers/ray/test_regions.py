@@ -33,7 +33,7 @@ from scripts.chaos.node import Node
 from scripts.tools.processes import ACCESS, Cluster, Launched
 from tests.launchers.ray.threads import command
 from tests.launchers.records import assert_complete
-from tests.marks import thorough, threads
+from tests.marks import threads
 
 TASK = ("launcher=ray", "model=booth", "dataset=none", "local=sgd", "workers=5", "steps=20", "optimizer.window=1")
 COMMITS = 20  # of each worker
@@ -131,7 +131,7 @@ def test_a_reply_that_cannot_be_adopted_ends_the_run_that_waits_for_it(monkeypat
 
 
 @pytest.mark.ray
-@pytest.mark.parametrize("optimizer", [thorough("halos"), threads("hierarchical")])
+@pytest.mark.parametrize("optimizer", ["halos", threads("hierarchical")])
 @pytest.mark.shared_actors
 def test_a_run_on_real_processes_is_repeated_bit_by_bit(optimizer: str, tmp_path: Path) -> None:
     run = distopt.run([*RUN, f"optimizer={optimizer}", f"output={tmp_path}"])
@@ -144,7 +144,6 @@ def test_a_run_on_real_processes_is_repeated_bit_by_bit(optimizer: str, tmp_path
 
 
 @pytest.mark.ray
-@pytest.mark.thorough
 def test_each_server_is_on_the_node_of_its_region(tmp_path: Path) -> None:
     with ExitStack() as stack:
         address = stack.enter_context(Cluster(tmp_path))

@@ -56,7 +56,6 @@ def joins(address: str, **environment: str) -> subprocess.CompletedProcess[str]:
     )
 
 
-@pytest.mark.thorough
 def test_only_those_with_the_token_join_the_cluster_of_a_run(tmp_path: Path) -> None:
     with Launched(*BOOTH, "stop.seconds=200", cwd=tmp_path, RAY_AUTH_MODE="disabled") as launched:
         launched.wait_for((tmp_path / "results" / "run" / "commits.arrow").is_file)
@@ -68,7 +67,6 @@ def test_only_those_with_the_token_join_the_cluster_of_a_run(tmp_path: Path) -> 
         assert "1 node" in member.stdout, member.stderr
 
 
-@pytest.mark.slow
 def test_a_full_disk_ends_a_run_that_only_this_machine_can_reach(tmp_path: Path) -> None:
     """Ports that are taken, an environment with secrets; then no file may grow any longer."""
     folder = tmp_path / "results" / "run"
@@ -101,7 +99,6 @@ def test_a_full_disk_ends_a_run_that_only_this_machine_can_reach(tmp_path: Path)
     assert not any(SECRET.encode() in path.read_bytes() for path in kept)
 
 
-@pytest.mark.slow
 def test_without_memory_ray_ends_a_worker_and_the_run_says_so(tmp_path: Path) -> None:
     limits = {"RAY_memory_usage_threshold": "0.01", "RAY_memory_monitor_refresh_ms": "100"}
     with Launched(*BOOTH, "stop.seconds=200", cwd=tmp_path, **limits) as launched:
@@ -113,7 +110,6 @@ def test_without_memory_ray_ends_a_worker_and_the_run_says_so(tmp_path: Path) ->
     assert "Traceback" not in launched.output
 
 
-@pytest.mark.slow
 def test_a_home_that_cannot_be_written_is_not_needed(tmp_path: Path) -> None:
     home = tmp_path / "home"
     home.write_text("no folder at all")

@@ -2,7 +2,6 @@
 
 import os
 import signal
-from functools import lru_cache
 from pathlib import Path
 
 import numpy as np
@@ -12,39 +11,18 @@ import distopt
 from distopt.runs import results
 from distopt.runs.results import Run
 from scripts.tools.processes import Launched
+from tests.launchers.ray.recovery import has_recovered, hold_back, last_checkpoint
 from tests.launchers.ray.replays import run_here
 from tests.launchers.ray.threads import command
 from tests.launchers.records import assert_complete
 
 pytestmark = pytest.mark.ray
 
-SHORTEST_RUN_S = 7.0  # a test learns of a checkpoint up to two seconds late
 TRAIN = (
     *("run", "launcher=ray", "workers=4", "launcher.workers_per_actor=2", "name=run", "model.hidden=[256]"),
     *("batch_size=128", "optimizer.window=20", "epochs=null", "stop.updates=300", "evaluate.every=75"),
     *("checkpoint.every=15", "optimizer=adag"),
 )
-
-
-def hold_back(rounds: int) -> str:
-    """Return an override with which so many exchanges outlast a test's kills and signals, however fast the machine."""
-    return f"launcher.chaos={{latency:{SHORTEST_RUN_S / rounds:.3f}}}"
-
-
-def last_checkpoint(folder: Path) -> int:
-    return max((int(path.stem) for path in folder.glob("checkpoints/*.json")), default=0)
-
-
-def has_recovered(folder: Path) -> bool:
-    """Return whether a run has resumed or replaced a worker. For polling, it loads the run only after a change."""
-    changes = tuple(path.stat().st_mtime_ns for path in (folder / "run.json", *folder.glob("events.arrow")))
-    return _has_recovered(folder, changes)
-
-
-@lru_cache(maxsize=1)
-def _has_recovered(folder: Path, changes: tuple[int, ...]) -> bool:
-    run = results.load(folder)
-    return bool(run.info.get("resumed")) or "replaced" in set(run.events["kind"])
 
 
 def assert_restored(run: Run, times: int) -> None:
@@ -65,7 +43,6 @@ def assert_restored(run: Run, times: int) -> None:
         assert all(np.isfinite(center[name]).all() for name in center.files)
 
 
-@pytest.mark.thorough
 @pytest.mark.shared_actors
 def test_a_killed_server_and_a_killed_run_go_on_from_the_last_checkpoint(tmp_path: Path) -> None:
     folder = tmp_path / "results" / "run"

@@ -49,7 +49,6 @@ def test_runs_share_processes_and_nothing_else(tmp_path):
     assert runs[2].info["exchanges"] == alone.info["exchanges"]
 
 
-@pytest.mark.thorough
 def test_a_process_that_dies_between_two_runs_is_replaced(tmp_path):
     def kill(end, run):
         if run.info["seed"] == 0:
@@ -60,7 +59,6 @@ def test_a_process_that_dies_between_two_runs_is_replaced(tmp_path):
     assert not pids(first) & pids(second)
 
 
-@pytest.mark.thorough
 def test_every_mode_may_follow_another(tmp_path):
     modes = "launcher.servers=2", "optimizer=hierarchical workers=4", "optimizer=adpsgd", "launcher.exchange=allreduce"
     runs = sweep(tmp_path, *modes, "seed=0", "workers=1")
@@ -70,7 +68,6 @@ def test_every_mode_may_follow_another(tmp_path):
     assert_same_model(runs[0], runs[4])
 
 
-@pytest.mark.thorough
 def test_a_vacant_process_holds_no_slots(tmp_path):
     with reuse.across_runs():
         run = distopt.run([*SHORT, f"output={tmp_path}"])
@@ -78,7 +75,6 @@ def test_a_vacant_process_holds_no_slots(tmp_path):
             assert not [each.path for each in psutil.Process(pid).memory_maps() if "/dev/shm/distopt-" in each.path]
 
 
-@pytest.mark.thorough
 def test_a_tuning_starts_its_own_cluster_once(tmp_path):
     words = "trials=2", "seeds=1", "final_seeds=2", "launcher.address=null", f"output={tmp_path}"
     assert command("tune", *SHORT, *words, cwd=tmp_path).returncode == 0

@@ -15,7 +15,6 @@ pytestmark = pytest.mark.ray
 SETTINGS = ["launcher=ray", "workers=3", "epochs=12", "evaluate.points=4", "optimizer.window=5", "model=logistic"]
 
 
-@pytest.mark.thorough
 @pytest.mark.parametrize(
     "settings",
     [
@@ -37,7 +36,6 @@ def test_all_parts_of_a_snapshot_have_the_bits_of_one_server(settings: tuple[str
 
 
 @pytest.mark.threads
-@pytest.mark.thorough
 def test_each_server_may_have_an_order_of_its_own_which_is_recorded_and_repeated(tmp_path: Path) -> None:
     several = ["optimizer=dynsgd", "launcher.servers=2", "launcher.consistency=per_shard", "stop.updates=40"]
     run = distopt.run([*SETTINGS, *several, f"output={tmp_path}"])
@@ -49,7 +47,6 @@ def test_each_server_may_have_an_order_of_its_own_which_is_recorded_and_repeated
     assert told.returncode == 0, told.stdout + told.stderr
 
 
-@pytest.mark.thorough
 @pytest.mark.parametrize(
     ("settings", "words"),
     [

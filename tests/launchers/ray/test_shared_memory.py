@@ -118,7 +118,6 @@ def test_a_reply_stays_until_the_one_after_the_next(path: str) -> None:
     assert np.shares_memory(slots.get(DOWN, 1, 5), slots.get(DOWN, 1, 7))
 
 
-@pytest.mark.thorough
 def test_two_processes_share_the_slots_also_after_the_file_is_gone(path: str) -> None:
     context = multiprocessing.get_context("spawn")
     ours, theirs = context.Pipe()

@@ -15,7 +15,6 @@ REPEATED = ["worker", "staleness", "update", "steps", "loss", "commit_norm", "di
 
 
 @pytest.mark.threads
-@pytest.mark.thorough
 @pytest.mark.parametrize(
     ("optimizer", "settings"),
     [

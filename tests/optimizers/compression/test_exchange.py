@@ -22,7 +22,7 @@ from distopt.optimizers.ringmaster import ringmaster
 from distopt.rules import Commits, DistributedOptimizer, Window
 from distopt.testing import train
 from distopt.training.server.server import Server
-from tests.marks import slow
+from tests.marks import repetition
 from tests.optimizers.compression.tools import METHODS, NOTHING, flat
 from tests.optimizers.tools import array, delivery
 from tests.small import UNEVEN, experiment
@@ -63,7 +63,6 @@ def test_what_was_sent_and_what_is_left_sum_up_exactly(name: str) -> None:
     np.testing.assert_array_equal(arrived + left, sum(flat(window.end) for window in commits))
 
 
-@pytest.mark.thorough
 @pytest.mark.usefixtures("double")
 @pytest.mark.parametrize("name", METHODS)
 def test_no_method_loses_anything(name: str) -> None:
@@ -82,7 +81,6 @@ def test_without_error_feedback_a_commit_is_encoded_as_it_is() -> None:
     assert state.error == ()
 
 
-@pytest.mark.thorough
 @pytest.mark.parametrize("name", ["agn", "synchronous", "aeasgd", "easgd"])
 def test_a_method_that_leaves_nothing_out_changes_no_bit(name: str) -> None:
     settings = {"rho": 1.0, "elastic_learning_rate": 0.1} if "easgd" in name else {}
@@ -115,10 +113,9 @@ def exchange(optimizer: DistributedOptimizer, rounds: int) -> Iterator[tuple[Any
         yield center, list(workers)
 
 
-@pytest.mark.thorough
 @pytest.mark.usefixtures("double")
 @pytest.mark.parametrize("name", METHODS)
-@pytest.mark.parametrize("factory", [aeasgd, slow(easgd), slow(partial(aeasgd, atomic=False))])
+@pytest.mark.parametrize("factory", [aeasgd, repetition(easgd), repetition(partial(aeasgd, atomic=False))])
 def test_an_elastic_exchange_moves_both_sides_by_the_same(name: str, factory: Any) -> None:
     rule = compressed(factory(rho=1.0, elastic_learning_rate=0.2), METHODS[name], error_feedback=True)
     seen = list(exchange(rule, 45))
@@ -210,7 +207,6 @@ def test_what_a_dropped_commit_left_out_is_sent_by_the_next_one() -> None:
     assert it.center.tolist() == [2, 1]
 
 
-@pytest.mark.thorough
 def test_error_feedback_lets_top_1_find_the_minimum() -> None:
     method = apply(agn(), {"name": "topk", "share": 1.0, "count": 1, "error_feedback": True})
     plain = experiment("agn", window=3, workers=3)

@@ -75,14 +75,12 @@ def test_places_beyond_65536_take_four_bytes() -> None:
         ("int8", {}, 5 / 254),
     ],
 )
-@pytest.mark.thorough
 def test_full_size_or_many_levels_give_back_what_was_put_in(name: str, settings: dict[str, Any], error: float) -> None:
     z = random(TREE)  # none above 5
     assert np.max(np.abs(flat(roundtrip(build({"name": name, **settings}), z)) - flat(z))) <= error
 
 
 @pytest.mark.parametrize("name", METHODS)
-@pytest.mark.thorough
 def test_zeros_stay_zeros(name: str) -> None:
     assert not flat(roundtrip(METHODS[name], TREE)).any()
 

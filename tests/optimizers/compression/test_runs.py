@@ -13,9 +13,7 @@ from distopt.optimizers.agn import agn
 from distopt.optimizers.compression import apply
 from distopt.rules import DistributedOptimizer
 from distopt.testing import check
-from tests.marks import slow
-
-pytestmark = pytest.mark.thorough
+from tests.marks import repetition
 
 #: the logistic model on the digits: 640 weights and 10 biases
 SMALL = ["model=logistic", "local=sgd", "local.learning_rate=0.3", "workers=3", "epochs=2", "evaluate.points=2"]
@@ -29,14 +27,14 @@ def compressed_agn(*, method: str, **settings: Any) -> DistributedOptimizer:
 @pytest.mark.parametrize(
     "settings",
     [
-        slow({"method": "bf16"}),
-        slow({"method": "bf16", "rounding": "stochastic"}),
-        slow({"method": "int8"}),
+        repetition({"method": "bf16"}),
+        repetition({"method": "bf16", "rounding": "stochastic"}),
+        repetition({"method": "int8"}),
         {"method": "topk", "share": 0.5, "count": None},
-        slow({"method": "sign"}),
+        repetition({"method": "sign"}),
         # Random numbers differ from worker to worker: with few levels it matters how workers are numbered.
-        slow({"method": "qsgd", "levels": 32767, "bucket": 2}),
-        slow({"method": "powersgd", "rank": 1}),
+        repetition({"method": "qsgd", "levels": 32767, "bucket": 2}),
+        repetition({"method": "powersgd", "rank": 1}),
     ],
     ids=lambda settings: settings.get("rounding", settings["method"]),
 )
@@ -48,8 +46,8 @@ def test_contract(settings: dict[str, Any]) -> None:
     ("settings", "size"),
     [
         (["compression=topk", "compression.share=0.1"], 65 * (4 + 2)),
-        slow(["compression=qsgd"], QSGD),
-        slow(["compression=powersgd", "compression.rank=2"], 4 * 2 * (64 + 10) + 4 * 10),
+        repetition(["compression=qsgd"], QSGD),
+        repetition(["compression=powersgd", "compression.rank=2"], 4 * 2 * (64 + 10) + 4 * 10),
     ],
     ids=["topk", "qsgd", "powersgd"],
 )

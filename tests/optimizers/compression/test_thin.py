@@ -23,7 +23,7 @@ from distopt.optimizers.ringmaster import ringmaster
 from distopt.optimizers.synchronous import synchronous
 from distopt.rules import Commits, DistributedOptimizer, Result, Window
 from distopt.testing import check, train
-from tests.marks import slow
+from tests.marks import repetition
 from tests.optimizers.compression.tools import METHODS, NOTHING, flat, random, roundtrip
 from tests.small import SGD, UNEVEN, experiment
 
@@ -54,7 +54,6 @@ def test_workers_draw_the_same_places_in_the_same_commit_and_others_in_the_next(
     assert [each.sum() for each in places] == [15] * 6
 
 
-@pytest.mark.thorough
 def test_random_places_are_unbiased_if_scaled() -> None:
     method = build({"name": "randomk", "share": 0.5, "count": None, "unbiased": True, "seed": 0})
     z = random({"w": jnp.zeros(4)})
@@ -113,7 +112,6 @@ def descend(optimizer: DistributedOptimizer, steps: int) -> np.ndarray:
     return np.max(np.abs(center - (h * b).sum(axis=0) / h.sum(axis=0)))
 
 
-@pytest.mark.thorough
 @pytest.mark.parametrize("momentum", [0.0, 0.5])
 def test_estimates_reach_the_common_minimum_where_error_feedback_stops(momentum: float) -> None:
     from distopt.optimizers import local
@@ -124,7 +122,6 @@ def test_estimates_reach_the_common_minimum_where_error_feedback_stops(momentum:
         assert descend(compressed(plain, top, error_feedback=True), 3000) > 1e-3
 
 
-@pytest.mark.thorough
 @pytest.mark.parametrize(
     "wrap",
     [lambda rule: tracked(rule, NOTHING, 0.0), lambda rule: with_replies(rule, NOTHING)],
@@ -191,16 +188,15 @@ def thin(*, method: str, **settings: Any) -> DistributedOptimizer:
     return apply(agn(), {"name": method, "error_feedback": 0.9, **settings})
 
 
-@pytest.mark.thorough
 @pytest.mark.parametrize(
     "settings",
     [
         {"method": "ef21_sgdm", "encoder": TOP, "momentum": 0.5},
         {"method": "both", "commits": TOP, "replies": {"name": "int8"}},
-        slow({"method": "ef21", "encoder": TOP}),
-        slow({"method": "randomk", "share": 0.5, "count": None, "unbiased": False, "seed": 0}),
+        repetition({"method": "ef21", "encoder": TOP}),
+        repetition({"method": "randomk", "share": 0.5, "count": None, "unbiased": False, "seed": 0}),
         # Two classes have opposite gradients: of a pair, rounding would decide which one is sent.
-        slow({"method": "sparse_loco", "chunk": 4, "count": 4}),
+        repetition({"method": "sparse_loco", "chunk": 4, "count": 4}),
     ],
     ids=lambda settings: settings["method"],
 )
@@ -208,7 +204,6 @@ def test_contract(settings: dict[str, Any]) -> None:
     check(thin, **settings)
 
 
-@pytest.mark.thorough
 def test_bytes_of_both_directions_are_those_of_the_codes(tmp_path: Path) -> None:
     overrides = ["launcher=sim", "optimizer=agn", "cluster=wan", f"output={tmp_path}", "model=logistic", "local=sgd"]
     overrides += ["workers=3", "epochs=1", "evaluate.points=1", "compression=both", "compression.commits.share=0.1"]
@@ -218,7 +213,6 @@ def test_bytes_of_both_directions_are_those_of_the_codes(tmp_path: Path) -> None
     np.testing.assert_allclose(single.commits["loss"], batched.commits["loss"], rtol=1e-3)
 
 
-@pytest.mark.thorough
 def test_sparse_loco_without_loss_is_averaging() -> None:
     plain = experiment("averaging", window=3, workers=3, local=SGD)
     rule = compressed(diloco(learning_rate=1.0, momentum=0.0), build(TOP | {"share": 1.0}), error_feedback=0.95)
@@ -236,7 +230,6 @@ def test_what_an_optimizer_evaluates_is_found_in_the_state_of_its_own_rule(wrap:
 
 
 @pytest.mark.threads
-@pytest.mark.thorough
 def test_the_replay_of_a_real_run_has_the_same_bits_of_center_and_average(tmp_path: Path) -> None:
     settings = ["launcher=ray", "launcher.workers_per_actor=3", "optimizer=adag", "model=logistic", "workers=3"]
     settings += ["epochs=2", "evaluate.points=2", "evaluate.average=ema", f"output={tmp_path}", "compression=both"]

@@ -17,7 +17,7 @@ from distopt.rules import Commits, DistributedOptimizer
 from distopt.testing import train
 from distopt.training.checks import properties
 from distopt.training.plan.experiment import Experiment
-from tests.marks import slow
+from tests.marks import repetition
 from tests.small import blobs, experiment
 
 DILOCO = {"learning_rate": 0.7, "momentum": 0.5}
@@ -41,15 +41,15 @@ def test_a_server_that_takes_the_mean_is_lost_to_one_of_five() -> None:
     assert attacked[-1] > 1000 * attacked[0]
 
 
-@pytest.mark.thorough
 @pytest.mark.parametrize("fold", [each for each in choices("fold") if each not in ("mean", "radial_directional")])
 def test_a_server_with_a_robust_fold_is_not(fold: str) -> None:
     found = losses(fold=group("fold", fold), attack=LIE)
     assert found[-1] < 0.2 * found[0]
 
 
-@pytest.mark.thorough
-@pytest.mark.parametrize("optimizer", ["averaging", slow("synchronous"), slow("fedopt"), slow("backup")])
+@pytest.mark.parametrize(
+    "optimizer", ["averaging", repetition("synchronous"), repetition("fedopt"), repetition("backup")]
+)
 def test_other_rules_take_the_fold_for_the_mean(optimizer: str) -> None:
     config = validate(compose([f"optimizer={optimizer}", "fold=median", "workers=5"]))
     rules = {**config["optimizer"]}
@@ -83,7 +83,6 @@ def forged(attack: dict[str, Any], moves: Any, n: int = 5, keys: Any = None) -> 
     return np.asarray(seen[0]["x"])
 
 
-@pytest.mark.thorough
 def test_what_attackers_send() -> None:
     moves = np.array([[7.0, 7], [1, 2], [2, 2], [3, 5], [9, 9]])
     found = forged({"name": "sign_flip", "attackers": [4, 0], "scale": 2.0}, moves)
@@ -105,7 +104,6 @@ def test_how_far_off_attackers_can_hide(n: int, m: int, z: float) -> None:
     assert robust.attacks.hidden(n, m) == pytest.approx(z, abs=1e-6)
 
 
-@pytest.mark.thorough
 def test_who_learns_from_wrong_labels_learns_the_opposite() -> None:
     def trained(attack: dict[str, Any]) -> Experiment:
         logistic = {"name": "logistic", "l2": 0.0, "optimum": False}

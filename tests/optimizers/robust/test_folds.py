@@ -80,7 +80,6 @@ def test_with_nothing_to_leave_out_they_are_the_mean(name: str, settings: dict[s
     np.testing.assert_allclose(flat(result(drawn(), name, **settings)), mean(drawn()), rtol=1e-5)
 
 
-@pytest.mark.thorough
 @each
 def test_equal_messages_are_the_result_and_their_order_makes_no_difference(name: str) -> None:
     messages = drawn()
@@ -92,7 +91,6 @@ def test_equal_messages_are_the_result_and_their_order_makes_no_difference(name:
     np.testing.assert_allclose(*(flat(result(m, name, **ALL[name])) for m in (messages, other)), rtol=1e-5)
 
 
-@pytest.mark.thorough
 @each
 @pytest.mark.parametrize("size", [10.0, 1e6, 1e15])
 def test_a_minority_moves_the_result_no_farther_than_the_honest_are_apart(name: str, size: float) -> None:

@@ -11,8 +11,6 @@ from distopt.report.figures.attackers import attackers_figure
 from distopt.runs.results import Run
 from tests.launchers.records import assert_same
 
-pytestmark = pytest.mark.thorough
-
 SMALL = ["optimizer=averaging", "workers=5", "epochs=2", "evaluate.points=2", "dataset=digits", "model=logistic"]
 LIARS = ["fold=trimmed_mean", "attack=noise", "attack.attackers=1"]
 

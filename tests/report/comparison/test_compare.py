@@ -8,12 +8,7 @@ from distopt.errors import ResultsError
 from distopt.report.comparison.compare import compare, compare_runs
 from distopt.runs.results import load
 from scripts.tools import folders
-
-
-def straight(slope: float, end: float = 10.0):
-    """Validation and training accuracy grow as slope * time, evaluated every second."""
-    evals = folders.evals(points=11, updates=10, step_s=end / 10)
-    return evals.assign(accuracy=slope * evals["time_s"], loss=2 - slope * evals["time_s"])
+from tests.report.comparison.curves import straight
 
 
 def make(tmp_path, slopes, **facts):

@@ -65,7 +65,6 @@ def test_equal_presets_and_what_the_user_chose_are_not_warned_of(requests):
     assert warn(*requests) is None
 
 
-@pytest.mark.thorough
 def test_all_presets_are_known_and_their_common_values_suit_every_optimizer():
     plain = flat(configure("optimizer=adag"))
     for name in descriptions("optimizer"):

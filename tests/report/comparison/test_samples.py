@@ -18,8 +18,6 @@ from distopt.runs.results import load_all
 from distopt.schema.run import RELEASE
 from scripts.tools import folders
 
-pytestmark = pytest.mark.thorough
-
 OPTIMIZERS = ("agn", "adag")
 
 

@@ -186,7 +186,6 @@ def test_one_configuration_has_none_of_the_figures_over_a_grid(tmp_path):
     assert profile_figure(profiles(cells(found.parts)), found.groups[0].configurations) is None
 
 
-@pytest.mark.thorough
 def test_many_configurations_of_few_methods_are_all_drawn(found, tmp_path):
     runs = [run for each in found.groups for run in each.runs]
     assert len(found.rows) > MANY

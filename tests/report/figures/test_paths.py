@@ -17,7 +17,7 @@ from distopt.report.figures.paths import Moves, pushes, windows
 from distopt.report.figures.plots import plot_run
 from distopt.runs.results import Run, load
 from scripts.tools import folders
-from tests.commands.test_report_commands import call
+from tests.commands.calls import call
 
 pytestmark = pytest.mark.figures
 
@@ -44,7 +44,6 @@ def beale(folder: Path, *overrides: str) -> Run:
     return distopt.run([*problem, *slow, *ends, *overrides])
 
 
-@pytest.mark.thorough
 @pytest.mark.parametrize("width", ["null", "1"])
 def test_a_run_records_where_windows_opened_and_ended(tmp_path: Path, width: str) -> None:
     run = beale(tmp_path, f"launcher.width={width}")
@@ -57,7 +56,6 @@ def test_a_run_records_where_windows_opened_and_ended(tmp_path: Path, width: str
     assert np.abs(end - start).min() > 0
 
 
-@pytest.mark.thorough
 def test_only_functions_of_the_plane_have_paths(tmp_path: Path) -> None:
     digits = load(folders.write(tmp_path / "digits"))
     line = write(tmp_path / "line", eval_rows=write(tmp_path / "a").evals.drop(columns="x1"))
@@ -121,7 +119,6 @@ def test_workers_cross_their_windows_evenly(now: float, to: float) -> None:
     assert (whence[0], where[0]) == (0.0 if now < 2 else 2.0, to)
 
 
-@pytest.mark.thorough
 def test_the_animation_moves(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture) -> None:
     monkeypatch.setattr(animation, "FRAMES", 4)
     for name in ("adag", "downpour"):
@@ -132,7 +129,6 @@ def test_the_animation_moves(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, ca
         assert gif.n_frames == 4  # equal ones would have been joined
 
 
-@pytest.mark.thorough
 def test_without_a_path_there_is_no_animation(tmp_path: Path, capsys: pytest.CaptureFixture) -> None:
     digits = folders.write(tmp_path / "digits")
     with pytest.raises(ResultsError, match="model=beale"):

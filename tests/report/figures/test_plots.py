@@ -110,7 +110,6 @@ def test_efficiency_is_annotated(configurations):
     assert matrix[0, 1] > 1
 
 
-@pytest.mark.thorough
 def test_files_of_a_run_are_reproducible(tmp_path):
     run = load(folders.write(tmp_path / "a"))
     paths = plot_run(run, tmp_path / "plots")
@@ -121,7 +120,6 @@ def test_files_of_a_run_are_reproducible(tmp_path):
     assert all(path.read_bytes() == before for path, before in content.items())
 
 
-@pytest.mark.thorough
 def test_runs_that_cannot_be_compared_get_figures_of_their_own(tmp_path):
     runs = [load(folders.write(tmp_path / str(n), settings=folders.config(batch_size=n))) for n in (32, 64)]
     names = {path.stem for path in plot_runs(runs, tmp_path / "plots", "updates", ["loss"])}
@@ -154,7 +152,6 @@ def test_losses_that_are_infinite_throughout_get_no_panel(tmp_path, status):
     assert [axes.get_ylabel() for axes in figure.axes] == ["accuracy"]
 
 
-@pytest.mark.thorough
 def test_a_run_alone_in_its_folder_has_each_figure_once(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     folders.write(tmp_path / "a")
     assert cli.main(["plot", str(tmp_path / "a")]) == 0

@@ -157,7 +157,6 @@ def test_updates_are_what_a_run_counts(tmp_path: Path) -> None:
     assert x_label("updates", [served, rounds]) == "updates"
 
 
-@pytest.mark.thorough
 def test_a_run_writes_its_edges_beside_its_figures(tmp_path: Path) -> None:
     run = written(tmp_path / "run", {"name": "ring"}, 4)
     paths = plot_run(run, tmp_path / "plots")

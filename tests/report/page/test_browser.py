@@ -7,16 +7,15 @@ import pytest
 from PIL import Image
 from playwright.sync_api import expect
 
-from distopt.report import page as pages
 from distopt.report.comparison.compare import compare_runs
 from distopt.report.figures.style import color
 from distopt.runs.results import load_all
 from scripts.tools import folders
 from scripts.tools.browser import NAMES, executable, launched, show
-from tests.marks import slow
+from tests.marks import repetition
+from tests.report.page.files import write_page
 
 #: in one process: a browser takes seconds to start
-pytestmark = pytest.mark.xdist_group("browser")
 
 
 @pytest.fixture(scope="module")
@@ -37,7 +36,7 @@ def file(tmp_path_factory):
     folders.write(runs / "broken", settings=folders.config("dynsgd"), facts=folders.info("diverged"), eval_rows=cut)
     folders.write(runs / "other", settings=folders.config("agn", batch_size=64))
     loaded, _ = load_all([runs])
-    return pages.write(compare_runs(loaded), [], folder / "report.html")
+    return write_page(compare_runs(loaded), [], folder)
 
 
 @pytest.fixture(scope="module")
@@ -82,10 +81,9 @@ def test_the_axis_changes_what_the_curves_are_drawn_over(page):
         assert {"time": "simulated time (s)", "epochs": "epochs"}.get(name, title) == title
 
 
-@pytest.mark.thorough
 def test_a_metric_that_vanishes_is_logarithmic_down_to_its_last_value_above_0(browser, tmp_path):
     loaded, _ = load_all([folders.near_optimum(tmp_path / "near")])
-    shown, wrong = show(browser, pages.write(compare_runs(loaded), [], tmp_path / "report.html"))
+    shown, wrong = show(browser, write_page(compare_runs(loaded), [], tmp_path))
     shown.locator("#metric").select_option("validation suboptimality")
     axis = shown.evaluate("document.querySelector('#chart').layout.yaxis")
     shown.close()
@@ -102,12 +100,11 @@ def test_an_optimizer_can_be_switched_off_and_on(page):
     assert len(traces(page)) == 7
 
 
-@pytest.mark.thorough
 def test_chips_have_the_colours_of_their_curves_and_no_two_the_same(browser, tmp_path):
     """Of those in the documentation's picture, in the colour of each one's first configuration."""
     names = ("adag", "aeasgd", "agn", "downpour", "dynsgd")
     loaded, _ = load_all([folders.sweep(tmp_path / "runs", names, workers=(4, 16), seeds=(0, 1))])
-    shown, wrong = show(browser, pages.write(compare_runs(loaded), [], tmp_path / "report.html"))
+    shown, wrong = show(browser, write_page(compare_runs(loaded), [], tmp_path))
     swatches = "[...document.querySelectorAll('.chip i')].map((each) => getComputedStyle(each).backgroundColor)"
     chips = dict(zip(shown.locator(".chip").all_text_contents(), shown.evaluate(swatches), strict=True))
     lines = "document.querySelector('#chart').data.map((each) => [each.name, each.line.color])"
@@ -132,10 +129,9 @@ def test_filters_narrow_tables_and_curves(page):
     assert traces(page) == []
 
 
-@pytest.mark.thorough
 def test_lines_over_a_setting_differ_in_colour_and_are_named_below_their_chart(browser, tmp_path):
     loaded, _ = load_all([folders.sweep(tmp_path / "runs", ["agn"], workers=(4, 16), windows=range(1, 8))])
-    shown, wrong = show(browser, pages.write(compare_runs(loaded), [], tmp_path / "report.html"))
+    shown, wrong = show(browser, write_page(compare_runs(loaded), [], tmp_path))
     for setting, other, values in (("workers", "window", range(1, 8)), ("window", "workers", (4, 16))):
         shown.locator("#setting").select_option(setting)
         assert shown.locator("#trend-legend span").all_text_contents() == [f"agn {other}={value}" for value in values]
@@ -183,8 +179,9 @@ def test_details_of_a_run_link_to_its_files(page, file):
     assert dialog.is_hidden()
 
 
-@pytest.mark.thorough
-@pytest.mark.parametrize("settings", [{}, slow({"color_scheme": "dark"}), {"viewport": {"width": 390, "height": 844}}])
+@pytest.mark.parametrize(
+    "settings", [{}, repetition({"color_scheme": "dark"}), {"viewport": {"width": 390, "height": 844}}]
+)
 def test_it_looks_like_a_chart_at_every_width(browser, file, settings):
     shown, wrong = show(browser, file, **settings)
     image = Image.open(io.BytesIO(shown.locator("#chart").screenshot())).convert("RGB")
@@ -204,14 +201,13 @@ def test_each_worker_count_has_a_panel(page):
     assert panels == {("workers=4", "x"), ("workers=16", "x2")}
 
 
-@pytest.mark.thorough
 def test_names_from_runs_are_text(browser, tmp_path):
     name = "<img src=x onerror=alert(1)>"
     settings = folders.config("agn", note="</script><script>alert(2)</script>") | {"optimizer": {"name": name}}
     folders.write(tmp_path / name, settings=settings)
     folders.write(tmp_path / "plain", settings=folders.config("agn"))
     loaded, _ = load_all([tmp_path])
-    shown, wrong = show(browser, pages.write(compare_runs(loaded), [f"{name}: bad"], tmp_path / "report.html"))
+    shown, wrong = show(browser, write_page(compare_runs(loaded), [f"{name}: bad"], tmp_path))
     assert shown.locator("img").count() == 0
     assert name in shown.locator("h1").text_content()
     assert shown.evaluate("document.querySelector('#chart').data.length") == 2

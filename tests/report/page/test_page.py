@@ -16,8 +16,9 @@ from distopt.report.page import series
 from distopt.report.page.content import content, facets
 from distopt.runs.results import load_all
 from scripts.tools import folders
-from tests.commands.test_report_commands import call
-from tests.report.comparison.test_compare import straight
+from tests.commands.calls import call
+from tests.report.comparison.curves import straight
+from tests.report.page.files import write_page
 
 
 def answers(folder, **options):
@@ -248,11 +249,10 @@ def test_an_interval_without_an_end_is_told_as_infinite(tmp_path):
     assert (low <= value, high) == (True, "inf")
 
 
-@pytest.mark.slow
 def test_five_hundred_runs_stay_small(tmp_path):
     workers, windows = [2**i for i in range(10)], range(1, 11)
     loaded, problems = load_all([folders.sweep(tmp_path, workers=workers, windows=windows)])
-    page = pages.write(compare_runs(loaded), problems, tmp_path / "page.html")
+    page = write_page(compare_runs(loaded), problems, tmp_path)
     assert (len(loaded), problems) == (500, [])
     assert page.stat().st_size < 15e6
     assert series.points_per_curve(single=0, bands=100) > 80  # of five seeds each

@@ -33,7 +33,7 @@ SMALL = ["launcher=sim", "launcher.width=1", "workers=2", "local=sgd", "evaluate
 
 
 def on_two_hosts(test):
-    return pytest.mark.ray(pytest.mark.thorough(pytest.mark.skipif(WHY is not None, reason=str(WHY))(test)))
+    return pytest.mark.ray(pytest.mark.skipif(WHY is not None, reason=str(WHY))(test))
 
 
 @pytest.fixture(scope="module")

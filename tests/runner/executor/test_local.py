@@ -11,10 +11,9 @@ import pytest
 
 from distopt.runner.attempts import Job, Made
 from distopt.runner.executor.local import work
-from tests.runner.test_sweep import sweep
+from tests.runner.sweeps import sweep
 
 
-@pytest.mark.thorough
 def test_processes_side_by_side_make_what_one_process_makes(tmp_path: Path) -> None:
     overrides = ("batch_size=1,2,3", "model.start=[1,2],[1]")
     alone, _ = sweep(tmp_path / "alone", *overrides)
@@ -29,7 +28,6 @@ def test_processes_side_by_side_make_what_one_process_makes(tmp_path: Path) -> N
     assert [end.before for end in again] == [True, False] * 3
 
 
-@pytest.mark.thorough
 def test_what_a_process_has_made_is_told_before_it_makes_the_rest(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -50,7 +48,6 @@ def once_told(jobs: Sequence[Job]) -> Made:
     return Made(["not made"] * len(jobs))
 
 
-@pytest.mark.thorough
 def test_a_process_that_is_killed_costs_its_runs_and_is_named(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("distopt.runner.executor.local.work", kill)
     ends, told = sweep(tmp_path, "batch_size=1,2,3", processes=2)
@@ -63,7 +60,6 @@ def kill(jobs: Any) -> None:
     os.kill(os.getpid(), signal.SIGKILL)
 
 
-@pytest.mark.thorough
 def test_what_is_under_way_when_a_process_is_killed_is_made_at_last(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -82,7 +78,6 @@ def kill_once(jobs: Sequence[Job]) -> Made:
     return Made([])
 
 
-@pytest.mark.thorough
 def test_what_a_process_had_made_before_it_was_killed_counts(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("distopt.runner.executor.local.work", kill_afterwards)
     ends, told = sweep(tmp_path, "seed=0", processes=2)

@@ -21,8 +21,6 @@ from distopt.runner.trackers import Tracking
 from distopt.runs.results import Run
 from distopt.system.files.lock import Claim
 
-pytestmark = pytest.mark.thorough
-
 SMALL = ["launcher=sim", "model=booth", "dataset=none", "optimizer=agn", "local=sgd", "local.learning_rate=0.01"]
 SMALL += ["workers=2", "stop.updates=8", "evaluate.points=4"]
 

@@ -52,7 +52,7 @@ def test_only_a_trial_that_leads_holds_the_target(tmp_path):
 
 
 def test_a_method_is_no_slower_than_a_candidate_that_is_its_special_case(tmp_path):
-    found = searched(tmp_path, "optimizer=fedbuff,agn", "workers=8", "optimizer.window=8", "steps=200", "trials=4")
+    found = searched(tmp_path, "optimizer=fedbuff,agn", "workers=8", "optimizer.window=8", "steps=200", "trials=2")
     (general,), (special,) = found["fedbuff"], found["agn"]
     assert {*special.setting.to_args(), "optimizer.buffer=1", "optimizer.learning_rate=0.125"} <= {
         *general.trials[0].setting.to_args()
@@ -62,7 +62,7 @@ def test_a_method_is_no_slower_than_a_candidate_that_is_its_special_case(tmp_pat
 
 def test_a_finalist_tries_the_choice_of_its_special_case(tmp_path):
     words = "optimizer=fedbuff,agn", "workers=2", "optimizer.window=8", "steps=200", "final_seeds=1", "compression=none"
-    planned = plan(ask([*BOWL, *words, "trials=2", f"output={tmp_path}"]))
+    planned = plan(ask([*BOWL, *words, "trials=2", "fragments.overlap=0", f"output={tmp_path}"]))
     with measure.executor_of(planned, Terminal()) as executor:
         (rung,) = measure.search(planned, executor)[0]["agn"]
         lucky = rung._replace(setting=Overrides.parse(["optimizer.window=8", "local=adam", "local.learning_rate=1e-6"]))

@@ -25,6 +25,7 @@ PLAIN = ("compression=none", "fragments.overlap=0")
 
 def test_train_once_and_answer_for_every_network(command, tmp_path):
     words = "advise", *BOWL, *PLAIN, "optimizer=sync,averaging", "target=0.5", f"output={tmp_path}", "--format", "json"
+    words += ("optimizer.window=1,8",)
     code, out, err = command(*words, "cluster=regions")
     assert (code, err[:11]) == (0, "cost: about")
     best, other = json.loads(out)
@@ -83,7 +84,7 @@ def test_the_windows_of_a_short_search_share_their_program(words, programs):
 
 def test_a_time_budget_gives_a_partial_answer_that_resumes(command, tmp_path):
     words = "advise", *BOWL, "optimizer=sync,averaging", "optimizer.window=2", "local.learning_rate=0.05", "target=0.5"
-    words += f"output={tmp_path}", "--format", "json"
+    words += *PLAIN, f"output={tmp_path}", "--format", "json"
     _, out, err = command(*words, "minutes=1e-9")
     assert [row["basis"] for row in json.loads(out)] == ["measured", "not tried"]
     assert [row["speedup"] for row in json.loads(out)] == [None, None]
@@ -97,7 +98,7 @@ def test_a_target_that_nobody_reaches_reports_the_best_value(command, tmp_path):
     words = "optimizer=sync", "optimizer.window=2", "local.learning_rate=0.001", "target=1e-9", f"output={tmp_path}"
     for name in ("crossover.png", "crossover.py"):
         (tmp_path / name).touch()
-    code, out, _ = command("advise", *BOWL, *words)
+    code, out, _ = command("advise", *BOWL, *PLAIN, *words)
     assert [path.name for path in tmp_path.glob("crossover.*")] == ["crossover.py"], "only an outdated chart goes"
     best = min(run.evals["loss"].min() for run in load_all([tmp_path])[0] if run.info["workers"] == 2)
     assert code == 1
@@ -135,7 +136,6 @@ def test_retiming_is_exact_where_it_says_so(tmp_path, setting, accuracy):
         assert timing.seconds(ideal.updates, 3) == pytest.approx(real.value)
 
 
-@pytest.mark.thorough
 @pytest.mark.figures
 def test_the_tutorial_ends_with_a_run_that_confirms_its_advice(command, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)

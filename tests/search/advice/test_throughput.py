@@ -29,7 +29,7 @@ def test_utilisation_is_that_of_a_ring_and_agrees_with_predict(command):
 
 def test_sampled_clients_get_federated_methods_whose_settings_run(command):
     words = "workers=100", "clients.share=0.1", "cluster=wan"
-    rows = json.loads(command("advise", *words, "optimizer.window=8", "--format", "json")[1])
+    rows = json.loads(command("advise", *words, "optimizer.window=8", "compression=none", "--format", "json")[1])
     assert {row["optimizer"] for row in rows} == {"fedavg", "fedadam", "scaffold", "fedbuff"}
     assert "workers=10 " in next(row["setting"] for row in rows if row["optimizer"] == "fedbuff")
     assert {row["server"] for row in rows} == {
@@ -88,7 +88,7 @@ def test_the_released_columns_stay(command):
 def test_a_model_too_large_to_train_gets_utilisation(command, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     words = "model.hidden=[400000,400000] optimizer=sync cluster=ethernet_10g cluster.step.accelerator=h100 target=0.9"
-    words += " cluster.network.collective=ring"
+    words += " cluster.network.collective=ring optimizer.window=8"
     code, out, err = command("advise", *words.split())
     assert (code, [*tmp_path.iterdir()]) == (0, [])
     assert "target=0.9 is not measured, since a simulation needs" in err

@@ -17,8 +17,6 @@ from scripts.benchmark import __main__ as script
 from scripts.benchmark import finalists, placebos
 from tests.search.benchmark.conftest import BOWL
 
-pytestmark = [pytest.mark.thorough, pytest.mark.xdist_group("benchmark")]
-
 
 @pytest.fixture(scope="module", autouse=True)
 def few_commits():
@@ -54,7 +52,7 @@ def read_rows(command, *arguments):
 def test_stored_baselines_answer_without_training(command, copy, tmp_path):
     output = tmp_path / "out"
     rows = read_rows(command, copy, f"output={output}")
-    assert {path.stem for path in output.iterdir()} == {"benchmark"}
+    assert {path.stem for path in output.iterdir()} == {"benchmark", ".distopt"}
     assert (output / "benchmark.png").read_bytes().startswith(b"\x89PNG")
     assert {key[:2] for key in rows} == {(name, "homogeneous") for name in ("one worker", "averaging", "diloco")}
     row = rows["averaging", "homogeneous", 30]

@@ -127,7 +127,6 @@ def test_the_cost_of_a_workload_follows_from_its_own_baselines(tmp_path, monkeyp
     assert schedule.describe_cost(request, jobs, of_both_workloads) == schedule.describe_cost(request, jobs, baselines)
 
 
-@pytest.mark.thorough
 def test_the_tutorials_method_is_admitted_and_its_baselines_are_those_shown(command, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     manual.write_sources(TUTORIAL)
@@ -163,7 +162,6 @@ def test_no_window_that_the_budget_ended_could_have_been_the_fastest():
                 )
 
 
-@pytest.mark.thorough
 @pytest.mark.parametrize("workload", BENCHMARK.workloads)
 def test_the_start_of_a_stored_curve_and_its_pace_come_out_again(workload, tmp_path):
     method = Overrides({"optimizer": "averaging"})

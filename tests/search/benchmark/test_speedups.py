@@ -5,30 +5,16 @@ from itertools import pairwise
 import numpy as np
 import pytest
 
-from distopt.report.benchmark import RETIMED, TRAINED, list_tables
+from distopt.report.benchmark import TRAINED, list_tables
 from distopt.report.figures.benchmark import draw_speedups
 from distopt.schema.overrides import Overrides
 from distopt.search.benchmark import conditions, protocol, speedups
 from distopt.search.benchmark.conditions import Condition
 from distopt.search.benchmark.definition import read_benchmark
-from distopt.search.benchmark.stored import LearningCurve, Problem, Result, Searched
 from scripts.benchmark.placebos import RULES
+from tests.search.benchmark.searches import PROBLEM, RATIOS, make_result, make_search
 
 TWICE = f"{RULES}:twice"
-PROBLEM, RATIOS = Problem("loss", "lower", 1.0, 4, 10, None), (1.0, 30.0)
-
-
-def make_result(window, paces, crossings, easy=None, basis=RETIMED):
-    """Curves that reach 2.0 at `easy`, by default half way, and 1.0 at a crossing; None: never."""
-    curves = [
-        LearningCurve(seed, [easy or x / 2, x, 2 * x], [2.0, 1.0, 0.9]) if x else LearningCurve(seed, [9], [3.0])
-        for seed, x in enumerate(crossings)
-    ]
-    return Result(window, f"optimizer.window={window}", basis, {"equal": paces}, curves, 2)
-
-
-def make_search(label, search, *results):
-    return Searched("toy", label, search, PROBLEM, 0, (), results)
 
 
 ALONE = [make_search("one worker", search, make_result(10, [10, 10], [100, 120, 140])) for search in range(2)]

@@ -11,7 +11,7 @@ from distopt.schema.overrides import Overrides
 from distopt.search.benchmark import answer, protocol, schedule, verdict
 from distopt.search.benchmark.definition import read_benchmark
 from distopt.search.benchmark.request import read_request
-from tests.search.benchmark.test_speedups import PROBLEM, RATIOS, make_result, make_search
+from tests.search.benchmark.searches import PROBLEM, RATIOS, make_result, make_search
 
 
 def make_method(label, paces, crossings=(100, 200, 400), overrides=(), workload="toy"):
@@ -95,7 +95,6 @@ def test_another_inner_optimizer_gets_gains_and_no_verdict(request_of_toy):
     assert text.startswith("mine: no verdict, since its inner optimizer")
 
 
-@pytest.mark.thorough
 @pytest.mark.parametrize(
     ("settings", "inners"),
     [

@@ -9,29 +9,17 @@ import pytest
 
 from distopt.config import compose, validate
 from distopt.report.figures.cluster_map import map_figure
-from distopt.schema.overrides import NO_OVERRIDES, Overrides
+from distopt.schema.overrides import Overrides
 from distopt.search.study import advice, page
 from distopt.search.study.answers import answers, failures, winners
 from distopt.search.study.carry_out import Result
 from distopt.search.study.families import family
 from distopt.search.study.outcome import judge
-from distopt.search.tuning.conditions import Conditions, conditions
-from distopt.search.tuning.settings import Settings
-from distopt.search.tuning.workload import Workload
-from tests.search.tuning.made_up import TIME, searches
+from distopt.search.tuning.conditions import conditions
+from tests.search.study.results import FAST, WAN, result
+from tests.search.tuning.made_up import TIME
 
-FAST, WAN = Conditions(8, 0.0, 1.1), Conditions(8, 10.0, 2.0)
 INF = math.inf
-
-
-def result(name, where, times, unfit=None):
-    """`times` has a time per search of each optimizer."""
-    cluster = "fast" if where == FAST else "wan"
-    contenders = [SimpleNamespace(label=label, min_rounds=10) for label in times]
-    settings = Settings(searches=len(next(iter(times.values()))))
-    workload = Workload(name, NO_OVERRIDES, contenders, settings, TIME, unfit or {})
-    workload = workload._replace(cluster=cluster, cluster_id=cluster, conditions=where)
-    return Result(workload, TIME, [each for label, own in times.items() for each in searches(label, *own)])
 
 
 @pytest.fixture(scope="module")
@@ -145,7 +133,6 @@ def test_conditions_are_in_units_of_a_step():
     assert found.inequality == pytest.approx(1 + 1 / 2 + 1 / 3 + 1 / 4, rel=0.1)  # the largest of four
 
 
-@pytest.mark.thorough
 def test_the_page_shows_each_time_in_one_figure(results, tmp_path):
     asked = SimpleNamespace(unreported=(), question="who?", workloads=[*"ab"], optimizers=[*"abc"])
     page.write(SimpleNamespace(output=tmp_path, asked=asked), results[::2])
@@ -153,7 +140,6 @@ def test_the_page_shows_each_time_in_one_figure(results, tmp_path):
     assert (tmp_path / "times.svg").is_file()
 
 
-@pytest.mark.thorough
 def test_advice_comes_from_the_nearest_workload(results, tmp_path):
     asked = SimpleNamespace(unreported=(), question="who?", workloads=[*"abcd"], optimizers=[*"abc"])
     page.write(SimpleNamespace(output=tmp_path, asked=asked), results)
@@ -168,7 +154,6 @@ def test_advice_comes_from_the_nearest_workload(results, tmp_path):
     assert near.rows.loc["easgd"].tolist() == [INF, "failed", ""]
 
 
-@pytest.mark.thorough
 def test_names_stay_text_on_the_page_and_come_back_from_the_tables(tmp_path):
     names, odd = ["=1+1", "007", "NA", "*a* $x_$"], "agn cluster.name=_b_"
     found = [result(name, WAN, {odd: (10, 11, 12), "adag": (5, 6, 5.5), "easgd": (INF,) * 3}) for name in names]

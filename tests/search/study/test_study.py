@@ -31,7 +31,6 @@ def study(tmp_path: Path) -> Path:
     return file
 
 
-@pytest.mark.thorough
 def test_a_study_ends_with_an_answer_and_goes_on_where_it_stopped(
     capsys: pytest.CaptureFixture[str], study: Path, tmp_path: Path
 ) -> None:
@@ -112,7 +111,6 @@ def test_settings_that_some_optimizers_have_are_for_those(study: Path, tmp_path:
     assert (one.config().optimizer.gamma, other.label, unfit) == (0.001, "agn", {})
 
 
-@pytest.mark.thorough
 @pytest.mark.parametrize(
     ("old", "new", "told"),
     [

@@ -70,7 +70,6 @@ def test_a_stuck_search_takes_the_setting_of_a_related_workload(tmp_path):
     assert (output / "study.md").read_text(encoding="utf-8") == page
 
 
-@pytest.mark.thorough
 def test_a_transfer_is_repeated_only_when_its_source_changes(tmp_path):
     def chosen(workloads):
         shutil.rmtree(tmp_path / "out" / "booth_stuck", ignore_errors=True)

@@ -31,7 +31,6 @@ def mine():
 """
 
 
-@pytest.mark.thorough
 def test_a_study_tunes_each_workload_for_its_own_goal(tmp_path, monkeypatch, capsys):
     monkeypatch.chdir(tmp_path)
     Path("both.yaml").write_text(STUDY)

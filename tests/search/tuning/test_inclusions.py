@@ -11,7 +11,6 @@ from distopt.config.spaces import declared
 from distopt.schema.overrides import Overrides
 from distopt.search.tuning.contenders import build_contenders
 from distopt.search.tuning.special import reduced
-from tests.marks import quick, thorough
 
 SETUP = "experiment=study/functions workers=4 steps=12 evaluate.points=1 launcher.width=1 optimizer.window=3"
 FILES = {
@@ -26,7 +25,6 @@ RELATIONS = sorted(  # read without Hydra, which would take a minute of every co
 )
 
 
-@pytest.mark.thorough
 def test_no_relation_is_only_inherited():
     found = [
         f"{name}-{each.other}" for name in FILES for each in declared(Overrides.parse([f"optimizer={name}"])).includes
@@ -39,7 +37,7 @@ def test_the_relations_cover_the_methods_of_the_thesis():
     assert len(RELATIONS) >= 26
 
 
-@pytest.mark.parametrize("key", quick(RELATIONS, ["agn-downpour"], thorough))
+@pytest.mark.parametrize("key", RELATIONS)
 def test_a_method_is_its_special_case(key, tmp_path):
     name, other = key.split("-")
     (relation,) = (each for each in declared(Overrides.parse([f"optimizer={name}"])).includes if each.other == other)
@@ -55,7 +53,7 @@ def test_a_method_is_its_special_case(key, tmp_path):
     assert final(name, relation.set) == pytest.approx(final(relation.other, relation.when), abs=2e-5)
 
 
-@pytest.mark.parametrize("key", quick(RELATIONS, ["averaging-synchronous"], thorough))
+@pytest.mark.parametrize("key", RELATIONS)
 def test_a_special_case_is_recognized_beside_the_users_inner_settings(key):
     name, other = key.split("-")
     (method,) = build_contenders(Overrides.parse(f"optimizer={name} local=adam local.b2=0.95"))

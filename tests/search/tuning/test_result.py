@@ -20,7 +20,7 @@ from distopt.search.tune import tune
 from scripts.tools.browser import executable, launched, show
 from tests.search.tuning.made_up import TIME, search
 
-pytestmark = [pytest.mark.thorough, pytest.mark.figures, pytest.mark.xdist_group("tuning")]
+pytestmark = pytest.mark.figures
 
 TIMES = ["time_to_target_s", "time_to_target_s_low", "time_to_target_s_high", "time_to_target_s_bound", "slowdown"]
 #: DiLoCo's outer learning rate keeps it from the target, and ADAG's gamma makes it AGN

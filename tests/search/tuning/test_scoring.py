@@ -29,7 +29,6 @@ def list_scores(folder):
     return sorted((run.config["local"]["learning_rate"], run.config["seed"]) for run in runs if run.finished)
 
 
-@pytest.mark.thorough
 def test_a_trial_that_lacks_memory_is_repeated_and_then_stops_the_tuning(tmp_path, monkeypatch):
     undisturbed = list_scores(tmp_path / "undisturbed")
     with monkeypatch.context() as patch:

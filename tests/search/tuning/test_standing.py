@@ -10,7 +10,7 @@ from distopt.report.table import with_interval
 from distopt.report.tuning.audit import audit
 from distopt.report.tuning.outcome import table, verdict_of
 from distopt.search.study.clusters import cluster_tiers
-from tests.search.study.test_outcome import WAN, result
+from tests.search.study.results import WAN, result
 from tests.search.tuning.made_up import FINAL, TIME, search, searches
 
 INF = math.inf

@@ -10,8 +10,6 @@ import pytest
 
 from distopt.system.files import programs
 
-pytestmark = pytest.mark.thorough
-
 COMPILE = """
 import sys
 from distopt.system.files import programs

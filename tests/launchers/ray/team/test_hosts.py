@@ -5,11 +5,11 @@ import pytest
 import distopt
 from scripts.tools.network import Network, unavailable
 from scripts.tools.processes import Launched
-from tests.launchers.ray.team.test_runs import MLP, SHARDED, assert_equals_simulation, assert_replayed, merge
-from tests.launchers.ray.test_restore import hold_back, last_checkpoint
+from tests.launchers.ray.recovery import hold_back, last_checkpoint
+from tests.launchers.ray.team.checks import MLP, SHARDED, assert_equals_simulation, assert_replayed, merge
 
 WHY = unavailable()
-pytestmark = [pytest.mark.ray, pytest.mark.slow, pytest.mark.skipif(WHY is not None, reason=str(WHY))]
+pytestmark = [pytest.mark.ray, pytest.mark.skipif(WHY is not None, reason=str(WHY))]
 
 
 @pytest.fixture(scope="module")

@@ -10,7 +10,7 @@ from distopt.errors import ConfigError
 from distopt.launchers.footprint import ACTOR
 from distopt.launchers.ray.hosts.layout import Layout, unused
 from distopt.launchers.ray.hosts.placement import assign_bundles, plan_bundles, require_room
-from tests.launchers.ray.test_gpus import planned
+from tests.launchers.ray.layouts import planned
 
 TEAMS = {"devices_per_worker": 8, "actors_per_worker": 2}
 

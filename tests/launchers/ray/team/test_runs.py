@@ -3,25 +3,20 @@
 import signal
 
 import numpy as np
-import pandas as pd
 import pytest
 
 import distopt
 from distopt.launchers.ray.hosts.layout import Layout
-from distopt.system.files.npz import read_arrays
 from scripts.chaos.disturb import recorded
 from scripts.tools.processes import Launched
-from tests.launchers.four_devices import four_devices
+from tests.launchers.ray.recovery import hold_back, last_checkpoint
 from tests.launchers.ray.replays import replay
-from tests.launchers.ray.test_restore import hold_back, last_checkpoint
-from tests.launchers.records import assert_complete
-from tests.marks import needs_linux, slow
+from tests.launchers.ray.team.checks import MLP, SHARDED, assert_equals_simulation, assert_replayed, merge
+from tests.marks import needs_linux, repetition
 
-pytestmark = [pytest.mark.ray, pytest.mark.thorough]
+pytestmark = pytest.mark.ray
 
-SHARDED = "launcher.devices_per_worker=2 model.sharding=fsdp epochs=null evaluate.every=2"
 TEAM = "launcher.actors_per_worker=2 launcher.cpus_per_actor=0.25"
-MLP = "model.hidden=[200] local=momentum optimizer.window=3"
 GPT = (
     "dataset=pydoc dataset.context=16 dataset.validation_fraction=0.001 evaluate.samples=16 model=gpt model.width=64 "
     "model.layers=2 model.heads=2 batch_size=8 local=momentum optimizer.window=3"
@@ -44,32 +39,6 @@ def build_nnx():
 """
 
 
-def merge(*overrides):
-    """Return overrides of which the last one of each key counts."""
-    return list({override.partition("=")[0]: override for override in " ".join(overrides).split()}.values())
-
-
-def simulate(overrides):
-    return distopt.run([*overrides, "launcher=sim"]).folder
-
-
-def assert_equals_simulation(run, overrides):
-    """Check the final center and every evaluation, up to rounding."""
-    with four_devices() as call:
-        simulated = distopt.load(call(simulate, merge(overrides, f"output={run.folder.parent}")))
-    center, expected = (read_arrays(each.folder / "model.npz") for each in (run, simulated))
-    for name, array in expected.items():
-        np.testing.assert_allclose(center[name], array, rtol=1e-4, atol=1e-5)
-    pd.testing.assert_frame_equal(*(each.evals.drop(columns="time_s") for each in (run, simulated)), rtol=1e-3)
-
-
-def assert_replayed(run, verdict="identical"):
-    assert run.finished, run.info["reason"]
-    assert_complete(run.commits, run.info["workers"])
-    replayed = replay(run.folder, cwd=run.folder)
-    assert replayed.stdout.startswith(verdict), replayed.stdout + replayed.stderr
-
-
 @pytest.fixture
 def as_on_gpus(monkeypatch):
     """Let the first team evaluate while it trains."""
@@ -80,13 +49,13 @@ def as_on_gpus(monkeypatch):
     "settings",
     [
         f"{MLP} optimizer=diloco fragments.count=2 fragments.overlap=1 compression=int8 model.norm=batch",
-        slow(f"{MLP} optimizer=easgd workers=2 evaluate.average=polynomial"),
-        slow(f"{MLP} optimizer=aeasgd model.sharding=none"),
-        slow(f"{MLP} optimizer=scaffold workers=3 clients.share=0.5"),
-        slow(f"{GPT} optimizer=diloco model.sharding=pipeline micro_batch_size=4 compression=powersgd"),
-        slow(f"{GPT} optimizer=adag model.sharding=tensor launcher.servers=2"),
-        slow("optimizer=averaging optimizer.window=3 model=nets.py:build_torch local=momentum"),
-        slow("optimizer=averaging optimizer.window=3 model=nets.py:build_nnx local=momentum"),
+        repetition(f"{MLP} optimizer=easgd workers=2 evaluate.average=polynomial"),
+        repetition(f"{MLP} optimizer=aeasgd model.sharding=none"),
+        repetition(f"{MLP} optimizer=scaffold workers=3 clients.share=0.5"),
+        repetition(f"{GPT} optimizer=diloco model.sharding=pipeline micro_batch_size=4 compression=powersgd"),
+        repetition(f"{GPT} optimizer=adag model.sharding=tensor launcher.servers=2"),
+        repetition("optimizer=averaging optimizer.window=3 model=nets.py:build_torch local=momentum"),
+        repetition("optimizer=averaging optimizer.window=3 model=nets.py:build_nnx local=momentum"),
     ],
 )
 def test_a_team_trains_and_evaluates_as_one_process_does(tmp_path, as_on_gpus, settings):
@@ -106,14 +75,13 @@ def test_a_team_trains_and_evaluates_as_one_process_does(tmp_path, as_on_gpus, s
         assert 0.5 <= follower["worker_bytes_per_device"] / with_momentum < 0.6
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("settings", "verdict"),
     [
         ("optimizer=zealous", "identical"),
-        ("optimizer=halos optimizer.period=2", "identical"),
-        ("optimizer=downpour optimizer.fetch=2 steps=300 stop.updates=9", "identical"),
-        ("optimizer=diloco workers=1 launcher.devices_per_worker=4", "alike"),
+        repetition("optimizer=halos optimizer.period=2", "identical"),
+        repetition("optimizer=downpour optimizer.fetch=2 steps=300 stop.updates=9", "identical"),
+        repetition("optimizer=diloco workers=1 launcher.devices_per_worker=4", "alike"),
     ],
 )
 def test_teams_follow_their_leaders_and_are_replayed(tmp_path, settings, verdict):
@@ -121,14 +89,12 @@ def test_teams_follow_their_leaders_and_are_replayed(tmp_path, settings, verdict
     assert_replayed(run, verdict)
 
 
-@pytest.mark.slow
 def test_a_team_starts_over_from_the_center_after_a_refused_commit(tmp_path):
     overflowing = "optimizer=downpour compression=both local.learning_rate=1e38 on_bad_commit=drop"
     run = distopt.run(merge(SHARDED, TEAM, MLP, f"workers=1 steps=9 {overflowing} output={tmp_path}"))
     assert run.info["reason"].startswith("all 3 commits were refused")
 
 
-@pytest.mark.slow
 def test_a_team_finds_the_distance_of_sharded_weights_to_the_optimum(tmp_path):
     generator = np.random.default_rng(0)
     samples = {"x": generator.normal(size=(64, 400)).astype(np.float32), "y": generator.integers(4, size=64)}
@@ -147,9 +113,9 @@ def start_training(tmp_path, *overrides):
     ("on_loss", "number", "victim"),
     [
         ("continue", signal.SIGKILL, 1),
-        slow("continue", signal.SIGKILL, 0),
-        slow("replace", signal.SIGKILL, 1),
-        slow("replace", signal.SIGSTOP, 1),
+        repetition("continue", signal.SIGKILL, 0),
+        repetition("replace", signal.SIGKILL, 1),
+        repetition("replace", signal.SIGSTOP, 1),
     ],
 )
 @needs_linux("direct calls, by which leaders are found")
@@ -177,7 +143,6 @@ def find_actor(launched, rank):
     return next(process for process in launched.workers() if is_leader(process) == (rank == 0))
 
 
-@pytest.mark.slow
 def test_an_interrupted_run_leaves_no_process_and_resumes_with_other_numbers_of_actors(tmp_path):
     folder = tmp_path / "results" / "run"
     with start_training(tmp_path, "checkpoint.every=5") as launched:

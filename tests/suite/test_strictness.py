@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-ROOT = Path(__file__).parents[1]
+ROOT = Path(__file__).parents[2]
 TESTS = """
 import warnings, pytest
 
@@ -21,7 +21,7 @@ def test_deprecated(module):
 
 
 @pytest.mark.parametrize(
-    ("options", "outcome"), [([], "2 passed, 1 skipped"), (["-p", "tests.strictness"], "2 failed, 1 passed")]
+    ("options", "outcome"), [([], "2 passed, 1 skipped"), (["-p", "tests.suite.strictness"], "2 failed, 1 passed")]
 )
 def test_skips_and_our_own_deprecations_fail_only_in_ci(tmp_path, options, outcome):
     (tmp_path / "test_probe.py").write_text(TESTS)

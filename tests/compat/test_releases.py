@@ -22,7 +22,6 @@ from tests.compat.snapshots import FIRST, RELEASES, SECOND
 NUMBERS = {FIRST: "0.1", SECOND: "0.2", "f9d0c71": "0.3", "e12a176": "0.4", "9518bdf": "0.5", "78ea888": "0.6"}
 #: old parameters of functions that `distopt.compat` translates; test_spellings.py calls them
 RENAMED = {"metric": "better", "commits": "sent"}
-keys_of = cache(snapshot.keys)  # the releases have most choices in common
 
 
 @pytest.fixture(params=sorted(folder.name for folder in RELEASES.iterdir()))
@@ -60,7 +59,13 @@ def test_every_command_takes_its_flags(stored):
         assert set(before) <= set(snapshot.flags(command)), command
 
 
-def test_every_choice_has_its_keys(stored):
+@pytest.fixture(scope="module")
+def keys_of():
+    """The releases have most choices in common."""
+    return cache(snapshot.keys)
+
+
+def test_every_choice_has_its_keys(stored, keys_of):
     for choice, before in api(stored, "keys").items():
         assert set(before) <= set(keys_of(choice)), choice
 

@@ -1,6 +1,6 @@
 """The tiers of the real suite fit their budgets, leave out no test function, and have what they promise."""
 
-import re
+import ast
 
 import pytest
 
@@ -34,9 +34,10 @@ def test_nearly_all_cases_are_measured(tiers):
 
 def test_every_function_has_a_case_in_ci(tiers, request):
     written = {
-        f"{path.relative_to(ROOT).as_posix()}::{name}"
+        f"{path.relative_to(ROOT).as_posix()}::{node.name}"
         for path in (ROOT / "tests").rglob("test_*.py")
-        for name in re.findall(r"^def (test_\w+)", path.read_text(encoding="utf-8"), re.MULTILINE)
+        for node in ast.parse(path.read_bytes()).body
+        if isinstance(node, ast.FunctionDef) and node.name.startswith("test_")
     }
     if request.config.option.tiers in (QUICK, None):  # these need no PyTorch
         written = {function for function in written if not function.startswith(PYTORCH)}

@@ -44,8 +44,8 @@ def test_a_disturbed_run_applies_every_commit_once(tmp_path: Path, optimizer: st
     for name in ("first", "second"):  # the second is one of the first
         trace = [f"launcher.trace={folder}", "launcher=replay", f"output={tmp_path}", f"name={name}"]
         folder = distopt.run([*trace, *TASK[1:2], *TASK[3:], f"optimizer={optimizer}"]).folder
-    centers = [np.load(tmp_path / name / "model.npz") for name in ("first", "second")]
-    assert all((centers[0][name] == centers[1][name]).all() for name in centers[0].files)
+    with np.load(tmp_path / "first/model.npz") as first, np.load(tmp_path / "second/model.npz") as second:
+        assert all((first[name] == second[name]).all() for name in first.files)
 
 
 def test_the_plan_is_that_of_its_seed() -> None:

@@ -76,6 +76,11 @@ class Metric(NamedTuple):
     vanishes: bool = False  # its best value is 0, so that axes are logarithmic
     guessed: bool = False  # nobody has stated `better`
 
+    @property
+    def sign(self) -> int:
+        """The factor that turns a value into a cost, of which less is better."""
+        return 1 if self.better == "lower" else -1
+
 
 ACCURACY, LOSS = Metric("accuracy", "higher"), Metric("loss")
 KNOWN = (

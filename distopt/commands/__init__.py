@@ -42,7 +42,9 @@ def add_runs(parser: argparse.ArgumentParser, reference: str) -> None:
     parser.add_argument("paths", nargs="+", metavar="DIR", help="the folder of a run or tuning, or one above such")
     parser.add_argument("--reference", help=f"run, configuration or optimizer that {reference} relative to")
     parser.add_argument(
-        "--target", type=finite, help="value to reach; default: a tuning's, or the best that every healthy run held"
+        "--target",
+        type=finite,
+        help="value to reach; default: a tuning's, or the best that each optimizer's best configuration held",
     )
     parser.add_argument("--trials", action="store_true", help="show all runs of a tuning, instead of its result")
 

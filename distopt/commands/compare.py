@@ -29,6 +29,7 @@ HEADERS = {
     "time_resolution_s": "resolution\n(s)",
     "lost_target": "lost\ntarget",
     "success_rate": "reached",
+    "hold_rate": "held",
     "te_target": "TE\n(target)",
     "te_area": "TE\n(area)",
     "difference": "final,\ndifference",
@@ -71,6 +72,7 @@ MAIN = (
     "time_to_target_s",
     "time_to_hold_s",
     "success_rate",
+    "hold_rate",
     "te_area",
     "difference",
     "p_value",
@@ -93,8 +95,8 @@ TIMED = ("configuration", "seeds", "status", "time_to_target_s", "slowdown", "su
 UNTIMED = ("configuration", "seeds", "status", "final", "difference", "p_value")
 ABOUT = {
     "profile": [
-        "performance profile of the time to target over workloads (settings that at least two optimizers ran with)",
-        "score: area under the profile up to 4 times the fastest; where an optimizer did not run it did not reach it",
+        "performance profile of the time to hold the target, over the workloads that all optimizers ran on",
+        "score: area under the profile up to 4 times the fastest",
     ],
     "sensitivity": [
         "fraction of the grid of swept hyperparameters with a final value within X of the optimizer's best"
@@ -181,6 +183,10 @@ def _text(found: "Comparison", args: argparse.Namespace, brief: bool = False) ->
     if args.table == "sensitivity" and rows.empty:
         remedy = "sweep one, as in `distopt run -m local.learning_rate=0.001,0.01`"
         say(f"note: no optimizer ran with several values of a numeric hyperparameter; {remedy}", file=sys.stderr)
+    if args.table == "profile" and rows.empty:
+        say(
+            "note: a profile needs several optimizers that all ran on one workload; name their folders", file=sys.stderr
+        )
     if args.format == "csv":
         return render(rows, "csv")
     labels = own_labels(args.label, found.groups)
@@ -255,6 +261,7 @@ def _choose_columns(group: "Group", rows: "pd.DataFrame", args: argparse.Namespa
     elif not args.all:
         always_holds = rows["time_to_hold_s"].equals(rows["time_to_target_s"])
         unused["time_to_hold_s" if always_holds else "time_to_target_s"] = True
+        unused["hold_rate" if always_holds else "success_rate"] = True
         unused["useful_share"] = not any(run.can_fail for run in group.runs)
     return [name for name in names if name not in HEADED and not unused.get(name) and rows[name].notna().any()]
 

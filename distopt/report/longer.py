@@ -21,6 +21,7 @@ from distopt.settings import flat
 
 UPDATES = 1_500  # that small models need at usual learning rates, however few samples an epoch has
 USUAL, LEAST = 10, 3  # factors of the budget: for a cheap run, and for an expensive one
+FITTED = 0.1  # share of its first training loss below which a run is too near overfitting for the usual factor
 CHEAP = 1e12  # floating-point operations of a run: about a minute on one core
 
 
@@ -52,9 +53,16 @@ def suggest_longer_sweep(undertrained: Sequence[Run]) -> str:
     for (name, *arguments), runs in calls.most_common(1):
         if name == "run" and {"-m", "--multirun"} & set(arguments) and 2 * runs >= len(undertrained):
             outputs = [Overrides.parse([each])["output"] for each in arguments if _sets(each, "output")]
-            output = Path(outputs[-1] if outputs else packaged("config")["output"], "longer")
-            return _amend_command(arguments, changes | {"output": str(output)})
+            output = Path(outputs[-1] if outputs else packaged("config")["output"])
+            return _amend_command(arguments, changes | {"output": str(_name_longer_folder(output))})
     return f"repeat their commands with {Overrides(changes)}"
+
+
+def _name_longer_folder(output: Path) -> Path:
+    """Return a folder beside a sweep's output, so that a comparison of either folder has one budget."""
+    if output.name in ("", "..", "~"):
+        return output / "longer"
+    return output.with_name(f"{output.name}-longer")
 
 
 def _amend_command(arguments: Sequence[str], changes: dict[str, str]) -> str:
@@ -84,9 +92,12 @@ def _factor(run: Run) -> int:
     flops = (run.info.get("step_flops") or 1) * max(1, int(run.commits["steps"].sum()))
     needed = UPDATES / run.summary["updates"]
     _, loss = curve(run.columns, "loss", "train", "updates")
+    usual = USUAL
     if loss.size and 0 < loss[-1] < loss[0]:  # a method that gains much in few updates would overfit in so many
         needed = min(needed, USUAL / math.log(loss[0] / loss[-1]))
-    factor = max(LEAST, min(max(USUAL, needed), CHEAP / flops))
+        if loss[-1] < FITTED * loss[0]:
+            usual = LEAST
+    factor = max(LEAST, min(max(usual, needed), CHEAP / flops))
     return int(round(factor, -math.floor(math.log10(factor))))
 
 

@@ -28,6 +28,7 @@ from distopt.system.files import hub
 from distopt.system.files.atomic import replacing, write_atomically
 from distopt.system.files.lock import Lock
 from distopt.system.files.untrusted import reason
+from distopt.training.evaluation.constant_loss import compute_constant_loss
 from distopt.training.evaluation.optimum import known
 from distopt.training.evaluation.saving import with_state
 from distopt.training.pipeline.stages import can_weigh
@@ -205,6 +206,7 @@ def _info(experiment: Experiment, clock: str) -> dict[str, Any]:
         "detected": dict(data.detected) if data else {},
         "metrics": [metric._asdict() for metric in experiment.evaluated],
         "optimum": known(experiment).optimum.value if experiment.model.optimum else None,
+        "constant_loss": compute_constant_loss(experiment),
         "shard_sizes": [len(shard) for shard in experiment.shards] if data else None,
         "local_steps": int(experiment.budget.sum()) if experiment.limited else None,
         "warnings": [],

@@ -1,21 +1,31 @@
-"""A run's health: what its loss curves say about how training went."""
+"""A run's health: what its loss curves say about how training went, and about what a larger budget would bring.
+
+`python -m scripts.health` measures how often the verdicts are wrong. Set thresholds only on its calibration problems.
+"""
 
 import math
+from collections.abc import Sequence
 from enum import StrEnum
 from typing import NamedTuple
+from weakref import WeakKeyDictionary
 
 import numpy as np
 
-from distopt.metrics.convergence import Curve, curve
+from distopt.runs.losses import LossCurve, read_loss_curves
 from distopt.runs.results import Run
 
 FEWEST = 4  # evaluations from which a curve has a shape
-LAST = 0.25  # share of the updates that counts as the end of a run
-FAST = 0.05  # share of the loss's whole decrease that an improving run gains at its end
-RELAPSE = 0.25  # share of the loss's whole decrease that an unstable run gives back
 SETTLING = 0.25  # share of the updates in which the loss may overshoot
-NEGLIGIBLE = 0.01  # share of the untrained model's loss that is no progress
-NOISE = 0.05  # share of it that is no relapse, however small the whole decrease
+RELAPSE = 0.25  # share of the loss's whole decrease that an unstable run gives back
+NOISE = 0.05  # share of the untrained model's loss that is no relapse, however small the whole decrease
+NEGLIGIBLE = 0.01  # share of the untrained or the constant prediction's loss that is no progress
+TAIL = (0.6, 1.0)  # shares of the progress between which the trend at the end is estimated
+BEFORE_ANNEALING = (0.3, 0.8)  # the same for the trend before a schedule has lowered the learning rate much
+FALL = 0.08  # share of the loss by which an improving run falls when its progress doubles
+FALL_OF_DECREASE = 0.25  # or this share of its decrease below the baseline, since most of a loss may be irreducible
+RISE = 0.2  # share of the best loss by which a run that is past its best ends above it
+VISIBLE = 0.005  # share of the baseline below which a rise is noise around 0
+ZERO = 1e-6  # share of the baseline below which a loss counts as 0
 
 
 class Health(StrEnum):
@@ -23,13 +33,9 @@ class Health(StrEnum):
 
     CONVERGED = "converged"
     IMPROVING = "still improving"
+    PAST_BEST = "past its best"
     UNSTABLE = "unstable"
     LEARNT_NOTHING = "learnt nothing"
-
-    @property
-    def is_failure(self) -> bool:
-        """Whether the run needs other settings, and not only a larger budget."""
-        return self in (Health.UNSTABLE, Health.LEARNT_NOTHING)
 
 
 class Diagnosis(NamedTuple):
@@ -37,65 +43,150 @@ class Diagnosis(NamedTuple):
 
     health: Health
     evidence: str
+    overfits: bool = False  # the validation loss rose, and the training loss did not
+
+
+_DIAGNOSES: WeakKeyDictionary[Run, Diagnosis | None] = WeakKeyDictionary()
 
 
 def diagnose_run(run: Run) -> Diagnosis | None:
-    """Return a run's health; None if it was cut off, or has too few evaluations to tell.
-
-    Stability is judged by the training loss, since overfitting raises the validation loss of a stable run.
-    """
+    """Return a run's health; None if it was cut off, or has too few evaluations to tell."""
     if run.status == "diverged":
         return Diagnosis(Health.UNSTABLE, "it diverged")
-    losses = {split: curve(run.columns, "loss", split, "updates") for split in ("train", "validation")}
-    splits = [split for split, loss in losses.items() if loss.y.size >= FEWEST and np.isfinite(loss.y[0])]
-    if not run.finished or not splits:
+    if not run.finished:
         return None
-    trained, held_out = splits[0], splits[-1]
-    classes = run.info.get("classes") if run.info.get("kind") == "classes" else None
+    if run not in _DIAGNOSES:
+        _DIAGNOSES[run] = diagnose_curves(read_loss_curves(run), _read_constant_loss(run))
+    return _DIAGNOSES[run]
+
+
+def diagnose_curves(curves: Sequence[LossCurve], constant_loss: float | None) -> Diagnosis | None:
+    """Return the verdict on the training and validation curve, or on either alone; None if they are too short.
+
+    Stability is judged by the training loss, since overfitting raises the validation loss of a stable run.
+
+    Args:
+        curves: that of the training set first.
+        constant_loss: the training loss of the best constant prediction, if it is known.
+    """
+    usable = [loss for loss in curves if loss.values.size >= FEWEST and np.isfinite(loss.values[0])]
+    if not usable:
+        return None
+    train = usable[0]
+    validation = usable[-1]
+    baseline = min(validation.values[0], constant_loss or math.inf)  # the loss that takes no training
     return (
-        _find_relapse(losses[trained], f"the {trained} loss")
-        or _find_stagnation(losses[trained], f"the {trained} loss", classes)
-        or _judge_end(losses[held_out], f"the {held_out} loss")
+        _find_relapse(train)
+        or _find_stagnation(train, constant_loss)
+        or _find_rise(validation, train, baseline)
+        or _find_fall(validation, baseline)
+        or Diagnosis(Health.CONVERGED, f"the {validation.split} loss levelled off at {validation.values[-1]:.4g}")
     )
 
 
-def has_failed(run: Run) -> bool:
-    """Return whether a run is unstable or learnt nothing."""
+def read_health(run: Run) -> Health | None:
+    """Return the verdict of `diagnose_run` without its evidence."""
     diagnosis = diagnose_run(run)
-    return diagnosis is not None and diagnosis.health.is_failure
+    return diagnosis.health if diagnosis else None
+
+
+def has_failed(run: Run) -> bool:
+    """Return whether a run is unstable or learnt nothing, so that it needs other settings and not another budget."""
+    return read_health(run) in (Health.UNSTABLE, Health.LEARNT_NOTHING)
 
 
 def is_improving(run: Run) -> bool:
     """Return whether a run was still improving at its end."""
-    diagnosis = diagnose_run(run)
-    return diagnosis is not None and diagnosis.health is Health.IMPROVING
+    return read_health(run) is Health.IMPROVING
 
 
-def _find_relapse(loss: Curve, name: str) -> Diagnosis | None:
-    updates, values = loss
-    lowest = np.minimum.accumulate(values)
-    relapses = np.where(updates > SETTLING * updates[-1], values - lowest, 0.0)
-    worst = int(relapses.argmax())
-    if relapses[worst] <= max(RELAPSE * (values[0] - lowest[-1]), NOISE * abs(values[0])):
-        return None
-    rise = f"from {lowest[worst]:.4g} to {values[worst]:.4g} by update {updates[worst]:,.0f}"
-    return Diagnosis(Health.UNSTABLE, f"{name} rose {rise}")
+def is_unstable(run: Run) -> bool:
+    """Return whether a run diverged, or its training loss relapsed."""
+    return read_health(run) is Health.UNSTABLE
 
 
-def _find_stagnation(loss: Curve, name: str, classes: object) -> Diagnosis | None:
-    first, last = loss.y[[0, -1]]
-    if first - last <= NEGLIGIBLE * abs(first):
-        return Diagnosis(Health.LEARNT_NOTHING, f"{name} began at {first:.4g} and ended at {last:.4g}")
-    is_at_chance = isinstance(classes, int) and classes > 1 and -NEGLIGIBLE < last / math.log(classes) - 1 < NOISE
-    if is_at_chance and (np.diff(loss.y) > 0).any():  # as a network whose units have died; a steady fall only passes by
-        return Diagnosis(Health.LEARNT_NOTHING, f"{name} ended at {last:.4g}, which is chance for {classes} classes")
+def _read_constant_loss(run: Run) -> float | None:
+    """Return the loss of the best constant prediction. Runs up to 0.6 lack it, and get that of uniform classes."""
+    if "constant_loss" in run.info:
+        recorded: float | None = run.info["constant_loss"]
+        return recorded
+    has_own_loss = "reduction" in (run.info.get("adapter") or ())
+    if run.info.get("kind") == "classes" and run.info.get("classes") and not has_own_loss:
+        return math.log(run.info["classes"])
     return None
 
 
-def _judge_end(loss: Curve, name: str) -> Diagnosis:
-    updates, values = loss
-    before = float(np.interp((1 - LAST) * updates[-1], updates, np.minimum.accumulate(values)))
-    change = f"{before:.4g} to {values[-1]:.4g} in the last quarter"
-    if before - values[-1] >= FAST * (values[0] - values[-1]) > 0:
-        return Diagnosis(Health.IMPROVING, f"{name} was still falling fast at the end ({change})")
-    return Diagnosis(Health.CONVERGED, f"{name} went from {change}")
+def _find_relapse(loss: LossCurve) -> Diagnosis | None:
+    values = loss.values
+    lowest = np.minimum.accumulate(values)
+    relapses = np.where(loss.updates > SETTLING * loss.updates[-1], values - lowest, 0.0)
+    worst = int(relapses.argmax())
+    if relapses[worst] <= max(RELAPSE * (values[0] - lowest[-1]), NOISE * abs(values[0])):
+        return None
+    rise = f"from {lowest[worst]:.4g} to {values[worst]:.4g} by update {loss.updates[worst]:,.0f}"
+    return Diagnosis(Health.UNSTABLE, f"the {loss.split} loss rose {rise}")
+
+
+def _find_stagnation(loss: LossCurve, constant_loss: float | None) -> Diagnosis | None:
+    first, last = loss.values[[0, -1]]
+    if first - last <= NEGLIGIBLE * abs(first):
+        return Diagnosis(Health.LEARNT_NOTHING, f"the {loss.split} loss began at {first:.4g} and ended at {last:.4g}")
+    if not constant_loss or last < (1 - NEGLIGIBLE) * constant_loss:
+        return None
+    if _find_fall(loss, first):  # it may only be passing by
+        return None
+    evidence = f"the {loss.split} loss ended at {last:.4g}, and the best constant prediction has {constant_loss:.4g}"
+    return Diagnosis(Health.LEARNT_NOTHING, evidence)
+
+
+def _find_rise(validation: LossCurve, train: LossCurve, baseline: float) -> Diagnosis | None:
+    position = int(validation.values.argmin())
+    best = validation.values[position]
+    last = validation.values[-1]
+    if last - best <= max(RISE * abs(best), VISIBLE * abs(baseline)):
+        return None
+    update = validation.updates[position]
+    evidence = f"the {validation.split} loss rose to {last:.4g} from its best, {best:.4g} at update {update:,.0f}"
+    overfits = train.values[-1] < np.interp(update, train.updates, train.values)
+    return Diagnosis(Health.PAST_BEST, evidence, bool(overfits))
+
+
+def _find_fall(loss: LossCurve, baseline: float) -> Diagnosis | None:
+    tail = _select_stretch(loss, *TAIL)
+    first, before, last = loss.values[[0, tail.start, -1]]
+    if abs(last) <= ZERO * abs(baseline) or last >= before:
+        return None
+    fall = _estimate_fall(loss, tail)
+    if _is_annealed(loss):  # annealing removes noise only once, so the loss must have been falling before it too
+        fall = min(fall, _estimate_fall(loss, _select_stretch(loss, *BEFORE_ANNEALING)))
+    decrease = baseline - last if last < baseline else abs(first - last)
+    if fall <= min(FALL * abs(last), FALL_OF_DECREASE * decrease):
+        return None
+    change = f"from {before:.4g} to {last:.4g} since update {loss.updates[tail.start]:,.0f}"
+    return Diagnosis(Health.IMPROVING, f"the {loss.split} loss was still falling at the end ({change})")
+
+
+def _is_annealed(loss: LossCurve) -> bool:
+    """Return whether the learning rate in the last tenth of a run was below half of its mean."""
+    late_progress = loss.progress[-1] - np.interp(0.9 * loss.updates[-1], loss.updates, loss.progress)
+    return bool(late_progress < 0.05 * loss.progress[-1])
+
+
+def _select_stretch(loss: LossCurve, first_share: float, last_share: float) -> slice:
+    """Return the evaluations between two shares of the progress: at least three, and not the untrained model's."""
+    start = int(np.abs(loss.progress - first_share * loss.progress[-1]).argmin())
+    stop = int(np.searchsorted(loss.progress, last_share * loss.progress[-1], side="right"))
+    stop = max(stop, FEWEST)
+    return slice(max(1, min(start, stop - 3)), stop)
+
+
+def _estimate_fall(loss: LossCurve, stretch: slice) -> float:
+    """Return how much a loss falls when the progress doubles: the slope of a regression, less its standard error."""
+    progress = loss.progress[stretch]
+    values = loss.values[stretch]
+    is_usable = (progress > 0) & np.isfinite(values)
+    doublings = np.log2(progress[is_usable])
+    if doublings.size < 3 or np.ptp(doublings) == 0:
+        return 0.0
+    (slope, _), covariance = np.polyfit(doublings - doublings.mean(), values[is_usable], deg=1, cov=True)
+    return float(-slope - np.sqrt(covariance[0, 0]))

@@ -43,6 +43,7 @@ INFO: Rules = {
     "peering": or_null(Check("how workers exchange with neighbours", lambda value: _is_peering(value))),
     **dict.fromkeys(("versions", "host", "contents"), NAMED),
     "optimum": NUMBER,
+    **dict.fromkeys(("constant_loss", "cpus_per_actor", "gpus_per_actor"), NUMBER),
     "metrics": Check("a list of names and whether higher or lower is better", lambda value: are_metrics(value)),
 }
 PEERING: Rules = {"meetings": FLAG, "lag": _COUNT, "whole": or_null(whole(1, 2**53))}

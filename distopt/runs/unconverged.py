@@ -1,6 +1,6 @@
 """The warnings for a run that did not converge, each with its remedy."""
 
-from distopt.runs.health import Health, diagnose_run
+from distopt.runs.health import Diagnosis, Health, diagnose_run
 from distopt.runs.participation import describe_ignored_workers, describe_stall, describe_waiting
 from distopt.runs.results import Run
 from distopt.schema import BUDGETS, SAMPLE_BUDGETS
@@ -13,7 +13,7 @@ def list_result_warnings(run: Run) -> list[str]:
         return []
     diagnosis, preemption = diagnose_run(run), describe_preempted_limit(run)
     warnings = [*filter(None, (preemption, describe_stall(run), describe_waiting(run), describe_ignored_workers(run)))]
-    if diagnosis and (remedy := suggest_remedy(run, diagnosis.health)):
+    if diagnosis and (remedy := suggest_remedy(run, diagnosis)):
         warnings.append(f"{diagnosis.health}: {diagnosis.evidence}; {remedy}")
     return warnings
 
@@ -24,20 +24,23 @@ def describe_health(run: Run) -> str | None:
         return None
     if diagnosis.health is Health.CONVERGED:
         return str(diagnosis.health)
-    remedy = suggest_remedy(run, diagnosis.health)
+    remedy = suggest_remedy(run, diagnosis)
     return f"{diagnosis.health}: {diagnosis.evidence}" + (f"; {remedy}" if remedy else "")
 
 
-def suggest_remedy(run: Run, health: Health) -> str | None:
+def suggest_remedy(run: Run, diagnosis: Diagnosis) -> str | None:
     """Return what to change after a verdict; None if the run needs no change, or ended at its own target."""
     rate = "local.learning_rate" if "learning_rate" in run.config.get("local", {}) else "the optimizer's learning rate"
-    if health is Health.UNSTABLE:
+    health = diagnosis.health
+    if diagnosis.overfits:
+        return "the model overfits, so lower the budget or regularize it"
+    if health in (Health.UNSTABLE, Health.PAST_BEST):
         has_local_steps = run.config["optimizer"].get("window", 1) != 1
         return f"lower {rate} or optimizer.window" if has_local_steps else f"lower {rate}"
     if health is Health.LEARNT_NOTHING:
         return f"tune {rate} with `distopt tune`, and check the budget and the data"
     if health is Health.IMPROVING and (budget := find_exhausted_budget(run)) and not describe_preempted_limit(run):
-        return f"raise {budget}, or tune {rate} with `distopt tune`"
+        return f"train for longer than {budget}, or tune {rate} with `distopt tune`"
     return None
 
 

@@ -150,7 +150,7 @@ def test_plot_writes_into_the_folder_and_into_each_run(tmp_path, capsys):
     assert call(plot, tmp_path) == 0
     printed = capsys.readouterr().out.splitlines()
     assert printed[0].endswith(f" figures in {tmp_path / 'plots'}")
-    assert printed[3:] == [f"open first: {tmp_path / 'plots' / 'convergence_time.png'}"]
+    assert printed[3:] == [f"open first: {tmp_path / 'plots' / 'overview.png'}"]
     assert (tmp_path / "agn" / "plots" / "loss_accuracy.png").is_file()
     assert (tmp_path / "plots" / "temporal_efficiency.png").is_file()
 
@@ -158,7 +158,7 @@ def test_plot_writes_into_the_folder_and_into_each_run(tmp_path, capsys):
 def test_plot_of_one_run_with_another_axis_into_another_folder(sweep, tmp_path):
     assert call(plot, sweep / "agn-0", "--x", "bytes", "--metric", "loss", "--output", tmp_path / "out") == 0
     names = {path.name for path in (tmp_path / "out").iterdir()}
-    drawn = ("convergence_bytes", "staleness", "distance", "timeline")
+    drawn = ("overview", "convergence_bytes", "staleness", "distance", "timeline")
     assert names == {f"{name}.{end}" for name in drawn for end in ("png", "svg")}
     assert not (sweep / "agn-0" / "plots").exists()
 
@@ -171,7 +171,7 @@ def test_plot_goes_on_without_the_run_it_cannot_read(tmp_path, capsys):
     assert call(plot, tmp_path, "--metric", "loss") == 1
     printed = capsys.readouterr()
     assert "bad/commits.parquet" in printed.err
-    assert str(tmp_path / "plots" / "convergence_time.png") in printed.out
+    assert str(tmp_path / "plots" / "overview.png") in printed.out
 
 
 def test_plot_says_which_runs_have_no_such_metric(tmp_path, capsys):

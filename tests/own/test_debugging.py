@@ -150,5 +150,5 @@ def test_an_oscillating_run_is_not_told_to_train_longer(capsys):
         settings = f"{task} {undamped} local.learning_rate=0.01 evaluate.every=1 steps={steps}"
         assert main(["run", *settings.split()]) == 0
         printed = " ".join("".join(capsys.readouterr()).split())
-        assert ("still falling fast" in printed) == told
+        assert ("still falling" in printed) == told
         assert printed.count("distopt run") == told

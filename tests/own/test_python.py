@@ -141,7 +141,7 @@ def test_a_sweep_prints_each_warning_once_and_no_summaries(capsys):
     assert main(["run", "-m", *words]) == 0
     out, err = capsys.readouterr()
     assert err.count("uses 1 of the 2 workers") == 1
-    assert (out + err).count("still falling fast") == err.count("batch_size=1, and perhaps others") == 1
+    assert (out + err).count("still falling") == err.count("batch_size=1, and perhaps others") == 1
     assert "start-up" not in out
     assert out.endswith("2 runs: 2 done\n")
 

@@ -20,7 +20,7 @@ from scripts.tools import folders
 CURVES = {
     "downpour": [0.1, 0.9, 0.3, 0.2, 0.5, 0.3, 0.2, 0.5, 0.3, 0.4, 0.4],
     "agn": [0.1, 0.5, 0.8, 0.9, 0.9, 0.9, 0.9, 0.9, 0.9, 0.9, 0.9],
-    "adag": [0.1, 0.3, 0.5, 0.7, 0.85, 0.8, 0.8, 0.8, 0.8, 0.8, 0.8],
+    "adag": [0.1, 0.3, 0.5, 0.7, 0.82, 0.8, 0.8, 0.8, 0.8, 0.8, 0.8],
 }
 
 
@@ -61,7 +61,7 @@ def test_the_report_and_the_profile_crown_no_spike(raced):
     comparison = compare_runs(gather([raced]))
     first, margin, _, _, failed, *_ = content(comparison, [], raced)["groups"][0]["answers"]
     assert (first.sentence, first.evidence[0]) == (
-        "agn reaches a validation accuracy of 0.8 first.",
+        "agn reaches and holds a validation accuracy of 0.8 first.",
         "agn after 4.000 s",
     )
     assert margin.evidence == ["agn is 2.000 times as fast as adag"]
@@ -87,7 +87,7 @@ def test_default_windows_are_an_axis_that_can_be_named(raced):
     assert figure.axes[0].get_xlabel() == "Local steps"
 
 
-def test_a_sweep_saves_its_table_and_its_suggestion_converges(tmp_path, monkeypatch, capsys):
+def test_a_sweep_saves_its_table_and_its_suggestion_trains_on(tmp_path, monkeypatch, capsys):
     monkeypatch.chdir(tmp_path)
     problem = "model=booth dataset=none workers=2 local=sgd local.learning_rate=0.003 optimizer.window=1 steps=6"
     assert main(["run", "-m", "launcher=sim", "optimizer=agn,averaging", *problem.split(), "output=my runs"]) == 0
@@ -95,13 +95,13 @@ def test_a_sweep_saves_its_table_and_its_suggestion_converges(tmp_path, monkeypa
     assert lines[0].startswith("2 of 2 runs were still improving")
     (command,) = [line for line in lines if len(line) > 80]
     assert main(shlex.split(command)[1:]) == 0
-    saved = pd.read_csv("my runs/longer/comparison.csv")
-    assert saved["health"].tolist() == ["converged"] * 2
-    assert saved["te_area"].tolist() == pytest.approx(distopt.compare("my runs/longer")["te_area"].tolist())
+    saved = pd.read_csv("my runs-longer/comparison.csv")
+    assert saved["final"].max() < distopt.compare("my runs")["final"].min() / 100
+    assert saved["te_area"].tolist() == pytest.approx(distopt.compare("my runs-longer")["te_area"].tolist())
     assert main(["report", *map(str, (tmp_path / "my runs").glob("2*")), "--output", "page.html"]) == 0
     assert "No: 2 of 2 runs were still improving" in (tmp_path / "page.html").read_text()
-    assert main(["plot", "my runs/longer"]) == 0
-    tables = [file.read_text() for file in (tmp_path / "my runs" / "longer").rglob("comparison.md")]
+    assert main(["plot", "my runs-longer"]) == 0
+    tables = [file.read_text() for file in (tmp_path / "my runs-longer").rglob("comparison.md")]
     assert tables[0] == tables[1]
 
 

@@ -6,15 +6,16 @@ import pytest
 import distopt
 from distopt.report.ends import summary
 from distopt.runs.health import diagnose_run
+from distopt.runs.unconverged import describe_health
 from scripts.tools import folders
 
-FALLING = [2.3, 1.0, 0.5, 0.3, 0.2, 0.15, 0.12, 0.11, 0.1]
+FALLING = [2.3, 1.0, 0.5, 0.2, 0.11, 0.102, 0.101, 0.1, 0.1]
 BOOTH = "launcher=sim model=booth dataset=none workers=2 local=sgd optimizer=averaging optimizer.window=2 steps=20"
 
 
-def judge(folder, train, validation=None, status="done"):
+def judge(folder, train, validation=None, status="done", **facts):
     rows = folders.evals(points=len(train)).assign(loss=np.ravel([train, validation or train], order="F"))
-    facts = folders.info(status, kind="classes", classes=10)
+    facts = folders.info(status, kind="classes", classes=10, **facts)
     diagnosis = diagnose_run(distopt.load(folders.write(folder / "run", eval_rows=rows, facts=facts)))
     return diagnosis and diagnosis.health
 
@@ -32,6 +33,10 @@ def judge(folder, train, validation=None, status="done"):
         pytest.param([2.3, 3, 5, 9, 20], "unstable", id="growth"),
         pytest.param([1.0, 1.02, 0.99, 1.02, 1.0], "learnt nothing", id="flat"),
         pytest.param([2.6, 9.0, 2.31, 2.33, 2.31], "learnt nothing", id="dead units"),
+        pytest.param([2.3, 1.0, 0.5, 0.3, 0.2, 0.15, 0.12, 0.11, 0.1], "still improving", id="small but falling"),
+        pytest.param([1, 1e-3, 1e-6, 1e-9, 1e-12], "converged", id="zero"),
+        pytest.param([1, 1e-3, 1e-5, 1e-4, 1e-5, 1e-4], "converged", id="noise around zero"),
+        pytest.param([2.3, 0.5, 0.2, 0.3, 0.2, 0.3], "past its best", id="oscillation"),
         pytest.param([2.3, 0.1], None, id="two evaluations"),
     ],
 )
@@ -40,7 +45,28 @@ def test_curves(tmp_path, losses, health):
 
 
 def test_overfitting_is_no_instability(tmp_path):
-    assert judge(tmp_path, FALLING, [2.3, 1.2, 0.9, 1.0, 1.3, 1.6, 2.0, 2.4, 2.8]) == "converged"
+    assert judge(tmp_path, FALLING, [2.3, 1.2, 0.9, 1.0, 1.3, 1.6, 2.0, 2.4, 2.8]) == "past its best"
+    description = describe_health(distopt.load(tmp_path / "run"))
+    assert "rose to 2.8 from its best, 0.9 at update 50; the model overfits" in description
+
+
+def test_a_rise_of_both_losses_is_no_overfitting(tmp_path):
+    judge(tmp_path, [2.3, 0.5, 0.2, 0.3, 0.2, 0.3])
+    assert "; lower local.learning_rate" in describe_health(distopt.load(tmp_path / "run"))
+
+
+@pytest.mark.parametrize(
+    ("constant_loss", "health"), [(0.1, "learnt nothing"), (0.2, "converged"), (None, "converged")]
+)
+def test_a_plateau_must_be_below_the_constant_prediction(tmp_path, constant_loss, health):
+    assert judge(tmp_path, FALLING, constant_loss=constant_loss) == health
+
+
+def test_a_curve_that_only_its_schedule_flattens_is_still_improving(tmp_path):
+    schedule = "schedule=step schedule.milestones=[0.5] schedule.factor=0.001"
+    run = distopt.run(f"{BOOTH} {schedule} local.learning_rate=0.002 output={tmp_path}")
+    assert run.evals["loss"].iloc[-1] > 0.99 * run.evals["loss"].iloc[-5]
+    assert diagnose_run(run).health == "still improving"
 
 
 def test_improvement_is_judged_by_the_validation_loss(tmp_path):

@@ -48,4 +48,4 @@ def test_holding_needs_a_target(tmp_path):
 def test_a_run_that_ends_while_it_improves_fast_names_its_budget(budget, named, tmp_path):
     run = distopt.run(f"{BOOTH} {budget} output={tmp_path}")
     assert [f"raise {named}," in each for each in distopt.load(run.folder).info["warnings"]] == [True] * bool(named)
-    assert ("still falling fast" in summary(run)) == bool(named)
+    assert ("still falling" in summary(run)) == bool(named)

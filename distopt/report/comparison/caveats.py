@@ -6,11 +6,11 @@ from typing import Any, NamedTuple
 import numpy as np
 
 from distopt.errors import ResultsError, listed
-from distopt.report.comparison.grid import Key, workloads
+from distopt.report.comparison.grid import Key, identify_workload
 from distopt.report.comparison.grouping import Group
 from distopt.report.comparison.rows import HELD
 from distopt.report.longer import suggest_longer_sweep
-from distopt.runs.health import diagnose_run, has_failed, is_improving
+from distopt.runs.health import Health, diagnose_run, has_failed, is_improving
 from distopt.runs.unconverged import find_exhausted_budget, suggest_remedy
 
 COARSE = 0.15  # share of a time to the target by which it may be late without a warning
@@ -39,35 +39,42 @@ def find_undertraining(group: Group) -> Undertraining | None:
 
 
 def list_unhealthy(group: Group) -> list[str]:
-    """Return a line for each kind of failure, with the configurations that have such a run, and the remedy."""
+    """Return a line for each verdict that calls for a change, with its configurations and its remedy."""
     labels: dict[tuple[str, str | None], list[str]] = {}
     for configuration in group.configurations:
         for run in configuration.runs:
-            if (diagnosis := diagnose_run(run)) and diagnosis.health.is_failure:
-                kind = diagnosis.health, suggest_remedy(run, diagnosis.health)
+            diagnosis = diagnose_run(run)
+            if diagnosis and diagnosis.health not in (Health.CONVERGED, Health.IMPROVING):
+                kind = diagnosis.health, suggest_remedy(run, diagnosis)
                 labels.setdefault(kind, []).append(configuration.label)
     return [f"{health}: {listed(dict.fromkeys(some), 6)}; {remedy}" for (health, remedy), some in labels.items()]
+
+
+def may_have_been_first(row: Row, first: Row) -> bool:
+    """Return whether a row may have held the target before the first row, between two of its evaluations."""
+    return bool(row[HELD] - row["time_resolution_s"] < first[HELD])
 
 
 def warn_of_resolution(group: Group, rows: Sequence[Row]) -> str | None:
     """Return a warning if evaluations are too far apart for a row's time, or to order a workload's first two rows."""
     timed: dict[Key, list[Row]] = {}
-    for workload, row in zip(workloads(group.configurations), rows, strict=True):
+    for configuration, row in zip(group.configurations, rows, strict=True):
         if 0 < row[HELD] < np.inf:
-            timed.setdefault(workload, []).append(row)
+            timed.setdefault(identify_workload(configuration), []).append(row)
     doubtful = []
     for rivals in timed.values():
         first, *others = sorted(rivals, key=lambda row: row[HELD])
-        if close := [row for row in others if row[HELD] - row["time_resolution_s"] < first[HELD]]:
+        if close := [row for row in others if may_have_been_first(row, first)]:
             doubtful += [first, *close]
         doubtful += [row for row in rivals if row["time_resolution_s"] > COARSE * row[HELD]]
     if not doubtful:
         return None
     labels = listed(dict.fromkeys(row["configuration"] for row in doubtful), 4)
     share = np.nanmax([row["time_resolution_s"] / row[HELD] for row in doubtful])
+    harder = "choose a harder --target, or " if share > COARSE else ""
     return (
         f"evaluations are too far apart to rank {labels}: the true times may be up to {100 * share:.0f} % shorter; "
-        f"repeat the runs with {_suggest_evaluations(group)}"
+        f"{harder}repeat the runs with {_suggest_evaluations(group)}"
     )
 
 

@@ -13,13 +13,13 @@ from distopt.errors import ResultsError, listed
 from distopt.metrics import convergence, efficiency
 from distopt.records import Metric
 from distopt.report.comparison import reference as references
-from distopt.report.comparison.grid import cells, profiles, sensitivity
+from distopt.report.comparison.grid import compute_common_profiles, sensitivity
 from distopt.report.comparison.grouping import Configuration, Group, group
 from distopt.report.comparison.presets import warn_of_group
 from distopt.report.comparison.rows import (
     HELD,
+    HOLD_RATE,
     SUMMED,
-    Measured,
     against,
     judge_configuration,
     measure,
@@ -28,10 +28,9 @@ from distopt.report.comparison.rows import (
 )
 from distopt.report.comparison.samples import LeftOut
 from distopt.report.comparison.sources import Source, Sources, gather
+from distopt.report.comparison.target import choose_default_target
 from distopt.report.comparison.tuned import tuned_groups, tuned_rows
 from distopt.report.comparison.varied import tabulate_settings
-from distopt.report.tuning.goal import HOLD
-from distopt.runs.health import has_failed
 from distopt.runs.results import Run
 from distopt.settings import TEXT, number, one_of, or_null, problem
 from distopt.tasks.metric_names import describe_guess, find_column
@@ -44,7 +43,7 @@ OWN = (
     *("implicit_momentum_high", "reference"),
 )
 PAIRED = (*(f"{name}{end}" for name in INTERVALS for end in ("", "_low", "_high")), "p_value")
-JUDGED = ("health", HELD, f"{HELD}_low", f"{HELD}_high", "time_resolution_s", "lost_target")
+JUDGED = ("health", HELD, f"{HELD}_low", f"{HELD}_high", "time_resolution_s", "lost_target", HOLD_RATE)
 
 
 class Comparison(NamedTuple):
@@ -74,8 +73,8 @@ class Comparison(NamedTuple):
 
     @property
     def profile(self) -> pd.DataFrame:
-        """The performance profile of each optimizer over all workloads; see `grid.profiles`."""
-        return profiles(cells(self.parts)).table()
+        """The performance profile of each optimizer over the workloads that all ran on; see `grid.profiles`."""
+        return compute_common_profiles(self.parts).table()
 
     @property
     def sensitivity(self) -> pd.DataFrame:
@@ -127,7 +126,8 @@ def compare(
     from order statistics for medians and by Student otherwise; NaN where not available, see `metrics.statistics`.
     Verdicts rest on `time_to_hold_s`, the median time t from which the target holds until 1.5 t; it may be late by
     `time_resolution_s`. `lost_target` is true if at least half of the runs reached the target, and then did not hold it
-    or ended worse. `health` is converged, still improving, unstable or learnt nothing.
+    or ended worse. `hold_rate` is the share of seeds that hold it. `health` is converged, still improving, past its
+    best, unstable or learnt nothing.
     Last comes a column for each setting that varies, named as in an override: `optimizer`, `local.learning_rate`.
 
     A tuning is a group of its own, with a row per optimizer and workload. Its metric, target and times are those of
@@ -137,7 +137,7 @@ def compare(
         runs: loaded runs, results of tunings, or folders.
         reference: a run's folder or its name, a configuration's label, or an optimizer, whose configuration on the same
             workload is taken; by default each group's first optimizer with a finished run (see `reference.bases`).
-        target: the value to reach; by default the best that every healthy run of the group held.
+        target: the value to reach; by default the best that each optimizer's best configuration held.
         metric: one of the runs' metrics, groups without it are left out; by default the primary one of each group, such
             as accuracy.
         split: `validation` or `train`; by default validation where it exists. `test` is another name for it.
@@ -180,7 +180,9 @@ def compare_runs(
     for guessed in dict.fromkeys(each for each, _ in chosen if each.guessed):
         warnings.warn(f"{describe_guess(guessed)}, to at least one of the runs", stacklevel=1)
     rows = [_rows(each, reference, target, *pair) for each, pair in zip(groups, chosen, strict=True)]
-    return Comparison(pd.concat(rows, ignore_index=True).assign(**tabulate_settings(groups)), groups, chosen)
+    table = pd.concat(rows, ignore_index=True)
+    table[HOLD_RATE] = table.pop(HOLD_RATE)  # after a tuning's columns, whose positions programs may rely on
+    return Comparison(table.assign(**tabulate_settings(groups)), groups, chosen)
 
 
 def _check(*given: Any) -> None:
@@ -234,26 +236,10 @@ def efficiencies(configurations: Sequence[Configuration], metric: Metric, split:
     return efficiency.matrix(curves, [[run.seed for run in c.finished] for c in configurations], metric.better)
 
 
-def default_target(measured: Sequence[Measured]) -> float:
-    """Return the best value that every finished run held; NaN if none has finished.
-
-    Runs that are unstable or learnt nothing count only if there are no others.
-    """
-    held_values = {}
-    for one in measured:
-        for run, curve in zip(one.configuration.runs, one.curves, strict=True):
-            if run.finished and not np.isnan(value := convergence.find_best_held(curve, HOLD, one.metric.better)):
-                held_values[run] = value
-    values = [value for run, value in held_values.items() if not has_failed(run)] or list(held_values.values())
-    if not values:
-        return float("nan")
-    return max(values) if measured[0].metric.better == "lower" else min(values)
-
-
 def _rows(group: Group, reference: str | None, target: float | None, metric: Metric, split: str) -> pd.DataFrame:
     measured = [measure(configuration, metric, split) for configuration in group.configurations]
     target = group.tuning.goal.target if group.tuning else target
-    goal = default_target(measured) if target is None else target
+    goal = choose_default_target(measured) if target is None else target
     found, by_label = [], {one.configuration.label: one for one in measured}
     for one, base in zip(measured, references.bases(group, reference), strict=True):
         mine: dict[str, Any] = {"group": group.name, **row(one, goal)}

@@ -60,22 +60,28 @@ class Profiles(NamedTuple):
         )
 
 
-def workload(configuration: Configuration) -> Settings:
-    """Return the settings that identify a workload: all except those that belong to an optimizer.
+def identify_workload(configuration: Configuration, ignored: tuple[str, ...] = ()) -> Key:
+    """Return a configuration's workload: the settings that belong to no method, such as data, workers and budget.
 
-    `optimizer.*` without the window, `compression.*`, `fold.*`, `local.*` and `topology.*` belong to an optimizer.
-    Data, model, batch size, workers, window, cluster, attack and budget belong to the workload.
+    Settings that begin with one of `ignored` are left out too.
     """
+    every = settings(configuration.runs[0])
+    omitted = (*BROUGHT, "schedule.", *ignored)
+    return tuple(sorted((key, value) for key, value in every.items() if not key.startswith(omitted)))
+
+
+def read_grid_settings(configuration: Configuration) -> Settings:
+    """Return a configuration's place in a grid: its workload, its window and its schedule."""
     every = settings(configuration.runs[0])
     return {k: v for k, v in every.items() if k == "optimizer.window" or not k.startswith(BROUGHT)}
 
 
-def workloads(configurations: Sequence[Configuration]) -> list[Key]:
-    """Return the workload of each configuration, without windows if optimizers ran on the same with different ones.
+def locate_in_grid(configurations: Sequence[Configuration]) -> list[Key]:
+    """Return each configuration's place in the grid, without the window unless all optimizers ran the same windows.
 
     Default windows differ, and runs with the defaults are meant to be compared. Each optimizer's best window counts.
     """
-    every = [tuple(sorted(workload(each).items())) for each in configurations]
+    every = [tuple(sorted(read_grid_settings(each).items())) for each in configurations]
     without = [tuple(pair for pair in each if pair[0] != "optimizer.window") for each in every]
     ran: dict[Key, dict[str, set[Key]]] = {}
     for configuration, rest, whole in zip(configurations, without, every, strict=True):
@@ -92,7 +98,7 @@ def split_by_workload(configurations: Sequence[Configuration]) -> dict[str, list
     if any(each.record or not each.runs for each in configurations):  # a tuning has figures for each workload
         return {"": list(configurations)}
     members: dict[Key, list[Configuration]] = {}
-    for key, configuration in zip(workloads(configurations), configurations, strict=True):
+    for key, configuration in zip(locate_in_grid(configurations), configurations, strict=True):
         members.setdefault(key, []).append(configuration)
     if sum(len({each.optimizer for each in some}) > 1 for some in members.values()) < 2:
         return {"": list(configurations)}
@@ -100,10 +106,11 @@ def split_by_workload(configurations: Sequence[Configuration]) -> dict[str, list
     names = shortened(key for setting in varied for key in setting)
     pairs = sorted(zip(varied, members.values(), strict=True), key=lambda pair: [*map(natural_key, pair[0].values())])
     panels = {words(setting, names): some for setting, some in pairs}
-    return {title: [_omit_title(each, title) for each in some] for title, some in panels.items()}
+    return {title: [omit_title(each, title) for each in some] for title, some in panels.items()}
 
 
-def _omit_title(configuration: Configuration, title: str) -> Configuration:
+def omit_title(configuration: Configuration, title: str) -> Configuration:
+    """Return a configuration whose label lacks the settings that a title names."""
     kept = [part for part in configuration.label.split(" ") if "=" not in part or part not in title.split(" ")]
     return replace(configuration, label=" ".join(kept))
 
@@ -117,10 +124,17 @@ def cells(parts: Sequence[Part]) -> dict[Key, dict[str, list[float]]]:
                 times = zip(record.table["optimizer"], record.table["time_to_target_s"], strict=True)
                 found[((group.name, name),)] = {label: [time_s] for label, time_s in times}
             continue
-        keys = workloads(group.configurations)
+        keys = locate_in_grid(group.configurations)
         for configuration, key, time_s in zip(group.configurations, keys, rows[HELD], strict=True):
             found.setdefault(key, {}).setdefault(configuration.optimizer, []).append(float(time_s))
     return found
+
+
+def compute_common_profiles(parts: Sequence[Part]) -> Profiles:
+    """Return the profiles over the workloads that all competing optimizers ran on, so that an absence is no miss."""
+    contested = {key: times for key, times in cells(parts).items() if len(times) > 1}
+    optimizers = {optimizer for times in contested.values() for optimizer in times}
+    return profiles({key: times for key, times in contested.items() if times.keys() == optimizers})
 
 
 def profiles(found: Mapping[Any, Mapping[str, Sequence[float]]]) -> Profiles:

@@ -8,6 +8,7 @@ from weakref import WeakKeyDictionary
 
 from distopt.compat.corrections import find_equivalent_release, read_release
 from distopt.errors import listed
+from distopt.report.comparison.contention import describe_sharing
 from distopt.report.comparison.inputs import assume_contents, contents_of, name_inputs, select_changed_reads
 from distopt.report.comparison.samples import LeftOut, count
 from distopt.report.tuning.names import short_names
@@ -16,8 +17,9 @@ from distopt.report.tuning.result import TuningResult
 from distopt.runs.identity import identify, select_problem
 from distopt.runs.results import Run
 from distopt.schema import Affects, affects
+from distopt.schema.choices import descriptions, packaged
 from distopt.schema.run import DISTILLATION, RELEASE, RELEASES
-from distopt.settings import TUNED
+from distopt.settings import METHOD, TUNED
 
 #: how a file is parsed; runs that got equally many samples, classes and features from it have read it alike
 PARSING = tuple(f"dataset.{key}" for key in ("encoding", "skip_rows", "header", "sep", "clean", "dtype"))
@@ -186,10 +188,11 @@ def caption(runs: Sequence[Run]) -> str:
         del named["optimizer.window"]
     parts += [f"{word} {common[key]}" for key, word in named.items() if key in common]
     parts.append(listed(describe_unequal(runs), 2))
+    parts += explain_short_names(runs)
     if common.get("clock") == "virtual":
         parts.append(" ".join(["simulated time", *_law(common)]))
     elif common.get("clock") == "wall":
-        parts.append("wall clock")
+        parts += ["wall clock", describe_sharing(runs)]
     seeds = sorted({run.seed for run in runs})
     parts.append(f"{len(seeds)} seeds" if len(seeds) > 1 else f"seed {seeds[0]}")
     return " · ".join(part for part in parts if part and part != "none")
@@ -261,6 +264,7 @@ def differing(every: Sequence[Mapping[str, str]]) -> list[dict[str, str]]:
 def find_unequal(every: Sequence[Mapping[str, str]]) -> dict[str, dict[str, list[str]]]:
     """Return the hyperparameters that differ between choices but that `differing` omits, such as default windows.
 
+    So does a setting that the user has changed, and that only some of the choices have.
     Each key has the choices by their value, as in `{"optimizer.window": {"10": ["adag"], "20": ["diloco"]}}`.
     """
     values: dict[str, dict[str, set[str]]] = {}  # by key and choice
@@ -272,21 +276,46 @@ def find_unequal(every: Sequence[Mapping[str, str]]) -> dict[str, dict[str, list
                 values.setdefault(key, {}).setdefault(flat.get(f"{part}.name", ""), set()).add(value)
     unequal: dict[str, dict[str, list[str]]] = {}
     for key in sorted(values, key="optimizer.window".__ne__):
-        if len(set().union(*values[key].values())) > 1:
+        if len(set().union(*values[key].values())) > 1 or _is_changed_for_some(key, values[key], every):
             for choice, (value, *others) in values[key].items():
                 if not others:
                     unequal.setdefault(key, {}).setdefault(value, []).append(choice)
     return unequal
 
 
+def _is_changed_for_some(key: str, values: Mapping[str, set[str]], every: Sequence[Mapping[str, str]]) -> bool:
+    """Return whether only some runs have a setting, and not at its default; `values` are by choice of its group."""
+    if all(key in flat for flat in every):
+        return False
+    part = key.partition(".")[0]
+    for choice in values.keys() & descriptions(part):
+        default = dict(flatten(packaged(f"{part}/{choice}"), f"{part}.")).get(key)
+        if default is not None and "${" not in default and values[choice] != {default}:
+            return True
+    return False
+
+
 def describe_unequal(runs: Sequence[Run]) -> list[str]:
     """Return each setting of `find_unequal` with its values, as in `window 10 (adag), 20 (diloco)`."""
     untuned = [run for run in runs if not run.config.get("held_out")]  # a tuning has chosen each method's own
-    descriptions = []
+    lines = []
     for key, choices in find_unequal([settings(run) for run in untuned]).items():
         parts = [f"{value} ({listed(short_names(choices[value]), 4)})" for value in sorted(choices, key=natural_key)]
-        descriptions.append(f"{key.removeprefix('optimizer.')} {listed(parts, 6)}")
-    return descriptions
+        name = "window" if key == "optimizer.window" else key
+        lines.append(f"{name} {listed(parts, 6)}")
+    return lines
+
+
+def explain_short_names(runs: Sequence[Run]) -> list[str]:
+    """Return which setting a name in the labels means, where it could mean two, as DiLoCo's `learning_rate` could."""
+    every = [settings(run) for run in runs if not run.config.get("held_out")]
+    method_keys = {key for flat in every for key in flat if key.partition(".")[0] in METHOD}
+    names = shortened(key for varied in differing(every) for key in varied)
+    lines = []
+    for key, name in names.items():
+        if key in method_keys and any(other.endswith(f".{name}") for other in method_keys - {key}):
+            lines.append(f"{name} means {key}")
+    return lines
 
 
 def words(setting: Mapping[str, str], names: Mapping[str, str]) -> str:

@@ -4,8 +4,9 @@ import numpy as np
 import pandas as pd
 
 from distopt.report.comparison.caveats import list_unhealthy, warn_of_resolution
-from distopt.report.comparison.grouping import Group, describe_unequal
-from distopt.report.comparison.rows import HELD
+from distopt.report.comparison.contention import warn_of_sharing
+from distopt.report.comparison.grouping import Group, describe_unequal, explain_short_names
+from distopt.report.comparison.rows import HELD, HOLD_RATE
 from distopt.report.comparison.samples import told
 from distopt.report.comparison.untuned import untuned
 from distopt.report.table import SYMMETRIC
@@ -13,7 +14,7 @@ from distopt.report.tuning.goal import HOLD
 
 LOST = "*"  # after the label of a row that lost the target again
 #: the columns that depend on the target
-NEED_TARGET = ("time_to_target_s", HELD, "updates_to_target", "success_rate", "te_target", "se_target")
+NEED_TARGET = ("time_to_target_s", HELD, "updates_to_target", "success_rate", HOLD_RATE, "te_target", "se_target")
 
 
 def explain_table(group: Group, rows: pd.DataFrame, shown: pd.DataFrame) -> list[str]:
@@ -27,6 +28,8 @@ def explain_table(group: Group, rows: pd.DataFrame, shown: pd.DataFrame) -> list
         f"time to hold: the first t from which the target holds until {HOLD:g} t or the end" if HELD in shown else None,
         f"{LOST} fell back after it first reached the target" if has_target and rows["lost_target"].any() else None,
         f"rows also differ in {'; '.join(unequal)}" if unequal else None,
+        *explain_short_names(group.runs),
+        warn_of_sharing(group.runs),
         told(group.left_out),
         untuned(group),
         warn_of_resolution(group, rows.to_dict("records")) if has_target else None,

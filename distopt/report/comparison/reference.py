@@ -5,7 +5,7 @@ from pathlib import Path
 
 from distopt.errors import ResultsError, listed
 from distopt.report.comparison.code_names import remove_code_folders
-from distopt.report.comparison.grid import workload
+from distopt.report.comparison.grid import read_grid_settings
 from distopt.report.comparison.grouping import Configuration, Group, settings
 from distopt.report.tuning import names
 
@@ -18,7 +18,7 @@ def bases(group: Group, reference: str | None) -> list[Configuration | None]:
     """Return for each configuration of the group the one it is compared with; None if there is none.
 
     A label, or a run's folder or its name, means one configuration for all. An optimizer means its configuration, or
-    among several the one on the same workload (see `grid.workload` and `_choose`). The default is the first optimizer
+    among several the one on the same workload (see `_choose`). The default is the first optimizer
     with a finished run.
 
     Raises:
@@ -91,5 +91,5 @@ def _by_key(configurations: Sequence[Configuration], ignored: tuple[str, ...]) -
 def _key(configuration: Configuration, ignored: tuple[str, ...]) -> Key:
     """Return the settings of a workload, and the topology, without those that begin with `ignored`."""
     topology = {key: value for key, value in settings(configuration.runs[0]).items() if key.startswith("topology.")}
-    every = {**workload(configuration), **topology}
+    every = {**read_grid_settings(configuration), **topology}
     return tuple(sorted((key, value) for key, value in every.items() if not key.startswith(ignored)))

@@ -25,6 +25,7 @@ SUMMED = (
     *("bytes_per_s_mean", "bytes_per_s_peak", "hidden_share"),
 )
 HELD = "time_to_hold_s"  # the column on which verdicts rest
+HOLD_RATE = "hold_rate"
 BROKEN_OFF = ("failed", "interrupted", "running")
 
 
@@ -50,7 +51,13 @@ class Measured(NamedTuple):
     @property
     def finals(self) -> dict[int, float]:
         """Each seed's last value, over the runs that `concluded`."""
-        return self.by_seed({i: float(self.curves[i].y[-1]) for i in self.concluded})
+        return self.by_seed({i: self._read_final(i) for i in self.concluded})
+
+    def _read_final(self, position: int) -> float:
+        """Return a run's last value; NaN if it ended early, and only its untrained model has one."""
+        updates, values = self.updates[position]
+        is_untrained = updates[-1] == 0 and not self.configuration.runs[position].finished
+        return float("nan") if is_untrained else float(values[-1])
 
     @property
     def bests(self) -> dict[int, float]:
@@ -164,11 +171,13 @@ def judge_configuration(measured: Measured, target: float) -> dict[str, Any]:
     verdicts = Counter(each.health for each in map(diagnose_run, measured.configuration.runs) if each)
     counts = ", ".join(f"{health} {count}" for health, count in verdicts.most_common())
     is_unanimous = list(verdicts.values()) == [len(measured.curves)]
+    times = list(measured.time_holding(target).values())
     return {
         "health": str(*verdicts) if is_unanimous else counts or None,
-        **statistics.median_interval([*measured.time_holding(target).values()]).columns(HELD),
+        **statistics.median_interval(times).columns(HELD),
         "time_resolution_s": measured.measure_resolution(target),
         "lost_target": measured.loses(target),
+        HOLD_RATE: np.nan if np.isnan(target) else float(np.isfinite(times).mean()),
     }
 
 

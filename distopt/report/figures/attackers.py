@@ -22,7 +22,7 @@ def attackers_figure(group: Group, rows: pd.DataFrame) -> Figure | None:
     lines = [row.get("fold.name", "mean") for row in settings]
     if len(set(optimizers)) > 1:
         lines = [f"{optimizer}, {fold}" for optimizer, fold in zip(optimizers, lines, strict=True)]
-    result, points = read_result(rows, "final")
+    result, points = read_result(rows, "final", group.configurations)
     points = points.assign(x=counts, line=lines, optimizer=optimizers)
     panels = [
         Panel(select_best(points[attacks.isin([attack, "none"])], result), "Byzantine workers", f"attack={attack}")

@@ -21,7 +21,7 @@ def bandwidth_figure(group: Group, rows: pd.DataFrame) -> Figure | None:
     None if no optimizer ran with three bandwidths.
     """
     settings = list_row_settings([group])
-    result, points = read_result(rows, HELD)
+    result, points = read_result(rows, HELD, group.configurations)
     points = points.assign(
         x=[_read_bandwidth(row) for row in settings],
         line=[f"{row['optimizer.name']}, {_name_exchange(row)}" for row in settings],

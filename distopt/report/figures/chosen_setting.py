@@ -83,7 +83,7 @@ def _measure(
 ) -> tuple[Result, pd.DataFrame]:
     """Return a result and its points. A configuration without a finished run has a value only for reaching a target."""
     if quantity in rows:
-        result, points = read_result(rows, quantity)
+        result, points = read_result(rows, quantity, list(filter(None, configurations)))
     else:
         means = [mean_interval(_average_logged(each, quantity) if each else []) for each in configurations]
         result, points = (

@@ -15,7 +15,8 @@ from distopt.report.comparison.grouping import Configuration
 from distopt.report.figures.literal import Figure
 from distopt.report.figures.looks import appearance
 from distopt.report.figures.progress import format_x_axis, run_curve, select_visible
-from distopt.report.figures.style import PAGE, add_caption, add_legend, legend_height, row_of, wide
+from distopt.report.figures.ranges import select_stable
+from distopt.report.figures.style import PAGE, add_caption, add_legend, fit_values, legend_height, row_of, wide
 from distopt.runs.results import Run
 from distopt.system.files.untrusted import BROKEN, read_csv, reason
 
@@ -51,6 +52,10 @@ def clients_figure(configurations: Sequence[Configuration], x: Axis = "time") ->
             edges = np.linspace(0, 1, len(values) + 1)
             final.stairs(values, edges, baseline=None, color=shade, linewidth=1.3, zorder=2)
     name = f"{split} {metric.name}" + (f" ({metric.unit})" if metric.unit else "")
+    stable = select_stable(runs)
+    stable_curves = [run_curve(run, f"{prefix}{metric.name}", split, x) for run in stable for prefix in LINES]
+    fit_values(over, np.concatenate([curve.y for curve in stable_curves]), [])
+    fit_values(final, np.concatenate([_final(run, metric) for run in stable]), [])
     over.set_ylabel(name)
     format_x_axis(over, x, runs)
     final.axvspan(0, 0.1, color="0.92", linewidth=0, zorder=0)

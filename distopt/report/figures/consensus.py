@@ -13,6 +13,7 @@ from distopt.report.comparison.grouping import Configuration
 from distopt.report.figures.literal import Figure
 from distopt.report.figures.looks import appearance
 from distopt.report.figures.progress import format_x_axis, run_curve, select_visible
+from distopt.report.figures.ranges import select_stable
 from distopt.report.figures.style import COLUMN, PAGE, add_caption, add_legend, legend_height, row_of, wide
 
 STEEP = 30  # above this ratio of the largest distance to the 0.1 quantile the axis is logarithmic
@@ -39,7 +40,8 @@ def consensus_figure(configurations: Sequence[Configuration], x: Axis = "time") 
             look: dict[str, Any] = {"color": shade, "marker": mark, "markevery": 0.15}
             panels[0].plot(band.x, band.mean, label=configuration.label, **look)
             panels[0].fill_between(band.x, band.low, band.high, color=shade, alpha=0.2, linewidth=0)
-    _scale(panels[0])
+    distances = [run.columns[CONSENSUS] for run in select_stable(runs)]
+    _scale(panels[0], np.concatenate(distances))
     panels[0].set(ylabel="consensus distance")
     if alone:
         _replicas(panels[1], shown[0], x)
@@ -68,11 +70,11 @@ def _replicas(axes: Axes, configuration: Configuration, x: Axis) -> None:
     axes.set(ylabel=f"{split} {metric.name}{unit}")
 
 
-def _scale(axes: Axes) -> None:
-    """Make a steep y-axis logarithmic."""
-    values = np.concatenate([[], *(np.asarray(line.get_ydata(), float) for line in axes.lines)])
+def _scale(axes: Axes, values: convergence.Array) -> None:
+    """Fit the y-axis to some distances; it is logarithmic if they are steep."""
     positive = values[np.isfinite(values) & (values > 0)]
     if positive.size and positive.max() > STEEP * np.quantile(positive, 0.1):
         axes.set_yscale("log", nonpositive="mask")  # at first all are at one place
+        axes.set_ylim(positive.min() / 1.2, positive.max() * 1.2)
     else:
-        axes.set_ylim(bottom=0)
+        axes.set_ylim(0, 1.05 * positive.max() if positive.size else None)

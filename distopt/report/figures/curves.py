@@ -2,7 +2,7 @@
 
 from collections.abc import Mapping, Sequence
 from itertools import product
-from typing import Any
+from typing import Any, NamedTuple
 
 import numpy as np
 from matplotlib.axes import Axes
@@ -17,6 +17,7 @@ from distopt.report.figures.literal import Figure
 from distopt.report.figures.looks import Look, choose_method_looks, space_markers
 from distopt.report.figures.options import current
 from distopt.report.figures.progress import LOGGED, format_x_axis, run_curve, select_visible
+from distopt.report.figures.ranges import UNLIMITED, Limits, find_limits, select_stable
 from distopt.report.figures.style import (
     COLUMN,
     PAGE,
@@ -39,14 +40,26 @@ PROGRESS = ("update", "time_s", "samples", "split")  # the columns of evaluation
 SCORES = ("accuracy", "auc", "f1", "r2", "ndcg_at_10", "hit_at_10")  # metrics whose best value is 1
 
 
+class Target(NamedTuple):
+    """A value of a metric that is drawn as a line."""
+
+    metric: Metric
+    value: float  # NaN if there is none
+
+
 def convergence_figure(
-    configurations: Sequence[Configuration], x: Axis = "time", metrics: Sequence[str] | None = None
+    configurations: Sequence[Configuration],
+    x: Axis = "time",
+    metrics: Sequence[str] | None = None,
+    target: Target | None = None,
+    focus: Limits | None = None,
 ) -> Figure | None:
     """Draw each metric of the runs, or the named columns of their evaluations or commits, over x in a panel.
 
     Workloads, such as worker counts, have panels of their own.
     Validation is solid, train dashed, shaded between the extremes over seeds. An unfinished run is a separate thin line
     that ends in a cross. A metric without a finite value gets no panel; None if no metric has one.
+    The `target` is a dotted line, by default a tuning's. `focus` narrows the axis of its metric.
     """
     runs = [run for configuration in configurations for run in configuration.runs]
     shown = _choose_panels(runs, metrics, x)
@@ -59,6 +72,9 @@ def convergence_figure(
     legend = _legend(drawn, looks, max(shown.values(), key=len))
     figure, panels = _lay_out(len(shown), len(workloads), [str(entry.get_label()) for entry in legend])
     record = configurations[0].record
+    if record and record.goal.target is not None:
+        target = Target(record.goal.metric, record.goal.target)
+    ranges = {metric: _select_range(runs, metric, splits, x, target, focus) for metric, splits in shown.items()}
     for axes, ((metric, splits), (title, members)) in zip(
         panels, product(shown.items(), workloads.items()), strict=True
     ):
@@ -72,11 +88,12 @@ def convergence_figure(
         name = f"1 − {name}" if _as_error(metric.name) else name
         axes.set_ylabel(name_axis(f"{name} ({metric.unit})" if metric.unit else name, metric.name))
         format_x_axis(axes, x, runs)
-        values = _fit_range(axes, runs, metric, splits, x)
-        apply_y_options(axes, values, name, with_limits=metric == next(iter(shown)))
-        if record and record.goal.metric.name == metric.name and (target := record.goal.target) is not None:
-            axes.axhline(1 - target if _as_error(metric.name) else target, color="0.3", linestyle=":", linewidth=0.8)
-            notes.append(f"dotted: target {target:.4g}")
+        _fit_range(axes, ranges[metric], metric)
+        apply_y_options(axes, ranges[metric], name, with_limits=metric == next(iter(shown)))
+        if target and target.metric.name == metric.name and np.isfinite(target.value):
+            height = 1 - target.value if _as_error(metric.name) else target.value
+            axes.axhline(height, color="0.3", linestyle=":", linewidth=0.8)
+            notes.append(f"dotted: target {target.value:.4g}")
         if splits == [LOGGED]:
             notes.append(f"{metric.name}: mean over commits")
     add_legend(figure, legend)
@@ -113,7 +130,7 @@ def _choose_panels(runs: Sequence[Run], names: Sequence[str] | None, x: Axis) ->
     for name in names or ():
         if name not in known:
             is_evaluated = name not in PROGRESS and any(name in run.columns for run in runs)
-            panels[Metric(name)] = splits if is_evaluated else [LOGGED]
+            panels[Metric(name, guessed=True)] = splits if is_evaluated else [LOGGED]
     return {metric: own for metric, own in panels.items() if _has_values(runs, {metric: own}, x)}
 
 
@@ -146,7 +163,7 @@ def _draw(axes: Axes, runs: Configuration, metric: str, split: str, x: Axis, loo
     curves = [_plotted(run, metric, split, x) for run in runs.finished]
     band = convergence.aggregate(curves, [run.seed for run in runs.finished])
     is_main = look["linestyle"] == LINES[0]
-    weight = {"linewidth": 1.3} if is_main else {"linewidth": 0.8, "markersize": 3, "markerfacecolor": "white"}
+    weight = {} if is_main else {"linewidth": 0.8, "markersize": 3, "markerfacecolor": "white"}
     if np.isfinite(band.mean).any():  # matplotlib cannot place markers on a line without finite points
         axes.plot(band.x, band.mean, markeredgewidth=0.7, label=f"{runs.label} ({split})", **weight, **look)
     if len(curves) > 1 and is_main:
@@ -158,25 +175,33 @@ def _draw(axes: Axes, runs: Configuration, metric: str, split: str, x: Axis, loo
             axes.plot(broken.x[-1:], broken.y[-1:], "X", color=look["color"], label=f"{runs.label} ({run.status})")
 
 
-def _fit_range(axes: Axes, runs: Sequence[Run], metric: Metric, splits: Sequence[str], x: Axis) -> Array:
-    """Set the range of y by finished runs, so that diverged runs may leave the figure; return the values that count.
+def _select_range(
+    runs: Sequence[Run], metric: Metric, splits: Sequence[str], x: Axis, target: Target | None, focus: Limits | None
+) -> Array:
+    """Return the values, as they are drawn, that a metric's axis must hold. Unstable runs may leave the figure."""
+    limits = find_limits(runs, metric, splits)
+    chosen = select_stable(runs) if limits == UNLIMITED else [run for run in runs if run.finished]
+    curves = [select_visible(run_curve(run, metric.name, split, x)) for run in chosen for split in splits]
+    values = limits.select(np.concatenate([curve.y for curve in curves]))
+    if target and target.metric.name == metric.name:
+        values = np.append(values.clip(*(focus or UNLIMITED)), target.value)
+    if _as_error(metric.name):
+        values = 1 - values
+    if metric.vanishes or _as_error(metric.name):  # a logarithmic axis cannot show what rounding has left at 0 or below
+        values = values[values > 0]
+    return values[np.isfinite(values)]
 
-    A steep fall is logarithmic. So is a metric whose best value is 0, where values that rounding has left at 0 or below
-    are not drawn.
-    """
-    chosen = [run for run in runs if run.finished] or runs
-    values = np.concatenate([[], *(_plotted(run, metric.name, each, x).y for run in chosen for each in splits)])
-    error = _as_error(metric.name)
-    values = values[np.isfinite(values) & (values > 0)] if metric.vanishes or error else values[np.isfinite(values)]
+
+def _fit_range(axes: Axes, values: Array, metric: Metric) -> None:
+    """Set the range of y to some values. An error, and a metric that falls steeply, get a logarithmic axis."""
     if not values.size or values.min() == values.max():
-        return values
-    if error or (metric.better == "lower" and steep(values)):
+        return
+    if _as_error(metric.name) or (metric.better == "lower" and steep(values)):
         log_values(axes, values.max() / values.min())
         axes.set_ylim(values.min() / 1.2, values.max() * 1.2)
     else:
         margin = 0.05 * (values.max() - values.min())
         axes.set_ylim(values.min() - margin, values.max() + margin)
-    return values
 
 
 def _legend(drawn: Sequence[Configuration], looks: Mapping[str, Look], splits: Sequence[str]) -> list[Line2D]:

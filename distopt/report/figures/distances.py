@@ -1,6 +1,7 @@
 """The distance figure: how far the center moved in parameter space while a commit was computed."""
 
 from collections.abc import Sequence
+from itertools import compress
 from typing import Any
 
 import numpy as np
@@ -11,6 +12,7 @@ from matplotlib.ticker import NullFormatter
 from distopt.report.comparison.grouping import Configuration
 from distopt.report.figures.literal import Figure
 from distopt.report.figures.looks import appearance
+from distopt.report.figures.ranges import mark_stable
 from distopt.report.figures.style import COLUMN, add_caption, add_legend, legend_height, wide
 
 POINTS = 1000  # of a curve, which may be over millions of commits
@@ -38,8 +40,8 @@ def distance_figure(configurations: Sequence[Configuration]) -> Figure | None:
             axes.step(moved[some], shares[some], where="post", **look)
         else:
             axes.plot([], [], **look)
-    finished = [own for own, c in zip(pooled, configurations, strict=True) if c.finished and (own > 0).any()]
-    _scale(axes, finished or pooled)  # a run that diverged may leave the figure
+    stable = [distances for distances in compress(pooled, mark_stable(configurations)) if (distances > 0).any()]
+    _scale(axes, stable or pooled)  # an unstable run may leave the figure
     axes.set(xlabel="distance ‖now − pulled‖₂", ylabel="fraction of commits", ylim=(0, 1.03))
     add_legend(figure, axes.get_legend_handles_labels()[0])
     add_caption(figure, configurations)

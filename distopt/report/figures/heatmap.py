@@ -1,6 +1,6 @@
 """Heat maps: temporal efficiency of all pairs, a metric over (workers, window), and times over workloads."""
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Sequence
 
 import numpy as np
 import numpy.typing as npt
@@ -12,9 +12,11 @@ from distopt.report.comparison.grid import Profiles, over_grid, split_by_workloa
 from distopt.report.comparison.grouping import Configuration, Group
 from distopt.report.figures.literal import Figure
 from distopt.report.figures.options import current
+from distopt.report.figures.ranges import find_row_limits, mark_stable
 from distopt.report.figures.style import COLUMN, PAGE, add_caption, more_lines, steep, wide, wrap
 
 Array = npt.NDArray[np.float64]
+Tables = dict[str, pd.DataFrame]  # by optimizer
 ROOM = 14  # rows and columns up to which values are written into a map of any size
 BEST = 20  # optimizers in the map of times over workloads
 SLOWEST = 16  # times as long as the fastest, beyond which all have one colour
@@ -43,7 +45,9 @@ def efficiency_figure(configurations: Sequence[Configuration], matrix: Array, me
     logs = np.log2(np.where(matrix > 0, matrix, np.nan))
     indices = [[positions[each.runs] for each in members] for members in workloads.values()]
     blocks = [logs[np.ix_(each, each)] for each in indices]
-    span = max(_span(block, at_least=float(np.log2(1.05))) for block in blocks)
+    is_stable = mark_stable(configurations)
+    stable_logs = np.where(np.outer(is_stable, is_stable), logs, np.nan)
+    span = max(_span(stable_logs[np.ix_(each, each)], at_least=float(np.log2(1.05))) for each in indices)
     for i, (title, block, (across, down)) in enumerate(zip(workloads, blocks, ticks, strict=True)):
         axes = figure.add_subplot(rows, columns, i + 1)
         image = _draw(axes, block, across, down, lambda value: f"{2**value:.2f}" * numbered, (-span, span))
@@ -71,11 +75,11 @@ def grid_figure(group: Group, rows: pd.DataFrame) -> Figure | None:
 
     Colours are logarithmic if values are steep. None if no optimizer has two numbers of workers and two windows.
     """
-    tables, decades = _scaled(over_grid(group, rows), rows)
+    tables, in_range, decades = _tabulate_finals(group, rows)
     if not tables:
         return None
     text = _text(rows, decades)
-    every = np.concatenate([table.to_numpy().ravel() for table in tables.values()])
+    every = np.concatenate([table.to_numpy().ravel() for table in in_range.values()])
     finite = every[np.isfinite(every)]
     limits = (float(finite.min()), float(finite.max())) if finite.size else (0.0, 1.0)
     figure, panels = _panels(len(tables), next(iter(tables.values())).shape)
@@ -94,7 +98,7 @@ def difference_figure(group: Group, rows: pd.DataFrame) -> Figure | None:
     Orange where the optimizer is ahead, purple where the reference is. The reference is that of the comparison if it
     has such a grid, else the first optimizer. None if fewer than two optimizers have a grid.
     """
-    tables, decades = _scaled(over_grid(group, rows), rows)
+    tables, in_range, decades = _tabulate_finals(group, rows)
     labels = {c.label: c.optimizer for c in group.configurations}
     named = [labels[label] for label in rows["reference"].dropna() if labels[label] in tables]
     if len(tables) < 2:
@@ -103,7 +107,7 @@ def difference_figure(group: Group, rows: pd.DataFrame) -> Figure | None:
     others = {name: table - tables[base] for name, table in tables.items() if name != base}
     figure, panels = _panels(len(others), tables[base].shape)
     colors = "PuOr" if rows["better"].iloc[0] == "lower" else "PuOr_r"
-    span = _span(np.concatenate([table.to_numpy().ravel() for table in others.values()]), at_least=1e-3)
+    span = _span(np.stack([in_range[name] - in_range[base] for name in others]), at_least=1e-3)
     text = _text(rows, decades, "" if decades else "+")
     for axes, (optimizer, table) in zip(panels, others.items(), strict=True):
         image = _draw(axes, table.to_numpy(), *_labels(table), text, (-span, span), colors)
@@ -114,12 +118,19 @@ def difference_figure(group: Group, rows: pd.DataFrame) -> Figure | None:
     return figure
 
 
-def _scaled(tables: Mapping[str, pd.DataFrame], rows: pd.DataFrame) -> tuple[dict[str, pd.DataFrame], bool]:
-    """Return the tables, in decades if they have steep losses, and whether so."""
-    every = np.concatenate([[], *(table.to_numpy(float).ravel() for table in tables.values())])
-    if rows["better"].iloc[0] == "lower" and steep(every[np.isfinite(every)]):
-        return {name: table.apply(np.log10) for name, table in tables.items()}, True
-    return dict(tables), False
+def _tabulate_finals(group: Group, rows: pd.DataFrame) -> tuple[Tables, Tables, bool]:
+    """Return the final values over the grid, those that set the colour scale, and whether both are in decades."""
+    tables = over_grid(group, rows)
+    low, high = find_row_limits(group.configurations, rows)
+    in_range = {name: table.where((table >= low) & (table <= high)) for name, table in tables.items()}
+    values = np.concatenate([[], *(table.to_numpy(float).ravel() for table in in_range.values())])
+    if rows["better"].iloc[0] == "lower" and steep(values[np.isfinite(values)]):
+        return _take_logarithms(tables), _take_logarithms(in_range), True
+    return tables, in_range, False
+
+
+def _take_logarithms(tables: Tables) -> Tables:
+    return {name: table.apply(np.log10) for name, table in tables.items()}
 
 
 def _text(rows: pd.DataFrame, decades: bool, sign: str = "") -> Callable[[float], str]:

@@ -1,5 +1,6 @@
 """The staleness figure: one small normalised histogram per configuration."""
 
+import math
 from collections.abc import Sequence
 
 import numpy as np
@@ -8,6 +9,7 @@ from matplotlib.axes import Axes
 from matplotlib.ticker import MaxNLocator
 
 from distopt.metrics import staleness
+from distopt.report.comparison.grid import split_by_workload
 from distopt.report.comparison.grouping import Configuration
 from distopt.report.figures.literal import Figure
 from distopt.report.figures.looks import appearance
@@ -32,15 +34,17 @@ def staleness_figure(configurations: Sequence[Configuration]) -> Figure | None:
         return None
     every, configurations = configurations, [configuration for configuration, *_ in looks]
     titles = [wrap(each.label) for each in configurations]
-    rows = -(-len(configurations) // per_row([each.label for each in configurations], 5))
-    columns = -(-len(configurations) // rows)
+    places = _arrange_panels(configurations, every)
+    rows = 1 + max(row for row, _ in places)
+    columns = 1 + max(column for _, column in places)
     height = 0.7 + 1.25 * rows + (0.6 if columns == 1 else 0.0) + more_lines(titles) / columns
     figure = Figure(figsize=(wide(COLUMN if columns == 1 else PAGE), height), layout="constrained")
-    panels = figure.subplots(rows, columns, squeeze=False, sharex=True).ravel()
+    grid = figure.subplots(rows, columns, squeeze=False, sharex=True)
+    panels = [grid[place] for place in places]
     pooled = [pd.concat([run.commits for run in c.runs], ignore_index=True) for c in configurations]
     end = max(float(c["staleness"].quantile(0.999)) for c in pooled)
     note = ""
-    for axes, commits, title, look in zip(panels, pooled, titles, looks, strict=False):
+    for axes, commits, title, look in zip(panels, pooled, titles, looks, strict=True):
         configuration, shade, _ = look
         _draw(axes, commits, shade, width=1 + int(end) // BINS)
         if "partner" not in commits:
@@ -53,17 +57,43 @@ def staleness_figure(configurations: Sequence[Configuration]) -> Figure | None:
         axes.set_title(title, loc="left")
         axes.set_xlim(-0.5, max(end, 1.0) + 0.5)
         axes.xaxis.set_major_locator(MaxNLocator(5, integer=True))
-    for axes in panels[len(configurations) :]:
-        axes.remove()
-    for axes in panels[len(configurations) - columns : len(configurations)]:
+    for axes in grid.flat:
+        if axes not in panels:
+            axes.remove()
+    lowest_panels = {column: grid[row, column] for row, column in sorted(places)}
+    for axes in lowest_panels.values():
         axes.xaxis.set_tick_params(labelbottom=True)
-    for axes in panels[columns * (rows - 1) : len(configurations)]:
         axes.set_xlabel("staleness (updates)", fontsize=7)
     figure.supylabel("fraction of commits", fontsize=8)
     fresh = [wrap(each.label, 200) for each in every if each not in configurations]
     notes = [note, f"no stale commit: {', '.join(fresh)}" if fresh else ""]
     add_caption(figure, every, " · ".join(filter(None, notes)))
     return figure
+
+
+def _arrange_panels(shown: Sequence[Configuration], every: Sequence[Configuration]) -> list[tuple[int, int]]:
+    """Return the row and column of each panel: methods by workloads, or else optimizers by their settings.
+
+    Panels that form no such table, or one that is too wide both ways, fill the rows in their order.
+    """
+    headings = {}
+    for title, members in split_by_workload(every).items():
+        for member in members:
+            variant = member.label.removeprefix(member.optimizer)
+            headings[member.runs] = (member.label, title) if title else (member.optimizer, variant)
+    pairs = [headings[configuration.runs] for configuration in shown]
+    rows = list(dict.fromkeys(row for row, _ in pairs))
+    columns = list(dict.fromkeys(column for _, column in pairs))
+    places = [(rows.index(row), columns.index(column)) for row, column in pairs]
+    most_columns = per_row([configuration.label for configuration in shown], 5)
+    if len(rows) > 1 and len(columns) > 1:
+        if len(columns) <= most_columns:
+            return places
+        if len(rows) <= most_columns:
+            return [(column, row) for row, column in places]
+    row_count = math.ceil(len(shown) / most_columns)
+    column_count = math.ceil(len(shown) / row_count)
+    return [divmod(i, column_count) for i in range(len(shown))]
 
 
 def _has_stale_commit(run: Run) -> bool:

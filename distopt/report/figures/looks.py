@@ -12,7 +12,9 @@ from distopt.report.comparison.grouping import Configuration
 from distopt.report.figures.style import Color, color, marker
 
 MANY = 12  # lines that one figure can show
-#: for lines whose optimizer's colour is taken; all are dark enough for a thin line on white
+DARKEST = 0.7  # share of black in the first shade of a fully bright colour
+LIGHTEST = 0.5  # share of white in the last shade
+#: for optimizers whose colour is taken; all are dark enough for a thin line on white
 SPARE_COLORS = (
     *("#E69F00", "#009E73", "#CC3311", "#0072B2", "#AA4499", "#000000"),
     *("#56B4E9", "#999933", "#332288", "#663300", "#EE6699", "#888888"),
@@ -32,27 +34,44 @@ class Look(NamedTuple):
 def choose_looks(optimizers: Sequence[str]) -> list[Look]:
     """Return a look for each line of a figure, given the optimizer of each.
 
-    An optimizer's first line has its usual colour, as in all figures, unless the user's own optimizer shares that with
-    an earlier one. The others get the most different colour. Markers all differ. Beyond `MANY` lines that is
-    impossible, so they get shades of their optimizer's colour.
+    An optimizer has the same colour in all figures, and its variants are shades of that colour. Up to `MANY` lines, all
+    markers differ.
     """
+    colors = _choose_colors(optimizers)
     variants = [optimizers[:i].count(name) for i, name in enumerate(optimizers)]
-    if len(optimizers) > MANY:
-        return [
-            Look(color(name, variant, optimizers.count(name)), marker(name, variant), DASHES[variant % len(DASHES)])
-            for name, variant in zip(optimizers, variants, strict=True)
-        ]
-    colors: dict[int, Color] = {}
-    for i, name in enumerate(optimizers):
+    looks: dict[int, Look] = {}
+    for i in sorted(range(len(optimizers)), key=variants.__getitem__):  # first lines get their usual markers
+        name = optimizers[i]
+        shade = shade_color(colors[name], variants[i], optimizers.count(name))
+        if len(optimizers) > MANY:
+            looks[i] = Look(shade, marker(name, variants[i]), DASHES[variants[i] % len(DASHES)])
+        else:
+            taken = {look.marker for look in looks.values()}
+            free = next(candidate for candidate in (marker(name), *MARKERS) if candidate not in taken)
+            looks[i] = Look(shade, free, DASHES[i % len(DASHES)])
+    return [looks[i] for i in range(len(optimizers))]
+
+
+def shade_color(base: Color, variant: int, variants: int) -> Color:
+    """Return one of several shades of a colour, from dark to light. Of two, the first is the colour itself."""
+    darkest = -DARKEST * max(base) if variants > 2 else 0.0
+    position = variant / max(1, variants - 1)
+    whiteness = darkest + position * (LIGHTEST - darkest)
+    blended = 1.0 if whiteness > 0 else 0.0
+    red, green, blue = (value + abs(whiteness) * (blended - value) for value in base)
+    return red, green, blue
+
+
+def _choose_colors(optimizers: Sequence[str]) -> dict[str, Color]:
+    """Return each optimizer's colour. A user's optimizer whose colour is taken gets the most different spare one."""
+    colors: dict[str, Color] = {}
+    for name in optimizers:
         if color(name) not in colors.values():
-            colors[i] = color(name)
-    markers: dict[int, str] = {}
-    for i in sorted(range(len(optimizers)), key=variants.__getitem__):
-        if i not in colors:
-            colors[i] = max(map(to_rgb, SPARE_COLORS), key=partial(_measure_distance, used=list(colors.values())))
-        usual_marker = marker(optimizers[i])
-        markers[i] = next(each for each in (usual_marker, *MARKERS) if each not in markers.values())
-    return [Look(colors[i], markers[i], DASHES[i % len(DASHES)]) for i in range(len(optimizers))]
+            colors[name] = color(name)
+    for name in optimizers:
+        if name not in colors:
+            colors[name] = max(map(to_rgb, SPARE_COLORS), key=partial(_measure_distance, used=list(colors.values())))
+    return colors
 
 
 def appearance(configurations: Sequence[Configuration]) -> list[tuple[Configuration, Color, str]]:

@@ -16,6 +16,7 @@ from distopt.report.comparison.rows import HELD
 from distopt.report.figures.literal import Figure
 from distopt.report.figures.looks import Look, choose_looks
 from distopt.report.figures.options import current
+from distopt.report.figures.ranges import UNLIMITED, Limits, find_row_limits
 from distopt.report.figures.style import (
     COLUMN,
     PAGE,
@@ -41,6 +42,7 @@ class Result(NamedTuple):
     label: str
     better: str | None = None  # higher or lower, if either is
     is_time: bool = False  # to a target, which is infinite for a miss
+    limits: Limits = UNLIMITED  # of the axis; a value beyond them is a cross at its edge
 
 
 class Panel(NamedTuple):
@@ -55,7 +57,9 @@ class Panel(NamedTuple):
     title: str = ""
 
 
-def read_result(rows: pd.DataFrame, column: str) -> tuple[Result, pd.DataFrame]:
+def read_result(
+    rows: pd.DataFrame, column: str, configurations: Sequence[Configuration]
+) -> tuple[Result, pd.DataFrame]:
     """Return a column of a comparison's rows as a result, and as the `value`, `low` and `high` of points."""
     names = {column: "value", f"{column}_low": "low", f"{column}_high": "high"}
     values = rows.reindex(columns=list(names)).rename(columns=names).astype(float).reset_index(drop=True)
@@ -67,7 +71,8 @@ def read_result(rows: pd.DataFrame, column: str) -> tuple[Result, pd.DataFrame]:
         label = f"{action} {metric} {rows['target'].iloc[0]:.3g}\N{NO-BREAK SPACE}(s)"
         return Result(name_axis(label, column), "lower", is_time=True), values
     if column in ("final", "best"):
-        return Result(name_axis(f"{column} {metric}", column, metric.partition(" ")[2]), better), values
+        label = name_axis(f"{column} {metric}", column, metric.partition(" ")[2])
+        return Result(label, better, limits=find_row_limits(configurations, rows)), values
     return Result(name_axis(column, column)), values
 
 
@@ -81,6 +86,8 @@ def draw_over_setting(
     panels: Sequence[Panel], result: Result, configurations: Sequence[Configuration], notes: Sequence[str] = ()
 ) -> Figure | None:
     """Draw panels that share their vertical axis; None if no point has a value or missed its target."""
+    if not current().ylim:
+        panels = [_hide_outliers(panel, result.limits) for panel in panels]
     points = pd.concat([panel.points for panel in panels])
     if points["value"].isna().all():
         return None
@@ -104,6 +111,11 @@ def draw_over_setting(
     add_legend(figure, entries)
     add_caption(figure, configurations, " · ".join([*_explain_marks(points, result), *notes]))
     return figure
+
+
+def _hide_outliers(panel: Panel, limits: Limits) -> Panel:
+    values = panel.points["value"]
+    return panel._replace(points=panel.points.assign(value=values.where(values.between(*limits))))
 
 
 def _lay_out(count: int, labels: Sequence[str]) -> tuple[Figure, Any]:
@@ -203,7 +215,7 @@ def _explain_marks(points: pd.DataFrame, result: Result) -> list[str]:
     if points["low"].notna().any():
         notes.append("bars: 95 % intervals")
     missing = points[~np.isfinite(points["value"])]
-    problem = "missed the target" if result.is_time else "no value, or diverged"
+    problem = "missed the target" if result.is_time else "no value, diverged, or unstable beyond the axis"
     if missing["x"].notna().any():
         notes.append(f"×: {problem}")
     notes += [f"{wrap(line, 200)}: {problem}" for line in missing[missing["x"].isna()]["line"]]

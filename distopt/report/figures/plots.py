@@ -17,7 +17,7 @@ from distopt.metrics.convergence import AXES, Axis
 from distopt.metrics.edges import edges
 from distopt.records import ACCURACY, LOSS, Metric
 from distopt.report.comparison.compare import Comparison, compare_runs, efficiencies
-from distopt.report.comparison.grid import cells, leading, profiles, split_by_workload
+from distopt.report.comparison.grid import compute_common_profiles, leading, split_by_workload
 from distopt.report.comparison.grouping import Configuration, Group, group, split_name
 from distopt.report.comparison.samples import told
 from distopt.report.comparison.sources import Source, Sources, gather
@@ -27,7 +27,7 @@ from distopt.report.figures.bandwidth import bandwidth_figure
 from distopt.report.figures.chosen_setting import plan_over_setting
 from distopt.report.figures.clients import clients_figure
 from distopt.report.figures.consensus import consensus_figure
-from distopt.report.figures.curves import convergence_figure
+from distopt.report.figures.curves import Target, convergence_figure
 from distopt.report.figures.distances import distance_figure
 from distopt.report.figures.exchanges import exchanges_figure
 from distopt.report.figures.factors import factors_figure
@@ -38,6 +38,7 @@ from distopt.report.figures.looks import MANY
 from distopt.report.figures.momenta import momentum_figure
 from distopt.report.figures.names import link_by_number, tags
 from distopt.report.figures.options import current, using
+from distopt.report.figures.overview import draw_overview
 from distopt.report.figures.paths import drawable, paths_figure
 from distopt.report.figures.profile import profile_figure
 from distopt.report.figures.quantities import check_metrics, resolve_metrics, resolve_setting, select_evaluated
@@ -113,7 +114,8 @@ def plot_runs(
 ) -> list[Path]:
     """Draw the figures that the runs allow into `folder`; return the files written, and `say` what they leave out.
 
-    Per group of comparable runs: `convergence_X` (metrics over x, mean and range over seeds), `staleness`,
+    Per group of comparable runs: `overview` (the primary metric near its target, and the loss),
+    `convergence_X` (metrics over x, mean and range over seeds), `staleness`,
     `distance`, `consensus` of workers without a server, `links` if regions have servers of their own, `exchanges` if
     workers compute during them, `timeline` of the workers, `factors` of rules that scale commits, `rates` where a
     schedule changes them, `paths` on functions of two variables; with two configurations `temporal_efficiency`; with
@@ -122,7 +124,7 @@ def plot_runs(
     `attackers`; with a swept hyperparameter `sensitivity`; with seeds on an analytic function, evaluated
     after every update, `momentum`; where clients are evaluated, `clients`. With several groups,
     file names end in what sets the group apart, and each file has a second name that ends in the group's number.
-    Over all groups, with two workloads that optimizers share, `profile`. With more than a dozen methods,
+    Over all groups, with two workloads that all optimizers share, `profile`. With more than a dozen methods,
     figures with a line or panel per configuration show only each optimizer's leading one on each workload.
     """
     found, every = plan_figures(Sources(runs), x, metrics, reference, target, current().split, say)
@@ -210,14 +212,30 @@ def _plan_over_progress(
         if each.tuning:
             own = _of_tuning(each, found.chosen[i], x, metrics)
         else:
-            shown = _choose_shown(each, rows, say)
-            lines = _of_runs(shown, found.chosen[i], x, metrics)
-            overview: Drawings = {name: partial(draw, each, rows) for name, draw in OVER_SETTINGS.items()}
-            one_of_many = len(shown) == 1 < len(each.configurations)
-            own = overview | lines if one_of_many else lines | overview
+            own = _plan_group(each, rows, found.chosen[i], x, metrics, say)
         every |= {name + suffix: draw for name, draw in own.items()}
     plain = [] if any(each.tuning for each in found.groups) else [c for g in found.groups for c in g.configurations]
-    return every | {"profile": lambda: profile_figure(profiles(cells(parts)), plain)}
+    return every | {"profile": lambda: profile_figure(compute_common_profiles(parts), plain)}
+
+
+def _plan_group(
+    group: Group,
+    rows: pd.DataFrame,
+    chosen: tuple[Metric, str],
+    x: Axis,
+    metrics: Sequence[str] | None,
+    say: Callable[[str], object],
+) -> Drawings:
+    """Return the figures of a group that is no tuning, the one to open first at the front."""
+    metric, split = chosen
+    shown = _choose_shown(group, rows, say)
+    target = Target(metric, float(rows["target"].iloc[0]))
+    overview: Drawings = {"overview": partial(draw_overview, shown, target, split, x, metrics)}
+    of_runs = _of_runs(shown, chosen, x, metrics)
+    over_settings: Drawings = {name: partial(draw, group, rows) for name, draw in OVER_SETTINGS.items()}
+    if len(shown) == 1 < len(group.configurations):  # a single line compares nothing
+        return over_settings | overview | of_runs
+    return overview | of_runs | over_settings
 
 
 def _choose_shown(group: Group, rows: pd.DataFrame, say: Callable[[str], object]) -> list[Configuration]:

@@ -51,7 +51,7 @@ def profile_figure(found: Profiles, configurations: Sequence[Configuration]) -> 
     axes.set_xticks([1, 1.5, 2, 3, 4])
     axes.xaxis.set_major_formatter(FuncFormatter(lambda value, _: f"{value:g}"))
     axes.xaxis.set_minor_locator(NullLocator())
-    axes.set(xlabel="time to target relative to the fastest", ylabel="fraction of workloads", ylim=(-0.03, 1.03))
+    axes.set(xlabel="time to hold, relative to the fastest", ylabel="fraction of workloads", ylim=(-0.03, 1.03))
     add_legend(figure, axes.get_legend_handles_labels()[0])
     add_caption(figure, configurations, f"{len(found.costs)} workloads; in brackets: score")
     return figure

@@ -21,7 +21,7 @@ def sensitivity_figure(group: Group, rows: pd.DataFrame) -> Figure | None:
         shown, notes = _select_best_grids(shown), ["only each optimizer's best grid"]
     by_key: dict[str, list[pd.DataFrame]] = {}
     for grid in shown:
-        result, points = read_result(grid.rows, "final")
+        result, points = read_result(grid.rows, "final", group.configurations)
         points = points.assign(line=f"{grid.optimizer} {grid.name}".strip(), optimizer=grid.optimizer)
         for key in map(str, grid.values):
             over_key = points.assign(x=grid.values[key]).dropna(subset="x")

@@ -93,7 +93,7 @@ _FIXED = {
     "iag": ("#88DD77", "^"),
     "ace": ("#0000AA", "D"),
     "ca2fl": ("#003355", "s"),
-    "scaffold": ("#9900AA", "P"),
+    "scaffold": ("#00AADD", "P"),
     "fednova": ("#996600", "X"),
     "fedprox": ("#440011", "<"),
     "ringleader": ("#664477", "v"),
@@ -134,17 +134,14 @@ def _known(optimizer: str) -> str:
     return resolved(optimizer, _FIXED) if short_name(optimizer) == optimizer else optimizer
 
 
-def color(optimizer: str, variant: int = 0, variants: int = 1) -> Color:
+def color(optimizer: str) -> Color:
     """Return the colour of an optimizer as red, green and blue in [0, 1].
 
-    Other names get a colour by a hash of the name, so that it does not depend on what else is drawn. Several settings
-    of one optimizer (`variant` of `variants`) keep the hue and get lighter.
+    Other names get a colour by a hash of the name, so that it does not depend on what else is drawn.
     """
     optimizer = _known(optimizer)
     name = _FIXED[optimizer][0] if optimizer in _FIXED else _COLORS[crc32(optimizer.encode()) % len(_COLORS)]
-    white = 0.6 * variant / max(1, variants - 1)
-    red, green, blue = (value + (1 - value) * white for value in to_rgb(name))
-    return red, green, blue
+    return to_rgb(name)
 
 
 def marker(optimizer: str, variant: int = 0) -> str:

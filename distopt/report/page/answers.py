@@ -6,19 +6,21 @@ from typing import Any, NamedTuple
 
 import numpy as np
 
+from distopt.errors import listed
 from distopt.metrics.statistics import FEWEST
 from distopt.records import ACCURACY, Metric
 from distopt.report.comparison.caveats import warn_of_resolution
-from distopt.report.comparison.grid import workload
+from distopt.report.comparison.contention import warn_of_sharing
+from distopt.report.comparison.grid import identify_workload
 from distopt.report.comparison.grouping import Configuration, Group, describe_unequal
 from distopt.report.comparison.presets import warn_of_group
 from distopt.report.comparison.rows import HELD, against, measure
 from distopt.report.comparison.untuned import untuned
-from distopt.report.page.race import Heat, first_by_workers, heats
+from distopt.report.page.race import Heat, find_doubt, find_leaders_by_workers, list_heats
 from distopt.report.table import text, with_interval
 from distopt.report.tuning.goal import HOLD
 from distopt.report.tuning.recovered import stored_audit
-from distopt.runs.health import has_failed
+from distopt.runs.health import Health, has_failed, read_health
 from distopt.runs.results import Run
 from distopt.runs.unconverged import describe_health
 
@@ -26,7 +28,7 @@ SHOWN = 8  # lines of evidence
 FIRST, MARGIN = "Which optimizer reaches the target first?", "By how much, and is it significant?"
 FAILED, TUNED = "What failed?", "Were the optimizers tuned well?"
 EQUAL = "Do the runs differ only in their optimizer?"
-ALONE = "Undetermined: no two optimizers ran on the same setting."
+ALONE = "Undetermined: no two optimizers ran on the same workload."
 
 
 class Answer(NamedTuple):
@@ -39,12 +41,12 @@ class Answer(NamedTuple):
 
 def answers(group: Group, rows: Sequence[Mapping[str, Any]], metric: Metric, split: str) -> list[Answer]:
     """Return the answers of a group of comparable configurations; `rows` are those of the comparison, in order."""
-    every = heats(group, rows)
+    every = list_heats(group, rows, metric, split)
     found = [heat for heat in every if heat.contested] or every
     best = f"Which ends with the {'lowest' if metric.better == 'lower' else 'highest'} {metric.name}?"
     last = "Which is the most accurate in the end?" if metric == ACCURACY else best
     target = float(rows[0]["target"])
-    first, evidence = _first(found, rows[0]["metric"], target)
+    first, evidence = _name_winner(found, rows[0]["metric"], target)
     won, findings = stored_audit(group.runs) or (True, [])  # of final runs that were taken out of an older tuning
     if found[0].contested and not won:
         first, evidence = "Undetermined: the tuning's audit names no winner.", [f"Leading: {first}", *evidence]
@@ -55,10 +57,13 @@ def answers(group: Group, rows: Sequence[Mapping[str, Any]], metric: Metric, spl
         evidence = [*evidence, f"a target reached at time t counts only if it holds until {HOLD:g} t"]
     if coarse := warn_of_resolution(group, rows):
         evidence = [*evidence, coarse]
+    scaling, scaling_evidence = _compare_worker_counts(found)
+    if sharing := warn_of_sharing(group.runs):
+        scaling_evidence.append(sharing)
     return [
         Answer(FIRST, first, evidence),
-        Answer(MARGIN, *_margin(found, metric, split)),
-        Answer("Does it hold at other worker counts?", *_workers(found)),
+        Answer(MARGIN, *_describe_margin(found)),
+        Answer("Does it hold at other worker counts?", scaling, scaling_evidence),
         Answer(last, *_final(group, rows, metric, split)),
         Answer(FAILED, *failures(group.runs)),
         *([Answer(TUNED, f"{warning[:1].upper()}{warning[1:]}.", findings)] if warning else []),
@@ -66,77 +71,107 @@ def answers(group: Group, rows: Sequence[Mapping[str, Any]], metric: Metric, spl
     ]
 
 
-def _first(found: Sequence[Heat], metric: str, target: float) -> tuple[str, list[str]]:
+def _name_winner(heats: Sequence[Heat], metric: str, target: float) -> tuple[str, list[str]]:
     if np.isnan(target):
         return "Undetermined: no finished run has a value of this metric.", []
     goal = f"{metric} of {target:.4g}"
-    wins = Counter(name for heat in found for name in heat.winners).most_common()
-    if not wins:
+    if not any(heat.decided for heat in heats):
         return f"None: no optimizer reaches and holds a {goal} in more than half of its runs.", []
-    lines = [_heat_line(heat) for heat in found]
-    if not found[0].contested:
-        return ALONE, _short(lines)
-    if len(found) == 1:
-        return f"{_list(found[0].winners)} {'reaches' if len(wins) == 1 else 'reach'} a {goal} first.", lines
-    rest = "".join(f", {name} in {count}" for name, count in wins[1:])
-    return f"{wins[0][0]} reaches a {goal} first in {wins[0][1]} of {len(found)} settings{rest}.", _short(lines)
+    lines = _short([_describe_heat(heat) for heat in heats])
+    if not heats[0].contested:
+        return ALONE, lines
+    if len(heats) > 1:
+        return _count_wins(heats, goal), lines
+    first, *rivals = heats[0].leaders
+    if not rivals:
+        return f"{first.label} reaches and holds a {goal} first.", lines
+    labels = _list([leader.label for leader in (first, *rivals)])
+    return f"No winner: {labels} cannot be told apart at a {goal}.", lines
 
 
-def _heat_line(heat: Heat) -> str:
+def _count_wins(heats: Sequence[Heat], goal: str) -> str:
+    """Return how many workloads each optimizer wins, with its setting if that is the same in all of them."""
+    labels: dict[str, list[str]] = {}
+    for heat in heats:
+        if winner := heat.winner:
+            labels.setdefault(winner.optimizer, []).append(winner.label)
+    wins: Counter[str] = Counter()
+    for optimizer, winning_labels in labels.items():
+        name = winning_labels[0] if len(set(winning_labels)) == 1 else optimizer
+        wins[name] = len(winning_labels)
+    if not wins:
+        return f"No winner: on none of {len(heats)} workloads is one optimizer clearly first at a {goal}."
+    (name, count), *others = wins.most_common()
+    sentence = f"{name} reaches and holds a {goal} first on {count} of {len(heats)} workloads"
+    sentence += "".join(f", {name} on {count}" for name, count in others)
+    if undecided := len(heats) - wins.total():
+        sentence += f"; there is no winner on {undecided}"
+    return f"{sentence}."
+
+
+def _describe_heat(heat: Heat) -> str:
     where = f"{heat.name}: " if heat.name else ""
     if not heat.decided:
         return f"{where}none reaches it"
-    first = heat.entrants[0]
-    count = len(first.configuration.seeds)
-    median = f", median of {count} seeds" if count > 1 else ""
-    caveat = ", though it fell back after first reaching it" if first.row["lost_target"] else ""
+    first, *rivals = heat.leaders
+    line = where + listed([f"{leader.label} after {_told(HELD, leader.row)} s" for leader in (first, *rivals)], 4)
+    if len(first.configuration.seeds) > 1:
+        line += f", median of {len(first.configuration.seeds)} seeds"
+    if rivals:
+        doubts = dict.fromkeys(str(find_doubt(first, rival)) for rival in rivals)
+        return f"{line}; {', or '.join(doubts)}"
+    if first.row["lost_target"]:
+        line += ", though it fell back after first reaching it"
     if any(map(has_failed, first.configuration.runs)):
-        caveat += f" ({first.row['health']})"
-    return f"{where}{_list(heat.winners)} after {_told(HELD, first.row)} s{median}{caveat}"
+        line += f" ({first.row['health']})"
+    return line
 
 
-def _margin(found: Sequence[Heat], metric: Metric, split: str) -> tuple[str, list[str]]:
-    raced = [(heat, heat.margin(metric, split)) for heat in found if heat.decided and heat.contested]
-    told = [(heat, margin) for heat, margin in raced if not np.isnan(margin["speedup"])]
-    if not told:
-        return ALONE if not found[0].contested else "Undetermined: there are no times to compare.", []
-    margins = [margin for _, margin in told]
-    lines = [_margin_line(heat, margin) for heat, margin in told]
+def _describe_margin(heats: Sequence[Heat]) -> tuple[str, list[str]]:
+    if not heats[0].contested:
+        return ALONE, []
+    if not any(heat.decided for heat in heats):
+        return "Undetermined: there are no times to compare.", []
+    won = [heat for heat in heats if heat.winner]
+    if not won:
+        return "Undetermined: there is no winner.", []
+    margins = [heat.measure_margin() for heat in won]
+    lines = _short([_describe_speedup(heat, margin) for heat, margin in zip(won, margins, strict=True)])
     ratios = [margin["speedup"] for margin in margins]
     span = dict.fromkeys("∞" if np.isinf(ratio) else f"{ratio:.3g}" for ratio in (min(ratios), max(ratios)))
     sentence = f"The first is {' to '.join(span)} times as fast as the next"
-    sentence = "The first two are equally fast" if {*ratios} == {1} else sentence
-    sure = sum(margin["speedup_low"] > 1 for margin in margins)
-    pairs = max(margin["seeds"] for margin in margins)
-    if pairs < 2:
-        return f"{sentence}; testing significance needs several seeds.", _short(lines)
-    where = f" in {sure} of {len(told)} settings" if len(told) > 1 else ""
-    verdict = f"the interval excludes a tie{where}" if sure else "the interval does not exclude a tie"
-    if pairs < FEWEST:
-        return f"{sentence}; {pairs} seeds are too few to exclude a tie.", _short(lines)
-    return f"{sentence}; {verdict}.", _short(lines)
+    seeds = max(margin["seeds"] for margin in margins)
+    if seeds < 2:
+        return f"{sentence}; testing significance needs several seeds.", lines
+    if seeds < FEWEST:
+        return f"{sentence}; {seeds} seeds are too few to exclude a tie.", lines
+    significant = sum(margin["speedup_low"] > 1 for margin in margins)
+    where = f" on {significant} of {len(heats)} workloads" if len(heats) > 1 else ""
+    return f"{sentence}; the interval excludes a tie{where}.", lines
 
 
-def _margin_line(heat: Heat, margin: Mapping[str, Any]) -> str:
+def _describe_speedup(heat: Heat, margin: Mapping[str, Any]) -> str:
     where = f"{heat.name}: " if heat.name else ""
-    first, second = (each.optimizer for each in heat.entrants[:2])
-    return f"{where}{first} is {_told('speedup', margin)} times as fast as {second}"
+    first, second = heat.entrants[:2]
+    return f"{where}{first.label} is {_told('speedup', margin)} times as fast as {second.label}"
 
 
-def _workers(found: Sequence[Heat]) -> tuple[str, list[str]]:
-    if not found[0].contested:
+def _compare_worker_counts(heats: Sequence[Heat]) -> tuple[str, list[str]]:
+    if not heats[0].contested:
         return ALONE, []
-    first = first_by_workers(found)
-    if len(first) == 1:
-        return f"Undetermined: there are only runs with workers={next(iter(first))}.", []
-    counts = _list([str(workers) for workers in first])
-    winners = {tuple(names) for names in first.values()}
-    if winners == {()}:
+    leaders = find_leaders_by_workers(heats)
+    if len(leaders) == 1:
+        return f"Undetermined: there are only runs with workers={next(iter(leaders))}.", []
+    counts = _list([str(workers) for workers in leaders])
+    if not any(leaders.values()):
         return f"Undetermined: none reaches the target with {counts} workers.", []
-    if len(winners) == 1:
-        (names,) = winners
-        return f"Yes: {_list(names)} {'is' if len(names) == 1 else 'are'} first with {counts} workers.", []
-    lines = [f"{workers} workers: {_list(names) or 'none reaches the target'}" for workers, names in first.items()]
+    always_leading = sorted(set.intersection(*map(set, leaders.values())))
+    if always_leading and all(len(names) == 1 for names in leaders.values()):
+        return f"Yes: {always_leading[0]} is first with {counts} workers.", []
+    lines = [f"{workers} workers: {_list(names) or 'none reaches the target'}" for workers, names in leaders.items()]
+    if always_leading:
+        verb = "is" if len(always_leading) == 1 else "are"
+        return f"Undetermined: {_list(always_leading)} {verb} first or tied with {counts} workers.", _short(lines)
     return "No: which one is first changes with the number of workers.", _short(lines)
 
 
@@ -153,19 +188,23 @@ def _final(group: Group, rows: Sequence[Mapping[str, Any]], metric: Metric, spli
     best, row = (raced or ranked)[0]
     lines = [f"{_told('final', row)}, mean over seeds"] if row["seeds"] > 1 else []
     other = next(((c, row) for c, row in ranked if _rivals(best, c)), None)
+    sentence = f"{best.label} ends at a {row['metric']} of {text('final', row['final'])}"
     if other:
         lines.append(f"the best of the other optimizers, {other[0].label}: {_told('final', other[1])}")
         apart = against(measure(best, metric, split), measure(other[0], metric, split), float(row["target"]))
         if np.isfinite(apart["difference"]) and np.isfinite(apart["difference_low"]):
             p_value = text("p_value", apart["p_value"])
             lines.append(f"difference, paired by seed: {with_interval('difference', apart)}, p-value {p_value}")
-    return f"{best.label} ends at a {row['metric']} of {text('final', row['final'])}.", lines
+        if text("final", other[1]["final"]) == text("final", row["final"]):
+            sentence += f", and so does {other[0].label}"
+        elif apart["difference_low"] <= 0 <= apart["difference_high"]:
+            sentence += f", which is not significantly better than {other[0].label}"
+    return f"{sentence}.", lines
 
 
 def _rivals(one: Configuration, other: Configuration) -> bool:
     """Return whether two optimizers had the same budget, data and workers; windows are their own."""
-    own = [{**workload(each), "optimizer.window": None} for each in (one, other)]
-    return one.optimizer != other.optimizer and own[0] == own[1]
+    return one.optimizer != other.optimizer and identify_workload(one) == identify_workload(other)
 
 
 def _told(column: str, row: Mapping[str, Any]) -> str:
@@ -175,15 +214,20 @@ def _told(column: str, row: Mapping[str, Any]) -> str:
 
 
 def failures(runs: Sequence[Run]) -> tuple[str, list[str]]:
-    """Return how many runs did not finish, were unstable or learnt nothing, and a line with the cause for each."""
+    """Return how many runs did not finish, failed or ended past their best, and a line with the cause for each."""
     broken = [run for run in runs if not run.finished]
     unhealthy = [run for run in runs if run.finished and has_failed(run)]
-    if not broken and not unhealthy:
+    past_best = [run for run in runs if read_health(run) is Health.PAST_BEST]
+    if not broken and not unhealthy and not past_best:
         return "Nothing: the only run finished." if len(runs) == 1 else f"Nothing: all {len(runs)} runs finished.", []
     reasons = [f", {run.info['reason']}" if run.info.get("reason") else "" for run in broken]
     lines = [f"{run.folder.name}: {run.status}{reason}" for run, reason in zip(broken, reasons, strict=True)]
-    lines += [f"{run.folder.name}: {describe_health(run)}" for run in unhealthy]
-    counts = {"did not finish": len(broken), "were unstable or learnt nothing": len(unhealthy)}
+    lines += [f"{run.folder.name}: {describe_health(run)}" for run in unhealthy + past_best]
+    counts = {
+        "did not finish": len(broken),
+        "were unstable or learnt nothing": len(unhealthy),
+        "ended past their best": len(past_best),
+    }
     findings = [f"{count} of {len(runs)} runs {what}" for what, count in counts.items() if count]
     return f"{', and '.join(findings)}.", _short(lines)
 

@@ -33,27 +33,37 @@ function draw(id, traces, settings, label) {
   return Plotly.react(find(id), traces, settings, bar);
 }
 
-/** The curve of a configuration or run on the chosen metric and axis; undefined if it has none. */
-function curvesOf(each) {
-  const places = each.curves[find("#metric").value]?.[find("#axes input:checked").value];
-  return places && Object.fromEntries(Object.entries(places).map(([name, place]) => [name, data.arrays[place]]));
+const isOverview = () => find("#overview").checked;
+const readLimits = ([low, high] = []) => [low ?? -Infinity, high ?? Infinity];
+
+/** The curve of a configuration or run on a metric and the chosen axis; undefined if it has none. */
+function readCurve(each, metric) {
+  const places = each.curves[metric]?.[find("#axes input:checked").value];
+  if (!places) return undefined;
+  const first = isOverview() && data.arrays[places.x][0] === 0 ? 1 : 0; // a logarithmic axis has no 0
+  return Object.fromEntries(Object.entries(places).map(([name, place]) => [name, data.arrays[place].slice(first)]));
 }
 
-/** Whether the values of finished runs, of a metric where lower is better, span more than a factor of 10, which needs a logarithmic scale. */
-function steep() {
-  const values = range(group().configurations.map(curvesOf).filter(Boolean));
-  return group().lower.includes(find("#metric").value) && values[0] > 0 && values[1] / values[0] > 10;
+/** Whether a metric where lower is better spans more than a factor of 10, which needs a logarithmic scale. */
+function isSteep(metric) {
+  const [low, high] = findRange(group().configurations, metric);
+  return group().lower.includes(metric) && low > 0 && high / low > 10;
 }
 
-/** The range of curves of the chosen metric; where its best value is 0, of what rounding has not left at 0 or below. */
-function range(curves) {
-  const above = group().vanishing.includes(find("#metric").value) ? 0 : -Infinity;
-  let [low, high] = [Infinity, -Infinity];
-  for (const { y, low: lowest = y, high: highest = y } of curves) {
-    for (const value of finite(lowest)) if (value > above) low = Math.min(low, value);
-    for (const value of finite(highest)) high = Math.max(high, value);
+/** The lowest and highest value that the axis of some curves holds. Limits yield if the filters leave nothing in them. */
+function findRange(drawn, metric) {
+  const floor = group().vanishing.includes(metric) ? 0 : -Infinity; // rounding may leave such a metric at 0 or below
+  const curves = drawn.map((each) => readCurve(each, metric)).filter(Boolean);
+  let values = finite(curves.flatMap(({ y, low = y, high = [] }) => [...low, ...high])).filter((value) => value > floor);
+  const within = ([low, high]) => values.filter((value) => low <= value && value <= high);
+  const limited = within(readLimits(group().limits[metric]));
+  if (limited.length > curves.length) values = limited;
+  if (isOverview() && metric === group().metric) {
+    const [low, high] = readLimits(group().overview.focus);
+    if (within([low, high]).length) values = values.map((value) => Math.min(high, Math.max(low, value)));
+    if (group().target !== null && group().target > floor) values.push(group().target);
   }
-  return [low, high];
+  return [values.reduce((a, b) => Math.min(a, b), Infinity), values.reduce((a, b) => Math.max(a, b), -Infinity)];
 }
 
 /** Name the lines below their chart, unless there are too many. */
@@ -63,10 +73,22 @@ function drawLegend(id, lines, count = lines.length) {
     : [`${count} curves: point at one for its name, or filter.`]));
 }
 
+/** Draw the chosen metric, and in the overview the loss below it. */
 function drawCurves() {
+  const metric = find("#metric").value;
+  const [compared, loss] = group().overview.metrics;
+  const showsLoss = isOverview() && metric === compared && loss !== undefined;
+  find("#loss").hidden = !showsLoss;
+  return Promise.all([
+    showsLoss && drawMetric("#loss", loss, isSteep(loss)),
+    drawMetric("#chart", metric, find("#logarithmic").checked),
+  ]);
+}
+
+function drawMetric(id, metric, wantsLogarithmic) {
+  const curvesOf = (each) => readCurve(each, metric);
   const shown = state.shown.map((i) => group().configurations[i]);
   const axis = find("#axes input:checked").value;
-  const metric = find("#metric").value;
   const drawn = shown.filter(curvesOf);
   const titles = group().panels.filter((title) => shown.some((each) => each.panel === title));
   const isSplit = titles.length > 1 && titles.length <= MOST_PANELS;
@@ -75,35 +97,37 @@ function drawCurves() {
     return number > 1 ? { ...trace, xaxis: `x${number}`, yaxis: `y${number}` } : trace;
   };
   const banded = drawn.length <= CROWDED ? drawn.filter((each) => curvesOf(each).low) : [];
-  const bands = banded.map((each) => place(each, bandTrace(each)));
+  const bands = banded.map((each) => place(each, bandTrace(curvesOf(each), each.color)));
   const lines = drawn.map((each) => place(each, lineTrace(curvesOf(each), each.label, each.color)));
   const broken = shown.flatMap((each) =>
-    each.broken.filter(curvesOf).map((run) => place(each, brokenTrace(run, each.color))));
+    each.broken.filter(curvesOf).map((run) => place(each, brokenTrace(curvesOf(run), run.name, each.color))));
   const unit = axis === "bytes" ? { ticksuffix: "B" } : {};
+  const scale = isOverview() ? { type: "log", minorloglabels: "complete" } : { type: "linear", rangemode: "tozero" };
+  const range = findRange(drawn.length ? drawn : shown.flatMap((each) => each.broken), metric);
   const settings = layout(
-    { title: { text: group().axes[axis] }, rangemode: "tozero", exponentformat: "SI", ...unit },
-    { title: { text: escaped(metric) }, ...yRange(drawn.length ? drawn : shown.flatMap((each) => each.broken)) },
+    { title: { text: group().axes[axis] }, exponentformat: "SI", ...scale, ...unit },
+    { title: { text: escaped(metric) }, ...fitAxis(range, wantsLogarithmic) },
   );
   const { target } = group();
   const logarithmic = settings.yaxis.type === "log";
   if (metric === group().metric && target !== null && !(logarithmic && target <= 0)) {
     Object.assign(settings, targetLine(target, logarithmic));
   }
-  find("#chart").style.height = "";
-  if (isSplit) splitIntoPanels(settings, titles);
-  settings.height = find("#chart").clientHeight;
+  find(id).style.height = "";
+  if (isSplit) splitIntoPanels(id, settings, titles);
+  settings.height = find(id).clientHeight;
   const named = shown.filter((each) => curvesOf(each) || each.broken.some(curvesOf));
   const methods = new Map(named.map(({ method, color }) => [method, { label: method, color }]));
   drawLegend("#legend", isSplit ? [...methods.values()] : named, drawn.length);
   const label = `${metric} over ${group().axes[axis]}, ${lines.length + broken.length} curves`;
-  return draw("#chart", [...bands, ...lines, ...broken], settings, label);
+  return draw(id, [...bands, ...lines, ...broken], settings, label);
 }
 
 /** Repeat the axes and the target of a layout in a grid with a titled panel for each workload. */
-function splitIntoPanels(settings, titles) {
-  const columns = Math.max(1, Math.min(titles.length, Math.floor(find("#chart").clientWidth / 320)));
+function splitIntoPanels(id, settings, titles) {
+  const columns = Math.max(1, Math.min(titles.length, Math.floor(find(id).clientWidth / 320)));
   const rows = Math.ceil(titles.length / columns);
-  if (rows > 1) find("#chart").style.height = `${18 * rows}rem`;
+  if (rows > 1) find(id).style.height = `${18 * rows}rem`;
   const { xaxis, yaxis, shapes = [], annotations = [] } = settings;
   Object.assign(settings, { grid: { rows, columns, pattern: "independent", xgap: 0.12 }, shapes: [], annotations });
   settings.margin.t = 32;
@@ -119,10 +143,9 @@ function splitIntoPanels(settings, titles) {
   });
 }
 
-/** The range of y by finished runs, so that diverged runs may leave the chart. */
-function yRange(drawn) {
-  const [low, high] = range(drawn.map(curvesOf).filter(Boolean));
-  const logarithmic = find("#logarithmic").checked && low > 0;
+/** The scale, ticks and range of an axis that holds some values. */
+function fitAxis([low, high], wantsLogarithmic) {
+  const logarithmic = wantsLogarithmic && low > 0;
   if (!(low < high)) return { type: logarithmic ? "log" : "linear" };
   const ticks = high / low < 1e4 ? roundTicks(low, high) : { exponentformat: "power" };
   if (logarithmic) return { type: "log", ...ticks, range: [Math.log10(low / 1.15), Math.log10(high * 1.15)] };
@@ -146,16 +169,15 @@ function lineTrace({ x, y }, label, color) {
   return { x, y, mode: "lines", name: escaped(label), line: { color: visible(color), width }, hovertemplate };
 }
 
-function bandTrace(each) {
-  const { x, low, high } = curvesOf(each);
+function bandTrace({ x, low, high }, color) {
   return {
     x: [...x, ...x.toReversed()], y: [...high, ...low.toReversed()], fill: "toself", mode: "lines", hoverinfo: "skip",
-    line: { width: 0 }, fillcolor: faint(visible(each.color)), name: "band",
+    line: { width: 0 }, fillcolor: faint(visible(color)), name: "band",
   };
 }
 
-function brokenTrace(run, color) {
-  const trace = lineTrace(curvesOf(run), run.name, color);
+function brokenTrace(curve, name, color) {
+  const trace = lineTrace(curve, name, color);
   const size = trace.x.map((_, i) => (i === trace.x.length - 1 ? 9 : 0));
   const marker = { symbol: "x", size, color: trace.line.color, opacity: 1 };
   return { ...trace, mode: "lines+markers", line: { ...trace.line, width: 0.8 }, marker };
@@ -226,10 +248,17 @@ function drawTrend() {
   const title = MEASURES[measure];
   const settings = layout(
     { title: { text: escaped(setting) }, type: ratio ? "log" : "linear", ...ticks },
-    { title: { text: title }, rangemode: measure === "final" ? "normal" : "tozero", ...beyond },
+    { title: { text: title }, ...(measure === "final" ? fitFinals(numbers) : { rangemode: "tozero", ...beyond }) },
   );
   drawLegend("#trend-legend", lines);
   return draw("#trend", traces, settings, `${title} over ${setting}, ${traces.length} lines`);
+}
+
+/** The axis of final values, which those of unstable runs may leave. */
+function fitFinals(numbers) {
+  const [low, high] = readLimits(group().limits[group().metric]);
+  const values = numbers.filter((value) => Number.isFinite(value) && low <= value && value <= high);
+  return fitAxis([Math.min(...values), Math.max(...values)], false);
 }
 
 function trendTrace({ label, members, color: shade }, setting, measure, infinity) {

@@ -13,10 +13,13 @@ from distopt.report.comparison.caveats import find_undertraining
 from distopt.report.comparison.compare import Comparison
 from distopt.report.comparison.grid import split_by_workload
 from distopt.report.comparison.grouping import Configuration, Group, caption, differing, split_name, with_names
-from distopt.report.comparison.rows import HELD
+from distopt.report.comparison.rows import HELD, HOLD_RATE
 from distopt.report.comparison.samples import told
+from distopt.report.figures.curves import Target
 from distopt.report.figures.looks import appearance
+from distopt.report.figures.overview import choose_focus, list_overview_metrics
 from distopt.report.figures.progress import has_axis, x_label
+from distopt.report.figures.ranges import UNLIMITED, find_limits
 from distopt.report.figures.style import css
 from distopt.report.page import columns
 from distopt.report.page.advice import ADVICE_PAGE
@@ -88,7 +91,7 @@ def _group(
     own = [_run_row(run, metric, split) for run in group.runs]
     shown, shown_runs = columns.filled(columns.CONFIGURATIONS, table), columns.filled(columns.RUNS, own)
     if rows[HELD].equals(rows["time_to_target_s"]):
-        shown = [column for column in shown if column.key != HELD]
+        shown = [column for column in shown if column.key not in (HELD, HOLD_RATE)]
     tuning, listed = group.tuning, _listed(group)
     shades = [shade for _, shade, _ in appearance(listed)]
     names = [{"label": c.label, "optimizer": c.optimizer, "color": css(s)} for c, s in zip(listed, shades, strict=True)]
@@ -120,6 +123,8 @@ def _group(
             "lower": [f"{s} {m.name}" for s in splits for m in _metrics(group.runs) if m.better == "lower"],
             "vanishing": [f"{s} {m.name}" for s in splits for m in _metrics(group.runs) if m.vanishes],
             "target": plain(table[0]["target"]),
+            "overview": _describe_overview(group, Target(metric, table[0]["target"]), split),
+            "limits": _list_limits(group.runs),
             "axes": {axis: x_label(axis, group.runs) for axis in axes},
             "facets": facets(group),
             "panels": list(panels),
@@ -129,6 +134,23 @@ def _group(
             ],
         },
     }
+
+
+def _describe_overview(group: Group, target: Target, split: str) -> dict[str, Any]:
+    """Return the metrics of the figure `overview`, and the limits of the first; None stands for no limit."""
+    metrics = [f"{split_name(group.runs, split)} {name}" for name in list_overview_metrics(target.metric)]
+    focus = choose_focus(group.configurations, target, split) or UNLIMITED
+    return {"metrics": metrics, "focus": [plain(end) for end in focus]}
+
+
+def _list_limits(runs: Sequence[Run]) -> dict[str, list[float | None]]:
+    """Return the limits of the values that may set the axis of each split and metric."""
+    limits = {}
+    for split in SPLITS:
+        for metric in _metrics(runs):
+            name = f"{split_name(runs, split)} {metric.name}"
+            limits[name] = [plain(end) for end in find_limits(runs, metric, [split])]
+    return limits
 
 
 def _listed(group: Group) -> Sequence[Configuration]:

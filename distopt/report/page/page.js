@@ -40,7 +40,7 @@ function openGroup(index) {
   const metrics = new Set(configurations.flatMap((c) => [c, ...c.broken].flatMap((each) => Object.keys(each.curves))));
   find("#metric").replaceChildren(...options([...metrics].map((name) => [name, name])));
   if (metrics.has(group().metric)) find("#metric").value = group().metric;
-  find("#logarithmic").checked = steep();
+  find("#logarithmic").checked = isSteep(find("#metric").value);
   openTrends();
   return filter();
 }
@@ -133,10 +133,12 @@ function listen() {
   });
   find("#group")?.addEventListener("change", (event) => openGroup(Number(event.target.value)));
   find("#axes").addEventListener("change", drawCurves);
-  find("#metric").addEventListener("change", () => {
-    find("#logarithmic").checked = steep();
-    drawCurves();
-  });
+  for (const control of ["#metric", "#overview"]) {
+    find(control).addEventListener("change", () => {
+      find("#logarithmic").checked = isSteep(find("#metric").value);
+      drawCurves();
+    });
+  }
   find("#logarithmic").addEventListener("change", drawCurves);
   find("#trends").addEventListener("change", drawTrend);
   document.addEventListener("click", ({ target }) => {

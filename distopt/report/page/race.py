@@ -2,21 +2,38 @@
 
 from collections import Counter
 from collections.abc import Mapping, Sequence
+from enum import StrEnum
 from typing import Any, NamedTuple
 
 import numpy as np
 
+from distopt.metrics.statistics import FEWEST
 from distopt.records import Metric
-from distopt.report.comparison.grid import Key, workloads
+from distopt.report.comparison.caveats import may_have_been_first
+from distopt.report.comparison.grid import Key, identify_workload, omit_title
 from distopt.report.comparison.grouping import Configuration, Group, differing, words
-from distopt.report.comparison.rows import HELD, compare_holding, measure
+from distopt.report.comparison.rows import HELD, Measured, compare_holding, measure
+
+
+class Doubt(StrEnum):
+    """Why two times to hold a target have no order."""
+
+    EQUAL = "their times are equal"
+    EVALUATIONS = "the evaluations are too far apart"
+    SEEDS = "their order depends on the seed"
 
 
 class Entrant(NamedTuple):
     """An optimizer's fastest configuration on a workload, with its row of the comparison."""
 
-    configuration: Configuration
+    measured: Measured
     row: Mapping[str, Any]
+    label: str  # the optimizer with its settings, without those of the workload
+
+    @property
+    def configuration(self) -> Configuration:
+        """Its runs."""
+        return self.measured.configuration
 
     @property
     def time_s(self) -> float:
@@ -47,36 +64,69 @@ class Heat(NamedTuple):
         return bool(np.isfinite(self.entrants[0].time_s))
 
     @property
-    def winners(self) -> list[str]:
-        """The optimizers with the shortest time: none if no optimizer reaches the target, several in a tie."""
-        best = self.entrants[0].time_s
-        return [each.optimizer for each in self.entrants if self.decided and each.time_s == best]
+    def leaders(self) -> list[Entrant]:
+        """The fastest entrant and those that cannot be told from it; none if no optimizer holds the target."""
+        first, *rivals = self.entrants
+        return [first, *(rival for rival in rivals if find_doubt(first, rival))] if self.decided else []
 
-    def margin(self, metric: Metric, split: str) -> dict[str, Any]:
+    @property
+    def winner(self) -> Entrant | None:
+        """The entrant that is clearly the fastest, if there is one."""
+        leaders = self.leaders
+        return leaders[0] if len(leaders) == 1 else None
+
+    def measure_margin(self) -> dict[str, Any]:
         """Return the `speedup` of the first over the second with its interval, and the number of common `seeds`."""
-        first, second = (measure(each.configuration, metric, split) for each in self.entrants[:2])
-        row = compare_holding(first, second, float(self.entrants[0].row["target"])).columns("speedup")
+        first, second = self.entrants[:2]
+        row = compare_holding(first.measured, second.measured, float(first.row["target"])).columns("speedup")
         return row | {"seeds": len({*first.configuration.seeds} & {*second.configuration.seeds})}
 
 
-def heats(group: Group, rows: Sequence[Mapping[str, Any]]) -> list[Heat]:
-    """Return one heat per workload (see `grid.workloads`), ordered by workers."""
-    found: dict[Key, list[Entrant]] = {}
-    for key, configuration, row in zip(workloads(group.configurations), group.configurations, rows, strict=True):
-        found.setdefault(key, []).append(Entrant(configuration, row))
-    apart = differing([dict(key) for key in found])
-    ordered = [
-        Heat(int(members[0].configuration.runs[0].config["workers"]), words(setting, group.names), _fastest(members))
-        for members, setting in zip(found.values(), apart, strict=True)
-    ]
-    return sorted(ordered, key=lambda heat: heat.workers)
+def find_doubt(first: Entrant, rival: Entrant) -> Doubt | None:
+    """Return why the entrant with the shortest median time is not clearly faster than a rival; None if it is.
+
+    With enough common seeds its speed-up must be significant. With fewer, it must be faster with each of them.
+    """
+    if may_have_been_first(rival.row, first.row):
+        return Doubt.EVALUATIONS
+    if rival.time_s == first.time_s:
+        return Doubt.EQUAL
+    target = float(first.row["target"])
+    first_times = first.measured.time_holding(target)
+    rival_times = rival.measured.time_holding(target)
+    seeds = first_times.keys() & rival_times.keys()
+    if len(seeds) >= FEWEST:
+        is_faster = compare_holding(first.measured, rival.measured, target).low > 1
+    elif seeds:
+        is_faster = all(first_times[seed] < rival_times[seed] for seed in seeds)
+    else:
+        is_faster = max(first_times.values()) < min(rival_times.values())
+    return None if is_faster else Doubt.SEEDS
 
 
-def first_by_workers(found: Sequence[Heat]) -> dict[int, list[str]]:
-    """Return for each worker count the optimizers that are first in most of its workloads."""
+def list_heats(group: Group, rows: Sequence[Mapping[str, Any]], metric: Metric, split: str) -> list[Heat]:
+    """Return one heat per workload, ordered by workers."""
+    workloads: dict[Key, list[tuple[Configuration, Mapping[str, Any]]]] = {}
+    for configuration, row in zip(group.configurations, rows, strict=True):
+        workloads.setdefault(identify_workload(configuration), []).append((configuration, row))
+    distinctions = differing([dict(workload) for workload in workloads])
+    heats = []
+    for members, distinction in zip(workloads.values(), distinctions, strict=True):
+        name = words(distinction, group.names)
+        entrants = []
+        for configuration, row in members:
+            label = omit_title(configuration, name).label
+            entrants.append(Entrant(measure(configuration, metric, split), row, label))
+        workers = int(entrants[0].configuration.runs[0].config["workers"])
+        heats.append(Heat(workers, name, _fastest(entrants)))
+    return sorted(heats, key=lambda heat: heat.workers)
+
+
+def find_leaders_by_workers(heats: Sequence[Heat]) -> dict[int, list[str]]:
+    """Return for each worker count the optimizers that are among the leaders in most of its workloads."""
     counts: dict[int, Counter[str]] = {}
-    for heat in found:
-        counts.setdefault(heat.workers, Counter()).update(heat.winners)
+    for heat in heats:
+        counts.setdefault(heat.workers, Counter()).update(leader.optimizer for leader in heat.leaders)
     return {
         workers: sorted(name for name, won in wins.items() if won == max(wins.values()))
         for workers, wins in counts.items()

@@ -62,7 +62,7 @@ class Goal(NamedTuple):
     @property
     def sign(self) -> int:
         """The factor that turns the metric into a cost."""
-        return 1 if self.metric.better == "lower" else -1
+        return self.metric.sign
 
     @property
     def words(self) -> str:

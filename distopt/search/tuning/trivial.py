@@ -3,12 +3,19 @@
 import numpy as np
 
 from distopt.datasets import divided
+from distopt.datasets.constant import (
+    PRIOR,
+    estimate_frequencies,
+    read_targets,
+    read_token_pairs,
+    score_frequencies,
+    score_mean,
+)
 from distopt.datasets.dataset import Dataset, Samples, length
-from distopt.records import AVERAGE
+from distopt.records import AVERAGE, Kind
 from distopt.report.tuning.goal import Goal
 
 MOST = 100_000  # samples that are looked at
-PRIOR = 1.0  # pseudo-counts of the lower order in a smoothed n-gram model
 
 
 def baseline(data: Dataset | None, goal: Goal) -> tuple[float, str] | None:
@@ -25,35 +32,22 @@ def trivial(data: Dataset | None, metric: str) -> tuple[float, str] | None:
     if data is None or data.kind not in PREDICTORS:
         return None
     held_out = data.validation if length(data.validation) else data.train
-    train, test = (_pairs(it) if data.kind == "tokens" else np.asarray(it[1][:MOST]) for it in (data.train, held_out))
+    train, test = (_read_targets(samples, data.kind) for samples in (data.train, held_out))
     predictor, name = PREDICTORS[data.kind]
     value = predictor(train, test, data.classes).get(metric.removeprefix(AVERAGE))
     return None if value is None else (float(value), name)
 
 
-def _pairs(samples: Samples) -> np.ndarray:
-    """Return each token that counts in the loss, after the one before it: shape (2, n). Prompts and padding do not."""
-    blocks, *weights = (np.asarray(each[:MOST]) for each in samples)
-    pairs = np.stack([blocks[:, :-1], blocks[:, 1:]]).astype(np.int64)
-    return pairs[:, weights[0] > 0] if weights else pairs.reshape(2, -1)
-
-
-def _majority(train: np.ndarray, test: np.ndarray, classes: int) -> dict[str, float]:
-    shares = (np.bincount(train, minlength=classes) + PRIOR / classes) / (len(train) + PRIOR)
-    return {"accuracy": np.mean(test == shares.argmax()), "loss": -np.log(shares[test]).mean()}
-
-
-def _mean(train: np.ndarray, test: np.ndarray, classes: int) -> dict[str, float]:
-    del classes
-    errors = test - train.mean()
-    square = np.mean(errors**2)
-    return {"rmse": np.sqrt(square), "mae": np.abs(errors).mean(), "loss": square / 2, "r2": 0.0}
+def _read_targets(samples: Samples, kind: Kind) -> np.ndarray:
+    if kind == "tokens":
+        return read_token_pairs(samples, slice(MOST))
+    return read_targets(samples, kind, slice(MOST))
 
 
 def _bigram(train: np.ndarray, test: np.ndarray, tokens: int) -> dict[str, float]:
     """Return the cross-entropy of a bigram model that is smoothed towards the unigram one."""
     (before, after), (given, wanted) = train, test
-    unigram = (np.bincount(after, minlength=tokens) + PRIOR / tokens) / (len(after) + PRIOR)
+    unigram = estimate_frequencies(after, tokens)
     pairs, asked = np.sort(before * tokens + after), given * tokens + wanted
     counts = np.searchsorted(pairs, asked, "right") - np.searchsorted(pairs, asked, "left")
     chances = (counts + PRIOR * unigram[wanted]) / (np.bincount(before, minlength=tokens)[given] + PRIOR)
@@ -64,7 +58,7 @@ def _bigram(train: np.ndarray, test: np.ndarray, tokens: int) -> dict[str, float
 
 
 PREDICTORS = {
-    "classes": (_majority, "the class frequencies"),
-    "numbers": (_mean, "the mean"),
+    "classes": (score_frequencies, "the class frequencies"),
+    "numbers": (score_mean, "the mean"),
     "tokens": (_bigram, "a bigram model"),
 }

@@ -31,14 +31,24 @@ def splits(train: Batch, validation: Batch, experiment: Experiment) -> dict[str,
 def select_evaluated(experiment: Experiment, train: Batch, validation: Batch) -> tuple[Batch, Batch]:
     """Return the samples of each split that are evaluated."""
     plan = experiment.evaluations
-    some = subset(train, plan.train if plan else experiment.config["evaluate"]["samples"])
+    some = subset(train, count_evaluated_train(experiment))
     return some, subset(validation, plan.validation) if plan else validation
 
 
+def count_evaluated_train(experiment: Experiment) -> int:
+    """Return how many training samples are evaluated at most."""
+    plan = experiment.evaluations
+    return plan.train if plan else int(experiment.config["evaluate"]["samples"])
+
+
+def choose_rows(total: int, size: int) -> np.ndarray:
+    """Return some rows, whatever the run's seed, so that every run on a data set is evaluated on the same ones."""
+    return np.sort(np.random.default_rng(0).permutation(total)[:size])
+
+
 def subset(samples: Batch, size: int) -> Batch:
-    """Return some samples, whatever the run's seed, so that every run on a data set is evaluated on the same ones."""
-    rows = np.sort(np.random.default_rng(0).permutation(length(samples))[:size])
-    chosen: Batch = take(samples, rows)
+    """Return the samples of `choose_rows`."""
+    chosen: Batch = take(samples, choose_rows(length(samples), size))
     return chosen
 
 

@@ -54,12 +54,11 @@ def test_optimizers_without_a_server_race_with_those_that_have_one(tmp_path):
     assert (found.optimizers, found.costs.shape) == (["averaging", "dpsgd"], (1, 2))
 
 
-def test_an_optimizer_that_did_not_run_did_not_arrive(tmp_path):
+def test_only_workloads_that_all_ran_on_count(tmp_path):
     plan = {(name, n, 10, 0.1): (1.0, 0.9) for name in ("adag", "agn") for n in (4, 8)}
     table = grid(tmp_path, plan | {("aeasgd", 4, 10, 0.1): (0.5, 0.9)}).profile.set_index("optimizer")
-    assert (table.loc["aeasgd", "ran"], table.loc["aeasgd", "workloads"]) == (1, 2)
-    assert table.loc["aeasgd", "score"] == 0.5
-    assert table["score"].max() <= 1
+    assert table["workloads"].tolist() == [1, 1, 1]
+    assert table.loc["aeasgd", "score"] == 1
 
 
 def test_profile_without_a_shared_workload_is_empty(tmp_path):

@@ -192,7 +192,7 @@ def test_many_configurations_of_few_methods_are_all_drawn(found, tmp_path):
     said, chosen = list[str](), {"reference": "agn", "target": 0.7}
     names = {path.stem for path in plot_runs(runs, tmp_path, "updates", ["accuracy"], **chosen, say=said.append)}
     assert said == []
-    over_grid = {"grid", "grid_difference", "scaling", "sensitivity", "profile"}
+    over_grid = {"grid", "grid_difference", "scaling", "sensitivity", "overview"}
     assert names == over_grid | {"convergence_updates", "staleness", "distance", "timeline", "temporal_efficiency"}
     assert "easgd" in (tmp_path / "convergence_updates.svg").read_text()
 

@@ -145,7 +145,7 @@ def test_words_are_not_joined_and_a_diverged_setting_is_a_cross(tmp_path):
     assert [label.get_text() for label in figure.axes[0].get_xticklabels()] == ["norm", "sign"]
     assert figure.axes[0].containers[0][0].get_linestyle() == "None"
     assert read_lines(figure) == {"mine": pytest.approx({0: 0.7, 1: np.nan}, nan_ok=True)}
-    assert "×: no value, or diverged" in figure.get_supxlabel()
+    assert "×: no value, diverged" in figure.get_supxlabel()
 
 
 def test_null_is_a_value_beside_one_number_and_a_baseline_beside_several(tmp_path):
@@ -199,7 +199,7 @@ def test_of_many_grids_sensitivity_shows_each_optimizers_best(tmp_path):
 def test_the_lower_bound_of_a_tunings_miss_is_no_time():
     times = {"time_to_target_s": [2.0, 10.0], "time_to_target_s_bound": [np.nan, 10.0]}
     rows = pd.DataFrame(times).assign(metric="test loss", better="lower", target=0.1)
-    assert read_result(rows, "time_to_target_s")[1]["value"].tolist() == [2, np.inf]
+    assert read_result(rows, "time_to_target_s", [])[1]["value"].tolist() == [2, np.inf]
 
 
 def test_a_short_name_of_two_settings_is_refused():
@@ -224,6 +224,7 @@ def test_tables_have_a_column_for_each_setting_that_varies(sweep, capsys, tmp_pa
 )
 def test_lines_differ_in_colour_and_also_without_it(optimizers):
     looks = choose_looks(optimizers)
-    assert looks[0][:2] == (color(optimizers[0]), marker(optimizers[0]))
+    assert looks[0].marker == marker(optimizers[0])
+    assert looks[0].color == color(optimizers[0]) or optimizers.count(optimizers[0]) > 2
     assert len({look.marker for look in looks}) == len(optimizers)
     assert min(np.linalg.norm(np.subtract(a.color, b.color)) for a, b in combinations(looks, 2)) > 0.15

@@ -123,7 +123,7 @@ def test_files_of_a_run_are_reproducible(tmp_path):
 def test_runs_that_cannot_be_compared_get_figures_of_their_own(tmp_path):
     runs = [load(folders.write(tmp_path / str(n), settings=folders.config(batch_size=n))) for n in (32, 64)]
     names = {path.stem for path in plot_runs(runs, tmp_path / "plots", "updates", ["loss"])}
-    drawn = ("convergence_updates", "staleness", "distance", "timeline")
+    drawn = ("overview", "convergence_updates", "staleness", "distance", "timeline")
     assert names == {f"{name}_{i}" for name in drawn for i in (1, 2, "batch-size-32", "batch-size-64")}
     by_number, by_name = (tmp_path / "plots" / f"staleness_{end}.png" for end in (2, "batch-size-64"))
     assert by_number.read_bytes() == by_name.read_bytes()
@@ -139,8 +139,6 @@ def test_a_run_that_failed_before_its_first_commit_has_no_figures(tmp_path):
 def test_an_optimizer_has_the_same_look_everywhere_and_its_variants_differ():
     names = [path.stem for path in (Path(distopt.__file__).parent.parent / "conf" / "optimizer").glob("*.yaml")]
     assert len({(color(name), marker(name)) for name in names}) == len(names)
-    assert color("a new rule") == color("a new rule", 0, 3)
-    assert len({color("adag", i, 4) for i in range(4)}) == 4
     assert len({marker("adag", i) for i in range(8)}) == 8
 
 

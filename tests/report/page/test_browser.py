@@ -7,6 +7,7 @@ import pytest
 from PIL import Image
 from playwright.sync_api import expect
 
+import distopt
 from distopt.report.comparison.compare import compare_runs
 from distopt.report.figures.style import color
 from distopt.runs.results import load_all
@@ -85,10 +86,26 @@ def test_a_metric_that_vanishes_is_logarithmic_down_to_its_last_value_above_0(br
     loaded, _ = load_all([folders.near_optimum(tmp_path / "near")])
     shown, wrong = show(browser, write_page(compare_runs(loaded), [], tmp_path))
     shown.locator("#metric").select_option("validation suboptimality")
+    shown.locator("#overview").uncheck()
     axis = shown.evaluate("document.querySelector('#chart').layout.yaxis")
     shown.close()
     assert (axis["type"], wrong) == ("log", [])
     assert axis["range"] == pytest.approx([np.log10(0.5**56 / 1.15), np.log10(1.15)])
+
+
+def test_the_page_opens_with_the_axes_of_the_overview(browser, tmp_path):
+    runs = folders.sweep(tmp_path / "runs", ("agn", "adag"))
+    exploding = folders.evals().assign(loss=np.geomspace(2.3, 1e6, 100))
+    folders.write(runs / "unstable", settings=folders.config("downpour"), eval_rows=exploding)
+    shown, wrong = show(browser, write_page(compare_runs(load_all([runs])[0]), [], tmp_path))
+    accuracy, loss = (shown.evaluate(f"document.querySelector('{id}').layout") for id in ("#chart", "#loss"))
+    shown.locator("#overview").uncheck()
+    expect(shown.locator("#loss")).to_be_hidden()
+    shown.close()
+    figure = distopt.plot(runs, names="overview")["overview"]
+    assert (accuracy["xaxis"]["type"], wrong) == ("log", [])
+    assert accuracy["yaxis"]["range"] == pytest.approx(figure.axes[0].get_ylim(), abs=1e-3)
+    assert 10 ** np.array(loss["yaxis"]["range"]) == pytest.approx(figure.axes[1].get_ylim(), rel=0.05)
 
 
 def test_an_optimizer_can_be_switched_off_and_on(page):

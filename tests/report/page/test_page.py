@@ -44,7 +44,7 @@ def test_the_first_by_how_much_and_how_sure(tmp_path):
     make(tmp_path, {("agn", 4): [0.08] * 6, ("adag", 4): [0.04] * 6})
     first, margin, workers, final, failed, tuned = answers(tmp_path)
     assert tuned.sentence.startswith("Untuned defaults (adag, agn): the order may change")
-    assert first.sentence == "agn reaches a validation accuracy of 0.4 first."
+    assert first.sentence == "agn reaches and holds a validation accuracy of 0.4 first."
     assert first.evidence == ["agn after 5.00 [5.00, 5.00] s, median of 6 seeds"]
     assert margin.sentence == "The first is 2 times as fast as the next; the interval excludes a tie."
     assert workers.sentence == "Undetermined: there are only runs with workers=4."
@@ -61,7 +61,7 @@ def test_an_audit_without_a_winner_or_a_damaged_one_withholds_the_first(tmp_path
 
 
 def test_few_seeds_and_one_seed_do_not_pretend(tmp_path):
-    slopes = {("agn", 4): [0.08, 0.04, 0.05], ("adag", 4): [0.04, 0.05, 0.08]}
+    slopes = {("agn", 4): [0.08, 0.07, 0.09], ("adag", 4): [0.04, 0.05, 0.04]}
     margin = answers(make(tmp_path / "three", slopes))[1]
     assert margin.sentence.endswith("3 seeds are too few to exclude a tie.")
     margin = answers(make(tmp_path / "one", {("agn", 4): [0.08], ("adag", 4): [0.04]}))[1]
@@ -71,7 +71,7 @@ def test_few_seeds_and_one_seed_do_not_pretend(tmp_path):
 def test_whether_it_holds_at_other_worker_counts(tmp_path):
     same = {("agn", 4): [0.08], ("adag", 4): [0.04], ("agn", 16): [0.08], ("adag", 16): [0.04]}
     first, _, workers, *_ = answers(make(tmp_path / "same", same))
-    assert first.sentence == "agn reaches a validation accuracy of 0.4 first in 2 of 2 settings."
+    assert first.sentence == "agn reaches and holds a validation accuracy of 0.4 first on 2 of 2 workloads."
     assert workers.sentence == "Yes: agn is first with 4 and 16 workers."
     first, _, workers, *_ = answers(make(tmp_path / "other", same | {("adag", 16): [0.1]}))
     assert workers.sentence == "No: which one is first changes with the number of workers."
@@ -84,16 +84,16 @@ def test_a_window_that_only_some_ran_is_theirs(tmp_path):
         settings = folders.config("adag") | {"optimizer": {"name": "adag", "window": window}}
         folders.write(tmp_path / f"w{window}", settings=settings, eval_rows=straight(slope))
     first, margin, *_ = answers(tmp_path)
-    assert first.sentence == "adag reaches a validation accuracy of 0.4 first."
+    assert first.sentence == "adag window=20 reaches and holds a validation accuracy of 0.4 first."
     assert margin.sentence.startswith("The first is 2.5 times as fast")
 
 
 def test_settings_that_one_optimizer_ran_alone_do_not_count(tmp_path):
     make(tmp_path, {("agn", 4): [0.08], ("agn", 16): [0.04]})
-    alone = "Undetermined: no two optimizers ran on the same setting."
+    alone = "Undetermined: no two optimizers ran on the same workload."
     assert [each.sentence for each in answers(tmp_path)[:3]] == [alone] * 3
     make(tmp_path, {("adag", 4): [0.04]})
-    assert answers(tmp_path)[0].sentence == "agn reaches a validation accuracy of 0.4 first."
+    assert answers(tmp_path)[0].sentence == "agn reaches and holds a validation accuracy of 0.4 first."
 
 
 def test_nobody_arrives_and_somebody_fails(tmp_path):
@@ -171,7 +171,7 @@ def test_answers_and_filters_name_settings_as_labels_do(tmp_path):
     for i, (own, common) in enumerate([(1, 1), (1, 2), (2, 1)]):
         settings = {"optimizer": {"name": "adag", "decay": own}, "schedule": {"name": "steps", "decay": common}}
         folders.write(tmp_path / str(i), settings=folders.config() | settings)
-    assert answers(tmp_path)[0].evidence[0].startswith("schedule.decay=1: ")
+    assert answers(tmp_path)[0].evidence[0].startswith("adag optimizer.decay=1 schedule.decay=1 after")
     ((everything),) = group(load_all([tmp_path])[0])
     assert everything.configurations[0].label == "adag optimizer.decay=1 schedule.decay=1"
     assert set(facets(everything)) == {"optimizer.decay", "schedule.decay"}

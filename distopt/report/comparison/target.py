@@ -1,0 +1,79 @@
+"""The target of a comparison for which the user has named none."""
+
+from collections.abc import Sequence
+from typing import NamedTuple
+
+import numpy as np
+
+from distopt.metrics.convergence import find_best_held
+from distopt.report.comparison.grid import Key, identify_workload
+from distopt.report.comparison.rows import Measured
+from distopt.report.tuning.goal import HOLD
+from distopt.runs.health import has_failed
+from distopt.schema import BUDGETS
+
+#: a configuration is near the best one if it is within both shares: of the best one's progress, and of its value
+NEAR_PROGRESS = 0.03
+NEAR_VALUE = 0.25
+
+
+class Attainment(NamedTuple):
+    """How far a configuration got. Costs are values of the metric with the sign that makes lower better."""
+
+    cost: float  # the best that all its runs held; failed runs count only if it has no others
+    initial_cost: float
+    has_failed: bool
+
+
+def choose_default_target(measured: Sequence[Measured]) -> float:
+    """Return the best value that each optimizer's best configuration holds on every workload; NaN if no run finished.
+
+    Workloads on which optimizers meet decide. If there is none, the configurations near the best also hold the target.
+    An optimizer whose best configurations are unstable or learnt nothing counts only if that is true of all.
+    """
+    workloads = _collect_attainments(measured)
+    if not workloads:
+        return float("nan")
+    contested = [optimizers for optimizers in workloads if len(optimizers) > 1]
+    healthy_costs = []
+    failed_costs = []
+    for optimizers in contested or workloads:
+        for attainments in optimizers.values():
+            near_best = _select_near_best(attainments)
+            costs = [attainment.cost for attainment in near_best if not attainment.has_failed]
+            if costs:
+                healthy_costs.append(min(costs) if contested else max(costs))
+            else:
+                failed_costs.append(min(attainment.cost for attainment in near_best))
+    return measured[0].metric.sign * max(healthy_costs or failed_costs)
+
+
+def _collect_attainments(measured: Sequence[Measured]) -> list[dict[str, list[Attainment]]]:
+    """Return each optimizer's attainments on each workload. Budgets are pooled, so a short trial lowers no target."""
+    workloads: dict[Key, dict[str, list[Attainment]]] = {}
+    for one in measured:
+        attainment = _measure_attainment(one)
+        if attainment is None:
+            continue
+        workload = identify_workload(one.configuration, ignored=(*BUDGETS, "stop.", "evaluate."))
+        optimizers = workloads.setdefault(workload, {})
+        optimizers.setdefault(one.configuration.optimizer, []).append(attainment)
+    return list(workloads.values())
+
+
+def _measure_attainment(measured: Measured) -> Attainment | None:
+    metric = measured.metric
+    attainments = []
+    for run, curve in zip(measured.configuration.runs, measured.curves, strict=True):
+        held = find_best_held(curve, HOLD, metric.better)
+        if run.finished and not np.isnan(held):
+            attainments.append(Attainment(metric.sign * held, metric.sign * curve.y[0], has_failed(run)))
+    healthy = [attainment for attainment in attainments if not attainment.has_failed]
+    return max(healthy or attainments, key=lambda attainment: attainment.cost, default=None)
+
+
+def _select_near_best(attainments: Sequence[Attainment]) -> list[Attainment]:
+    best = min(attainments, key=lambda attainment: attainment.cost)
+    progress = abs(best.initial_cost - best.cost)
+    tolerance = min(NEAR_PROGRESS * progress, NEAR_VALUE * abs(best.cost))
+    return [attainment for attainment in attainments if attainment.cost <= best.cost + tolerance]

@@ -1,0 +1,218 @@
+"""The default target, the winner and the overview of sweeps whose curves are known."""
+
+import numpy as np
+import pytest
+from matplotlib.colors import rgb_to_hsv
+
+import distopt
+from distopt.cli import main
+from distopt.report.comparison.compare import compare_runs
+from distopt.report.comparison.contention import describe_sharing
+from distopt.report.comparison.sources import gather
+from distopt.report.figures.looks import choose_looks
+from distopt.report.figures.style import color
+from distopt.report.page.content import content
+from scripts.tools import folders
+
+TIMES = np.linspace(0, 20, 41)
+
+
+def write_run(folder, name, final=0.9, arrival_s=10, rate=0.01, facts=None, spike=0, **settings):
+    """Write a run whose accuracy rises linearly from 0.1 to `final`; `spike` is added to its last loss."""
+    accuracy = np.interp(TIMES, [0, arrival_s], [0.1, final])
+    loss = 1 - accuracy + spike * (TIMES == 20)
+    rows = folders.evals(points=len(TIMES)).assign(accuracy=np.repeat(accuracy, 2), loss=np.repeat(loss, 2))
+    config = folders.config(name, local={"name": "adam", "learning_rate": rate}) | settings
+    return folders.write(folder / str(len(list(folder.iterdir()))), settings=config, facts=facts, eval_rows=rows)
+
+
+def read_answers(folder, **options):
+    return content(compare_runs(gather([folder]), **options), [], folder)["groups"][0]["answers"]
+
+
+def read_table(folder, capsys, *options):
+    assert main(["compare", str(folder), *options]) == 0
+    return " ".join(capsys.readouterr().out.split())
+
+
+@pytest.fixture
+def race(tmp_path):
+    write_run(tmp_path, "agn", 0.95, arrival_s=5)
+    write_run(tmp_path, "adag", 0.9)
+    return tmp_path
+
+
+@pytest.mark.parametrize(("metric", "target"), [("accuracy", 0.9), ("loss", 0.1)])
+@pytest.mark.parametrize(
+    "change",
+    [
+        {"rate": 1e-5},
+        {"optimizer": {"name": "adag", "window": 500}},
+        {"schedule": {"name": "cosine"}},
+        {"compression": {"name": "topk"}},
+        {"epochs": 1},
+        {"workers": 64},
+    ],
+    ids=lambda change: next(iter(change)),
+)
+def test_a_much_worse_configuration_changes_neither_target_nor_winner(race, change, metric, target):
+    expected = f"reaches and holds a validation {metric} of {target} first."
+    assert read_answers(race, metric=metric)[0].sentence == f"agn {expected}"
+    write_run(race, "adag", 0.3, arrival_s=1, **change)
+    sentence = read_answers(race, metric=metric)[0].sentence
+    assert sentence.startswith("agn ")
+    assert sentence.endswith(expected)
+
+
+def test_an_unrelated_sweep_changes_no_verdict_and_gets_no_joint_profile(race):
+    before = read_answers(race)
+    for name in ("downpour", "dynsgd"):
+        write_run(race, name, 0.3, batch_size=64)
+    assert read_answers(race) == before
+    assert compare_runs(gather([race])).profile.empty
+
+
+@pytest.mark.parametrize(("workload", "target"), [({"workers": 16}, 0.7), ({"epochs": 1}, 0.9)])
+def test_every_worker_count_holds_the_target_but_not_every_budget(race, workload, target):
+    write_run(race, "agn", 0.8, **workload)
+    write_run(race, "adag", 0.7, **workload)
+    assert set(distopt.compare(race)["target"]) == {target}
+
+
+def test_an_optimizer_whose_best_run_is_unstable_does_not_fall_back_on_a_bad_one(race):
+    write_run(race, "downpour", 0.92, spike=5)
+    write_run(race, "downpour", 0.3, rate=1e-5)
+    assert set(distopt.compare(race)["target"]) == {0.9}
+
+
+def test_configurations_near_the_best_set_the_target_only_without_a_rival(tmp_path):
+    for rate, final in enumerate([0.3, 0.9, 0.94, 0.95]):
+        write_run(tmp_path, "adag", final, rate=rate)
+    assert distopt.compare(tmp_path)["success_rate"].tolist() == [0, 0, 1, 1]
+    write_run(tmp_path, "agn", 0.99)
+    assert set(distopt.compare(tmp_path)["target"]) == {0.95}
+
+
+def test_a_loss_that_is_many_times_the_best_is_not_near_it(tmp_path):
+    write_run(tmp_path, "adag", 0.999, rate=1)
+    write_run(tmp_path, "adag", 0.99, rate=2)
+    assert distopt.compare(tmp_path, metric="loss")["success_rate"].tolist() == [1, 0]
+
+
+def test_all_seeds_of_the_best_configuration_hold_the_target(race):
+    write_run(race, "adag", 0.85, seed=1)
+    assert distopt.compare(race)["hold_rate"].tolist() == [1, 1]
+
+
+def test_the_winner_is_named_with_its_setting(race):
+    write_run(race, "agn", 0.95, arrival_s=2, rate=0.1)
+    assert read_answers(race)[0].sentence.startswith("agn learning_rate=0.1 reaches")
+
+
+@pytest.mark.parametrize(
+    ("arrivals", "doubt"),
+    [
+        ([9.8], "the evaluations are too far apart"),
+        ([5, 5, 12], "their order depends on the seed"),
+        ([5] * 5 + [12], "their order depends on the seed"),
+        ([5] * 9 + [12], None),
+        ([5, 5, 5], None),
+    ],
+)
+def test_no_winner_is_named_where_evaluations_or_seeds_cannot_tell(tmp_path, arrivals, doubt):
+    for seed, arrival_s in enumerate(arrivals):
+        write_run(tmp_path, "agn", arrival_s=arrival_s, seed=seed)
+        write_run(tmp_path, "adag", arrival_s=10, seed=seed)
+    first, margin, *_ = read_answers(tmp_path)
+    assert first.sentence.startswith("No winner" if doubt else "agn reaches")
+    assert first.evidence[0].endswith(doubt or "seeds")
+    assert ("times as fast" in margin.sentence) == (doubt is None)
+
+
+def test_a_tie_on_one_workload_is_counted_for_nobody(race):
+    write_run(race, "agn", workers=8)
+    write_run(race, "adag", workers=8)
+    first, _, workers, *_ = read_answers(race)
+    assert first.sentence.endswith("first on 1 of 2 workloads; there is no winner on 1.")
+    assert workers.sentence == "Undetermined: agn is first or tied with 4 and 8 workers."
+
+
+@pytest.mark.parametrize(
+    ("hosted", "resources", "expected"),
+    [
+        ([[0, 1], [2, 3]], {}, "4 workers shared 2 cores"),
+        ([[0], [1], [2], [3]], {}, None),
+        ([[0], [1], [2]], {}, None),  # one was lost
+        ([[0], [1], [2], [3]], {"cpus_per_actor": 0.25, "host": {"cores": 2}}, "4 workers shared 2 cores"),
+        ([[0], [1], [2], [3]], {"cpus_per_actor": 0.25, "host": {"cores": 8}}, None),
+        ([[0], [1], [2], [3]], {"gpus_per_actor": 0.25}, "4 workers shared 1 GPU"),
+    ],
+)
+def test_who_shares_processors(tmp_path, hosted, resources, expected):
+    facts = folders.info(clock="wall", actors=[{"workers": workers} for workers in hosted], **resources)
+    assert describe_sharing([distopt.load(write_run(tmp_path, "agn", facts=facts))]) == expected
+
+
+def test_table_figure_and_report_say_that_cores_were_shared(tmp_path, capsys):
+    write_run(tmp_path, "agn", facts=folders.info(clock="wall", actors=[{"workers": [0, 1, 2, 3]}]))
+    assert "4 workers shared 1 core, so" in read_table(tmp_path, capsys)
+    assert "4 workers shared 1 core" in distopt.plot(tmp_path, names="overview")["overview"].get_supxlabel()
+    assert "4 workers shared 1 core" in read_answers(tmp_path)[2].evidence[0]
+
+
+@pytest.mark.parametrize("outer_rate", [0.7, 0.01])
+def test_the_table_tells_the_outer_learning_rate_from_the_inner(race, capsys, outer_rate):
+    write_run(race, "diloco", rate=0.1, optimizer={"name": "diloco", "window": 10, "learning_rate": outer_rate})
+    table = read_table(race, capsys)
+    assert "learning_rate means local.learning_rate" in table
+    assert (f"optimizer.learning_rate {outer_rate} (diloco)" in table) == (outer_rate != 0.7)
+
+
+def test_a_target_that_does_not_hold_is_not_shown_as_reached(tmp_path, capsys):
+    write_run(tmp_path, "agn", arrival_s=19, spike=1)
+    assert " ∞ 0 % " in read_table(tmp_path, capsys, "--metric", "loss", "--target", "0.15")
+
+
+def test_the_untrained_value_of_a_diverged_run_is_not_its_final_one(tmp_path):
+    folders.write(tmp_path / "run", facts=folders.info("diverged"), eval_rows=folders.evals().head(2))
+    assert distopt.compare(tmp_path)["final"].isna().all()
+
+
+def test_the_overview_has_validation_curves_around_the_target(race):
+    write_run(race, "agn", 0.95, arrival_s=1, rate=0.1)
+    write_run(race, "adag", 0.92, arrival_s=2, rate=0.1)
+    write_run(race, "adag", 0.2, rate=1e-5)
+    accuracy, loss = distopt.plot(race, names="overview")["overview"].axes
+    assert (accuracy.get_ylabel(), loss.get_ylabel()) == ("validation accuracy", "validation loss")
+    assert accuracy.get_xscale() == loss.get_xscale() == "log"
+    assert len(loss.lines) == 5
+    assert list(accuracy.lines[-1].get_ydata()) == [0.92, 0.92]
+    assert 0.5 < accuracy.get_ylim()[0] < 0.9
+    assert loss.get_ylim()[1] > 0.8, "the bad configuration is visible here"
+
+
+@pytest.mark.parametrize("name", ["overview", "convergence_time", "sensitivity"])
+def test_an_unstable_run_does_not_set_the_axis(race, name):
+    write_run(race, "adag", rate=1, spike=1e6)
+    assert distopt.plot(race, names=name, metric="loss")[name].axes[0].get_ylim()[1] < 1.5
+
+
+def test_an_unstable_run_alone_is_drawn_whole(tmp_path):
+    write_run(tmp_path, "adag", spike=1e6)
+    assert distopt.plot(tmp_path, names="overview", metric="loss")["overview"].axes[0].get_ylim()[1] > 1e6
+
+
+def test_variants_are_shades_of_their_optimizers_colour():
+    optimizers = ["adag", "diloco", "agn"] * 3
+    looks = choose_looks(optimizers)
+    hues = [rgb_to_hsv(look.color)[0] for look in looks]
+    assert hues == pytest.approx([rgb_to_hsv(color(name))[0] for name in optimizers])
+    assert np.diff([np.mean(look.color) for look in looks[::3]]).min() > 0.15
+
+
+def test_staleness_has_a_row_per_method_and_a_column_per_workload(tmp_path):
+    folders.sweep(tmp_path, ["adag", "agn"], workers=(16, 4))
+    figure = distopt.plot(tmp_path, names="staleness")["staleness"]
+    assert figure.axes[0].get_subplotspec().get_geometry()[:2] == (2, 2)
+    expected = [f"{name} workers={workers}" for name in ("adag", "agn") for workers in (4, 16)]
+    assert [axes.get_title("left") for axes in figure.axes] == expected

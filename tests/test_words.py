@@ -78,6 +78,7 @@ def test_choices_are_found_by_a_pattern() -> None:
         ("optimizer.gama", "optimizer.gamma"),
         ("batchsize", "batch_size"),
         ("dataset.label", None),
+        ("world_size", "workers"),
         ("zzz", None),
     ],
 )

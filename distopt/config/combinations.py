@@ -92,19 +92,46 @@ def combine(
     for plugin in PLUGINS:
         if not (launchers and plugin == "launcher") and not _is_basic(hydra, plugin):
             raise ConfigError(f"hydra/{plugin}: {INSTEAD[plugin]}; leave it out")
-    params = parse([f"{key}={value}" for key, value in (hydra.sweeper.get("params") or {}).items()])
-    values = {override.get_key_element(): _values(override) for override in [*params, *parsed]}
+    runs: list[Combination] = []
+    for each in _composed(_distribute(_expand_sweeps(parsed, folder, name), folder, name), folder, name):
+        runs += _per_seed(each)
+        _limit(len(runs))
+    return _named(runs)
+
+
+def _expand_sweeps(overrides: Sequence["Override"], folder: str | None, name: str) -> list[tuple[str, ...]]:
+    """Return the combinations of values. Where experiments are swept, each brings the sweep of its own file."""
+    requests = [list(overrides)]
+    for i, override in enumerate(overrides):
+        if override.key_or_group == "experiment" and override.is_sweep_override():
+            requests = [[*overrides[:i], choice, *overrides[i + 1 :]] for choice in parse(_values(override))]
+    if not any(_read_sweeper_params(request, folder, name) for request in requests):
+        requests = [list(overrides)]  # so that the last override varies fastest
+    combinations: list[tuple[str, ...]] = []
+    for request in requests:
+        values = _list_values(request, _read_sweeper_params(request, folder, name))
+        _limit(len(combinations) + math.prod(map(len, values)))
+        combinations += itertools.product(*values)
+    return combinations
+
+
+def _read_sweeper_params(overrides: Sequence["Override"], folder: str | None, name: str) -> list["Override"]:
+    """Return the sweep that the chosen files have under `hydra.sweeper.params`."""
+    chosen = [override.input_line for override in overrides if not override.is_sweep_override() and chooses(override)]
+    hydra, _ = base(chosen, folder, name)
+    params = hydra.sweeper.get("params") or {}
+    return list(parse([f"{key}={value}" for key, value in params.items()]))
+
+
+def _list_values(overrides: Sequence["Override"], params: Sequence["Override"]) -> list[list[str]]:
+    """Return for each key its override with each value; the command line takes precedence over a file's `params`."""
+    values = {override.get_key_element(): _values(override) for override in [*params, *overrides]}
     if empty := [key for key, each in values.items() if not each]:
         raise ConfigError([f"{key}: the sweep holds no value" for key in empty])
     for override in params:
         if override.key_or_group == "experiment":  # it consists of others, which take its place
             values["experiment"] = _values(override)
-    _limit(math.prod(map(len, values.values())))
-    runs: list[Combination] = []
-    for each in _composed(_distribute(itertools.product(*values.values()), folder, name), folder, name):
-        runs += _per_seed(each)
-        _limit(len(runs))
-    return _named(runs)
+    return list(values.values())
 
 
 def _distribute(every: Iterable[tuple[str, ...]], folder: str | None, name: str) -> list[tuple[str, ...]]:
@@ -181,7 +208,7 @@ def _limit(runs: int) -> None:
 def _per_seed(combination: Combination) -> list[Combination]:
     """Return one configuration per entry of `seeds`; the combination itself if there are none."""
     config = combination.config
-    if OmegaConf.is_interpolation(config, "seeds"):
+    if "seeds" in set(config) and OmegaConf.is_interpolation(config, "seeds"):
         raise ConfigError(f"seeds={OmegaConf.to_container(config)['seeds']}: must be written out")  # type: ignore[index, call-overload]
     if config.get("seeds") is None:
         return [combination]

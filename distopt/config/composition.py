@@ -27,6 +27,8 @@ from distopt.system.files.untrusted import BROKEN, reason
 if TYPE_CHECKING:
     from hydra.core.override_parser.types import Override
 
+INCLUDE_DEFAULTS = "to start from distopt's settings, begin the file with `defaults: [config, _self_]`"
+
 
 def compose_unchecked(overrides: Sequence[str], folder: str | None = None, name: str = "config") -> DictConfig:
     """Compose without checking names: the files that overrides choose, and then the other values.
@@ -39,11 +41,20 @@ def compose_unchecked(overrides: Sequence[str], folder: str | None = None, name:
     return config
 
 
+def _require_groups(config: DictConfig, name: str) -> None:
+    """Raise ConfigError if the user's primary configuration neither includes the packaged one nor replaces it."""
+    missing = [group for group in ("optimizer", "dataset", "launcher") if group not in config]
+    if missing:
+        raise ConfigError(f"--config-name={name}: has no {', '.join(missing)}; {INCLUDE_DEFAULTS}")
+
+
 def as_given(overrides: Sequence[str], folder: str | None = None, name: str = "config") -> DictConfig:
     """Compose as `compose_unchecked` does, with the chosen inner optimizer whether it is used or not."""
     parsed = parse(overrides)
     chosen = tuple(word for word, override in zip(overrides, parsed, strict=True) if chooses(override))
     config = pickle.loads(pickle.dumps(base(chosen, folder, name)[1]))  # four times as fast as copy.deepcopy
+    if name != "config":
+        _require_groups(config, name)
     for override in filter(_names_code, parsed):
         config.model = model_files.settings(override.value())
         if name == "config" and any(each.key_or_group == "experiment" for each in parsed):
@@ -173,6 +184,10 @@ def _load(chosen: tuple[str, ...], folder: str | None, name: str) -> tuple[DictC
     try:
         with composing(chosen, folder) as overrides:
             composed = compose(name, overrides=overrides, return_hydra_config=True)
+    except ConfigError:
+        if name != "config" and chosen:  # Hydra cannot override a group that the file does not have
+            _require_groups(_load((), folder, name)[1], name)
+        raise
     except BROKEN as error:
         raise ConfigError(_told(error)) from None
     hydra = copy.deepcopy(composed).hydra  # which may refer to the others

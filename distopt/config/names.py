@@ -28,6 +28,7 @@ if TYPE_CHECKING:
     from hydra.core.override_parser.types import Override
 
 MOST_CHOICES = 100  # checked values of one override
+SYNONYMS = {"world_size": "workers"}  # as PyTorch calls it
 
 
 def check_overrides(overrides: Sequence[str], folder: str | None = None, optional: Collection[str] = ()) -> None:
@@ -145,10 +146,11 @@ def nearest(key: str, known: Sequence[str]) -> str | None:
     That is one of the same last name, one whose initials it has (`lr`: `local.learning_rate`), or a similar one.
     """
     last = key.rpartition(".")[2]
+    last = SYNONYMS.get(last, last)
     names = {each: each.rpartition(".")[2] for each in known}
     same = [each for each, name in names.items() if name == last]
     initials = [each for each, name in names.items() if "".join(word[:1] for word in name.split("_")) == last]
-    close = difflib.get_close_matches(last, {*names.values()}, cutoff=0.8 if "." in key else 0.6)
+    close = difflib.get_close_matches(last, {*names.values()}, cutoff=0.8 if "." in key else 0.65)
     similar = difflib.get_close_matches(key, [each for each in known if names[each] in close], n=1, cutoff=0)
     return next(iter([*same, *initials, *similar]), None)
 

@@ -191,7 +191,7 @@ def _numbers(settings: Mapping[str, Any], parts: Sequence[Part], shape: tuple[in
     if train_y.min() == train_y.max():
         raise DataError(f"{_label(settings)}: all values are {mean:g}; there is nothing to predict")
     train_y, validation_y = (((y - mean) / spread).astype(np.float32) for y in (train_y, validation_y))
-    scaled = f"numbers of mean {mean:.6g} and standard deviation {spread:.6g}, scaled to 0 and 1"
+    scaled = f"numbers of mean {mean:.6g} and standard deviation {spread:.6g}, standardized"
     told = f"{_label(settings)}: {scaled}; {told}"
     parts = (train_x, train_y), (validation_x, validation_y)
     found = Dataset(settings["name"], *parts, shape, 1, kind="numbers", told=(told,), relative=True)

@@ -121,7 +121,8 @@ class Display:
             }
         if self._evaluation and self._evaluation["update"] > 0:
             first = self._metrics[0]
-            figures[f"{first.name} of the {self._evaluated}"] = f"{self._evaluation[first.name]:{first.format}}"
+            value = format(self._evaluation[first.name], first.format)
+            figures[f"{first.name} of the {self._evaluated}"] = f"{value} at update {self._evaluation['update']:,}"
         return figures
 
     def _render(self) -> Table:

@@ -51,7 +51,7 @@ quorum:  # partial participation, for optimizers with a barrier
   grace: 0.0  # seconds on the run's clock after the K-th commit in which others may still join
 
 clients:  # federated learning: there are `workers` clients, or with dataset.partition=key one for each key
-  share: 1.0  # of the clients, drawn anew for each round by the seed; rounded down; for optimizers with a barrier
+  share: 1.0  # of the clients, rounded down, that train at a time; the seed draws them for each round, or without a barrier after each commit
   weighting: equal  # of the commits in a round: equal, or samples: by the size of each client's shard
   epochs: null  # local epochs: passes over a client's shard in each round, in place of optimizer.window; null: not used
   legacy: false  # set in runs of 0.3, so that they replay: local epochs share batches, schedules count a client's own steps, and batch statistics are unweighted

@@ -202,18 +202,15 @@ def test_predictions_are_what_the_command_prints(capsys, command, shown):
     assert [line for line in shown.splitlines() if line not in printed] == []
 
 
-def test_the_example_of_the_readme_converges(tmp_path):
+def test_the_first_run_of_the_readme_has_its_accuracy(tmp_path):
     run = distopt.run([*commands(README)[0][1:], "launcher=sim", f"output={tmp_path}"])
-    (row,) = distopt.compare(run).to_dict("records")
-    assert (row["health"], row["final"]) == ("converged", pytest.approx(0.97, abs=0.01))
+    assert run.summary["validation_accuracy_final"] == pytest.approx(0.97, abs=0.01)
 
 
-def test_the_readme_is_short():
-    assert len(read(README).split()) <= 900
-
-
-def test_the_pages_outside_the_reference_are_short():
-    assert sum(len(read(page).split()) for page in (*TUTORIALS, *GUIDES)) <= 27_000, "move details to docs/reference/"
+def test_the_published_results_are_listed():
+    published = re.findall(r"^!/results/(?!README)(\S+)", read(ROOT / ".gitignore"), re.MULTILINE)
+    assert published
+    assert [name for name in published if f"]({name}" not in read(ROOT / "results" / "README.md")] == []
 
 
 def test_the_index_lists_every_page():

@@ -25,7 +25,7 @@ class Example(NamedTuple):
 
     def draw(self, path: Path, work: Path, *, train: bool = True) -> None:
         """Run the commands in a folder below `work`, and write their image to `path`."""
-        folder = work / self.page
+        folder = work / self.page.removeprefix("../")
         folder.mkdir(parents=True, exist_ok=True)
         manual.write_sources(manual.DOCS / f"{self.page}.md", folder)
         for words in self.commands():
@@ -38,6 +38,7 @@ class Example(NamedTuple):
 
 
 EXAMPLES = {
+    "overview": Example("../README", "results/sweep", "results/sweep/plots/overview.png"),
     "comparison": Example("quickstart", "results/wan", "paper/convergence_time.png"),
     "report": Example("quickstart", "results/wan", "wan.html"),
     "clients": Example("federated", "results/clients", "results/clients/plots/clients.png"),

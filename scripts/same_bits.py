@@ -47,6 +47,14 @@ VARIANTS = {
     "ssp": ("bound=1",),
     "zealous": ("explore=false",),
 }
+#: what a worker that starts over must restore, and wrappers whose order matters
+RESTARTS = {
+    "statistics": "optimizer=averaging model.norm=batch model.statistics=average schedule=cosine evaluate.average=ema",
+    "clients": "optimizer=scaffold local=sgd workers=10 clients.share=0.5",
+    "fragments": "optimizer=diloco fragments.count=2 launcher.on_worker_loss=continue",
+    "refused": "optimizer=downpour local=momentum local.learning_rate=1e12 on_bad_commit=restart",
+    "gossip": "optimizer=adpsgd",
+}
 COMPRESSED = ("bf16", "int8", "topk", "sign", "qsgd", "powersgd")
 REPLAYED = ("adag", "ssp", "gem", "sandblaster", "rennala", "easgd", "backup")
 WORKER = """
@@ -84,6 +92,10 @@ def cases(optimizers: Sequence[str]) -> Iterator[Case]:
     for name in ("adag", "averaging", "rennala", "ssp", "backup"):
         yield Case(f"failing-{name}", [*SIM, f"optimizer={name}", *failing, "launcher.width=1"])
     yield Case("failing-vectorized", [*SIM, "optimizer=adag", *failing, "launcher.width=16"])
+    for name, overrides in RESTARTS.items():
+        for width in (1, 16):
+            yield Case(f"restart-{name}-{width}", [*SIM, *failing, *overrides.split(), f"launcher.width={width}"])
+    yield Case("chained", [*SIM, "optimizer=adag", "epochs=80"])
     network = ["cluster=ethernet_1g", "cluster.network.shared=true", "cluster.server.seconds=0.004"]
     yield Case("network", [*SIM, *network, "optimizer=agn", "cluster.server.law=exponential"])
     yield Case("stragglers", [*SIM, "cluster=stragglers", "optimizer=backup", "optimizer.backups=2"])

@@ -157,10 +157,11 @@ def _find_fall(loss: LossCurve, baseline: float) -> Diagnosis | None:
     if abs(last) <= ZERO * abs(baseline) or last >= before:
         return None
     fall = _estimate_fall(loss, tail)
+    lasting_fall = fall
     if _is_annealed(loss):  # annealing removes noise only once, so the loss must have been falling before it too
-        fall = min(fall, _estimate_fall(loss, _select_stretch(loss, *BEFORE_ANNEALING)))
+        lasting_fall = min(fall, _estimate_fall(loss, _select_stretch(loss, *BEFORE_ANNEALING)))
     decrease = baseline - last if last < baseline else abs(first - last)
-    if fall <= min(FALL * abs(last), FALL_OF_DECREASE * decrease):
+    if lasting_fall <= FALL * abs(last) and fall <= FALL_OF_DECREASE * decrease:
         return None
     change = f"from {before:.4g} to {last:.4g} since update {loss.updates[tail.start]:,.0f}"
     return Diagnosis(Health.IMPROVING, f"the {loss.split} loss was still falling at the end ({change})")

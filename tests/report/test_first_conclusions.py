@@ -53,7 +53,7 @@ def test_the_table_explains_what_it_shows_and_nothing_else(raced, capsys):
     assert re.findall(r"(\w+) \* 1", printed) == ["downpour"]
     assert "window 5 (downpour), 6 (agn), 7 (adag)" in printed
     assert "unstable: downpour; lower local.learning_rate" in printed
-    assert "too far apart to rank adag, agn: the true times may be up to 50 % shorter" in printed
+    assert "too far apart to time adag, agn: the true times may be up to 50 % shorter" in printed
     assert not re.search(r"±|\[|SE|still improving| p ", printed)
 
 
@@ -128,4 +128,4 @@ def test_a_lead_within_one_evaluation_is_no_ranking(tmp_path, capsys, step_s, wa
         rows = folders.evals(points=21, step_s=seconds).assign(accuracy=np.repeat(np.linspace(0, 1, 21), 2))
         folders.write(tmp_path / name, settings=folders.config(name), eval_rows=rows)
     assert main(["compare", str(tmp_path)]) == 0
-    assert ("too far apart" in capsys.readouterr().out) == warns
+    assert ("too far apart to rank" in capsys.readouterr().out) == warns

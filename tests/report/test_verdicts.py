@@ -194,6 +194,7 @@ def test_the_overview_has_validation_curves_around_the_target(race):
 @pytest.mark.parametrize("name", ["overview", "convergence_time", "sensitivity"])
 def test_an_unstable_run_does_not_set_the_axis(race, name):
     write_run(race, "adag", rate=1, spike=1e6)
+    write_run(race, "adag", rate=1, spike=1e5, seed=1)
     assert distopt.plot(race, names=name, metric="loss")[name].axes[0].get_ylim()[1] < 1.5
 
 

@@ -5,7 +5,8 @@ import pytest
 
 import distopt
 from distopt.report.ends import summary
-from distopt.runs.health import diagnose_run
+from distopt.runs.health import diagnose_curves, diagnose_run
+from distopt.runs.losses import LossCurve
 from distopt.runs.unconverged import describe_health
 from scripts.tools import folders
 
@@ -60,6 +61,13 @@ def test_a_rise_of_both_losses_is_no_overfitting(tmp_path):
 )
 def test_a_plateau_must_be_below_the_constant_prediction(tmp_path, constant_loss, health):
     assert judge(tmp_path, FALLING, constant_loss=constant_loss) == health
+
+
+def test_leaving_a_plateau_late_in_a_schedule_is_no_annealing():
+    updates = np.arange(41.0)
+    progress = np.sin(updates * np.pi / 80)
+    losses = np.interp(progress, [0, 0.05, 0.8, 1], [5.5, 3.08, 3.07, 2.7])
+    assert diagnose_curves([LossCurve("train", updates, progress, losses)], 3.08).health == "still improving"
 
 
 def test_a_curve_that_only_its_schedule_flattens_is_still_improving(tmp_path):

@@ -62,10 +62,12 @@ def warn_of_resolution(group: Group, rows: Sequence[Row]) -> str | None:
         if 0 < row[HELD] < np.inf:
             timed.setdefault(identify_workload(configuration), []).append(row)
     doubtful = []
+    task = "time"
     for rivals in timed.values():
         first, *others = sorted(rivals, key=lambda row: row[HELD])
         if close := [row for row in others if may_have_been_first(row, first)]:
             doubtful += [first, *close]
+            task = "rank"
         doubtful += [row for row in rivals if row["time_resolution_s"] > COARSE * row[HELD]]
     if not doubtful:
         return None
@@ -73,7 +75,7 @@ def warn_of_resolution(group: Group, rows: Sequence[Row]) -> str | None:
     share = np.nanmax([row["time_resolution_s"] / row[HELD] for row in doubtful])
     harder = "choose a harder --target, or " if share > COARSE else ""
     return (
-        f"evaluations are too far apart to rank {labels}: the true times may be up to {100 * share:.0f} % shorter; "
+        f"evaluations are too far apart to {task} {labels}: the true times may be up to {100 * share:.0f} % shorter; "
         f"{harder}repeat the runs with {_suggest_evaluations(group)}"
     )
 

@@ -12,8 +12,8 @@ from distopt.report.comparison.grouping import Configuration
 from distopt.report.figures.style import Color, color, marker
 
 MANY = 12  # lines that one figure can show
-DARKEST = 0.7  # share of black in the first shade of a fully bright colour
-LIGHTEST = 0.5  # share of white in the last shade
+DARKEST = 0.55  # share of black in the first shade of a fully bright colour
+LIGHTEST = 0.68  # mean of red, green and blue in the last shade, which must still show on white
 #: for optimizers whose colour is taken; all are dark enough for a thin line on white
 SPARE_COLORS = (
     *("#E69F00", "#009E73", "#CC3311", "#0072B2", "#AA4499", "#000000"),
@@ -53,10 +53,12 @@ def choose_looks(optimizers: Sequence[str]) -> list[Look]:
 
 
 def shade_color(base: Color, variant: int, variants: int) -> Color:
-    """Return one of several shades of a colour, from dark to light. Of two, the first is the colour itself."""
-    darkest = -DARKEST * max(base) if variants > 2 else 0.0
+    """Return one of several shades of a colour, from dark to light. A single one is the colour itself."""
+    darkest = -DARKEST * max(base) if variants > 1 else 0.0
+    brightness = sum(base) / 3
+    lightest = max(0.0, (LIGHTEST - brightness) / (1 - brightness))
     position = variant / max(1, variants - 1)
-    whiteness = darkest + position * (LIGHTEST - darkest)
+    whiteness = darkest + position * (lightest - darkest)
     blended = 1.0 if whiteness > 0 else 0.0
     red, green, blue = (value + abs(whiteness) * (blended - value) for value in base)
     return red, green, blue

@@ -114,8 +114,9 @@ def draw_over_setting(
 
 
 def _hide_outliers(panel: Panel, limits: Limits) -> Panel:
-    values = panel.points["value"]
-    return panel._replace(points=panel.points.assign(value=values.where(values.between(*limits))))
+    points = panel.points.copy()
+    points.loc[~points["value"].between(*limits), ["value", "low", "high"]] = np.nan
+    return panel._replace(points=points)
 
 
 def _lay_out(count: int, labels: Sequence[str]) -> tuple[Figure, Any]:

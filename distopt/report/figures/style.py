@@ -93,7 +93,7 @@ _FIXED = {
     "iag": ("#88DD77", "^"),
     "ace": ("#0000AA", "D"),
     "ca2fl": ("#003355", "s"),
-    "scaffold": ("#00AADD", "P"),
+    "scaffold": ("#22AA44", "P"),
     "fednova": ("#996600", "X"),
     "fedprox": ("#440011", "<"),
     "ringleader": ("#664477", "v"),

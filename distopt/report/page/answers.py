@@ -100,7 +100,7 @@ def _count_wins(heats: Sequence[Heat], goal: str) -> str:
         name = winning_labels[0] if len(set(winning_labels)) == 1 else optimizer
         wins[name] = len(winning_labels)
     if not wins:
-        return f"No winner: on none of {len(heats)} workloads is one optimizer clearly first at a {goal}."
+        return f"No winner: no optimizer is clearly first at a {goal}, on any of {len(heats)} workloads."
     (name, count), *others = wins.most_common()
     sentence = f"{name} reaches and holds a {goal} first on {count} of {len(heats)} workloads"
     sentence += "".join(f", {name} on {count}" for name, count in others)

@@ -102,7 +102,7 @@ function drawMetric(id, metric, wantsLogarithmic) {
   const broken = shown.flatMap((each) =>
     each.broken.filter(curvesOf).map((run) => place(each, brokenTrace(curvesOf(run), run.name, each.color))));
   const unit = axis === "bytes" ? { ticksuffix: "B" } : {};
-  const scale = isOverview() ? { type: "log", minorloglabels: "complete" } : { type: "linear", rangemode: "tozero" };
+  const scale = isOverview() ? { type: "log", dtick: "D2", minorloglabels: "complete" } : { type: "linear", rangemode: "tozero" };
   const range = findRange(drawn.length ? drawn : shown.flatMap((each) => each.broken), metric);
   const settings = layout(
     { title: { text: group().axes[axis] }, exponentformat: "SI", ...scale, ...unit },

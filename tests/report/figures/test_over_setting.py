@@ -227,4 +227,4 @@ def test_lines_differ_in_colour_and_also_without_it(optimizers):
     assert looks[0].marker == marker(optimizers[0])
     assert looks[0].color == color(optimizers[0]) or optimizers.count(optimizers[0]) > 2
     assert len({look.marker for look in looks}) == len(optimizers)
-    assert min(np.linalg.norm(np.subtract(a.color, b.color)) for a, b in combinations(looks, 2)) > 0.15
+    assert min(np.linalg.norm(np.subtract(a.color, b.color)) for a, b in combinations(looks, 2)) > 0.13

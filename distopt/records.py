@@ -191,8 +191,8 @@ class Outcome(NamedTuple):
 class News(NamedTuple):
     """What happened since the last news: rows for the tables `commits`, `evals` and `events`."""
 
-    commits: list[Row]
-    evals: list[Row]
+    commits: Sequence[Row] = ()
+    evals: Sequence[Row] = ()
     run: int = 0  # the experiment's place in the launcher's list
     checkpoint: Checkpoint | None = None  # taken after these rows and all earlier ones
     events: Sequence[Row] = ()

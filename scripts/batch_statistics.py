@@ -23,7 +23,7 @@ from distopt.training.evaluation.evaluator import Evaluator
 from distopt.training.pipeline import statistics
 from distopt.training.plan.experiment import Experiment
 from distopt.training.worker.batches import Itinerary
-from distopt.training.worker.worker import Position
+from distopt.training.worker.state import WorkerState
 from distopt.training.worker.worker_programs import Replica
 from distopt.trees import paths
 
@@ -44,12 +44,12 @@ def rounds(experiment: Experiment, count: int) -> Iterator[tuple[Params, list[Mo
     """Train with the mean of parameters after every window; yield center, the workers' states, and the initial one."""
     replica = Replica(experiment)
     itineraries = [Itinerary(experiment, worker) for worker in range(experiment.workers)]
-    positions = [replica.begin() for _ in itineraries]
+    positions = [replica.start() for _ in itineraries]
     for _ in range(count):
         pairs = zip(positions, itineraries, strict=True)
-        flights = [replica.fly(position, itinerary.next()) for position, itinerary in pairs]
+        flights = [replica.compute_window(position, itinerary.next()) for position, itinerary in pairs]
         center = mean([flight.window.end for flight in flights])
-        positions = [Position(center, flight.local, flight.model, flight.rule) for flight in flights]
+        positions = [WorkerState(center, flight.local, flight.model, flight.rule) for flight in flights]
         yield center, [jax.tree.map(jnp.array, position.model) for position in positions], replica.model_state
 
 
@@ -75,7 +75,7 @@ def measure(experiment: Experiment, count: int = ROUNDS, every: int = BETWEEN) -
 def _evaluated_with(experiment: Experiment, which: str) -> Experiment:
     """Return an experiment with another setting of `model.statistics`; what it trains is the same."""
     settings = {**experiment.config, "model": {**experiment.config["model"], "statistics": which}}
-    return building.build(settings, experiment.dataset)
+    return building.build(settings, experiment.problem.dataset)
 
 
 def by_name(state: ModelState) -> Mapping[str, jax.Array]:

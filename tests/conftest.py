@@ -55,7 +55,7 @@ def pytest_runtest_protocol(item: pytest.Item) -> Iterator[None]:
         if not item.get_closest_marker("figures"):
             patch.setattr("distopt.report.figures.literal.Figure.savefig", _save_placeholder)
         if item.get_closest_marker("vectorized"):
-            patch.setattr("distopt.launchers.sim.are_short", lambda experiments: False)
+            patch.setattr("distopt.launchers.inprocess.engine_plan._is_short", lambda experiment, runs: False)
         return (yield)
 
 

@@ -188,7 +188,7 @@ def _measured(args: argparse.Namespace, question: "Question") -> int:
 
     planned = plan.plan(question)
     _left_out(planned.question.unfit)
-    for warning in planned.experiment.dataset.warnings if planned.experiment.dataset else ():
+    for warning in planned.experiment.problem.dataset.warnings if planned.experiment.problem.dataset else ():
         say(f"warning: {warning}", file=sys.stderr)
     for guess in filter(None, (method.guessed for method in planned.question.methods)):
         say(guess, file=sys.stderr)

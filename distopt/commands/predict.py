@@ -62,11 +62,11 @@ def main(args: argparse.Namespace) -> int:
     ):
         say(f"warning: {warning}", file=sys.stderr)
     found = {"cluster": str(cluster), **predict(cluster, load, stop["updates"], stop["seconds"])}
-    if experiment.stages > 1:
+    if experiment.sizes.stages > 1:
         found["pipeline_bubble"] = bubble(experiment.config)
     if load.regions is None:  # these have no real workers and servers
         known = args.memory and args.parameters is None
-        data = experiment.dataset if known else None
+        data = experiment.problem.dataset if known else None
         activations = footprint.activation_bytes(experiment) if data else 0
         servers = cluster.place_servers(load.workers).servers
         needed = footprint.on_ray(experiment, data, activations, servers, args.nodes)

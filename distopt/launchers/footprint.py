@@ -34,9 +34,9 @@ def on_ray(experiment: Experiment, data: Dataset | None, activations: int, serve
     arrays, params = memory(experiment, servers, nodes), tree_bytes(shapes(experiment).params)
     workers = math.ceil(experiment.workers / nodes)
     each = experiment.config["launcher"].get("workers_per_actor") or experiment.mode == "allreduce"
-    each = each or experiment.devices > 1
+    each = each or experiment.sizes.devices > 1
     actors = math.ceil(workers / each) if each else min(workers, cores()) if nodes == 1 else workers
-    evaluates = wanted(experiment.config) or bool(experiment.goals)
+    evaluates = wanted(experiment.config) or bool(experiment.evaluation.goals)
     team_size = count_team(experiment.config)
     worker, server = {"activations": activations, "runtime": team_size * ACTOR}, {"runtime": ACTOR}
     node = {"driver": DRIVER + RAY, "evaluator": ACTOR * evaluates, "store": (STORED + evaluates) * params}
@@ -57,11 +57,11 @@ def simulated(experiment: Experiment, data: Dataset | None, activations: int) ->
     params, computing = tree_bytes(shapes(experiment).params), min(workers, cores())
     held = workers * (worker["local"] + worker["rule"]) + server.get("rule", 0) + server.get("pulled", 0)
     held += server.get("clients", 0) if experiment.start else 0  # a simulation writes checkpoints without a copy
-    own = workers * params if experiment.peering or server.get("replies") else 0
-    ended = min(workers, experiment.quorum + computing)  # those of an update, and those computed ahead meanwhile
+    own = workers * params if experiment.method.peering or server.get("replies") else 0
+    ended = min(workers, experiment.budget.quorum + computing)  # those of an update, and those computed ahead meanwhile
     windows = ended * params + computing * (worker["gradients"] + activations)
     windows += computing * (params + worker["gradients"]) * (params <= KEPT_UP_TO)  # freed, but kept by each thread
-    frozen = tree_bytes(converted.frozen) if (converted := experiment.model.converted) else 0
+    frozen = tree_bytes(converted.frozen) if (converted := experiment.problem.model.converted) else 0
     return SIMULATOR + 2 * _data_bytes(data) + frozen + server.get("center", params) + held + own + windows
 
 

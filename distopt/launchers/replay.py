@@ -19,13 +19,13 @@ from distopt.runs.identity import remove_code_folders
 from distopt.runs.moved import relocate
 from distopt.schema import Affects, affects
 from distopt.settings import flat
-from distopt.training.building import taught
+from distopt.training.building import add_teacher_outputs
 from distopt.training.plan.experiment import Experiment
 from distopt.training.worker import devices
 from distopt.training.worker.worker_programs import Replica
 
 CLOCK = "virtual"
-TOGETHER = False
+PLANS_ENGINE = False
 
 
 def check(experiment: Experiment) -> list[str]:
@@ -34,7 +34,7 @@ def check(experiment: Experiment) -> list[str]:
     recorded = trace.read(path)
     recorded.verify(recorded.assign_clients(experiment))
     if not path.is_dir():
-        if experiment.optimizer.synchrony.start_after:
+        if experiment.method.optimizer.synchrony.start_after:
             raise ResultsError(
                 f"launcher.trace={path}: a CSV does not say when workers that start late (optimizer.warm_start) pulled "
                 "the center; give the run's folder instead"
@@ -44,7 +44,7 @@ def check(experiment: Experiment) -> list[str]:
     stored = relocate(run.config, path, run.info.get("contents") or {})
     if unlike := differences(stored, completed(experiment.config)):
         raise ResultsError(f"launcher.trace={path}: is of another configuration: {'; '.join(unlike)}")
-    pulls, fetch = pulls_apart(experiment), experiment.optimizer.synchrony.fetch
+    pulls, fetch = pulls_apart(experiment), experiment.method.optimizer.synchrony.fetch
     if staleness.contradictions(recorded.commits, recorded.events, pulls=pulls, fetch=fetch):
         raise ResultsError(
             f"launcher.trace={path}: its workers pulled the center without a commit, and no events say when; run it "
@@ -66,16 +66,16 @@ def _spread(experiment: Experiment) -> list[str]:
 
 
 def launch(experiments: Sequence[Experiment], watch: Watch, interrupted: Interrupted) -> Launch:
-    """Train in the order of `launcher.trace`; see `distopt.launchers`."""
-    (experiment,) = taught(experiments)
+    """Train in the order of `launcher.trace`; see `Launcher`."""
+    (experiment,) = add_teacher_outputs(experiments)
     recorded = trace.read(Path(experiment.config["launcher"]["trace"]))
     experiment = recorded.assign_clients(experiment)
     watch.enter("compile")
     replica = Replica(experiment, brief=True)
     engine = InParts(experiment, replica, orders) if (orders := recorded.orders) else Single(experiment, replica)
-    order = recorded.updates(pull=experiment.optimizer.worker.pull, queued=engine.queued)
+    order = recorded.updates(pull=experiment.method.optimizer.worker.pull, queued=engine.queued)
     outcome = yield from train(experiment, order, engine, replica, watch, interrupted, finishes=recorded.finished)
-    yield News([], [], outcome=outcome)
+    yield News(outcome=outcome)
 
 
 def differences(recorded: Mapping[str, Any], now: Mapping[str, Any]) -> list[str]:

@@ -40,7 +40,7 @@ def warnings(experiment: Experiment, overrides: Overrides) -> list[str]:
 def describe_spread(experiment: Experiment, overrides: Overrides) -> list[str]:
     """Return that the workers are unequal, if that comes with the cluster's file and not from the command."""
     settings = experiment.config["cluster"]
-    if (spread := settings["step"]["spread"]) < UNEQUAL or SPREAD in overrides or experiment.clients == 1:
+    if (spread := settings["step"]["spread"]) < UNEQUAL or SPREAD in overrides or experiment.budget.clients == 1:
         return []
     return [
         f"cluster={settings['name']} has unequal workers: their mean step times vary by {spread:.0%}, and a barrier "
@@ -83,13 +83,13 @@ def _derived(experiment: Experiment) -> str:
     )
     if seconds < LAUNCH_S:
         told += "; so small a step cannot fill the device, and will take longer"
-    if is_stand_in(experiment) and count_tokens(experiment) == experiment.batch_size:
+    if is_stand_in(experiment) and count_tokens(experiment) == experiment.budget.batch_size:
         told += ". For a language model, give the tokens of a step as batch_size"
     return told
 
 
 def _describe_batch(experiment: Experiment) -> str:
-    samples, tokens = experiment.batch_size, count_tokens(experiment)
+    samples, tokens = experiment.budget.batch_size, count_tokens(experiment)
     if tokens > samples:
         return f"{tokens:,} tokens (batch_size={samples})"
     return f"{samples:,} samples, taken as {tokens:,} tokens," if is_stand_in(experiment) else f"{samples:,} samples"

@@ -77,9 +77,9 @@ class Trace(NamedTuple):
 
     def assign_clients(self, experiment: Experiment) -> Experiment:
         """Return an experiment with the sampled clients of the recorded run. A dropped commit may tell none."""
-        if not (self.whole and experiment.clients > experiment.workers and "client" in self.commits):
+        if not (self.whole and experiment.budget.clients > experiment.workers and "client" in self.commits):
             return experiment
-        known = self.commits[self.commits["client"].between(0, experiment.clients - 1)]
+        known = self.commits[self.commits["client"].between(0, experiment.budget.clients - 1)]
         windows = zip(known["worker"].tolist(), (known["sequence"] - 1).tolist(), strict=True)
         clients = dict(zip(windows, known["client"].astype(int).tolist(), strict=True))
         return experiment.with_clients(lambda worker, number: clients.get((worker, number)))
@@ -142,11 +142,11 @@ class Trace(NamedTuple):
                 budget has, or a commit of a worker whose last one is not answered.
         """
         n, happened, shrank = experiment.workers, self.happened, self.shrank
-        left, windows = experiment.budget.tolist(), [0] * n
-        if experiment.counts_rounds:
-            left = [rounds * experiment.window for rounds in experiment.windows]
+        left, windows = experiment.budget.steps.tolist(), [0] * n
+        if experiment.budget.counts_rounds:
+            left = [rounds * experiment.budget.window for rounds in experiment.budget.windows]
         waiting, lasts = set[int](), self._lasts()
-        admission = Admission(experiment.optimizer.synchrony, n)
+        admission = Admission(experiment.method.optimizer.synchrony, n)
         for i, (worker, steps, share) in enumerate(zip(self._column("worker"), self.steps, self.shares, strict=True)):
             for returned in happened.get(i, {}).get("returned", ()):
                 admission.pull(returned)
@@ -158,16 +158,16 @@ class Trace(NamedTuple):
                 raise ResultsError(f"{where} commits while the first one is still training alone")
             if worker in waiting:
                 raise ResultsError(f"{where} commits twice within one update, or before it is answered")
-            if not 0 <= steps <= experiment.window:
-                raise ResultsError(f"{where} took {steps} local steps; a window has 1 to {experiment.window}")
+            if not 0 <= steps <= experiment.budget.window:
+                raise ResultsError(f"{where} took {steps} local steps; a window has 1 to {experiment.budget.window}")
             if left[owner] < max(steps, 1):
                 raise ResultsError(
-                    f"{where} commits more often than its budget of {experiment.budget[owner]} local steps allows: "
-                    "raise epochs, or set epochs=null"
+                    f"{where} commits more often than its budget of {experiment.budget.steps[owner]} local steps "
+                    "allows: raise epochs, or set epochs=null"
                 )
             windows[owner] += 1
-            taken = steps or experiment.steps(owner, windows[owner], left[owner])
-            left[owner] -= experiment.window if experiment.counts_rounds else taken
+            taken = steps or experiment.budget.count_window_steps(owner, windows[owner], left[owner])
+            left[owner] -= experiment.budget.window if experiment.budget.counts_rounds else taken
             if not shrank:
                 waiting.add(worker)
                 waiting -= set(admission.commit(worker, last=left[worker] == 0).released)

@@ -26,7 +26,7 @@ def cluster(experiment: Experiment) -> Cluster:
     found = Cluster.from_settings(modes.cluster_settings(experiment.config)).scaled(proxy_scale(experiment))
     launcher = experiment.config["launcher"]
     found = found._replace(continues=launcher["name"] == "sim" and launcher.get("on_worker_loss") == "continue")
-    if experiment.peering:  # there is no server, and the ports are those of the workers
+    if experiment.method.peering:  # there is no server, and the ports are those of the workers
         found = found._replace(colocated=False, shared=found.shared or GOSSIP_LINKS.is_in(experiment.config["release"]))
     if found.collective:
         gathered = gathers(experiment) and not requantizes(experiment)
@@ -45,12 +45,12 @@ def requantizes(experiment: Experiment) -> bool:
 
 def workload(experiment: Experiment) -> Workload:
     """Return what an experiment asks of a cluster."""
-    rules, layout = experiment.optimizer, shapes(experiment)
+    rules, layout = experiment.method.optimizer, shapes(experiment)
     served, sent = modes.collective(experiment.config) == "server", traffic(layout, rules.synchrony)
     return Workload(
         workers=experiment.workers,
-        window=experiment.window,
-        steps=experiment.budget,
+        window=experiment.budget.window,
+        steps=experiment.budget.steps,
         synchrony=rules.synchrony,
         until=rules.worker.steps.until,
         bytes_up=sent.up,
@@ -59,10 +59,10 @@ def workload(experiment: Experiment) -> Workload:
         apart=apart(experiment) if not served and rules.synchrony.barrier(experiment.workers) else None,
         parameters=sum(leaf.size for leaf in jax.tree.leaves(layout.params)),
         seed=experiment.seed,
-        batch_size=experiment.batch_size,
-        peering=experiment.peering,
+        batch_size=experiment.budget.batch_size,
+        peering=experiment.method.peering,
         regions=_regions(experiment, layout.params),
-        cohorts=experiment.cohorts,
+        cohorts=experiment.budget.cohorts,
         own_replies=replies(experiment),
         periodic=sent.periodic,
         has_client_state=isinstance(layout.reply, Seat),
@@ -82,12 +82,12 @@ def suspends(experiment: Experiment) -> bool:
 
 def pulls_apart(experiment: Experiment) -> bool:
     """Return whether workers may pull the center at another moment than with the reply to a commit."""
-    return experiment.optimizer.pulls_apart or queued(experiment)
+    return experiment.method.optimizer.pulls_apart or queued(experiment)
 
 
 def _regions(experiment: Experiment, params: Params) -> Regions | None:
     """Return what the servers of regions ask of a cluster; None: all workers have the same server."""
-    above, groups = experiment.optimizer.above, experiment.optimizer.synchrony.groups
+    above, groups = experiment.method.optimizer.above, experiment.method.optimizer.synchrony.groups
     if above is None or groups is None:
         return None
     traced = jax.eval_shape(lambda p: exchange(above.rules, p, groups), params)

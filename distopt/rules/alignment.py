@@ -4,7 +4,7 @@ from typing import Any
 
 import jax
 
-from distopt.rules.interface import State
+from distopt.rules.pytrees import State
 
 
 def align_state(state: State, version: Any) -> State:

@@ -12,12 +12,15 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 
 from distopt.errors import ResultsError
+from distopt.launchers.inprocess.engine_plan import plan_engine
+from distopt.launchers.interface import load_launcher
 from distopt.optimizers.schedules import DURATIONS, ENDLESS
-from distopt.records import COLUMNS, Checkpoint
+from distopt.records import ANSWERED, COLUMNS, Checkpoint
 from distopt.runs import checkpoints
 from distopt.schema import BUDGETS, SAMPLE_BUDGETS
 from distopt.settings import changed, flat
 from distopt.training import building
+from distopt.training.plan.budget import Budget
 from distopt.training.plan.experiment import Experiment
 
 if TYPE_CHECKING:
@@ -38,48 +41,45 @@ def count_shared_commits(longer: Experiment, run: "Run") -> int:
     Raises:
         ResultsError: the run cannot be continued, or the new budget would not train it further.
     """
-    shorter = building.build(with_budgets_of(longer.config, run.config), longer.dataset, longer.weights)
+    shorter = building.build(with_budgets_of(longer.config, run.config), longer.problem.dataset, longer.problem.weights)
     workers, steps = (run.commits[column].to_numpy(np.int64) for column in ("worker", "steps"))
     taken = np.bincount(workers, steps, longer.workers)
     if problem := _find_obstacle(longer, run, taken) or _find_changed_schedule(shorter, longer):
         raise ResultsError(f"resume={run.folder}: {problem}")
-    room = np.minimum(shorter.budget, longer.budget) - count_margin(longer)
-    room = np.where(shorter.budget == longer.budget, np.inf, room)
+    room = np.minimum(shorter.budget.steps, longer.budget.steps) - count_margin(longer.budget)
+    room = np.where(shorter.budget.steps == longer.budget.steps, np.inf, room)
     if (room < 0).any() or _changes_engine(shorter, longer):
         return -1
     taken_by_then = run.commits.groupby("worker")["steps"].cumsum().to_numpy()
     return int(next(iter(np.flatnonzero(taken_by_then > room[workers])), len(workers)))
 
 
-def count_margin(experiment: Experiment) -> int:
+def count_margin(budget: Budget) -> int:
     """Return the steps that a worker must have left at a checkpoint: its next window, which may be under way.
 
     Without a barrier, that window's commit may already wait at the server, and must not have been its last.
     """
-    return experiment.window + (not experiment.optimizer.synchrony.barrier(experiment.workers))
+    return budget.window + (not budget.synchrony.barrier(budget.workers))
 
 
 def _changes_engine(shorter: Experiment, longer: Experiment) -> bool:
     """Return whether only the longer run has a faster engine, which rounds differently; the shorter one is cheap."""
-    if longer.config["launcher"]["name"] != "sim":
+    if not load_launcher(longer.config).PLANS_ENGINE:
         return False
-    from distopt.launchers.sim import WORTHWHILE, chained, choose_width
-
-    engines = {(chained(each), choose_width([each]) >= WORTHWHILE) for each in (shorter, longer)}
-    return len(engines) > 1
+    return plan_engine([shorter]).kind is not plan_engine([longer]).kind
 
 
 def _find_obstacle(longer: Experiment, run: "Run", taken: np.ndarray) -> str | None:
     """Return why a run would get no further, given the steps that each worker has taken; None if it would."""
-    reason, settings = run.info.get("reason") or "", flat(longer.config)
-    if run.status == "diverged" or (run.status == "stopped" and not reason.startswith(BUDGETS)):
-        return f"the run is {run.status} ({reason}), and a larger budget does not change that"
+    settings = flat(longer.config)
+    if run.status in ANSWERED and run.stop and not run.stop.is_by_budget:
+        return f"the run is {run.status} ({run.stop.reason}), and a larger budget does not change that"
     if not checkpoints.exists(run.folder):
         return f"the run kept no checkpoint; {ANEW}, and add checkpoint.seconds=600 to be able to continue that"
     for key, column in (("stop.updates", "update"), ("stop.seconds", "time_s")):
         if settings[key] is not None and settings[key] <= run.commits[column].max():
             return f"the run has already reached {key}={settings[key]}; raise it, or set it to null"
-    if (longer.budget <= taken).all():
+    if (longer.budget.steps <= taken).all():
         key = next(key for key in SAMPLE_BUDGETS if settings[key] is not None)
         return f"the run has already used up {key}={settings[key]}; raise it, or set it to null"
     return None
@@ -88,7 +88,7 @@ def _find_obstacle(longer: Experiment, run: "Run", taken: np.ndarray) -> str | N
 def _find_changed_schedule(shorter: Experiment, longer: Experiment) -> str | None:
     """Return why the longer run would have had other learning rates so far; None if it would have had the same."""
     schedule = longer.config["schedule"]
-    if schedule["name"] == "constant" or shorter.reach == longer.reach:
+    if schedule["name"] == "constant" or shorter.budget.reach == longer.budget.reach:
         return None
     durations = [*(schedule.get(key, 0) for key in DURATIONS), *schedule.get("milestones", ())]
     is_absolute = schedule["name"] in ENDLESS and not any(0 < duration < 1 for duration in durations)

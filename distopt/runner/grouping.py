@@ -2,8 +2,8 @@
 
 from collections.abc import Hashable, Mapping, Sequence
 
-from distopt.runner import run as runner
 from distopt.runner.attempts import Job
+from distopt.runner.engines import may_train_together
 
 MANY = 8  # runs that are worth programs of their own if they train together
 
@@ -24,7 +24,7 @@ def together(jobs: Mapping[int, Job]) -> list[list[int]]:
     """Group runs that differ only in seed and numbers, if their launcher trains several at once."""
     groups: dict[Hashable, list[int]] = {}
     for i, job in jobs.items():
-        alone = not runner.trains_together(job.plain) or job.plain.get("name") or job.plain.get("resume")
+        alone = not may_train_together(job.plain) or job.plain.get("name") or job.plain.get("resume")
         groups.setdefault(i if alone else (job.family, job.sources, job.output), []).append(i)
     return list(groups.values())
 

@@ -36,23 +36,24 @@ from distopt.training.plan import per_client, state_dict
 from distopt.training.plan.experiment import Experiment
 from distopt.training.plan.flops import step_flops
 from distopt.training.plan.shapes import count_gradients
-from distopt.training.worker.worker_programs import beginning
+from distopt.training.worker.worker_programs import draw_initial_values
 from distopt.trees import unnamed
 
 if TYPE_CHECKING:
     from distopt.runs.results import Run
 
 
-class Records:
-    """What is kept of one run: its folder, and the trackers that follow it."""
+class ActiveRun:
+    """The runner's one object for a run: its experiment, its warnings, its folder, its trackers and its outcome."""
 
     def __init__(
         self, experiment: Experiment, clock: str, together: int, console: Console, cut: Cut | None, said: set[str]
     ) -> None:
-        self._experiment = experiment
+        self.experiment = experiment
         self._console, self._said = console, said
         self._cut = cut
-        self._margin, self._nears_end = count_margin(experiment), not checkpoints.wanted(experiment.config)
+        self.outcome: Outcome | None = None  # once the launcher has reported it
+        self._margin, self._nears_end = count_margin(experiment.budget), not checkpoints.wanted(experiment.config)
         self._info = _info(experiment, clock) | (cut.info if cut else {})
         if together > 1:
             self._info["trained_together"] = together
@@ -71,7 +72,7 @@ class Records:
 
     def open(self, locks: ExitStack) -> None:
         """Make the folder, or open the one of the run to resume; it stays locked until `locks` closes at most."""
-        config, cut = self._experiment.config, self._cut
+        config, cut = self.experiment.config, self._cut
         if cut and not cut.is_extended:
             folder, lock = cut.folder, cut.lock
         else:
@@ -82,20 +83,20 @@ class Records:
             if cut.start:
                 copy_beginning(cut.folder, folder, cut.start, self._info)
             cut.lock.release()
-        self._tracking = Tracking(config, self._info, folder, self._experiment.evaluate_every, self.warn)
+        self._tracking = Tracking(config, self._info, folder, self.experiment.evaluation.every, self.warn)
         for problem in cut.problems if cut else ():
             self.warn(problem)
         self._keep_code(folder)
         self._recorder = Recorder(folder, self._info, lock, cut and cut.start)
         if cut and (cut.start or not cut.is_extended):
             self._undo(cut.reason, **cut.change)
-        if (data := self._experiment.dataset) and data.encoding.storable:
+        if (data := self.experiment.problem.dataset) and data.encoding.storable:
             with replacing(folder / encoding.FILE) as file:
                 np.savez(file, allow_pickle=False, **data.encoding.arrays)
 
     def _keep_code(self, folder: Path) -> None:
-        if bundles := plugins.bundles(self._experiment.config):
-            trust.keep_code(folder, self._experiment.config, bundles)
+        if bundles := plugins.bundles(self.experiment.config):
+            trust.keep_code(folder, self.experiment.config, bundles)
         for name, each in bundles.items():
             if why := code.refusal(each):
                 way = "only this process can resume or replay the run, unless you move the code into a file"
@@ -117,10 +118,11 @@ class Records:
         if news.undone:
             self._undo(news.undone)
         self._tracking.log(news)
+        self.outcome = news.outcome or self.outcome
 
     def _note_progress(self, news: News) -> None:
         """Keep the last checkpoint before a worker's last window, from which a longer run can continue."""
-        budget, window = self._experiment.budget, self._experiment.window
+        budget, window = self.experiment.budget.steps, self.experiment.budget.window
         self._nears_end = self._nears_end or any(
             row["sequence"] * window + self._margin > budget[row["worker"]] for row in news.commits
         )
@@ -130,9 +132,9 @@ class Records:
     def finish(self, outcome: Outcome, seconds: Mapping[str, float]) -> "Run":
         """Close everything and return the results."""
         details = {**outcome.details, "peak_memory_bytes": peak_memory()}
-        rules = self._experiment.optimizer
+        rules = self.experiment.method.optimizer
         try:
-            center, whole = outcome.center and with_state(self._experiment, outcome.center), True
+            center, whole = outcome.center and with_state(self.experiment, outcome.center), True
         except (MemoryError, RuntimeError) as error:  # the parameters must be kept all the same
             center, whole = outcome.center, False
             self.warn(f"model.npz lacks the model state ({reason(error)}); `distopt.load` recomputes it from the data")
@@ -140,23 +142,23 @@ class Records:
         finished = self._recorder.finish(
             told,
             seconds,
-            pulls=pulls_apart(self._experiment),
+            pulls=pulls_apart(self.experiment),
             fetch=rules.synchrony.fetch,
             evaluated=rules.evaluated_words,
         )
         self._show(told)
-        if center and whole and per_client.wanted(self._experiment.config, rules):
-            self._beside(CLIENTS, client_table(self._experiment, center))
+        if center and whole and per_client.wanted(self.experiment.config, rules):
+            self._beside(CLIENTS, client_table(self.experiment, center))
         self._tracking.finish(finished.status, finished.summary)
         return finished
 
     def _show(self, outcome: Outcome) -> None:
         """Write what the task shows of the final parameters, beside the other results."""
-        experiment = self._experiment
-        task, result = experiment.model, experiment.optimizer.result
+        experiment = self.experiment
+        task, result = experiment.problem.model, experiment.method.optimizer.result
         if task.show is None or outcome.center is None or (result and result.members):
             return
-        params, state, _ = beginning(experiment)
+        params, state, _ = draw_initial_values(experiment)
         text = task.show(unnamed(outcome.center, params), state, jax.random.key(experiment.seed))
         if text is not None:
             self._beside(SHOWN, text.encode())
@@ -172,7 +174,7 @@ class Records:
 
 def _info(experiment: Experiment, clock: str) -> dict[str, Any]:
     """Return what `run.json` holds from the start."""
-    data, converted = experiment.dataset, experiment.model.converted
+    data, converted = experiment.problem.dataset, experiment.problem.model.converted
     # A pretrained model is converted in another process, so this one has not imported them.
     frameworks = hub.PACKAGES if experiment.config["model"]["name"] == "hf" else ["torch"] if converted else []
     return {
@@ -186,29 +188,30 @@ def _info(experiment: Experiment, clock: str) -> dict[str, Any]:
         "launcher": experiment.config["launcher"]["name"],
         "mode": experiment.mode,
         "workers": experiment.workers,
-        "clients": experiment.clients,
-        "attackers": [*attackers(experiment.config["attack"], experiment.clients)],
+        "clients": experiment.budget.clients,
+        "attackers": [*attackers(experiment.config["attack"], experiment.budget.clients)],
         "weighable": can_weigh(experiment.config),
-        "parameters": experiment.parameters,
-        "converted": experiment.model.converted is not None,
-        "execution": experiment.model.converted and ("eager" if experiment.model.eager else "converted"),
+        "parameters": experiment.problem.parameters,
+        "converted": experiment.problem.model.converted is not None,
+        "execution": experiment.problem.model.converted
+        and ("eager" if experiment.problem.model.eager else "converted"),
         state_dict.KEY: converted and state_dict.describe_state_dict(converted, experiment.config["model"])._asdict(),
-        "evaluated": experiment.optimizer.evaluated_words,
-        "peering": experiment.peering.told if experiment.peering else None,
-        "pulls": experiment.optimizer.worker.pull,
+        "evaluated": experiment.method.optimizer.evaluated_words,
+        "peering": experiment.method.peering.told if experiment.method.peering else None,
+        "pulls": experiment.method.optimizer.worker.pull,
         "step_flops": count_gradients(experiment) * step_flops(experiment),
         "train_samples": data.size if data else None,
         "classes": data.classes if data else None,
         "kind": data.kind if data else None,
         "shape": list(data.shape) if data else None,
         "data": list(data.told) if data else [],
-        "adapter": dict(experiment.model.notes),
+        "adapter": dict(experiment.problem.model.notes),
         "detected": dict(data.detected) if data else {},
-        "metrics": [metric._asdict() for metric in experiment.evaluated],
-        "optimum": known(experiment).optimum.value if experiment.model.optimum else None,
+        "metrics": [metric._asdict() for metric in experiment.evaluation.metrics],
+        "optimum": known(experiment).optimum.value if experiment.problem.model.optimum else None,
         "constant_loss": compute_constant_loss(experiment),
-        "shard_sizes": [len(shard) for shard in experiment.shards] if data else None,
-        "local_steps": int(experiment.budget.sum()) if experiment.limited else None,
+        "shard_sizes": [len(shard) for shard in experiment.problem.shards] if data else None,
+        "local_steps": int(experiment.budget.steps.sum()) if experiment.budget.limited else None,
         "warnings": [],
         **provenance(list_distributions(experiment.config, frameworks)),
     }
@@ -216,8 +219,8 @@ def _info(experiment: Experiment, clock: str) -> dict[str, Any]:
 
 def _teacher(experiment: Experiment) -> dict[str, Any] | None:
     """Return what tells in `run.json` who teaches: optimizer, seed, and a hash of all settings but the seed."""
-    if not (experiment.dataset and experiment.dataset.teacher):
+    if not (experiment.problem.dataset and experiment.problem.dataset.teacher):
         return None
-    config = experiment.dataset.teacher.config
+    config = experiment.problem.dataset.teacher.config
     name, settings = config["optimizer"]["name"], configuration.fingerprint({**config, "seed": None})
     return {"optimizer": name, "seed": config["seed"], "settings": settings}

@@ -6,8 +6,9 @@ from typing import Any
 from distopt import models
 from distopt.config import located
 from distopt.errors import DistoptError
+from distopt.launchers.interface import is_virtual
+from distopt.runner.preparation import ensure_validated
 from distopt.runner.resources import Resources
-from distopt.runner.run import checked, is_virtual
 from distopt.system import gpus, process
 from distopt.training import building
 from distopt.training.pipeline.factories import once
@@ -31,7 +32,7 @@ def find_framework(configs: Configs) -> gpus.Framework | None:
     if not first_configs or not all(name == "hf" or models.is_foreign(name) for name in first_configs):
         return gpus.JAX
     try:
-        frameworks = {once(_build_for_framework, checked(config)) for config in first_configs.values()}
+        frameworks = {once(_build_for_framework, ensure_validated(config)) for config in first_configs.values()}
     except DistoptError:  # such a run fails by itself
         return gpus.JAX
     return frameworks.pop() if len(frameworks) == 1 else gpus.JAX

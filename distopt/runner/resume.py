@@ -123,7 +123,7 @@ def require_same_inputs(experiment: Experiment) -> None:
         recorded = dict(read_mapping(folder / "run.json").get("contents") or {})
     except BROKEN:  # the trace is a CSV file, or its reader says what is wrong
         return
-    for key in find_changes(recorded, hash_built(config, experiment.dataset)):
+    for key in find_changes(recorded, hash_built(config, experiment.problem.dataset)):
         if affects(key, Affects.REPLAY) and not names_code(key):
             if config["resume"]:
                 raise _another_run(folder, describe_change(key, config))

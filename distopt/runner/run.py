@@ -10,32 +10,27 @@ from rich.console import Console
 
 from distopt import config as configuration
 from distopt import plugins
-from distopt.config.recorded import adopt_stored_run
 from distopt.errors import ConfigError, DistoptError, out_of_memory, unwritten
-from distopt.launchers import launcher as launcher_of
-from distopt.records import Outcome, Watch
+from distopt.launchers.interface import is_virtual, load_launcher
+from distopt.launchers.saved_state import LoopState
+from distopt.records import Watch
 from distopt.runner.display import Display
-from distopt.runner.kept import Records
-from distopt.runner.resume import Cut, earlier_attempt, extend, kept_code, pick_up, require_same_inputs
-from distopt.runs.checkpoints import wanted
+from distopt.runner.kept import ActiveRun
+from distopt.runner.preparation import BuiltRun, build_runs, check, take_devices, validate_run
+from distopt.runner.resume import earlier_attempt, kept_code
+from distopt.runner.title import describe_runs
+from distopt.runs.stops import ABORTED, Cause, Stop
 from distopt.system import garbage, gpus, model_errors
 from distopt.system.signals import Interrupt
-from distopt.training import building
-from distopt.training.checks import contract, probes
-from distopt.training.checks.runnable import require_runnable
-from distopt.training.checks.warnings import warnings_of
+from distopt.training.checks import probes
 from distopt.training.pipeline import debugging
 from distopt.training.plan import module_device
 from distopt.training.plan.experiment import Experiment
 from distopt.training.plan.layout import describe_muon
-from distopt.training.plan.loaded_weights import refresh_model
 from distopt.training.worker import devices
 
 if TYPE_CHECKING:
     from distopt.runs.results import Run
-
-
-ABORTED = "aborted"
 
 
 def run(
@@ -61,13 +56,14 @@ def run(
     composed = config if isinstance(config, DictConfig) else configuration.from_plain(config)
     if composed.get("seeds") is not None:
         raise ConfigError(f"seeds={composed.seeds} are several runs: use `distopt run`, or `distopt.sweep` in Python")
-    with gpus.withheld(), plugins.frozen(kept_code(composed, console or Console(quiet=True))):
-        plain = configuration.validate(composed)
-        _take_devices(plain)  # before the search for an earlier attempt, which may compute
-        if folder := earlier_attempt(plain, console or Console(quiet=True)):
+    console = console or Console(quiet=True)
+    with gpus.withheld(), plugins.frozen(kept_code(composed, console)):
+        validated = configuration.validate(composed)
+        take_devices(validated)  # before the search for an earlier attempt, which may compute
+        if folder := earlier_attempt(validated, console):
             composed = configuration.continuing(composed, folder)
-        (finished,) = run_together([composed], console, watch, interrupt=Interrupt(listens=signals))
-    return finished
+        (result,) = run_together([composed], console, watch, interrupt=Interrupt(listens=signals))
+    return result
 
 
 @plugins.frozen()
@@ -79,7 +75,7 @@ def run_together(
     interrupt: Interrupt | None = None,
     said: set[str] | None = None,
 ) -> list["Run"]:
-    """Run experiments that differ only in seed and numbers; several need a launcher with `TOGETHER`. See `run`.
+    """Run experiments that differ only in seed and hyperparameters; several must be simulated. See `run`.
 
     Each leaves the same folder as if it had run alone; the seconds in `run.json` are its share of the whole. What
     earlier runs have `said` in a sweep, of their data or as a warning, is not shown again. Plain containers must be
@@ -87,188 +83,107 @@ def run_together(
     """
     watch = watch or Watch()
     console = console or Console(quiet=True)
-    plain = [adopt_stored_run(configuration.located(checked(config))) for config in configs]
-    _take_devices(plain[0])
     interrupt = interrupt or Interrupt(listens=False)
-    with devices.multiplying(plain[0]), devices.defaulting(plain[0]), ExitStack() as locks:
-        cuts = [pick_up(each, locks) if each["resume"] else None for each in plain]
-        built, records = _prepare(plain, cuts, console, set() if said is None else said, locks)
-        if (converted := built[0].model.converted) and devices.is_sharded(plain[0]):
-            locks.callback(converted.move_frozen, None)  # the next run may have other devices
+    shows_title = said is None  # a sweep has its own line for each run
+    said = set() if said is None else said
+
+    validated = [validate_run(config) for config in configs]
+    take_devices(validated[0])
+    with devices.multiplying(validated[0]), devices.defaulting(validated[0]), ExitStack() as resources:
+        built = build_runs(validated, resources)
+        runs = _check_runs(built, console, said)
         with interrupt:
-            for record in records:
-                record.open(locks)
-            for start in [each.start for each in built if each.start]:
-                watch.add(start.numbers["seconds"])
-            outcomes = _drive(built, launcher_of(plain[0]), records, watch, console, interrupt, said is None)
-            watch.enter("evaluate")
-            seconds = {phase: value / len(built) for phase, value in watch.seconds.items()}
-            finished = [record.finish(outcome, seconds) for record, outcome in zip(records, outcomes, strict=True)]
-    garbage.look_if_grown(lambda: sum(each.nbytes for each in jax.live_arrays()))
-    if not interrupt.listens and any(outcome.reason == ABORTED for outcome in outcomes):
+            _open_folders(runs, watch, resources)
+            with _make_display(runs, console, shows_title=shows_title) as display:
+                early_stop = _train_runs(runs, watch, display, interrupt)
+            results = _save_runs(runs, early_stop, watch)
+    garbage.look_if_grown(lambda: sum(array.nbytes for array in jax.live_arrays()))
+    if early_stop and early_stop.cause is Cause.ABORT and not interrupt.listens:
         raise KeyboardInterrupt
-    return finished
+    return results
 
 
-def _take_devices(config: Mapping[str, Any]) -> None:
-    """Get the GPUs if a run trains in this process, and as many parts of the CPU as it has devices."""
-    if is_virtual(config):
-        gpus.take()
-    devices.ask(config)
+def _check_runs(built: Sequence[BuiltRun], console: Console, said: set[str]) -> list[ActiveRun]:
+    """Check runs, and show what was inferred and what is doubtful; raises DistoptError if they cannot run."""
+    first = built[0].experiment
+    with debugging.muted(first.config):
+        warnings_by_run = check([experiment for experiment, _ in built])
+    device_warnings = module_device.place(first.config, first.problem.model) if is_virtual(first.config) else []
+    _show_inferences(first, console, said)
+    clock = load_launcher(first.config).CLOCK
+    runs = []
+    for (experiment, resumed), warnings in zip(built, warnings_by_run, strict=True):
+        active = ActiveRun(experiment, clock, len(built), console, resumed, said)
+        for warning in warnings + device_warnings:
+            active.warn(warning)
+        runs.append(active)
+    return runs
 
 
-def checked(config: Mapping[Any, Any]) -> Mapping[str, Any]:
-    """Validate a composed configuration; plain containers are checked already. Raises ConfigError."""
-    return configuration.validate(config) if isinstance(config, DictConfig) else config
-
-
-def _prepare(
-    plain: Sequence[Mapping[str, Any]], cuts: Sequence[Cut | None], console: Console, said: set[str], held: ExitStack
-) -> tuple[list[Experiment], list[Records]]:
-    """Build and check experiments, and show their warnings; nothing is written yet. Devices are `held` for them."""
-    first = building.build(plain[0])
-    if first.model.eager:
-        held.enter_context(gpus.keep_jax_on_cpu())
-        held.callback(module_device.release)
-    if refresh_model(first.config, first.dataset):
-        first = building.build(plain[0], first.dataset)
-    require_same_inputs(first)
-    shared = first.weights if plain[0]["init_from"] and not first.model.converted else None  # else the seed draws them
-    built = [first, *(building.build(each, first.dataset, shared) for each in plain[1:])]
-    cuts = [extend(cut, each) if cut and cut.is_extended else cut for each, cut in zip(built, cuts, strict=True)]
-    built = [each._replace(start=cut and cut.start) for each, cut in zip(built, cuts, strict=True)]
-    with debugging.muted(plain[0]):
-        launcher, found = launcher_of(plain[0]), check(built)
-    of_device = module_device.place(first.config, first.model) if is_virtual(first.config) else []
-    records = [
-        Records(experiment, launcher.CLOCK, len(built), console, cut, said)
-        for experiment, cut in zip(built, cuts, strict=True)
-    ]
-    for line in (*(first.dataset.told if first.dataset else ()), *probes.told(first), *describe_muon(first)):
+def _show_inferences(experiment: Experiment, console: Console, said: set[str]) -> None:
+    """Print how the user's data and model were understood, unless an earlier run has."""
+    dataset = experiment.problem.dataset
+    lines = list(dataset.told) if dataset else []
+    lines += probes.told(experiment)
+    lines += describe_muon(experiment)
+    for line in lines:
         if line not in said:
             console.print(line, markup=False, soft_wrap=True, highlight=False)
             said.add(line)
-    for record, warnings in zip(records, found, strict=True):
-        for warning in (*warnings, *of_device):
-            record.warn(warning)
-    return built, records
 
 
-def check(built: Sequence[Experiment]) -> list[list[str]]:
-    """Return the warnings about each of several experiments that differ only in seed and numbers.
-
-    Raises:
-        DistoptError: they cannot run.
-    """
-    noted = contract.check(built[0])
-    require_runnable(built[0])
-    launcher = launcher_of(built[0].config)
-    config, task = built[0].config, built[0].model
-    if not is_virtual(config):
-        module_device.check_for_workers(config, task)
-    found = [warnings_of(experiment) + launcher.check(experiment) for experiment in built]
-    with task.choose_backend():
-        doubts = probes.warnings(built[0])  # last, as it computes
-    return [doubts + noted + each + module_device.warn_of_idle_gpu(config, task) for each in found]
+def _open_folders(runs: Sequence[ActiveRun], watch: Watch, resources: ExitStack) -> None:
+    for active in runs:
+        active.open(resources)
+        if checkpoint := active.experiment.start:
+            watch.add(LoopState.read(checkpoint).seconds)
 
 
-def is_virtual(config: Mapping[str, Any]) -> bool:
-    """Return whether runs of a configuration train in this process, on a virtual clock."""
-    return bool(launcher_of(config).CLOCK == "virtual")
-
-
-def trains_together(config: Mapping[str, Any]) -> bool:
-    """Return whether the launcher of a configuration can train several runs at once: not with checkpoints."""
-    return launcher_of(config).TOGETHER and not wanted(config)
-
-
-def is_small(config: Mapping[str, Any]) -> bool:
-    """Return whether a run is so small that it leaves cores idle, so that others can train beside it."""
-    alone = {**checked(config), "checkpoint": {"every": None, "seconds": None}}  # else there is room for one
-    return launcher_of(config).TOGETHER and jax.default_backend() == "cpu" and room(alone) > 1
-
-
-def is_short(config: Mapping[str, Any]) -> bool:
-    """Return whether a small run, see `is_small`, takes less time to train than to compile."""
-    return bool(launcher_of(config).are_short([building.build(configuration.located(checked(config)))]))
-
-
-def room(config: Mapping[str, Any]) -> int:
-    """Return how many runs like this one can train together; 1 if it cannot be made."""
-    try:
-        return int(launcher_of(config).room(building.build(configuration.located(checked(config)))))
-    except DistoptError:
-        return 1
-
-
-def _drive(
-    built: Sequence[Experiment],
-    launcher: Any,
-    records: Sequence[Records],
-    watch: Watch,
-    console: Console,
-    interrupted: Interrupt,
-    titled: bool,
-) -> list[Outcome]:
-    """Let the launcher train while its news are recorded and shown; every end becomes an outcome."""
-    garbage.look_as_usual()
-    updates, outcomes = built[0].expected_updates, dict[int, Outcome]()
-    with Display(
+def _make_display(runs: Sequence[ActiveRun], console: Console, *, shows_title: bool) -> Display:
+    """Return the display of the first run; the others progress much like it."""
+    experiment = runs[0].experiment
+    return Display(
         console,
-        title(built),
-        built[0].train_samples,
-        updates,
-        built[0].model.metrics,
-        built[0].optimizer.evaluated_words,
-        titled=titled,
-        samples=records[0].resumed_samples,
-        live=not debugging.is_eager(built[0].config),  # it would overwrite the debugger's prompt
-    ) as display:
-        training = launcher.launch(built, watch, interrupted)
-        try:
-            for news in training:
-                records[news.run].write(news)
-                if news.outcome:
-                    outcomes[news.run] = news.outcome
-                if news.run == 0:  # the other runs progress much like it
-                    display.update(news)
-            status, reason = "failed", "the launcher ended without an outcome"
-        except DistoptError as error:
-            status, reason = "failed", str(error)
-        except OSError as error:  # of the run's folder, or of folders that libraries use
-            status, reason = "failed", unwritten(error)
-        except (MemoryError, RuntimeError, ValueError) as error:
-            if (cause := model_errors.describe_error(error) or out_of_memory(error)) is None:
-                raise
-            status, reason = ("interrupted", ABORTED) if model_errors.is_interrupt(error) else ("failed", cause)
-        except KeyboardInterrupt:
-            status, reason = "interrupted", ABORTED
-        finally:
-            training.close()
-    return [outcomes.get(i, Outcome(status, reason, None, {})) for i in range(len(built))]
+        describe_runs([active.experiment for active in runs]),
+        experiment.problem.train_samples,
+        experiment.budget.expected_updates,
+        experiment.problem.model.metrics,
+        experiment.method.optimizer.evaluated_words,
+        titled=shows_title,
+        samples=runs[0].resumed_samples,
+        live=not debugging.is_eager(experiment.config),  # it would overwrite the debugger's prompt
+    )
 
 
-def title(built: Sequence[Experiment]) -> str:
-    """Return a line that describes runs which differ only in seed and numbers."""
-    experiment, config = built[0], built[0].config
-    what = [plugins.short(config[group]["name"]) for group in ("dataset", "model") if config[group]["name"] != "none"]
-    how = [
-        plugins.short(config[group]["name"])
-        for group in ("optimizer", "compression")
-        if config[group]["name"] != "none"
-    ]
-    seeds = ", ".join(map(str, dict.fromkeys(each.seed for each in built)))
-    workers, clients, epochs = experiment.workers, experiment.clients, config["clients"]["epochs"]
-    who = f"{workers} of {clients} clients per round" if workers < clients else f"{workers} workers"
-    window = f"window {experiment.window}" if epochs is None else f"local epochs {epochs:g}"
-    words = [
-        f"{' with '.join(how)} on {' with '.join(what)}",
-        f"{who}, {window}, batch {experiment.batch_size}",
-        f"seeds {seeds}" if "," in seeds else f"seed {seeds}",
-        f"launcher {config['launcher']['name']}",
-    ]
-    if len({each.seed for each in built}) < len(built):
-        words.insert(1, f"{len(built)} runs")
-    if experiment.devices > 1:
-        words.append(f"{experiment.devices} devices per worker, sharding {experiment.sharding}")
-    return " · ".join(words)
+def _train_runs(runs: Sequence[ActiveRun], watch: Watch, display: Display, interrupt: Interrupt) -> Stop | None:
+    """Let the launcher train while its news are recorded and shown; return the stop if an exception cuts it short."""
+    garbage.look_as_usual()
+    experiments = [active.experiment for active in runs]
+    training = load_launcher(experiments[0].config).launch(experiments, watch, interrupt)
+    try:
+        for news in training:
+            runs[news.run].write(news)
+            if news.run == 0:
+                display.update(news)
+    except DistoptError as error:
+        return Stop(Cause.FAILURE, str(error))
+    except OSError as error:  # of the run's folder, or of folders that libraries use
+        return Stop(Cause.FAILURE, unwritten(error))
+    except (MemoryError, RuntimeError, ValueError) as error:
+        reason = model_errors.describe_error(error) or out_of_memory(error)
+        if reason is None:
+            raise
+        return ABORTED if model_errors.is_interrupt(error) else Stop(Cause.FAILURE, reason)
+    except KeyboardInterrupt:
+        return ABORTED
+    finally:
+        training.close()
+    return None
+
+
+def _save_runs(runs: Sequence[ActiveRun], early_stop: Stop | None, watch: Watch) -> list["Run"]:
+    """Complete each run's folder. A run that the launcher did not finish gets the `early_stop` as its outcome."""
+    watch.enter("evaluate")
+    seconds = {phase: total / len(runs) for phase, total in watch.seconds.items()}
+    unfinished = early_stop or Stop(Cause.FAILURE, "the launcher ended without an outcome")
+    return [active.finish(active.outcome or unfinished.make_outcome(), seconds) for active in runs]

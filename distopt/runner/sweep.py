@@ -5,7 +5,7 @@ import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import nullcontext
 from functools import lru_cache, partial
-from math import gcd
+from math import ceil, gcd
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple
 
@@ -18,11 +18,12 @@ from distopt import config as configuration
 from distopt import plugins
 from distopt.errors import DistoptError
 from distopt.launchers import reuse
+from distopt.launchers.interface import is_virtual
 from distopt.records import FINISHED
 from distopt.runner import placement
-from distopt.runner import run as runner
 from distopt.runner.attempts import Job, Made, attempt
 from distopt.runner.contents import describe_difference
+from distopt.runner.engines import preview_engine, preview_small_run
 from distopt.runner.estimate import duration, plan
 from distopt.runner.executor.interface import Executor
 from distopt.runner.finished import History, Past, expect
@@ -41,6 +42,9 @@ __all__ = ["FEW", "NOT_STARTED", "End", "Sweep", "duration", "kind_of", "sweep"]
 NOT_STARTED = "not started"
 POLL_S = 0.5
 FEW = 12  # runs; for more of them it pays to start processes
+
+Group = list[int]  # runs that train together, by their indices in the sweep
+Attempts = Iterator[tuple[Group, Made]]
 
 
 class End(NamedTuple):
@@ -85,8 +89,12 @@ class Sweep:
             executor: makes the runs in virtual time; `processes` is then the number among which they are divided.
         """
         self._console = console or Console(quiet=True)
-        self._ended, self._plugin, self._executor = ended, plugin, executor
-        self._wanted, self._processes, self._together = processes, processes or 1, together
+        self._on_end = ended
+        self._plugin = plugin
+        self._executor = executor
+        self._asked_processes = processes
+        self._processes = processes or 1
+        self._max_group_size = together
         self._seconds: list[float] = []  # wall seconds of the runs made so far
         self._interrupted = False
         self._history = executor.history if executor else lru_cache(1)(History)  # a search makes many small sweeps
@@ -96,73 +104,91 @@ class Sweep:
     @plugins.frozen()
     def run(self, configs: Sequence[tuple[str, DictConfig]]) -> list[End]:
         """Carry out runs, each given by its label and its configuration; return their ends in the same order."""
-        ends: list[End | None] = [None] * len(configs)
+        ends: dict[int, End] = {}
         jobs: dict[int, Job] = {}
         for i, (label, config) in enumerate(configs):
             try:
                 jobs[i] = Job.of(label, config)
             except DistoptError as error:
-                ends[i] = self._tell(End(label, "failed", str(error)))
+                ends[i] = self._report_end(End(label, "failed", str(error)))
         if not (self._executor or self._plugin):
-            self._place([job.plain for job in jobs.values() if runner.is_virtual(job.plain)])
+            self._assign_gpus([job.plain for job in jobs.values() if is_virtual(job.plain)])
         with reuse.across_runs(), reusing(configuration.contents), self._line if self._redraws else nullcontext():
-            for numbers in in_turn(jobs):
+            for stage in in_turn(jobs):
                 if not self._interrupted:
-                    # What a teacher says decides a run's numbers: its fingerprint is known once the teacher is there.
-                    turn = {i: Job.of(jobs[i].label, jobs[i].config) if jobs[i].after else jobs[i] for i in numbers}
-                    for i, end in self._carry_out(turn).items():
-                        ends[i] = end
-        return [end or End(label, NOT_STARTED) for end, (label, _) in zip(ends, configs, strict=True)]
+                    ends |= self._run_stage({i: _refresh_fingerprint(jobs[i]) for i in stage})
+        return [ends.get(i) or End(label, NOT_STARTED) for i, (label, _) in enumerate(configs)]
 
-    def _place(self, simulated: Sequence[Mapping[str, Any]]) -> None:
+    def _assign_gpus(self, simulated: Sequence[Mapping[str, Any]]) -> None:
         """Choose a process for each GPU, or give the GPUs to this one, before anything is computed."""
-        if self._wanted is None and placement.list_gpus(simulated)[1]:
-            self._wanted = self._processes = min(placement.count_processes(None, simulated), len(simulated)) or 1
-        placement.place_driver(Resources(self._wanted), simulated)
+        if self._asked_processes is None and placement.list_gpus(simulated)[1]:
+            self._processes = min(placement.count_processes(None, simulated), len(simulated)) or 1
+            self._asked_processes = self._processes
+        placement.place_driver(Resources(self._asked_processes), simulated)
         if self._processes == 1 and len(simulated) > 1 and (use := placement.describe_use(1, simulated)):
             self._say(use)
 
-    def _carry_out(self, jobs: Mapping[int, Job]) -> dict[int, End]:
-        """Make runs that wait for no other of them, and return the ends of those that began."""
-        ends: dict[int, End] = {}
+    def _run_stage(self, jobs: Mapping[int, Job]) -> dict[int, End]:
+        """Make runs that do not wait for each other, and return the ends of those that began."""
         history = self._history(frozenset(job.output for job in jobs.values()))
         for problem in history.problems:
             self._say(f"warning: {problem}", "yellow")
+        ends = self._reuse_finished(jobs, history)
+        unfinished = {i: job for i, job in jobs.items() if i not in ends}
+        for job in unfinished.values():
+            self._explain_repetition(job, history)
+        duplicates = twins_of(unfinished)
+        pending = {i: self._resume_job(job, history) for i, job in unfinished.items() if i not in duplicates}
+
+        if self._asked_processes is None and not self._plugin:
+            self._processes = _count_processes(list(pending.values()))
+        workloads = [job.workload for job in pending.values()]
+        self._say(plan(len(jobs), workloads, history, self._count_parallel_runs(pending)))
+        ends |= self._run_pending(pending, history)
+
+        for i, original in duplicates.items():
+            if original in ends:
+                ends[i] = self._report_end(ends[original]._replace(label=jobs[i].label, before=True))
+        return ends
+
+    def _reuse_finished(self, jobs: Mapping[int, Job], history: History) -> dict[int, End]:
+        """Report and return the ends of the jobs that another command has finished."""
+        ends = {}
         for i, job in jobs.items():
             if past := job.answer(history):
-                ends[i] = self._tell(End(job.label, past.status, None, past.folder, before=True))
-            elif outdated := history.list_finished(job.fingerprint, job.folder):
-                past = max(reversed(outdated), key=lambda past: past.code == job.code)
-                how = describe_difference(past, job.plain, job.code)
-                self._say(f"{job.label}: {past.folder.name} was computed {how}, and is repeated")
-        twins = twins_of({i: job for i, job in jobs.items() if i not in ends})
-        pending = {i: self._resumed(jobs[i], history) for i in jobs if i not in ends and i not in twins}
-        if self._wanted is None and not self._plugin:
-            self._processes = _count_processes(list(pending.values()))
-        self._say(plan(len(jobs), [job.workload for job in pending.values()], history, self._at_once(pending)))
+                ends[i] = self._report_end(End(job.label, past.status, None, past.folder, before=True))
+        return ends
+
+    def _explain_repetition(self, job: Job, history: History) -> None:
+        """Say why a finished run with a job's settings is not reused, if there is one."""
+        if outdated := history.list_finished(job.fingerprint, job.folder):
+            past = max(reversed(outdated), key=lambda past: past.code == job.code)
+            difference = describe_difference(past, job.plain, job.code)
+            self._say(f"{job.label}: {past.folder.name} was computed {difference}, and is repeated")
+
+    def _run_pending(self, pending: Mapping[int, Job], history: History) -> dict[int, End]:
+        """Make runs, waiting for those that another process has claimed; return their ends."""
+        ends: dict[int, End] = {}
         try:
             while pending:
-                elsewhere: list[int] = []
-                for i, end in self._make(pending, history, elsewhere):
+                claimed: list[int] = []
+                for i, end in self._run_unclaimed(pending, history, claimed):
                     ends[i] = end
-                pending = {i: pending[i] for i in elsewhere if not self._interrupted}
-                if pending:
-                    history = self._wait(pending)
-                for i, job in [*pending.items()]:
-                    if past := job.answer(history):
-                        ends[i] = self._tell(End(job.label, past.status, None, past.folder, before=True))
-                        del pending[i]
+                if self._interrupted or not claimed:
+                    break
+                pending = {i: pending[i] for i in claimed}
+                history = self._wait_for_claims(pending)
+                ends |= self._reuse_finished(pending, history)
+                pending = {i: job for i, job in pending.items() if i not in ends}
         except KeyboardInterrupt:  # pressed between two runs, or while figures are drawn
             self._interrupted = True
             history = History({job.output for job in pending.values()})
-            made = {i: past for i, job in pending.items() if i not in ends and (past := job.answer(history))}
-            ends |= {i: End(jobs[i].label, past.status, None, past.folder) for i, past in made.items()}
-        for i, first in twins.items():
-            if first in ends:
-                ends[i] = self._tell(ends[first]._replace(label=jobs[i].label, before=True))
+            for i, job in pending.items():
+                if i not in ends and (past := job.answer(history)):
+                    ends[i] = End(job.label, past.status, None, past.folder)
         return ends
 
-    def _wait(self, pending: Mapping[int, Job]) -> History:
+    def _wait_for_claims(self, pending: Mapping[int, Job]) -> History:
         """Wait until some of the runs that other processes are making can be had; return what there is then."""
         labels = ", ".join(job.label for job in pending.values())
         if labels not in self._said:
@@ -177,115 +203,114 @@ class Sweep:
                 time.sleep(POLL_S)
         return History({job.output for job in pending.values()})
 
-    def _resumed(self, job: Job, history: History) -> Job:
+    def _resume_job(self, job: Job, history: History) -> Job:
         """Return a job that resumes a run that was cut off, if there is one with a checkpoint, else the same job."""
-        if (cut := job.find_resumable(history)) is None:
+        if (interrupted := job.find_resumable(history)) is None:
             if not job.folder and (outdated := history.list_resumable(job.fingerprint)):
                 self._say(f"{job.label}: {explain_new_run(outdated[0], job.plain, job.code)}")
             return job
-        self._say(f"{job.label}: resumes in {cut.folder.name}, where it was interrupted")
-        return job.continuing(cut.folder)
+        self._say(f"{job.label}: resumes in {interrupted.folder.name}, where it was interrupted")
+        return job.continuing(interrupted.folder)
 
-    def _make(self, pending: Mapping[int, Job], history: History, elsewhere: list[int]) -> Iterator[tuple[int, End]]:
-        """Make the pending runs and yield their ends; stop when one is interrupted.
-
-        Those that another process is making are added to `elsewhere`.
-        """
-        left = dict(pending)
-        for numbers, made in self._attempts(pending, left, history):
+    def _run_unclaimed(
+        self, pending: Mapping[int, Job], history: History, claimed: list[int]
+    ) -> Iterator[tuple[int, End]]:
+        """Make runs and yield their ends; append to `claimed` those that another process is making."""
+        remaining = dict(pending)
+        announce = partial(self._announce_group, len(pending), remaining, history)
+        attempts = self._launch_jobs(self._plugin, pending) if self._plugin else self._attempt_groups(pending, announce)
+        for group, made in attempts:
+            self._interrupted |= made.interrupted
             if made.elsewhere:
-                elsewhere += numbers
+                claimed += group
                 continue
-            fresh = sum(not isinstance(run, Past | str | None) for run in made.runs)
-            for i, run in zip(numbers, made.runs, strict=True):
-                job = left.pop(i)
+            trained_runs = sum(not isinstance(run, Past | str | None) for run in made.runs)
+            for i, run in zip(group, made.runs, strict=True):
+                job = remaining.pop(i)
                 if isinstance(run, Past):
-                    yield i, self._tell(End(job.label, run.status, None, run.folder, before=True))
+                    yield i, self._report_end(End(job.label, run.status, None, run.folder, before=True))
                 elif isinstance(run, str):
-                    yield i, self._tell(End(job.label, "failed", run))
+                    yield i, self._report_end(End(job.label, "failed", run))
                 elif run:
                     history.add(run.folder, run.info)
-                    self._seconds.append(made.seconds / fresh)
-                    yield i, self._tell(End(job.label, run.status, run.info["reason"], run.folder), run)
+                    self._seconds.append(made.seconds / trained_runs)
+                    yield i, self._report_end(End(job.label, run.status, run.info["reason"], run.folder), run)
 
-    def _attempts(
-        self, pending: Mapping[int, Job], left: Mapping[int, Job], history: History
-    ) -> Iterator[tuple[list[int], Made]]:
-        """Yield the results of runs that are made together; those that other processes make come first."""
-        if self._plugin:
-            self._say(f"launching {len(pending)} jobs")
-            for i, made in zip(pending, self._plugin([*pending.values()]), strict=True):
-                self._interrupted |= made.interrupted
-                yield [i], made
-            return
-        groups = [
-            portion for groups in alike(together(pending), pending) for portion in self._portions(groups, pending)
-        ]
+    def _launch_jobs(self, plugin: Callable[[Sequence[Job]], list[Made]], jobs: Mapping[int, Job]) -> Attempts:
+        self._say(f"launching {len(jobs)} jobs")
+        for i, made in zip(jobs, plugin(list(jobs.values())), strict=True):
+            yield [i], made
 
-        def announce(numbers: Sequence[int]) -> None:
-            expected, _ = expect((job.workload for job in left.values()), history, self._seconds)
-            begun = len(left) < len(pending)
-            about = f" (about {duration(expected / self._at_once(left))} left)" if expected and begun else ""
-            first = len(pending) - len(left) + 1
-            which = f"run {first}" if len(numbers) == 1 else f"runs {first} to {first + len(numbers) - 1}"
-            self._progress(f"{which} of {len(pending)}{about}: {', '.join(pending[i].label for i in numbers)}")
+    def _attempt_groups(self, jobs: Mapping[int, Job], announce: Callable[[Group], None]) -> Attempts:
+        """Train group after group: first those that child processes make, then the rest in this process."""
+        groups: list[Group] = []
+        for similar_groups in alike(together(jobs), jobs):
+            groups += self._split_groups(similar_groups, jobs)
+        has_children = self._executor or self._processes > 1
+        delegated = [group for group in groups if has_children and is_virtual(jobs[group[0]].plain)]
+        if delegated:
+            for group, made in self._delegate_groups(delegated, jobs):
+                if not made.elsewhere:
+                    announce(group)
+                yield group, made
+        for group in groups:
+            if group not in delegated and not self._interrupted:
+                yield group, attempt([jobs[i] for i in group], self._console, partial(announce, group), self._said)
 
-        parallel = self._executor or self._processes > 1
-        beside = [group for group in groups if parallel and runner.is_virtual(pending[group[0]].plain)]
-        for numbers, made in self._in_parallel(beside, pending) if beside else ():
-            if not made.elsewhere:
-                announce(numbers)
-            self._interrupted |= made.interrupted
-            yield numbers, made
-        for numbers in (group for group in groups if group not in beside):
-            if self._interrupted:
-                return
-            begin = partial(announce, numbers)
-            made = attempt([pending[i] for i in numbers], self._console, begin, self._said)
-            self._interrupted |= made.interrupted
-            yield numbers, made
-
-    def _in_parallel(self, groups: Sequence[list[int]], jobs: Mapping[int, Job]) -> Iterator[tuple[list[int], Made]]:
-        own, configs = Resources(min(self._processes, len(groups))), [jobs[group[0]].plain for group in groups]
-        with nullcontext(self._executor) if self._executor else Executor(own, self._console, configs) as executor:
+    def _delegate_groups(self, groups: Sequence[Group], jobs: Mapping[int, Job]) -> Attempts:
+        resources = Resources(min(self._processes, len(groups)))
+        configs = [jobs[group[0]].plain for group in groups]
+        context = nullcontext(self._executor) if self._executor else Executor(resources, self._console, configs)
+        with context as executor:
             for index, made in executor.make([[jobs[i] for i in group] for group in groups]):
                 yield groups[index], made
 
-    def _at_once(self, jobs: Mapping[int, Job]) -> int:
-        """Return how many of some runs are made side by side."""
-        virtual = sum(runner.is_virtual(job.plain) for job in jobs.values())
-        return min(self._processes, virtual) if virtual and virtual == len(jobs) else 1
+    def _announce_group(self, total: int, remaining: Mapping[int, Job], history: History, group: Group) -> None:
+        ended_runs = total - len(remaining)
+        first = ended_runs + 1
+        position = f"run {first}" if len(group) == 1 else f"runs {first} to {ended_runs + len(group)}"
+        expected_s, _ = expect((job.workload for job in remaining.values()), history, self._seconds)
+        estimate = ""
+        if expected_s and ended_runs:
+            estimate = f" (about {duration(expected_s / self._count_parallel_runs(remaining))} left)"
+        labels = ", ".join(remaining[i].label for i in group)
+        self._show_progress(f"{position} of {total}{estimate}: {labels}")
 
-    def _portions(self, groups: list[list[int]], jobs: Mapping[int, Job]) -> list[list[int]]:
+    def _count_parallel_runs(self, jobs: Mapping[int, Job]) -> int:
+        if jobs and all(is_virtual(job.plain) for job in jobs.values()):
+            return min(self._processes, len(jobs))
+        return 1
+
+    def _split_groups(self, groups: list[Group], jobs: Mapping[int, Job]) -> list[Group]:
         """Split groups that share programs into as many runs at a time as can train together, and keep processes busy.
 
         Every number of runs needs programs of its own, so small groups are split into equal portions.
         """
-        small = gcd(*(len(group) for group in groups if len(group) < MANY))
-        most = -(-len(jobs) // self._processes)
-        if self._together:
-            most = min(most, self._together)
+        max_size = ceil(len(jobs) / self._processes)
+        if self._max_group_size:
+            max_size = min(max_size, self._max_group_size)
         if max(map(len, groups)) > 1:
-            most = min(most, runner.room(jobs[groups[0][0]].plain))
-        sizes = [even(small if len(group) < MANY else len(group), most) for group in groups]
-        return [
-            group[first : first + size]
-            for group, size in zip(groups, sizes, strict=True)
-            for first in range(0, len(group), size)
-        ]
+            engine_plan = preview_engine(jobs[groups[0][0]].plain)
+            max_size = min(max_size, engine_plan.group_size if engine_plan else 1)
+        common_size = gcd(*(len(group) for group in groups if len(group) < MANY))
+        portions = []
+        for group in groups:
+            size = even(common_size if len(group) < MANY else len(group), max_size)
+            portions += [group[first : first + size] for first in range(0, len(group), size)]
+        return portions
 
-    def _tell(self, end: End, run: "Run | None" = None) -> End:
+    def _report_end(self, end: End, run: "Run | None" = None) -> End:
         if end.folder:
             commands.record(end.folder, reused=end.before)
         if run and not self._console.quiet:
-            self._warn(end.label, run)
+            self._print_warnings(end.label, run)
         if end.status not in FINISHED and not end.before:
             self._say(f"{end.status}: {end.label}: {end.reason}", "red")
-        if self._ended:
-            self._ended(end, run)
+        if self._on_end:
+            self._on_end(end, run)
         return end
 
-    def _warn(self, label: str, run: "Run") -> None:
+    def _print_warnings(self, label: str, run: "Run") -> None:
         """Print the new warnings of a run: those about its result, and all of a run in another process."""
         from distopt.runs.unconverged import list_result_warnings  # imports pandas
 
@@ -299,15 +324,15 @@ class Sweep:
     def _redraws(self) -> bool:
         return self._console.is_terminal and not self._console.quiet
 
-    def _progress(self, words: str) -> None:
+    def _show_progress(self, text: str) -> None:
         """Show which runs are being made: in a terminal in one line that changes, elsewhere in a new line."""
         if self._redraws:
-            self._line.update(Text(printable(words), no_wrap=True, overflow="ellipsis"), refresh=True)
+            self._line.update(Text(printable(text), no_wrap=True, overflow="ellipsis"), refresh=True)
         else:
-            self._say(words)
+            self._say(text)
 
-    def _say(self, words: str, style: str | None = None) -> None:
-        self._console.print(words, style=style, markup=False, soft_wrap=True, highlight=False)
+    def _say(self, text: str, style: str | None = None) -> None:
+        self._console.print(text, style=style, markup=False, soft_wrap=True, highlight=False)
 
 
 def sweep(
@@ -325,11 +350,19 @@ def sweep(
 
 def _count_processes(pending: Sequence[Job]) -> int:
     """Return how many processes repay their start, in which each imports JAX and compiles the model for itself."""
-    if len(pending) <= FEW or not runner.is_small(pending[0].plain):
+    if len(pending) <= FEW:
         return 1
-    if all(runner.is_small(job.plain) and runner.is_short(job.plain) for job in (pending[0], pending[-1])):
+    first_plan = preview_small_run(pending[0].plain)
+    if first_plan is None:
+        return 1
+    if first_plan.is_short and (last_plan := preview_small_run(pending[-1].plain)) and last_plan.is_short:
         return min(provenance.cores(), len(pending) // FEW)
     return provenance.cores()
+
+
+def _refresh_fingerprint(job: Job) -> Job:
+    """Return a job whose fingerprint covers its teacher, which an earlier stage has trained."""
+    return Job.of(job.label, job.config) if job.after else job
 
 
 def kind_of(warning: str) -> str:

@@ -20,6 +20,7 @@ from distopt.rules.peering import Peering
 from distopt.runs.exchanges import recorded
 from distopt.runs.growing_table import read_table
 from distopt.runs.schema import CONFIG, INFO, NUMBER, REQUIRED, Rules, check_mapping, check_table
+from distopt.runs.stops import Stop, read_stop
 from distopt.runs.summary import metrics, summarize, twice
 from distopt.system.files import formats
 from distopt.system.files.lock import held
@@ -93,6 +94,11 @@ class Run:
     def status(self) -> str:
         """`running`, `done`, `stopped`, `diverged`, `failed` or `interrupted`."""
         return str(self.info["status"])
+
+    @property
+    def stop(self) -> Stop | None:
+        """What ended training; None while it goes on."""
+        return read_stop(self.status, self.info.get("reason"))
 
     @property
     def product_share(self) -> float | None:

@@ -3,7 +3,7 @@
 from distopt.runs.health import Diagnosis, Health, diagnose_run
 from distopt.runs.participation import describe_ignored_workers, describe_stall, describe_waiting
 from distopt.runs.results import Run
-from distopt.schema import BUDGETS, SAMPLE_BUDGETS
+from distopt.schema import SAMPLE_BUDGETS
 from distopt.schema.choices import packaged
 
 
@@ -61,5 +61,4 @@ def find_exhausted_budget(run: Run) -> str | None:
     if run.status == "done":
         key = next((key for key in SAMPLE_BUDGETS if run.config.get(key) is not None), None)
         return key and f"{key}={run.config[key]}"
-    setting = (run.info.get("reason") or "").partition(" ")[0]
-    return setting if run.status == "stopped" and setting.startswith(BUDGETS) else None
+    return run.stop.setting if run.stop and run.stop.is_by_budget else None

@@ -89,7 +89,7 @@ def train(experiment: Experiment, order: Iterable[int | tuple[int, Sequence[int]
         updates.append(cluster.Update(float(i), (commit,), pulled=tuple(pulled)))
     trained, outcomes = Trained([], [], {}), []
 
-    (experiment,) = building.taught([experiment])
+    (experiment,) = building.add_teacher_outputs([experiment])
     replica = Replica(experiment)
     engine = Single(experiment, replica)
 
@@ -106,7 +106,7 @@ def train(experiment: Experiment, order: Iterable[int | tuple[int, Sequence[int]
 
 def _partner(experiment: Experiment, worker: int, sequence: int) -> int | None:
     """Return whom a worker meets with its commit number `sequence`; None: nobody."""
-    peering = experiment.peering
+    peering = experiment.method.peering
     met = peering is not None and peering.meetings
     return peering.partner(worker, sequence, range(experiment.workers)) if peering and met else None
 
@@ -133,7 +133,9 @@ def check(factory: Callable[..., DistributedOptimizer], **settings: Any) -> None
         order = list(_order(experiment))
         trained = train(experiment, order)
         _check_progress(trained.losses, str(problem["name"]))
-    drawn = experiment.peering and experiment.peering.meetings  # whom a worker meets depends on its number
+    drawn = (
+        experiment.method.peering and experiment.method.peering.meetings
+    )  # whom a worker meets depends on its number
     if optimizer.synchrony.groups is None and not drawn:  # members of a group are neighbours
         _check_permutation(experiment, order, trained)
     rebuilt = _build(*_travel(factory, settings))
@@ -189,7 +191,7 @@ def _experiment(optimizer: DistributedOptimizer, window: int, model: dict[str, A
     config |= {"optimizer": {"name": "downpour", "window": window}}  # a name that can be built; its rules go unused
     built = building.build(config, data)
     peering = peered(optimizer, workers, seed)
-    return built._replace(optimizer=optimizer, local=optimizer.local or built.local, peering=peering)
+    return built.with_method(optimizer=optimizer, local=optimizer.local or built.method.local, peering=peering)
 
 
 def _blobs() -> Dataset:
@@ -201,7 +203,7 @@ def _blobs() -> Dataset:
 
 def _order(experiment: Experiment) -> Iterator[int]:
     """Yield workers in an irregular order that is allowed: no worker commits while it waits for a reply."""
-    rng, admission = np.random.default_rng(0), Admission(experiment.optimizer.synchrony, experiment.workers)
+    rng, admission = np.random.default_rng(0), Admission(experiment.method.optimizer.synchrony, experiment.workers)
     free = set(admission.active)
     for _ in range(COMMITS):
         worker = int(rng.choice(sorted(free)))
@@ -228,16 +230,16 @@ def _check_permutation(experiment: Experiment, order: Sequence[int], trained: Tr
     A shard is one batch here, so that the order of samples changes only rounding. Random numbers depend on the worker,
     so that rules which draw some always get the same key.
     """
-    optimizer = experiment.optimizer
+    optimizer = experiment.method.optimizer
     if draws(optimizer):
 
         def commit(window: Window, state: State) -> tuple[Message, State]:
             return optimizer.worker.commit(window._replace(key=jax.random.key(0)), state)
 
         alike = optimizer._replace(worker=optimizer.worker._replace(commit=commit))
-        experiment = experiment._replace(optimizer=alike)
+        experiment = experiment.with_method(optimizer=alike)
         trained = train(experiment, order)
     n = experiment.workers
-    shards = [experiment.shards[(worker - 1) % n] for worker in range(n)]
-    losses = train(experiment._replace(shards=shards), [(worker + 1) % n for worker in order]).losses
+    shards = [experiment.problem.shards[(worker - 1) % n] for worker in range(n)]
+    losses = train(experiment.with_problem(shards=shards), [(worker + 1) % n for worker in order]).losses
     assert np.allclose(losses, trained.losses, rtol=1e-3), "the center depends on how the workers are numbered"

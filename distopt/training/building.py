@@ -26,12 +26,15 @@ from distopt.training.evaluation import evaluation_budget
 from distopt.training.evaluation.directions import apply_directions
 from distopt.training.pipeline import statistics
 from distopt.training.pipeline.factories import once
-from distopt.training.pipeline.stages import Source, exchanging
+from distopt.training.pipeline.stages import Source, build_exchange
 from distopt.training.plan import origin, rounds, teacher
-from distopt.training.plan.budget import UNLIMITED, by_key, divide, whole_portions
+from distopt.training.plan.budget import UNLIMITED, Budget
+from distopt.training.plan.division import by_key, divide, whole_portions
 from distopt.training.plan.experiment import Experiment
 from distopt.training.plan.layout import read_layout
 from distopt.training.plan.loading import loaded, tokenizer
+from distopt.training.plan.method import Method
+from distopt.training.plan.problem import Problem
 from distopt.training.plan.weights import Weights
 
 SPARSE = 2**20  # padded values of the sparse samples that are evaluated together
@@ -74,8 +77,8 @@ def build(
     draft = _draft(config, data, model, problems)
     with contract.explained(draft):
         require_compatible(draft)
-        whole = _complete(draft._replace(weights=weights or origin.initial(config, model)))
-    return whole._replace(evaluations=evaluation_budget.bounded(whole))
+        whole = _complete(draft.with_problem(weights=weights or origin.initial(config, model)))
+    return whole._replace(evaluation_bounds=evaluation_budget.bounded(whole))
 
 
 def outline(config: Mapping[str, Any], samples: int | None = None, parameters: int | None = None) -> Experiment:
@@ -107,11 +110,15 @@ def outline(config: Mapping[str, Any], samples: int | None = None, parameters: i
             "model": {"name": "linear", "sharding": config["model"]["sharding"]},
         }
     draft = _draft(config, data, model, [], samples)
-    if draft.budget.min() >= UNLIMITED and config["stop"]["updates"] is None and config["stop"]["seconds"] is None:
+    if (
+        draft.budget.steps.min() >= UNLIMITED
+        and config["stop"]["updates"] is None
+        and config["stop"]["seconds"] is None
+    ):
         raise ConfigError("nothing ends this run in a prediction: set epochs, steps, stop.updates or stop.seconds")
     with contract.explained(draft):
         require_compatible(draft, model=parameters is None)
-        return _complete(draft)._replace(batch_size=draft.batch_size if data or samples else 0)
+        return _complete(draft).with_budget(batch_size=draft.budget.batch_size if data or samples else 0)
 
 
 def model_of(config: Mapping[str, Any], data: Dataset | None = None) -> Task:
@@ -129,40 +136,55 @@ def _draft(
 ) -> Experiment:
     """Return the experiment with its budgets, and with the stages of the pipeline that these depend on."""
     layout = NO_LAYOUT if problems else read_layout(config, model, data)
-    tx, optimizer = exchanging(config, layout=layout)
+    local, optimizer = build_exchange(config, layout=layout)
     workers = min(config["workers"], optimizer.workers or config["workers"])
     divided = _attempt(problems, divide, config, data, optimizers.clients_of(config, optimizer), samples)
     if problems:
         raise ConfigError(problems)
-    shard_sizes, barrier = [len(shard) for shard in divided[0]], optimizer.synchrony.barrier(workers)
-    window, steps, cohorts, shares = rounds.plan(config, shard_sizes, divided[1], workers, barrier=barrier)
-    sizes = workers, window, config["batch_size"], config["seed"], divided[0]
-    budget, peering = whole_portions(steps, optimizer, window), peered(config, optimizer, workers)
-    draft = Experiment(config, data, model, tx, optimizer, *sizes, budget, peering=peering)
-    return draft._replace(cohorts=cohorts, shares=shares, layout=layout)
+    shards, client_steps = divided
+    shard_sizes = [len(shard) for shard in shards]
+    barrier = optimizer.synchrony.barrier(workers)
+    window, steps, cohorts, shares = rounds.plan(config, shard_sizes, client_steps, workers, barrier=barrier)
+    budget = Budget(
+        steps=whole_portions(steps, optimizer, window),
+        window=window,
+        batch_size=config["batch_size"],
+        max_updates=config["stop"]["updates"],
+        until=optimizer.worker.steps.until,
+        synchrony=optimizer.synchrony,
+        cohorts=cohorts,
+        shares=shares,
+    )
+    peering = peered(config, optimizer, workers)
+    method = Method(local, optimizer, peering=peering, resets_on_pull=config["local"]["on_pull"] == "reset")
+    return Experiment(config, Problem(data, model, shards, layout), method, budget)
 
 
 def _complete(draft: Experiment) -> Experiment:
     """Return the experiment with label smoothing, and with the whole pipeline."""
     config = draft.config
-    model = once(smoothed, draft.model, config["label_smoothing"]) if config["label_smoothing"] else draft.model
-    batch = teacher.batch_shapes(draft.dataset, draft.batch_size)
+    model = (
+        once(smoothed, draft.problem.model, config["label_smoothing"])
+        if config["label_smoothing"]
+        else draft.problem.model
+    )
+    batch = teacher.batch_shapes(draft.problem.dataset, draft.budget.batch_size)
     names = statistics.list_carried(config, model, batch)
     if names and statistics.chosen(config) == "recompute" and (obstacle := _find_obstacle_to_carrying(draft)):
         lost = f"each worker updates its own {listed(names, 4)}, but evaluations and the saved model have the initial"
         model = model.noting(f"model={plugins.short(config['model']['name'])}: {lost} values, because {obstacle}")
         names = []
-    carried = statistics.initial(config, draft.optimizer, model, names, draft.weights)
-    reach = draft.reach if config["schedule"]["name"] != "constant" else {}
-    built = method, rules, schedule = Source(config, reach, carried, draft.layout).rules()
-    whole = draft._replace(model=model, local=method, optimizer=rules, schedule=schedule, built=built)
+    carried = statistics.initial(config, draft.method.optimizer, model, names, draft.problem.weights)
+    reach = draft.budget.reach if config["schedule"]["name"] != "constant" else {}
+    rules = Source(config, reach, carried, draft.problem.layout).build_rules()
+    whole = draft.with_problem(model=model).with_method(**rules._asdict(), configured=rules)
     require_replies(whole)
     return whole
 
 
 def _find_obstacle_to_carrying(draft: Experiment) -> str | None:
     """Return why commits cannot carry model state in a run, and the remedy; None if they can."""
-    config, rules = changed(draft.config, {"model.statistics": "average"}), draft.optimizer
+    config, rules = changed(draft.config, {"model.statistics": "average"}), draft.method.optimizer
     if refusal := support.REFUSED[draft.mode].get("statistics"):
         return f"of optimizer={config['optimizer']['name']}: {refusal.reason}; choose one with a single server"
     if support.conflicts(config, rules.synchrony) != support.conflicts(draft.config, rules.synchrony):
@@ -184,17 +206,17 @@ def peered(config: Mapping[str, Any], optimizer: DistributedOptimizer, workers: 
     return Peering(topology, lag=peers.lag, whole=peers.whole, seed=config["seed"], push_sum=peers.push_sum)
 
 
-def taught(experiments: Sequence[Experiment]) -> list[Experiment]:
+def add_teacher_outputs(experiments: Sequence[Experiment]) -> list[Experiment]:
     """Let the teacher of experiments on the same data speak, in the process that trains; without one, change nothing.
 
     Raises:
         ConfigError: what it says is not finite.
     """
-    data, config = experiments[0].dataset, experiments[0].config
+    data, config = experiments[0].problem.dataset, experiments[0].config
     if data and data.teacher:
         with jax.default_device(jax.local_devices()[0]):  # also where a sharded student makes the host the default
             data = teacher.hear(data, float(config["distillation"]["temperature"]))
-        return [experiment._replace(dataset=data) for experiment in experiments]
+        return [experiment.with_problem(dataset=data) for experiment in experiments]
     return list(experiments)
 
 

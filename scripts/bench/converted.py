@@ -56,7 +56,7 @@ def windows(experiment: Any) -> Callable[[], None]:
     from distopt.training.worker.worker_programs import Replica
 
     replica, itinerary = Replica(experiment, brief=True), Itinerary(experiment, 0)
-    return lambda: jax.block_until_ready(replica.fly(replica.begin(), itinerary.next()))
+    return lambda: jax.block_until_ready(replica.compute_window(replica.start(), itinerary.next()))
 
 
 def _theirs(name: str, experiment: Any) -> Callable[[], None]:
@@ -68,8 +68,8 @@ def _theirs(name: str, experiment: Any) -> Callable[[], None]:
 
     torch.set_num_threads(1)
     torch.set_flush_denormal(True)  # as XLA does
-    data = experiment.dataset
-    x, *labels = (torch.as_tensor(np.array(leaf[: experiment.batch_size])) for leaf in data.train)
+    data = experiment.problem.dataset
+    x, *labels = (torch.as_tensor(np.array(leaf[: experiment.budget.batch_size])) for leaf in data.train)
     if "/" in name:
         module = loading.model(hub.pinned(experiment.config["model"]), data.classes, data.kind).module
         module.set_attn_implementation("sdpa")  # the default of transformers
@@ -81,7 +81,7 @@ def _theirs(name: str, experiment: Any) -> Callable[[], None]:
     optimizer = torch.optim.SGD(module.train().parameters(), RATE)
 
     def window() -> None:
-        for _ in range(experiment.window):
+        for _ in range(experiment.budget.window):
             optimizer.zero_grad()
             torch.nn.functional.cross_entropy(forward().flatten(0, -2), y.long().flatten()).backward()
             optimizer.step()
@@ -103,7 +103,7 @@ def main(name: str, data: str) -> None:
     for turn, side in np.ndindex(seconds.shape):
         began = time.process_time()
         sides[side]()
-        seconds[turn, side] = (time.process_time() - began) / experiment.window
+        seconds[turn, side] = (time.process_time() - began) / experiment.budget.window
     print(json.dumps((1e3 * seconds[1:].T).tolist()))
 
 

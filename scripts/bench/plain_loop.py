@@ -26,11 +26,11 @@ def measure(overrides: list[str], data: str, windows: int) -> float:
     source = [] if named else ["dataset=npz", f"dataset.file={data}"]
     plain = config.validate(config.compose([*source, "stop.updates=1", "workers=1", *overrides]))
     run = building.build(plain)
-    assert run.dataset is not None
-    samples = jax.device_put(whole(run.dataset.train))
-    params, state = run.model.init(jax.random.key(0))
+    assert run.problem.dataset is not None
+    samples = jax.device_put(whole(run.problem.dataset.train))
+    params, state = run.problem.model.init(jax.random.key(0))
 
-    gradient = jax.grad(lambda params, batch: run.model.loss(params, state, batch, None)[0])
+    gradient = jax.grad(lambda params, batch: run.problem.model.loss(params, state, batch, None)[0])
 
     @partial(jax.jit, compiler_options=without_copies())
     def window(params: optax.Params, local: optax.OptState, indices: jax.Array) -> tuple[optax.Params, optax.OptState]:
@@ -38,17 +38,17 @@ def measure(overrides: list[str], data: str, windows: int) -> float:
             params, local = carry
             batch = jax.tree.map(lambda array: array[index], samples)
             g = rewritten(gradient)(params, batch)
-            updates, local = run.local.update(g, local, params)
+            updates, local = run.method.local.update(g, local, params)
             return (optax.apply_updates(params, updates), local), None
 
         return jax.lax.scan(step, (params, local), indices)[0]
 
-    local = run.local.init(params)
-    shape = (windows + 1, run.window, run.batch_size)
-    indices = jax.random.randint(jax.random.key(1), shape, 0, run.dataset.size, jnp.int32)
+    local = run.method.local.init(params)
+    shape = (windows + 1, run.budget.window, run.budget.batch_size)
+    indices = jax.random.randint(jax.random.key(1), shape, 0, run.problem.dataset.size, jnp.int32)
     carry = jax.block_until_ready(window(params, local, indices[0]))
     began = time.perf_counter()
     for i in range(windows):
         carry = window(*carry, indices[i + 1])
     jax.block_until_ready(carry)
-    return windows * run.window / (time.perf_counter() - began)
+    return windows * run.budget.window / (time.perf_counter() - began)

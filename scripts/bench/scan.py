@@ -102,14 +102,15 @@ def time_rounds(overrides: str, clock: Callable[[], float]) -> Iterator[float]:
     from distopt.launchers.inprocess.foreseen import Foreseen
     from distopt.launchers.inprocess.one_by_one import Single
     from distopt.launchers.workload import cluster, workload
+    from distopt.rules.windows import Judged
     from distopt.training.building import build
     from distopt.training.worker.worker_programs import Replica
 
-    experiment = sim.paced(build(validate(compose(list_overrides(overrides)))))
+    experiment = sim.add_speeds(build(validate(compose(list_overrides(overrides)))))
     engine = Single(experiment, Replica(experiment, brief=True))
-    steps_of = engine.windows.steps_of if sim.judged(experiment) else None
+    steps_of = engine.windows.steps_of if isinstance(experiment.budget.until, Judged) else None
     coming = Foreseen(schedule(cluster(experiment), workload(experiment), steps_of), experiment.workers)
-    updates, samples = iter(coming), experiment.config["workers"] * experiment.batch_size
+    updates, samples = iter(coming), experiment.config["workers"] * experiment.budget.batch_size
     while True:
         began, before = clock(), engine.samples
         while engine.samples - before < samples:

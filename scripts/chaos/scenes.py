@@ -96,7 +96,7 @@ def play(scene: Scene) -> Account:
     overrides = [*task, *ACTORS, *own, f"launcher.on_worker_loss={scene.loss}", f"launcher.timeout={scene.timeout}"]
     kinds = {fault.kind for fault in scene.faults}
     if kinds.intersection(RESTORING):
-        overrides.append(f"checkpoint.every={max(1, (experiment.expected_updates or 0) // CHECKPOINTS)}")
+        overrides.append(f"checkpoint.every={max(1, (experiment.budget.expected_updates or 0) // CHECKPOINTS)}")
     folder = Path(mkdtemp(prefix="distopt-chaos-"))
     expected = undisturbed(experiment, task, folder / "undisturbed")
     with ExitStack() as stack:
@@ -108,10 +108,10 @@ def play(scene: Scene) -> Account:
             address = stack.enter_context(Cluster(folder))
             node = stack.enter_context(Node(folder, address))
             overrides += [f"launcher.address={address}", "launcher.placement=SPREAD"]
-        commits, latency = sum(experiment.windows), TRAINING_S / max(experiment.windows)
+        commits, latency = sum(experiment.budget.windows), TRAINING_S / max(experiment.budget.windows)
         given = scene.seed, scene.faults, commits, node, network, latency
         run, done = disturbed(folder / "disturbed", overrides, *given)
-    complete = not experiment.optimizer.synchrony.whole
+    complete = not experiment.method.optimizer.synchrony.whole
     found = account(run, done, expected, complete=complete)._replace(name=scene.name)
     if found.sound:
         shutil.rmtree(folder)
@@ -122,7 +122,7 @@ def play(scene: Scene) -> Account:
 
 def undisturbed(experiment: Experiment, task: Sequence[str], folder: Path) -> tuple[float, float]:
     """Return the prediction interval for the final accuracy of one more undisturbed run."""
-    assert experiment.dataset is not None
+    assert experiment.problem.dataset is not None
     configs = [configuration.compose([*task, *UNDISTURBED, f"seed={k}", f"output={folder}"]) for k in range(SEEDS)]
     accuracies = [run.summary["validation_accuracy_final"] for run in runner.run_together(configs)]
-    return interval(accuracies, length(experiment.dataset.validation))
+    return interval(accuracies, length(experiment.problem.dataset.validation))

@@ -20,7 +20,7 @@ def judge_curves(curves: pd.DataFrame, stride: int = 1) -> pd.DataFrame:
     """Return the curves with `health`, as every `stride`-th evaluation gives it, and their `gain` and `is_flat`."""
     rows = curves.to_dict("records")
     return curves.assign(
-        health=[_diagnose(row, stride) for row in rows],
+        health=[str(_diagnose(row, stride)) for row in rows],
         gain=[_measure_gain(row) for row in rows],
         is_flat=[_is_flat(row) for row in rows],
         is_held_out=curves["problem"].isin(HELD_OUT),

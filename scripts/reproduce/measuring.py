@@ -44,5 +44,5 @@ def predict_compression(run: Planned) -> Summary:
     """Return the bytes of the parameters over those of a commit, as a curve of one point."""
     experiment = outline(validate(run.compose()))
     exchanged = shapes(experiment)
-    ratio = tree_bytes(exchanged.params) / traffic(exchanged, experiment.optimizer.synchrony).up
-    return {"parameters": experiment.parameters, "updates": [0], "values": [round(ratio, 3)]}
+    ratio = tree_bytes(exchanged.params) / traffic(exchanged, experiment.method.optimizer.synchrony).up
+    return {"parameters": experiment.problem.parameters, "updates": [0], "values": [round(ratio, 3)]}

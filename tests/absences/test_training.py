@@ -7,8 +7,9 @@ import distopt
 from distopt.cli import main
 from distopt.errors import ConfigError
 from distopt.launchers import sim
+from distopt.launchers.inprocess import engine_plan
 from distopt.runs import results
-from distopt.training.worker.worker_programs import beginning
+from distopt.training.worker.worker_programs import draw_initial_values
 from distopt.trees import named
 from scripts.chaos.disturb import recorded
 from scripts.tools.processes import Launched
@@ -28,12 +29,12 @@ FEDBUFF = "optimizer=fedbuff optimizer.buffer=2 workers=8 clients.share=0.5 clus
 
 def descend(experiment, client, theta):
     """Return the parameters after a client's window."""
-    curvature, optimum = (array[experiment.shards[client][0]] for array in experiment.dataset.train)
+    curvature, optimum = (array[experiment.problem.shards[client][0]] for array in experiment.problem.dataset.train)
     return optimum + (1 - RATE * curvature.astype(float)) ** WINDOW * (theta - optimum)
 
 
 def read_start(experiment):
-    (start,) = beginning(experiment)[0].values()
+    (start,) = draw_initial_values(experiment)[0].values()
     return np.array(start, float)
 
 
@@ -60,7 +61,7 @@ def test_diloco_averages_those_present_and_the_others_rejoin_from_the_center(tmp
 
 @pytest.mark.parametrize("engine", ["single", "batched", "chained"])
 def test_fedbuff_trains_the_sampled_clients_from_the_centers_that_they_pulled(tmp_path, monkeypatch, engine):
-    monkeypatch.setattr(sim, "MANY", 1)
+    monkeypatch.setattr(engine_plan, "MANY", 1)
     width = {"single": 1, "batched": 4, "chained": "null"}[engine]
     trace = write_trace(tmp_path, " ".join(f"{client},0.05,0.15" for client in range(6)))
     experiment = build_task(f"{FEDBUFF} stop.updates=40 launcher.width={width} {trace}")
@@ -82,7 +83,7 @@ def test_sampled_clients_keep_their_state_through_absences(tmp_path):
     run = trained(experiment)
     rounds = [own["client"].astype(int).tolist() for _, own in run.commits.groupby("update")]
     assert ([*map(len, rounds)], min(rounds[2] + rounds[3])) == ([4] * 9, 7)
-    start = matrix(named(beginning(experiment)[0]))
+    start = matrix(named(draw_initial_values(experiment)[0]))
     np.testing.assert_allclose(matrix(run.center), expected("scaffold", start, rounds), atol=1e-5)
 
 
@@ -99,11 +100,11 @@ def test_samples_that_are_gathered_ahead_are_those_of_the_client_that_is_drawn_l
 def test_an_asynchronous_rule_counts_the_clients_that_train_at_once_unless_it_keeps_a_row_for_each():
     def build_state(name):
         experiment = build_task(f"optimizer={name} workers=8 clients.share=0.25")
-        return experiment.optimizer.server.init(beginning(experiment)[0], experiment.workers).rule
+        return experiment.method.optimizer.server.init(draw_initial_values(experiment)[0], experiment.workers).rule
 
     assert 2 in [leaf for leaf in build_state("async_diloco") if np.shape(leaf) == ()]
     assert 8 in {len(leaf) for leaf in named(build_state("iag")).values() if leaf.ndim}
-    assert build_task("optimizer=rennala workers=8 clients.share=0.25").optimizer.synchrony.period == 2
+    assert build_task("optimizer=rennala workers=8 clients.share=0.25").method.optimizer.synchrony.period == 2
 
 
 @pytest.mark.parametrize(
@@ -132,7 +133,7 @@ def test_a_run_resumes_from_every_checkpoint(tmp_path, overrides):
 
 @pytest.mark.parametrize("width", [1, "null"], ids=["single", "chained"])
 def test_events_end_where_a_run_diverges_and_count_the_commits_before_them(tmp_path, monkeypatch, width):
-    monkeypatch.setattr(sim, "MANY", 1)
+    monkeypatch.setattr(engine_plan, "MANY", 1)
     overrides = f"optimizer=downpour local.learning_rate=30 {RANDOM} stop.updates=400 evaluate.every=400"
     run = distopt.run(list_overrides(f"{overrides} launcher.width={width} output={tmp_path}"))
     assert run.status == "diverged"

@@ -99,11 +99,15 @@ def settings(model, loss=None, *more):
 @pytest.mark.parametrize("loss", [masked, summed, weighted])
 def test_micro_batches_give_the_gradient_of_the_users_loss(loss):
     experiment = build(validate(compose(settings("Linen", loss.__name__))))
-    task, batch, key = experiment.model, tuple(leaf[:8] for leaf in experiment.dataset.train), jax.random.key(0)
+    task = experiment.problem.model
+    batch = tuple(leaf[:8] for leaf in experiment.problem.dataset.train)
+    key = jax.random.key(0)
     params, state = task.init(key)
 
     def plain(params):
-        return jax.tree.leaves(loss(Linen().bind({"params": params}), experiment.dataset.structure.nested(batch)))[0]
+        return jax.tree.leaves(
+            loss(Linen().bind({"params": params}), experiment.problem.dataset.structure.nested(batch))
+        )[0]
 
     expected = jax.jit(jax.value_and_grad(plain))(params)
     for micro in (None, 2):
@@ -139,8 +143,8 @@ def test_integers_are_not_rounded_by_mixed_precision():
         validate(compose(settings("Embedding", None, f"dataset={__name__}:words", "model.precision=bf16")))
     )
     params = {"Embed_0": {"embedding": jnp.zeros((302, 2)).at[301].set(1)}}
-    outputs, _ = experiment.model.forward(params, {}, experiment.dataset.train, None)
-    assert outputs[:, 0].tolist() == experiment.dataset.train[1].tolist()
+    outputs, _ = experiment.problem.model.forward(params, {}, experiment.problem.dataset.train, None)
+    assert outputs[:, 0].tolist() == experiment.problem.dataset.train[1].tolist()
 
 
 @pytest.mark.parametrize(

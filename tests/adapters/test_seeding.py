@@ -15,7 +15,7 @@ from distopt.adapters.plain import plain_task
 from distopt.config import compose, validate
 from distopt.training.building import build
 from distopt.training.checks import repeatability
-from distopt.training.worker.worker_programs import beginning
+from distopt.training.worker.worker_programs import draw_initial_values
 
 SHAPE = (64, 10)
 
@@ -76,7 +76,7 @@ def build_model(name, *overrides):
 def test_parameters_are_those_of_a_seeded_script(name):
     before = random.getstate()
     for seed in (3, 0):
-        params, *_ = beginning(build_model(name, f"seed={seed}"))
+        params, *_ = draw_initial_values(build_model(name, f"seed={seed}"))
         np.testing.assert_allclose(params["w"], compute_expected(seed), rtol=1e-6)
     assert random.getstate() == before
 
@@ -94,4 +94,4 @@ def test_only_a_source_without_a_seed_warns(name):
 
 
 def test_an_earlier_release_leaves_the_generators_to_the_user():
-    assert build_model("Linen", "release=0.4").weights is None
+    assert build_model("Linen", "release=0.4").problem.weights is None

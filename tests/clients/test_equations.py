@@ -4,8 +4,9 @@ import numpy as np
 import pytest
 
 from distopt.launchers import sim
+from distopt.launchers.inprocess import engine_plan
 from distopt.records import Watch
-from distopt.training.worker.worker_programs import beginning
+from distopt.training.worker.worker_programs import draw_initial_values
 from distopt.trees import named
 from tests.clients.equations import COMMON, METHODS, expected, matrix
 from tests.clients.tools import built, trained
@@ -31,13 +32,13 @@ ENGINES = {"single": "launcher.width=1", "batched": "launcher.width=4", "chained
     ],
 )
 def test_a_run_follows_the_equations(method, engine, monkeypatch):
-    monkeypatch.setattr(sim, "chained", lambda experiment: engine == "chained")
+    monkeypatch.setattr(engine_plan, "_gains_from_chains", lambda *_: engine == "chained")
     experiment = built(f"{COMMON} {METHODS[method]} {ENGINES[engine]}")
     run = trained(experiment)
     assert run.vectorized == (engine != "single")
     rounds = [rows.astype(int).tolist() for _, rows in run.commits.groupby("update")["client"]]
     assert [len(set(cohort)) for cohort in rounds] == [4] * 9
-    wanted = expected(method, matrix(named(beginning(experiment)[0])), rounds)
+    wanted = expected(method, matrix(named(draw_initial_values(experiment)[0])), rounds)
     np.testing.assert_allclose(matrix(run.center), wanted, atol=1e-5)
     assert set(run.commits["bytes_up"]) == set(run.commits["bytes_down"]) == {18 * 4 * (1 + (method == "scaffold"))}
 
@@ -45,7 +46,7 @@ def test_a_run_follows_the_equations(method, engine, monkeypatch):
 def test_chains_of_rounds_give_what_single_windows_give(monkeypatch):
     words = f"{METHODS['scaffold']} clients.share=0.34 optimizer.window=3 evaluate.clients=false"
     single = trained(built(f"{words} launcher.width=1"))
-    monkeypatch.setattr(sim, "chained", lambda experiment: True)
+    monkeypatch.setattr(engine_plan, "_gains_from_chains", lambda *_: True)
     chained = trained(built(words))
     assert chained.commits["client"].equals(single.commits["client"])
     np.testing.assert_allclose(matrix(chained.center), matrix(single.center), atol=1e-5)

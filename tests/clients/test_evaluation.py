@@ -16,7 +16,7 @@ from distopt.training.building import build
 from distopt.training.checks.warnings import warnings_of
 from distopt.training.evaluation.evaluator import Evaluator
 from distopt.training.plan import per_client
-from distopt.training.worker.worker_programs import beginning
+from distopt.training.worker.worker_programs import draw_initial_values
 from distopt.trees import named
 from tests.clients.tools import SIZES, built, configured, users
 
@@ -57,8 +57,12 @@ def test_a_part_of_the_held_out_samples_keeps_its_keys():
 
 def test_held_out_samples_without_keys_are_of_no_user():
     experiment = build(configured("optimizer=fedavg batch_size=2"), users()._replace(validation_keys=None))
-    assert set(per_client.owners(experiment.dataset, experiment.shards, "key")["validation"]) == {-1}
-    assert set(per_client.owners(experiment.dataset, experiment.shards, "iid")["validation"]) > {1, 5, 10}
+    assert set(per_client.owners(experiment.problem.dataset, experiment.problem.shards, "key")["validation"]) == {-1}
+    assert set(per_client.owners(experiment.problem.dataset, experiment.problem.shards, "iid")["validation"]) > {
+        1,
+        5,
+        10,
+    }
     (warning,) = warnings_of(experiment)
     assert "no held-out sample has the key of a client" in warning
 
@@ -72,7 +76,7 @@ def test_the_worst_tenth_is_rounded_up():
 def test_clients_are_measured_on_their_own_samples(room, monkeypatch):
     monkeypatch.setattr(per_client, "ROOM", room)
     experiment, data = built("optimizer=fedavg"), users()
-    params, state, _ = beginning(experiment)
+    params, state, _ = draw_initial_values(experiment)
     bias, kernel = sorted(named(params).values(), key=np.ndim)
     rows = Evaluator(experiment, state)(params, update=0, time_s=0, samples=0)
     for row, (x, y), keys in zip(rows, (data.train, data.validation), (data.keys, data.validation_keys), strict=True):

@@ -28,10 +28,10 @@ OURS = {
 def centers(words):
     assert SIZES == flower.SIZES
     experiment = built(f"{words} clients.share=0.34")
-    rules, center, found = experiment.optimizer, jnp.asarray(flower.START), []
+    rules, center, found = experiment.method.optimizer, jnp.asarray(flower.START), []
     state, fold, ones = rules.server.init(center, 4), compile_fold(rules), np.ones(4, np.int32)
     for cohort in flower.ROUNDS:
-        clients = [Client(np.int32(k), experiment.shares[k], np.int32(0)) for k in cohort]
+        clients = [Client(np.int32(k), experiment.budget.shares[k], np.int32(0)) for k in cohort]
         windows = [Window(center, flower.trained(center, each.number), 1, client=each) for each in clients]
         messages = [rules.worker.commit(window, ())[0] for window in windows]
         center, state, *_ = fold(center, state, messages, np.arange(4), 0 * ones, ones, None).update

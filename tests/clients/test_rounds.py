@@ -9,7 +9,7 @@ from distopt.config import compose, fingerprint, validate
 from distopt.datasets.sampler import RoundSampler
 from distopt.errors import ConfigError
 from distopt.launchers.workload import cluster, workload, workload_from_config
-from distopt.runner.run import check
+from distopt.runner.preparation import check
 from distopt.system.files import memory
 from distopt.training.building import build
 from distopt.training.checks.capacity import client_bytes
@@ -52,7 +52,7 @@ def test_all_workers_take_all_rounds_of_the_budget(words, rounds):
     experiment = built(f"optimizer=fedavg stop.updates=null {words}")
     updates = list(schedule(cluster(experiment), workload(experiment)))
     assert [len(update.commits) for update in updates] == [experiment.workers] * rounds
-    assert experiment.expected_updates == rounds
+    assert experiment.budget.expected_updates == rounds
     for worker in range(experiment.workers):
         itinerary = Itinerary(experiment, worker)
         for update in updates:
@@ -66,7 +66,7 @@ def test_a_slow_client_delays_the_rounds_that_it_is_in():
     slow = "cluster.stragglers.workers=[11] cluster.stragglers.factor=10 cluster.step.law=deterministic"
     experiment = built(f"optimizer=fedavg clients.share=0.25 steps=100 stop.updates=null {slow}")
     seconds = np.diff([0, *(update.time_s for update in schedule(cluster(experiment), workload(experiment)))])
-    present = np.array([experiment.cohorts.client(2, number) == 11 for number in range(len(seconds))])
+    present = np.array([experiment.budget.cohorts.client(2, number) == 11 for number in range(len(seconds))])
     assert seconds[present].min() > 5 * seconds[~present].max()
 
 
@@ -77,7 +77,7 @@ def test_a_prediction_has_the_rounds_of_the_run(partition):
     experiment = build(config)
     foreseen = predict(cluster(experiment), workload_from_config(config))
     assert foreseen == predict(cluster(experiment), workload(experiment))
-    assert (foreseen["updates"], foreseen["steps"]) == (10, experiment.budget.sum())
+    assert (foreseen["updates"], foreseen["steps"]) == (10, experiment.budget.steps.sum())
 
 
 @pytest.mark.parametrize(
@@ -95,7 +95,7 @@ def test_a_prediction_has_the_rounds_of_the_run(partition):
 )
 def test_only_the_state_of_a_method_is_kept_of_absent_clients(words, copies):
     experiment = built(f"{words} clients.share=0.25")
-    assert (experiment.workers, experiment.clients) == (3, 12)
+    assert (experiment.workers, experiment.budget.clients) == (3, 12)
     assert client_bytes(experiment) == copies * len(SIZES) * MODEL_BYTES
 
 
@@ -107,8 +107,10 @@ ROUND_BASED += ["scaffold", "easgd", "eamsgd optimizer.synchronous=true", "fedav
 def test_every_method_with_rounds_takes_a_share(name):
     experiment = built(f"optimizer={name} clients.share=0.5 clients.epochs=1")
     check([experiment])
-    state = jax.eval_shape(lambda params: experiment.optimizer.server.init(params, 6), experiment.model.initial[0])
-    assert experiment.quorum == 6
+    state = jax.eval_shape(
+        lambda params: experiment.method.optimizer.server.init(params, 6), experiment.problem.model.initial[0]
+    )
+    assert experiment.budget.quorum == 6
     assert {len(leaf) for leaf in jax.tree.leaves(state.table)} <= {12}
 
 

@@ -19,7 +19,7 @@ from tests.clients.tools import SIZES, built, trained
     ],
 )
 def test_every_local_epoch_has_its_own_steps(words, steps):
-    assert built(f"optimizer=fedavg {words}").cohorts.windows[:3].tolist() == steps
+    assert built(f"optimizer=fedavg {words}").budget.cohorts.windows[:3].tolist() == steps
 
 
 @pytest.mark.parametrize(("share", "clock"), [(1, "null"), (0.25, "null"), (0.25, "share"), (0.25, "steps")])

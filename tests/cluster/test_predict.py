@@ -90,7 +90,7 @@ def test_neighbours_pull_nothing_after_a_failure(capsys):
 def test_unequal_shards_decide_how_long_a_run_takes(capsys):
     words = ["workers=8", "optimizer=averaging", "dataset.partition=dirichlet", "epochs=2"]
     config = validate(compose([*words, "launcher=sim"]))
-    assert workload_from_config(config).steps.tolist() == build(config).budget.tolist()
+    assert workload_from_config(config).steps.tolist() == build(config).budget.steps.tolist()
 
 
 def test_options_may_stand_before_overrides(capsys):

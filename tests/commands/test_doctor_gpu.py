@@ -97,7 +97,7 @@ def forget_workers():
 
     def load_all_but_workers(engine, *checkpoint):
         load(engine, *checkpoint)
-        engine._positions = [None] * len(engine._positions)
+        engine._states = [None] * len(engine._states)
 
     return patch.object(Single, "load", load_all_but_workers)
 

@@ -159,9 +159,11 @@ def test_augmentation_depends_only_on_seed_worker_and_step(noise):
     noises = np.stack([first, stream(experiment, 1), stream(made("seed=1"))])[..., 1]
     assert len(np.unique(noises)) == noises.size
     np.testing.assert_array_equal(stream(made("optimizer=diloco", "optimizer.window=5")), first)
-    sent = experiment._replace(dataset=pickle.loads(pickle.dumps(experiment.dataset)))
+    sent = experiment.with_problem(dataset=pickle.loads(pickle.dumps(experiment.problem.dataset)))
     np.testing.assert_array_equal(stream(sent, first=7), first[7:])
-    np.testing.assert_array_equal(experiment.dataset.validation[0][:][3:], sent.dataset.validation[0][3:])
+    np.testing.assert_array_equal(
+        experiment.problem.dataset.validation[0][:][3:], sent.problem.dataset.validation[0][3:]
+    )
 
 
 def test_what_counts_as_augmentation():

@@ -124,6 +124,6 @@ def test_few_of_the_digits_may_be_left_to_learn_from() -> None:
     assert few
     assert (few.size, len(few.validation[0])) == (301, 1496)
     assert np.bincount(few.train[1]).min() >= 28
-    assert outline(validate(compose("dataset.validation_fraction=0.833"))).train_samples == 301
+    assert outline(validate(compose("dataset.validation_fraction=0.833"))).problem.train_samples == 301
     with pytest.raises(DataError, match=r"validation_fraction=0\.0001: leaves none of 1,797 samples to validate on"):
         datasets.load({"name": "digits", "validation_fraction": 0.0001})

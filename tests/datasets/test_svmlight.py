@@ -148,4 +148,4 @@ def test_settings_and_models_that_do_not_fit(tmp_path: Path) -> None:
 
 def test_prediction_needs_no_run(tmp_path: Path) -> None:
     found = outline(validate(compose(["model=logistic", f"dataset.file={save(tmp_path / 't.svm')}"])))
-    assert (found.train_samples, found.parameters) == (48, 13 * 3)
+    assert (found.problem.train_samples, found.problem.parameters) == (48, 13 * 3)

@@ -25,7 +25,7 @@ def main() -> None:
         assert run.status == "done", run.info["reason"]
         experiment = build(run.config)
         replica = Replica(experiment)
-        params = replica.fly(replica.begin(), Itinerary(experiment, 0).next()).window.end
+        params = replica.compute_window(replica.start(), Itinerary(experiment, 0).next()).window.end
         shapes = [leaf.addressable_shards[0].data.shape for leaf in jax.tree.leaves(params)]
         held.append(dict(zip(paths(params), shapes, strict=True)))
     print(json.dumps(held))

@@ -109,12 +109,12 @@ def of_window(words):
     run = built(f"local=sgd {words}")
 
     def window(key, batches, samples):
-        params, state = run.model.init(key)
-        start = params, run.local.init(params), state, run.optimizer.worker.init(params)
-        return Worker(run).window(*start, batches, key, Resident(samples, {}))
+        params, state = run.problem.model.init(key)
+        start = params, run.method.local.init(params), state, run.method.optimizer.worker.init(params)
+        return Worker(run).compute_window(*start, batches, key, Resident(samples, {}))
 
     devices = Devices(run)
-    samples = jax.tree.map(lambda leaf: np.asarray(leaf[:4]), run.dataset.train)
+    samples = jax.tree.map(lambda leaf: np.asarray(leaf[:4]), run.problem.dataset.train)
     return for_cuda(devices.pinned(window), devices.spread(jax.random.key(0)), Itinerary(run, 0).next(), samples)
 
 
@@ -160,7 +160,9 @@ def of_rules(group, beside):
     found = {}
     for name in descriptions(group):
         run = built(f"model=logistic workers=8 {beside} {group}={name}")
-        found[name] = for_cuda(lambda p, run=run: exchange(run.optimizer, p, run.workers), run.model.initial[0])
+        found[name] = for_cuda(
+            lambda p, run=run: exchange(run.method.optimizer, p, run.workers), run.problem.model.initial[0]
+        )
     return found
 
 
@@ -195,14 +197,14 @@ def of_clients():
     from distopt.training.plan.shapes import shapes
 
     run, gossip = (built(f"model=logistic workers=2 optimizer={name}") for name in ("diloco", "sgp"))
-    rules, who, message = run.optimizer, np.arange(2), shapes(gossip).message
+    rules, who, message = run.method.optimizer, np.arange(2), shapes(gossip).message
 
     def exchange(center, commit):
         known = center, rules.server.init(center, 2), commit
         update = programs.apply_summed(rules, programs.gathered_leaves(commit, every=False), *known, who, who + 1)
         return update, programs.own_commit(rules, *known), programs.own_norm(*known), _norm(commit)
 
-    mixing, weights = _mixing(gossip.optimizer.peers, shapes(gossip)), np.full(2, 0.5, np.float32)
+    mixing, weights = _mixing(gossip.method.optimizer.peers, shapes(gossip)), np.full(2, 0.5, np.float32)
     return for_cuda(exchange, *shapes(run)[:2]), for_cuda(lambda own: mixing(own, [own], weights), message)
 
 

@@ -52,7 +52,7 @@ def build_with(overrides):
 
 def test_a_gpu_holds_each_workers_state_one_gradient_and_the_data():
     experiment = build_with("workers=6 optimizer.window=2")
-    data = sum(array.nbytes for array in experiment.dataset.train)
+    data = sum(array.nbytes for array in experiment.problem.dataset.train)
     assert count_device_bytes(experiment, 3) - data == pytest.approx((3 * 3 + 1) * MODEL, rel=0.01)
     sharded = build_with("workers=6 optimizer.window=2 launcher.devices_per_worker=2 model.sharding=fsdp")
     whole_layers = 4 * (100 + 100 * 10 + 10)

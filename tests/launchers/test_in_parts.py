@@ -23,12 +23,12 @@ Orders = list[list[tuple[int, int]]]
 def trained(run: Experiment, replica: Replica) -> tuple[Orders, np.ndarray]:
     """Train with two servers to which parts travel for random times; return their orders and the center."""
     parts, delay = divide(replica.params, 2), np.random.default_rng(1)
-    servers = [Server(run.optimizer, cut(replica.params, part), WORKERS) for part in parts]
+    servers = [Server(run.method.optimizer, cut(replica.params, part), WORKERS) for part in parts]
     itineraries = [Itinerary(run, worker) for worker in range(WORKERS)]
-    positions, orders, arriving = [replica.begin() for _ in range(WORKERS)], Orders(([], [])), []
+    positions, orders, arriving = [replica.start() for _ in range(WORKERS)], Orders(([], [])), []
 
     def send(worker: int, sequence: int, now: float) -> None:
-        flight = replica.fly(positions[worker], itineraries[worker].next())
+        flight = replica.compute_window(positions[worker], itineraries[worker].next())
         flights[worker], replies[worker] = flight, {}
         for i in range(2):
             heapq.heappush(arriving, (now + delay.exponential(), i, worker, sequence))
@@ -45,7 +45,7 @@ def trained(run: Experiment, replica: Replica) -> tuple[Orders, np.ndarray]:
         replies[worker][i] = applied.replies[worker]
         if len(replies[worker]) == 2:
             reply = join([replies[worker][0], replies[worker][1]], replica.params)
-            positions[worker] = replica.land(jax.device_put(reply), flights[worker])
+            positions[worker] = replica.adopt_reply(jax.device_put(reply), flights[worker])
             if sequence < COMMITS:
                 send(worker, sequence + 1, now)
     return orders, np.concatenate([each.center[0] for each in servers])

@@ -38,7 +38,7 @@ def held(server: Server) -> int:
 @pytest.mark.parametrize("optimizer", ["downpour", "aeasgd", "dcasgd", "synchronous", "omnivore", "ensemble"])
 def test_a_server_holds_what_is_predicted(optimizer: str) -> None:
     run = experiment(f"optimizer={optimizer}")
-    layout, rules = shapes(run), run.optimizer
+    layout, rules = shapes(run), run.method.optimizer
     zeros: Any = jax.tree.map(lambda leaf: jnp.zeros(leaf.shape, leaf.dtype), (layout.params, layout.message))
     server = Server(rules, zeros[0], run.workers)
     for sequence in (1, 2, 3):
@@ -53,8 +53,8 @@ def test_slots_are_as_large_as_is_predicted(optimizer: str) -> None:
     run = experiment(f"optimizer={optimizer}")
     layout = shapes(run)
     sizes = [Wire(tree).buffer_bytes for tree in (layout.message, layout.reply, layout.center, ())]
-    if run.peering:
-        sizes = Places(run.peering, layout).sizes(Wire(()))
+    if run.method.peering:
+        sizes = Places(run.method.peering, layout).sizes(Wire(()))
     path = Slots.create(run.workers, *sizes)
     try:
         assert memory(run).parts["server"]["slots"] == sum(os.stat(each).st_size for each in path)
@@ -79,9 +79,9 @@ def test_the_compiled_window_takes_what_is_predicted(optimizer: str, in_slot: in
     wide = ["model=mlp", "model.hidden=[1024,1024]", "batch_size=2", f"optimizer={optimizer}"]
     run = build(validate(compose(wide)))
     replica = Replica(run, brief=True)
-    start, batches = replica.begin(), Itinerary(run, 0).next()
+    start, batches = replica.start(), Itinerary(run, 0).next()
     given = (start.params, start.local, start.model, start.rule, batches, replica.step_key, replica.data)
-    advance: Any = replica.advance  # with the run's numbers as its first argument
+    advance: Any = replica.window_program  # with the run's numbers as its first argument
     found = advance.func.lower(*advance.args, *given).compile().memory_analysis()
     data = sum(leaf.nbytes for leaf in jax.tree.leaves(replica.data))
     taken = found.argument_size_in_bytes + found.output_size_in_bytes + found.temp_size_in_bytes - data

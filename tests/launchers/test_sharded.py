@@ -64,7 +64,7 @@ def test_devices_that_are_missing_or_unused_are_told(monkeypatch):
 def window(words):
     """Return the parameters after a window, and the shapes of the first device's share of the layers' state."""
     replica = Replica(experiment := built(*GPT, "local=momentum", "optimizer.window=2", *words))
-    flight = replica.fly(replica.begin(), Itinerary(experiment, 0).next())
+    flight = replica.compute_window(replica.start(), Itinerary(experiment, 0).next())
     state = flight.window.end, flight.local, flight.message
     leaves = [leaf for name, leaf in zip(paths(state), jax.tree.leaves(state), strict=True) if "layers/" in name]
     return named(flight.window.end), {len(leaf.addressable_data(0)) for leaf in leaves}
@@ -79,7 +79,7 @@ def test_a_pipeline_takes_the_steps_of_one_device_also_with_dropout(there, layer
 
 
 def test_weights_pass_between_a_pipeline_and_one_device():
-    plain, staged = built(*GPT).model, built(*GPT, *PIPELINE).model
+    plain, staged = built(*GPT).problem.model, built(*GPT, *PIPELINE).problem.model
     rng = np.random.default_rng(0)
     arrays = named(jax.tree.map(lambda leaf: rng.random(leaf.shape, np.float32), plain.initial[0]))
     stacked = weights.fitted(arrays, staged)

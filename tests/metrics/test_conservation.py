@@ -41,9 +41,9 @@ def test_only_local_steps_change_the_sum(optimizer: str, order: list[int], setti
 def test_the_sum_is_kept_with_data_and_compressed_replies() -> None:
     data = {"data": blobs(), "model": {"name": "logistic"}, "batch_size": 4}
     built = experiment("aeasgd", workers=3, window=2, settings=ELASTIC, **data)
-    squeezed = compression.apply(built.optimizer, {"name": "int8", "error_feedback": True})
-    for optimizer in (built.optimizer, squeezed):
-        frame = recorded(built._replace(optimizer=optimizer), UNEVEN)
+    squeezed = compression.apply(built.method.optimizer, {"name": "int8", "error_feedback": True})
+    for optimizer in (built.method.optimizer, squeezed):
+        frame = recorded(built.with_method(optimizer=optimizer), UNEVEN)
         assert len(conservation.drift(frame)) >= len(frame) - 3
         assert conservation.violations(frame) == 0
 

@@ -167,7 +167,7 @@ def test_what_is_inferred_is_told_and_a_stored_run_keeps_what_it_had():
         "loss: cross-entropy; outputs: probabilities"
     ]
     del config["adapter"]
-    notes = dict(build(completed(config)).model.notes)
+    notes = dict(build(completed(config)).problem.model.notes)
     assert (notes["outputs"], notes["arguments"].split(", ")[1]) == ("logits", "vocab_size=10 instead of 77")
 
 

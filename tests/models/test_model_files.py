@@ -11,7 +11,7 @@ import distopt
 from distopt.cli import main
 from distopt.config import combine, compose, validate
 from distopt.errors import ConfigError
-from distopt.runner.run import check
+from distopt.runner.preparation import check
 from distopt.runs.provenance import code_of
 from distopt.system.files import bundle
 from distopt.training.building import build
@@ -92,7 +92,7 @@ def project(tmp_path, monkeypatch):
 def shapes(*words):
     experiment = build(validate(compose([*SMALL, *words])))
     check([experiment])
-    params = experiment.model.initial[0]
+    params = experiment.problem.model.initial[0]
     return dict(zip(paths(params), (leaf.shape for leaf in jax.tree.leaves(params)), strict=True))
 
 
@@ -141,8 +141,8 @@ def test_a_foreign_folder_runs_its_code_only_if_it_is_trusted(tmp_path):
 
 def test_an_edit_of_an_imported_file_is_other_code_and_another_model(project):
     config = validate(compose(["model=model.py"]))
-    before = code_of(config), build(config).model
-    assert before == (code_of(config), build(config).model)
+    before = code_of(config), build(config).problem.model
+    assert before == (code_of(config), build(config).problem.model)
     (project / "layers.py").write_text("activation = lambda x: x[:, :3]\n")
     assert code_of(config) != before[0]
     assert shapes("model=model.py")["Dense_1/kernel"] == (3, 10)

@@ -41,10 +41,10 @@ def test_the_cosine_of_commit_and_progress(kind: str, expected: float) -> None:
 
 def test_it_is_recorded_for_compressed_commits_too_and_changes_no_bit() -> None:
     built = experiment("downpour", workers=3, settings={"server": None})
-    watched = diagnostics.observed(built.optimizer, ["progress"])
+    watched = diagnostics.observed(built.method.optimizer, ["progress"])
     squeezed = compression.apply(watched, {"name": "bf16", "error_feedback": True})
     plain, with_cosine, packed = (
-        train(built._replace(optimizer=rules), UNEVEN) for rules in (built.optimizer, watched, squeezed)
+        train(built.with_method(optimizer=rules), UNEVEN) for rules in (built.method.optimizer, watched, squeezed)
     )
     np.testing.assert_array_equal(plain.center["x"], with_cosine.center["x"])
     for trained in (with_cosine, packed):
@@ -60,7 +60,7 @@ def test_what_cannot_be_recorded_is_refused() -> None:
     with pytest.raises(
         ConfigError, match=r"diagnostics of optimizer=agn: \['speed'\] must be a list of some of progress"
     ):
-        optimizers.from_config(config | {"diagnostics": ["speed"]}, experiment("downpour", local=SGD).local)
+        optimizers.from_config(config | {"diagnostics": ["speed"]}, experiment("downpour", local=SGD).method.local)
     silent = DistributedOptimizer(WorkerRule(commit_delta, adopt_center), additive())
     with pytest.raises(ValueError, match=r"WorkerRule.sends"):
         diagnostics.observed(silent, ["progress"])

@@ -128,7 +128,7 @@ def test_agn_behind_a_barrier_is_averaging_with_a_server_learning_rate_of_1_over
     options = SHARDS | {"window": 4}
     averaging = experiment("slowmo", settings={"momentum": 0.0, "learning_rate": 1 / 4}, **options)
     barrier = agn()._replace(server=additive(fold=mean), synchrony=BARRIER)
-    ours, theirs = (train(built, ROUNDS) for built in (averaging._replace(optimizer=barrier), averaging))
+    ours, theirs = (train(built, ROUNDS) for built in (averaging.with_method(optimizer=barrier), averaging))
     np.testing.assert_allclose(ours.losses, theirs.losses, rtol=1e-5)
 
 

@@ -23,7 +23,7 @@ def warns(words):
 @pytest.mark.parametrize("name", STATEFUL)
 def test_exactly_the_rules_that_miss_the_survivors_optimum_warn(name):
     experiment = build(validate(compose(f"{TASK} optimizer={name} launcher=sim launcher.width=1")))
-    (x,) = trained(experiment._replace(budget=np.array([200, 200, 200, 10]))).center.values()
+    (x,) = trained(experiment.with_budget(steps=np.array([200, 200, 200, 10]))).center.values()
     missed = np.abs(x - 1).max() > 1  # in gossip, the mean includes the replica of a finished worker
     assert warns(f"{TASK} optimizer={name} launcher.on_worker_loss=continue") == missed
 

@@ -362,9 +362,9 @@ def test_a_directed_graph_from_which_some_workers_leave_is_refused_where_rows_mu
     uneven |= {"epochs": 1, "topology": {"name": "exponential"}, "settings": {"order": "atc"}}
     with pytest.raises(ConfigError, match=r"sum to 1 once only 2 of 4 workers have windows left; .* optimizer=sgp"):
         experiment("dpsgd", **uneven)
-    assert experiment("sgp", **uneven | {"settings": {"overlap": 0}}).peering
-    assert experiment("dpsgd", **uneven | {"topology": {"name": "ring"}}).peering
-    assert experiment("dpsgd", **uneven | {"data": blobs(24)}).peering
+    assert experiment("sgp", **uneven | {"settings": {"overlap": 0}}).method.peering
+    assert experiment("dpsgd", **uneven | {"topology": {"name": "ring"}}).method.peering
+    assert experiment("dpsgd", **uneven | {"data": blobs(24)}).method.peering
 
 
 def test_without_a_server_nobody_refuses_commits() -> None:

@@ -141,7 +141,7 @@ def test_the_slope_of_a_parabola_leads_to_its_minimum() -> None:
 def test_windows_are_whole_portions() -> None:
     built = experiment("sandblaster", workers=3, epochs=1, batch_size=3, data=blobs(), window=2, settings=SETTINGS,
                        model={"name": "logistic"})  # fmt: skip
-    assert built.budget.tolist() == [4, 4, 4]  # 3 steps would do for an epoch
+    assert built.budget.steps.tolist() == [4, 4, 4]  # 3 steps would do for an epoch
     assert warnings_of(built) == []
 
 

@@ -10,7 +10,7 @@ import pytest
 import distopt
 from distopt.config import compose, validate
 from distopt.errors import ConfigError
-from distopt.runner.run import check
+from distopt.runner.preparation import check
 from distopt.training.building import build
 from scripts.tools.manual import DOCS, read
 from tests.own.sources import center, edit
@@ -107,9 +107,9 @@ def test_windows_follow_the_learning_rate_of_each_run_of_a_sweep():
 def test_windows_follow_an_edit_of_a_schedule_from_a_file():
     chosen = f"{TASK} optimizer=steady.py optimizer.window=9 schedule=parts.py"
     edit("parts.py", "(1 - now / length) ** power", "0.5")
-    before = build(validate(compose(chosen))).windows
+    before = build(validate(compose(chosen))).budget.windows
     edit("parts.py", "length: 0.5", "length: 0.25")
-    assert (before, build(validate(compose(chosen))).windows) == ([3] * 4, [2] * 4)
+    assert (before, build(validate(compose(chosen))).budget.windows) == ([3] * 4, [2] * 4)
 
 
 def test_with_fragments_a_step_starts_from_the_center_that_it_last_received():

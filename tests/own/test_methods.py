@@ -11,9 +11,10 @@ from distopt import testing
 from distopt.cluster import predict, schedule
 from distopt.config import compose, validate
 from distopt.errors import ConfigError
-from distopt.launchers import sim
+from distopt.launchers.inprocess import engine_plan
+from distopt.launchers.saved_state import EngineKind
 from distopt.launchers.workload import cluster, workload
-from distopt.runner.run import check
+from distopt.runner.preparation import check
 from distopt.runs import checkpoints
 from distopt.training.building import build
 from scripts.tools.manual import DOCS
@@ -64,7 +65,10 @@ def weights(run):
 
 def make_gradients(experiment):
     """Return the gradients of all workers' least-squares losses, as a function of their parameters, shape (n, d)."""
-    x, y = (np.asarray(array, np.float64)[np.array(experiment.shards)] for array in experiment.dataset.train[:2])
+    x, y = (
+        np.asarray(array, np.float64)[np.array(experiment.problem.shards)]
+        for array in experiment.problem.dataset.train[:2]
+    )
     return lambda w: np.einsum("kbd,kb->kd", x, np.einsum("kbd,kd->kb", x, w) - y.reshape(len(x), -1)) / x.shape[1]
 
 
@@ -147,9 +151,10 @@ def test_an_example_has_at_most_40_lines(method):
 @each_method
 def test_a_simulation_follows_the_equations_and_resumes(monkeypatch, method, engine):
     width = {"one by one": 1, "vectorized": 4, "chained": "null"}[engine]
-    monkeypatch.setattr(sim, "MANY", 1)
+    monkeypatch.setattr(engine_plan, "MANY", 1)
     settings = f"launcher=sim launcher.width={width} checkpoint.every=2"
-    assert sim.chained(build_experiment(method, settings)) == (engine == "chained")
+    plan = engine_plan.plan_engine([build_experiment(method, settings)])
+    assert (plan.kind is EngineKind.CHAINED) == (engine == "chained")
     run = distopt.run(choose(method, settings))
     assert run.info["vectorized"] == (engine != "one by one")
     assert_follows_equations(run, method)

@@ -14,8 +14,8 @@ from distopt.config import combine, compose, validate
 from distopt.config.composition import base
 from distopt.config.spaces import declared
 from distopt.errors import ConfigError, ResultsError
-from distopt.runner.kept import Records
-from distopt.runner.run import check
+from distopt.runner.kept import ActiveRun
+from distopt.runner.preparation import check
 from distopt.runs import code, trust
 from distopt.schema.overrides import Overrides
 from distopt.search.tuning.contenders import build_contenders
@@ -150,7 +150,7 @@ def test_random_numbers_that_compilation_would_freeze_give_a_warning():
 def test_resume_and_replay_use_the_copy_if_it_is_trusted(project, tmp_path, monkeypatch, capsys, name):
     monkeypatch.syspath_prepend(project)
     words = BOOTH, f"optimizer={name} local=inner.py checkpoint.every=2", {"output": tmp_path}
-    whole, write = distopt.run(*words, name="whole"), Records.write
+    whole, write = distopt.run(*words, name="whole"), ActiveRun.write
 
     def cut(self, news):
         write(self, news)
@@ -158,7 +158,7 @@ def test_resume_and_replay_use_the_copy_if_it_is_trusted(project, tmp_path, monk
             raise KeyboardInterrupt
 
     with monkeypatch.context() as patch:
-        patch.setattr(Records, "write", cut)
+        patch.setattr(ActiveRun, "write", cut)
         with pytest.raises(KeyboardInterrupt):
             distopt.run(*words, name="cut")
     edit("constants.py", "1", "30")

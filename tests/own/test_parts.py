@@ -16,7 +16,7 @@ from distopt.config import compose, validate
 from distopt.errors import ConfigError, ResultsError
 from distopt.launchers.workload import cluster, workload
 from distopt.metrics.edges import edges
-from distopt.runner.run import check
+from distopt.runner.preparation import check
 from distopt.runs import checkpoints, trust
 from distopt.schema.choices import descriptions
 from distopt.schema.overrides import Overrides
@@ -293,7 +293,9 @@ def test_packaged_optimizers_with_a_barrier_send_no_codes():
     experiments = {
         name: build(validate(compose(f"{SIMULATED} workers=8 optimizer={name}"))) for name in descriptions("optimizer")
     }
-    served = {name: it for name, it in experiments.items() if it.mode == "server" and it.optimizer.synchrony.barrier(8)}
+    served = {
+        name: it for name, it in experiments.items() if it.mode == "server" and it.method.optimizer.synchrony.barrier(8)
+    }
     assert [name for name, experiment in served.items() if sends_codes(experiment)] == []
 
 

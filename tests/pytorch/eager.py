@@ -20,7 +20,7 @@ def build_experiment(model, overrides="", **problem):
 
 
 def split_weights(experiment):
-    params, state = experiment.model.initial
-    return {name: experiment.weights[name] for name in params}, {
-        name: experiment.weights[f"state/{name}"] for name in state
+    params, state = experiment.problem.model.initial
+    return {name: experiment.problem.weights[name] for name in params}, {
+        name: experiment.problem.weights[f"state/{name}"] for name in state
     }

@@ -213,15 +213,15 @@ def test_a_difference_means_eager_execution_or_else_must_be_accepted(tmp_path, m
     monkeypatch.chdir(tmp_path)
     monkeypatch.setattr(sys, "meta_path", [*sys.meta_path])
     words = ["model=ghost.py", "launcher=sim", "workers=1"]
-    task = build(validate(compose(words))).model
+    task = build(validate(compose(words))).problem.model
     assert task.eager
     assert "a batch of 17 samples unlike smaller ones (line 9 of ghost.py). So it runs eagerly" in task.warnings[0]
-    assert not build(validate(compose([*words, "micro_batch_size=16"]))).model.eager
-    assert not build(validate(compose([*words, "release=0.4"]))).model.eager, "a stored run keeps its graphs"
+    assert not build(validate(compose([*words, "micro_batch_size=16"]))).problem.model.eager
+    assert not build(validate(compose([*words, "release=0.4"]))).problem.model.eager, "a stored run keeps its graphs"
     words.append("adapter.execution=converted")
     with pytest.raises(ConfigError, match=r"a batch of 17 samples .*line 9 of ghost.py.* conversion_check=warn"):
         distopt.run(words)
-    assert build(validate(compose([*words, "micro_batch_size=16"]))).model.at_once == 16
+    assert build(validate(compose([*words, "micro_batch_size=16"]))).problem.model.at_once == 16
     for size in (1, 32):
         told = str(warnings_of(build(validate(compose([*words, "conversion_check=warn", f"batch_size={size}"])))))
         assert ("a batch of 17 samples" in told) == (size == 32)

@@ -140,7 +140,7 @@ class Transfers(TorchFunctionMode):
 
 def test_a_step_copies_each_parameter_and_gradient_once_and_no_frozen_weight():
     experiment = build_experiment("lazy")
-    converted = experiment.model.converted
+    converted = experiment.problem.model.converted
     module = converted.load(converted.frozen, 1, Placement("lazy"))
     inputs = Inputs(*split_weights(experiment), (np.arange(8),), np.zeros(2, np.uint32))
     with Transfers() as transfers:
@@ -156,7 +156,7 @@ def test_a_step_copies_each_parameter_and_gradient_once_and_no_frozen_weight():
 
 def test_a_program_that_was_compiled_before_has_both_passes_on_the_device_in_the_runs_precision():
     experiment = build_experiment("lazy", "model.fault=autocast matmul_precision=high")
-    task, arguments = experiment.model, (*split_weights(experiment), (np.arange(8),), jax.random.key(0))
+    task, arguments = experiment.problem.model, (*split_weights(experiment), (np.arange(8),), jax.random.key(0))
     compute_gradient = jax.jit(jax.grad(task.loss, has_aux=True)).lower(*arguments).compile()
     module_device.place(experiment.config, task)
     SEEN.clear()
@@ -197,7 +197,7 @@ def test_a_named_device_that_computes_something_else_is_refused(monkeypatch, mor
     if not more:
         lose_writes(monkeypatch)
     with pytest.raises(ConfigError, match=f"adapter.device=lazy: .*{cause}.*; set adapter.device=cpu"):
-        module_device.place(experiment.config, experiment.model)
+        module_device.place(experiment.config, experiment.problem.model)
     assert module_device.describe_placed() is None
 
 
@@ -208,7 +208,7 @@ def test_running_statistics_are_checked_too():
         validate(compose(f"launcher=sim model={model}:Attending dataset={model}:points adapter.device=lazy"))
     )
     with pytest.raises(ConfigError, match=r"buffers in train mode differ .* for norm.running_mean"):
-        module_device.place(experiment.config, experiment.model)
+        module_device.place(experiment.config, experiment.problem.model)
 
 
 def test_auto_warns_and_takes_the_cpu_if_cuda_fails(tmp_path, monkeypatch, on_cpu):
@@ -218,7 +218,7 @@ def test_auto_warns_and_takes_the_cpu_if_cuda_fails(tmp_path, monkeypatch, on_cp
     assert "not compiled with CUDA" in warning
     np.testing.assert_equal(run.params, on_cpu.params)
     old = build_experiment("auto", "release=0.5")
-    assert module_device.place(old.config, old.model) == [], "it stays where its release computed"
+    assert module_device.place(old.config, old.problem.model) == [], "it stays where its release computed"
 
 
 @pytest.mark.parametrize(
@@ -241,10 +241,10 @@ def test_a_device_that_is_not_there_is_refused_before_anything_is_written(tmp_pa
 def test_a_converted_module_beside_a_gpu_of_pytorch_says_how_to_use_it(monkeypatch):
     overrides = "launcher=sim model=tests.pytorch.dynamic:Plain dataset=tests.pytorch.dynamic:points"
     experiment = build(validate(compose(overrides)))
-    assert module_device.warn_of_idle_gpu(experiment.config, experiment.model) == []
+    assert module_device.warn_of_idle_gpu(experiment.config, experiment.problem.model) == []
     monkeypatch.setattr(module_device, "_has_cuda", lambda: True)
-    assert "set adapter.device=cuda" in module_device.warn_of_idle_gpu(experiment.config, experiment.model)[0]
-    assert build(validate(compose(f"{overrides} adapter.device=cuda"))).model.eager
+    assert "set adapter.device=cuda" in module_device.warn_of_idle_gpu(experiment.config, experiment.problem.model)[0]
+    assert build(validate(compose(f"{overrides} adapter.device=cuda"))).problem.model.eager
 
 
 def test_the_generator_of_a_device_follows_the_seed_and_is_left_as_it_was(monkeypatch):
@@ -253,7 +253,7 @@ def test_the_generator_of_a_device_follows_the_seed_and_is_left_as_it_was(monkey
     library.manual_seed = lambda seed: seeds.append(generator.manual_seed(seed).initial_seed())
     monkeypatch.setattr(torch, "lazy", library, raising=False)
     experiment, before = build_experiment("lazy"), generator.get_state()
-    module = experiment.model.converted.load(experiment.model.converted.frozen, 1, Placement("lazy"))
+    module = experiment.problem.model.converted.load(experiment.problem.model.converted.frozen, 1, Placement("lazy"))
     for seed in (1, 2, 1):
         module.forward("train", Inputs(*split_weights(experiment), (np.arange(8),), np.array([0, seed], np.uint32)))
     assert seeds[-3] == seeds[-1] != seeds[-2]

@@ -63,7 +63,7 @@ def test_thirty_steps_equal_plain_pytorch(case, tmp_path, monkeypatch):
     assert sum("So it runs eagerly" in warning for warning in run.info["warnings"]) == (more != EAGER)
 
     experiment, (samples, collate) = build_experiment(name, overrides, data=data, loss=loss), make_samples(data)
-    numbers = experiment.dataset.train[0] if experiment.dataset.collate else np.arange(64)
+    numbers = experiment.problem.dataset.train[0] if experiment.problem.dataset.collate else np.arange(64)
     torch.manual_seed(seed)
     model = dynamic.Reader(2) if name == "Reader" else getattr(dynamic, name)()
     optimizer = torch.optim.SGD(model.parameters(), 0.1)
@@ -76,25 +76,27 @@ def test_thirty_steps_equal_plain_pytorch(case, tmp_path, monkeypatch):
     assert exported.keys() == model.state_dict().keys()
     for key, parameter in model.named_parameters():
         torch.testing.assert_close(exported[key], parameter.detach(), rtol=0, atol=1e-5)
-        assert not parameter.requires_grad or np.abs(run.params[key] - experiment.weights[key]).max() > 1e-3, key
+        assert not parameter.requires_grad or np.abs(run.params[key] - experiment.problem.weights[key]).max() > 1e-3, (
+            key
+        )
     if case not in ("attributes", "gradient penalty"):
         model.load_state_dict(exported)
-        held_out = experiment.dataset.validation[0] if experiment.dataset.collate else range(64, 80)
+        held_out = experiment.problem.dataset.validation[0] if experiment.problem.dataset.collate else range(64, 80)
         expected = compute_loss(model.eval(), collate([samples[number] for number in held_out])).item()
         assert run.summary["validation_loss_final"] == pytest.approx(expected, 1e-5)
 
 
 def test_one_warning_names_the_line():
-    (warning,) = build_experiment("Routed").model.warnings
+    (warning,) = build_experiment("Routed").problem.model.warnings
     line = dynamic.Routed.forward.__code__.co_firstlineno + 5
     assert f"(line {line} of dynamic.py)" in warning
     assert "steps are slower" in warning
-    assert not build_experiment("Plain").model.eager
+    assert not build_experiment("Plain").problem.model.eager
 
 
 def test_running_statistics_are_those_of_the_batch_without_dropout():
     experiment = build_experiment("Attending", EAGER)
-    task, x = experiment.model, experiment.dataset.train[0][:16]
+    task, x = experiment.problem.model, experiment.problem.dataset.train[0][:16]
     params, state = split_weights(experiment)
     state = task.refresh(params, state, (x, None))
     np.testing.assert_allclose(state["norm.running_mean"], x.mean(0), atol=1e-6)
@@ -104,16 +106,16 @@ def test_running_statistics_are_those_of_the_batch_without_dropout():
 def test_a_fused_layer_shows_its_products():
     projections, attention, head = 3 * (2 * 6 + 2 * 2 + 2 * 4 + 4 * 2), 2 * 3 * 3 * 2, 6 * 3
     flops = 2 * (projections + attention + head)
-    assert build_experiment("Attending", EAGER).model.eager["flops"] == [flops, 3 * flops]
+    assert build_experiment("Attending", EAGER).problem.model.eager["flops"] == [flops, 3 * flops]
 
 
 def make_inputs(experiment, seed, size=8):
-    x = experiment.dataset.train[0][seed : seed + size]
+    x = experiment.problem.dataset.train[0][seed : seed + size]
     return Inputs(*split_weights(experiment), x, np.array([0, seed], np.uint32))
 
 
 def load_executor(experiment, threads=1):
-    converted = experiment.model.converted
+    converted = experiment.problem.model.converted
     return converted.load(converted.frozen, threads)
 
 
@@ -159,8 +161,8 @@ def test_a_step_runs_the_forward_pass_once_on_the_threads_that_were_set(monkeypa
     monkeypatch.setattr(
         dynamic.Plain, "forward", lambda *given: seen.append(torch.get_num_threads()) or forward(*given)
     )
-    batch = tuple(array[:8] for array in experiment.dataset.train)
-    compute_gradient = jax.jit(jax.grad(experiment.model.loss, has_aux=True))
+    batch = tuple(array[:8] for array in experiment.problem.dataset.train)
+    compute_gradient = jax.jit(jax.grad(experiment.problem.model.loss, has_aux=True))
     jax.block_until_ready(compute_gradient(*split_weights(experiment), batch, jax.random.key(0)))
     assert seen == [3]
     assert torch.get_num_threads() == before
@@ -201,7 +203,7 @@ def test_state_that_workers_would_share_or_lose_is_refused(how, told):
     ],
 )
 def test_what_differs_from_a_script_warns(model, overrides, told):
-    (warning,) = build_experiment(model, f"{overrides} {EAGER}").model.warnings
+    (warning,) = build_experiment(model, f"{overrides} {EAGER}").problem.model.warnings
     assert told in warning
 
 
@@ -229,7 +231,7 @@ def test_a_late_change_of_a_shared_buffer_fails(how):
 
 @pytest.mark.parametrize(("how", "outputs"), [("softmax", "probabilities"), ("scaled_softmax", "logits")])
 def test_a_final_softmax_is_recognized(how, outputs):
-    assert dict(build_experiment("Odd", f"model.how={how} {EAGER}").model.notes)["outputs"] == outputs
+    assert dict(build_experiment("Odd", f"model.how={how} {EAGER}").problem.model.notes)["outputs"] == outputs
 
 
 @pytest.mark.parametrize(
@@ -263,15 +265,16 @@ def test_collated_samples_are_divided_by_key_and_by_label():
     problem = {"data": "utterances", "loss": "ctc"}
     experiment = build_experiment("Recognizer", "dataset.key=speaker dataset.partition=key", **problem)
     samples, _ = make_samples("utterances")
-    assert [{samples[number]["speaker"] for number in shard} for shard in experiment.shards] == [{0}, {1}]
-    data, (samples, _) = build_experiment("Reader", data="sorted_pairs").dataset, make_samples("sorted_pairs")
+    assert [{samples[number]["speaker"] for number in shard} for shard in experiment.problem.shards] == [{0}, {1}]
+    data, (samples, _) = build_experiment("Reader", data="sorted_pairs").problem.dataset, make_samples("sorted_pairs")
     assert data.keys.tolist() == [samples[number][1] for number in data.train[0]]
 
 
 @pytest.mark.parametrize("augmentation", ["fresh", "frozen"])
 def test_collated_training_samples_are_drawn_by_the_step_and_validation_samples_once(augmentation):
     experiment = build_experiment("Reader", f"dataset.augmentation={augmentation}", data="jittered")
-    forward, data = partial(jax.jit(experiment.model.forward), *split_weights(experiment)), experiment.dataset
+    forward = partial(jax.jit(experiment.problem.model.forward), *split_weights(experiment))
+    data = experiment.problem.dataset
     for samples, are_fixed in ((data.train, augmentation == "frozen"), (data.validation, True)):
         first, other, again = (forward(samples, jax.random.key(seed))[0][0] for seed in (0, 1, 0))
         assert first == again
@@ -282,7 +285,7 @@ def test_a_split_with_large_activations_is_not_evaluated_as_one_batch(monkeypatc
     experiment = build_experiment("Plain", EAGER)
     for limit, fits in ((64 * 8, True), (64 * 8 - 1, False)):  # its hidden layer is wider than its inputs and outputs
         monkeypatch.setattr(whole_split, "LARGEST", limit)
-        assert whole_split.fits_one_batch(experiment.model, experiment.dataset.train) == fits
+        assert whole_split.fits_one_batch(experiment.problem.model, experiment.problem.dataset.train) == fits
 
 
 def test_a_setting_that_does_not_apply_warns():

@@ -37,8 +37,8 @@ METHODS += [f"optimizer=synchronous local=sgd compression={name}" for name in de
 def test_a_method_asks_only_for_gradients_and_the_layout(method):
     """One that differentiated twice, or in forward mode, could not be traced through the callbacks."""
     experiment = build_experiment("Plain", f"{method} workers=4 {EAGER}")
-    assert experiment.layout in (NO_LAYOUT, build_experiment("Plain", "local=muon").layout)
-    callbacks = str(Replica(experiment).traced().jaxpr).count("buffer_callback[")
+    assert experiment.problem.layout in (NO_LAYOUT, build_experiment("Plain", "local=muon").problem.layout)
+    callbacks = str(Replica(experiment).trace_window().jaxpr).count("buffer_callback[")
     assert callbacks >= 2, "a forward and a backward pass"
 
 
@@ -59,14 +59,14 @@ def test_a_run_equals_that_of_the_conversion(method, tmp_path):
 def test_layout_and_flops_are_those_of_the_conversion(model):
     overrides = f"launcher=sim local=muon model={twins.__name__}:{model} dataset={twins.__name__}:data"
     converted, eager = (build(validate(compose(f"{overrides} {execution}"))) for execution in ("", EAGER))
-    assert eager.layout == converted.layout
+    assert eager.problem.layout == converted.problem.layout
     assert forward_flops(eager) == forward_flops(converted)
     assert count_model_flops(eager) == count_model_flops(converted)
 
 
 def test_layers_behind_a_branch_or_a_collate_fn_have_their_roles():
     def list_roles(experiment):
-        return {each.name: (each.role, each.outputs) for each in experiment.layout.parameters if each.is_matrix}
+        return {each.name: (each.role, each.outputs) for each in experiment.problem.layout.parameters if each.is_matrix}
 
     hidden, head = ("hidden", (0,)), ("head", (0,))
     expected = dict.fromkeys(["experts.0.weight", "experts.1.weight", "rare.weight"], hidden) | {"head.weight": head}
@@ -133,25 +133,27 @@ def test_a_worker_builds_the_module_with_the_drivers_frozen_weights(tmp_path):
     save_file(weights, file := tmp_path / "start.safetensors")
     first = build_experiment("Routed", f"init_from={file}")
     file.unlink()
-    received = pickle.loads(pickle.dumps(first.model.converted))
-    worker = build(first.config, first.dataset, first.weights, received)
-    flights = [Replica(each).fly(Replica(each).begin(), Itinerary(each, 0).next()) for each in (first, worker)]
+    received = pickle.loads(pickle.dumps(first.problem.model.converted))
+    worker = build(first.config, first.problem.dataset, first.problem.weights, received)
+    flights = [
+        Replica(each).compute_window(Replica(each).start(), Itinerary(each, 0).next()) for each in (first, worker)
+    ]
     np.testing.assert_equal(*jax.device_get([flight.message for flight in flights]))
     state = flights[1].model
-    hidden = first.dataset.train[0] @ weights["stem.weight"].numpy().T
-    refreshed = worker.model.refresh(flights[1].window.end, state, first.dataset.train)
+    hidden = first.problem.dataset.train[0] @ weights["stem.weight"].numpy().T
+    refreshed = worker.problem.model.refresh(flights[1].window.end, state, first.problem.dataset.train)
     np.testing.assert_allclose(refreshed["norm.running_mean"], hidden.mean(0), atol=1e-6)
     with pytest.raises(ConfigError, match="a worker builds another module"):
         build(
             first.config,
-            first.dataset,
-            first.weights,
+            first.problem.dataset,
+            first.problem.weights,
             replace(received, description=received.description | {"params": {}}),
         )
 
 
 def test_a_worker_with_other_samples_refuses(monkeypatch):
-    collate = build_experiment("Tagger", data="tagged").dataset.collate
+    collate = build_experiment("Tagger", data="tagged").problem.dataset.collate
     assert pickle.loads(pickle.dumps(collate))([3, 4])["tokens"].equal(collate([3, 4])["tokens"])
     sequences = dynamic.make_sequences()
     monkeypatch.setattr(dynamic, "make_sequences", lambda: sequences)
@@ -200,7 +202,7 @@ def test_a_pretrained_model_that_does_not_convert_runs_eagerly(tmp_path, monkeyp
     monkeypatch.setattr(export, "exported", refuse)
     (tmp_path / "mine.txt").write_text(tiny.TEXT)
     overrides = f"model=hf model.id={tiny.saved('gpt2', tmp_path)} dataset.file={tmp_path}/mine.txt dataset.context=5"
-    (warning,) = build(validate(compose(overrides))).model.warnings
+    (warning,) = build(validate(compose(overrides))).problem.model.warnings
     assert warning.startswith("model=hf: its ATen operator new is not supported. So it runs eagerly")
     with pytest.raises(ConfigError, match=r"is not supported; adapter\.execution=auto"):
         build(validate(compose(f"{overrides} adapter.execution=converted")))

@@ -58,7 +58,7 @@ def losses(run):
 )
 def test_a_language_model_starts_and_ends_with_the_loss_that_transformers_computes(folders, family, more):
     words = [*TEXT, f"model.id={folders[family]}", *more]
-    run, held_out = distopt.run([*SMALL, *words]), built(*words).dataset.validation[0]
+    run, held_out = distopt.run([*SMALL, *words]), built(*words).problem.dataset.validation[0]
     load, (first, *_, last) = transformers.AutoModelForCausalLM.from_pretrained, losses(run)
     assert first == pytest.approx(tiny.loss(load(folders[family]), held_out), rel=1e-5)
     assert last < first * (1 - 3e-4)  # thirty times the tolerance
@@ -94,7 +94,9 @@ def test_text_becomes_the_tokens_of_the_models_tokenizer(folders, monkeypatch):
 
 def test_a_table_without_labels_is_documents(folders):
     pd.DataFrame({"text": ["the class", None, "a loop"] * 40}).to_parquet("mine.parquet")
-    data = built("dataset=parquet", "dataset.file=mine.parquet", TEXT[2], f"model.id={folders['gpt2']}", LORA).dataset
+    data = built(
+        "dataset=parquet", "dataset.file=mine.parquet", TEXT[2], f"model.id={folders['gpt2']}", LORA
+    ).problem.dataset
     assert tiny.tokenizer().decode(data.train[0][:1][0]).startswith("the class<end>a loop<end>the")
 
 
@@ -102,8 +104,8 @@ def test_a_table_without_labels_is_documents(folders):
 def test_frozen_weights_are_arguments_of_the_step(folders, precision):
     experiment = built(*TEXT, f"model.id={folders['gpt2']}", LORA, f"model.precision={precision}")
     replica = Replica(experiment)
-    given = *replica.begin(), Itinerary(experiment, 0).next(), replica.step_key, replica.data
-    traced = jax.jit(replica.worker.window).trace(*given)
+    given = *replica.start(), Itinerary(experiment, 0).next(), replica.step_key, replica.data
+    traced = jax.jit(replica.worker.compute_window).trace(*given)
     assert sum(np.size(each) for each in traced.jaxpr.consts) < 100
     assert replica.data.frozen["transformer.wte.weight"].dtype.name == precision.replace("bf", "bfloat")
     products = [line for line in traced.lower().as_text().splitlines() if "dot_general" in line]
@@ -112,8 +114,10 @@ def test_frozen_weights_are_arguments_of_the_step(folders, precision):
 
 def test_seeds_draw_the_adapters_and_nothing_else(folders):
     one, other = (built(*TEXT, f"model.id={folders['gpt2']}", LORA, f"seed={seed}") for seed in (0, 1))
-    assert one.model is other.model
-    assert {name.split(".")[-2] for name, a in one.weights.items() if (a != other.weights[name]).any()} == {"lora_A"}
+    assert one.problem.model is other.problem.model
+    assert {
+        name.split(".")[-2] for name, a in one.problem.weights.items() if (a != other.problem.weights[name]).any()
+    } == {"lora_A"}
 
 
 def test_the_prepared_experiment_runs_its_four_optimizers(folders, tmp_path):
@@ -124,7 +128,7 @@ def test_the_prepared_experiment_runs_its_four_optimizers(folders, tmp_path):
 
 
 def test_patterns_freeze_parameters(folders):
-    names = built(*TEXT, f"model.id={folders['gpt2']}", "model.freeze=['*.wte.*','*.h.*']").model.initial[0]
+    names = built(*TEXT, f"model.id={folders['gpt2']}", "model.freeze=['*.wte.*','*.h.*']").problem.model.initial[0]
     assert names.keys() == {"transformer.wpe.weight", "transformer.ln_f.weight", "transformer.ln_f.bias"}
 
 

@@ -15,7 +15,7 @@ from safetensors.numpy import load_file
 import distopt
 from distopt.config import compose, validate
 from distopt.errors import ConfigError
-from distopt.training.building import build, taught
+from distopt.training.building import add_teacher_outputs, build
 from distopt.training.pipeline import statistics
 from distopt.training.plan.teacher import batch_shapes
 
@@ -129,7 +129,7 @@ def test_it_reaches_evaluation_and_export_beside_recomputed_statistics(tmp_path,
     assert run.summary["validation_loss_final"] == pytest.approx(compute_loss(LEARNT, run), rel=1e-4)
     mean = np.asarray(distopt.datasets.load(run.config["dataset"]).train[0]).mean(0).ravel()
     assert any(array.shape == mean.shape and np.allclose(array, mean, atol=0.03) for array in exported.values())
-    carried = [each.name for each in build_experiment(model).optimizer.carried.statistics]
+    carried = [each.name for each in build_experiment(model).method.optimizer.carried.statistics]
     assert len([name for name in carried if "num_batches" not in name]) == 1
 
 
@@ -140,8 +140,8 @@ def test_members_averages_and_teachers_have_it_too(tmp_path):
         shift = select_shift(load_file(ensemble.export(**options)))
         np.testing.assert_allclose(shift, np.broadcast_to(LEARNT, shift.shape), rtol=1e-6)
     student = build(validate(compose(f"launcher=sim teacher={ensemble.folder} distillation.temperature=1")))
-    (student,) = taught([student])
-    np.testing.assert_allclose(student.dataset.train[-1][0], jax.nn.log_softmax(LEARNT), rtol=1e-4)
+    (student,) = add_teacher_outputs([student])
+    np.testing.assert_allclose(student.problem.dataset.train[-1][0], jax.nn.log_softmax(LEARNT), rtol=1e-4)
 
 
 @pytest.mark.parametrize(
@@ -153,10 +153,10 @@ def test_members_averages_and_teachers_have_it_too(tmp_path):
 )
 def test_a_run_whose_commits_cannot_carry_it_warns(more, cause):
     experiment = build_experiment("Linen", more)
-    (warning,) = experiment.model.warnings
+    (warning,) = experiment.problem.model.warnings
     assert "updates its own own/shift, but evaluations" in warning
     assert cause in warning
-    assert experiment.optimizer.carried is None
+    assert experiment.method.optimizer.carried is None
 
 
 @pytest.mark.parametrize(
@@ -165,13 +165,16 @@ def test_a_run_whose_commits_cannot_carry_it_warns(more, cause):
 def test_commits_of_release_5_carry_what_they_did(model, setting, count):
     experiment = build_experiment(model)
     config = {"release": "0.5", "model": experiment.config["model"] | {"statistics": setting}}
-    assert len(statistics.list_carried(config, experiment.model, batch_shapes(experiment.dataset, 2))) == count
+    assert (
+        len(statistics.list_carried(config, experiment.problem.model, batch_shapes(experiment.problem.dataset, 2)))
+        == count
+    )
 
 
 @pytest.mark.parametrize("overrides", ["model=resnet model.norm=batch", "model.norm=batch", "model.norm=whitening"])
 def test_packaged_models_have_none(overrides):
     experiment = build(validate(compose(f"launcher=sim {overrides}")))
-    assert statistics.list_learnt(experiment.model, batch_shapes(experiment.dataset, 2)) == []
+    assert statistics.list_learnt(experiment.problem.model, batch_shapes(experiment.problem.dataset, 2)) == []
 
 
 @pytest.mark.parametrize(("loss", "cause"), [("forgetful", "does not return the new"), ("stateless", "does not take")])

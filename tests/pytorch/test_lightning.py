@@ -98,7 +98,7 @@ def test_evaluations_are_those_of_the_validation_step(tmp_path, how, execution, 
     ("more", "cause"), [("model.how=fails", "no attribute 'trainer'"), ("release=0.5", "ignores its")]
 )
 def test_a_validation_step_that_is_not_used_is_named(more, cause):
-    task = build(validate(compose(f"model={__name__}:Smoothed adapter.execution=eager {DATA} {more}"))).model
+    task = build(validate(compose(f"model={__name__}:Smoothed adapter.execution=eager {DATA} {more}"))).problem.model
     assert [metric.name for metric in task.metrics] == ["loss", "size"]
     assert any(cause in warning and "validation_step" in warning for warning in task.warnings)
 

@@ -126,8 +126,8 @@ def test_a_trained_module_loads_into_pytorch_and_predicts_the_same(models):
 def test_the_seed_of_a_run_is_pytorchs(models):
     torch.manual_seed(3)
     expected = models.mlp(shape=None, classes=10)[0].weight.detach().numpy()
-    assert (built("model=nets.py:mlp", "seed=3").weights["0.weight"] == expected).all()
-    assert (built("model=nets.py:mlp").weights["0.weight"] != expected).any()
+    assert (built("model=nets.py:mlp", "seed=3").problem.weights["0.weight"] == expected).all()
+    assert (built("model=nets.py:mlp").problem.weights["0.weight"] != expected).any()
     run_here(["run", *SMALL, "model=nets.py:mlp", "steps=1", "seeds=[0,3]"], cwd=".").check_returncode()
     first = [distopt.load(file.parent).evals["loss"].iloc[0] for file in Path("out").glob("*/run.json")]
     assert len(set(first)) == 2
@@ -169,7 +169,7 @@ def test_init_from_brings_frozen_weights_which_no_run_stores(models, tmp_path):
 
 
 def test_frozen_weights_are_shared_with_the_device():
-    converted = built("model=nets.py:Net", "model.frozen=true").model.converted
+    converted = built("model=nets.py:Net", "model.frozen=true").problem.model.converted
     host, device = converted.frozen["conv.weight"], converted.on_device["conv.weight"]
     assert jax.default_backend() != "cpu" or device.unsafe_buffer_pointer() == host.ctypes.data
 

@@ -36,8 +36,8 @@ def built(*words):
 
 
 def evaluated(experiment, batch):
-    task = experiment.model
-    return task.jit(lambda task, *given: task.loss(*given, None)[0])(dict(experiment.weights), {}, batch)
+    task = experiment.problem.model
+    return task.jit(lambda task, *given: task.loss(*given, None)[0])(dict(experiment.problem.weights), {}, batch)
 
 
 @pytest.mark.parametrize("case", CASES)
@@ -47,7 +47,7 @@ def test_thirty_steps_equal_plain_pytorch(case, tmp_path):
     words += ["local=sgd", "local.learning_rate=0.02", "evaluate.points=1", "dataset.resident=false", "seed=3"]
     run, experiment = distopt.run([*words, "launcher=sim", f"output={tmp_path}"]), built(*words)
     assert run.info["execution"] == "converted"
-    structure = experiment.dataset.structure
+    structure = experiment.problem.dataset.structure
 
     def of(arrays):
         pairs = zip(arrays, structure.fields, strict=True)
@@ -59,10 +59,10 @@ def test_thirty_steps_equal_plain_pytorch(case, tmp_path):
         optimizer.zero_grad()
         of(batch)["loss"].backward()
         optimizer.step()
-    assert max(np.abs(run.params[name] - first).max() for name, first in experiment.weights.items()) > 0.02
+    assert max(np.abs(run.params[name] - first).max() for name, first in experiment.problem.weights.items()) > 0.02
     for name, trained in run.params.items():
         np.testing.assert_allclose(trained, model.get_parameter(name).detach(), rtol=0, atol=1e-5)
-    last, expected = run.evals.iloc[-1], of(experiment.dataset.validation)
+    last, expected = run.evals.iloc[-1], of(experiment.problem.dataset.validation)
     assert last["loss"] == pytest.approx(expected["loss"].item() / (20 if case == "vae" else 1), 1e-5)
     if case == "vae":
         assert last["kl"] == pytest.approx(expected["kl"].item(), 1e-4)
@@ -73,22 +73,22 @@ def test_thirty_steps_equal_plain_pytorch(case, tmp_path):
 
 def test_a_loss_draws_its_noise_in_evaluation_too():
     experiment = built(*VAE, f"model.loss={FILE}:noise_only")
-    assert evaluated(experiment, [leaf[:] for leaf in experiment.dataset.train]) == pytest.approx(1, abs=0.25)
+    assert evaluated(experiment, [leaf[:] for leaf in experiment.problem.dataset.train]) == pytest.approx(1, abs=0.25)
 
 
 def test_a_language_model_gets_the_next_tokens_as_targets():
     experiment = built(f"model={FILE}:Bigram", "dataset=pydoc", "dataset.context=4")
-    blocks = experiment.dataset.train[0][:5]
-    table = torch.tensor(experiment.weights["table.weight"]).log_softmax(1).numpy()
+    blocks = experiment.problem.dataset.train[0][:5]
+    table = torch.tensor(experiment.problem.weights["table.weight"]).log_softmax(1).numpy()
     assert evaluated(experiment, (blocks,)) == pytest.approx(-table[blocks[:, :-1], blocks[:, 1:]].mean(), 1e-5)
 
 
 def test_a_builder_gets_the_classes_and_its_module_integers():
-    assert built(f"model={FILE}:bag", f"dataset={FILE}:phrases").weights["words.weight"].shape == (50, 2)
+    assert built(f"model={FILE}:bag", f"dataset={FILE}:phrases").problem.weights["words.weight"].shape == (50, 2)
     with pytest.raises(ConfigError, match="index out of range"):
         built(f"model={FILE}:bag", "model.vocab_size=49", f"dataset={FILE}:phrases", "dataset.validation_fraction=0.02")
 
 
 def test_a_training_step_is_the_loss_and_its_logs_are_metrics():
-    task = built(f"model={FILE}:Stepping", f"dataset={FILE}:phrases").model
+    task = built(f"model={FILE}:Stepping", f"dataset={FILE}:phrases").problem.model
     assert [metric[:2] for metric in task.metrics] == [("loss", "lower"), ("acc", "higher")]

@@ -50,6 +50,6 @@ def test_the_recipe_equals_pytorchs_parameter_groups(schedule, tmp_path, monkeyp
         if schedule != "constant":
             scheduler.step()
     for name, parameter in model.named_parameters():
-        expected = parameter.detach().numpy() - experiment.weights[name]
-        error = run.params[name] - experiment.weights[name] - expected
+        expected = parameter.detach().numpy() - experiment.problem.weights[name]
+        error = run.params[name] - experiment.problem.weights[name] - expected
         assert np.linalg.norm(error) < 2e-4 * np.linalg.norm(expected), name

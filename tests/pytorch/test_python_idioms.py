@@ -108,7 +108,7 @@ def test_the_check_finds_a_lost_gradient_although_ids_are_floats(monkeypatch):
 @pytest.mark.parametrize(("release", "trains"), [("0.4", False), ("0.5", True)])
 def test_a_loss_for_plain_tuples_works_and_a_stored_run_keeps_its_graph(release, trains):
     overrides = [*list_overrides("Lookup", "tuple_loss"), f"release={release}", "conversion_check=warn"]
-    graph = build(validate(compose(overrides))).model.converted.description["train"]
+    graph = build(validate(compose(overrides))).problem.model.converted.description["train"]
     assert ("table" in graph["inputs"].values()) == trains
 
 

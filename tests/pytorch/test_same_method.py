@@ -30,15 +30,17 @@ def build_twin(model, overrides=""):
 
 @cache
 def load_data():
-    return build(validate(compose(f"model={twins.__name__}:Linen dataset={twins.__name__}:data"))).dataset
+    return build(validate(compose(f"model={twins.__name__}:Linen dataset={twins.__name__}:data"))).problem.dataset
 
 
 @cache
 def draw_tree(model, seed):
     """Return random arrays like the parameters, the same ones for all models."""
     rng = np.random.default_rng(seed)
-    arrays = jax.tree.map(lambda leaf: rng.normal(0, 0.3, leaf.shape).astype("f"), build_twin("Linen").model.initial[0])
-    return unnamed(twins.convert_from_flax(named(arrays), model), build_twin(model).model.initial[0])
+    arrays = jax.tree.map(
+        lambda leaf: rng.normal(0, 0.3, leaf.shape).astype("f"), build_twin("Linen").problem.model.initial[0]
+    )
+    return unnamed(twins.convert_from_flax(named(arrays), model), build_twin(model).problem.model.initial[0])
 
 
 def assert_same(actual, in_flax, model, tolerance=1e-6):
@@ -48,7 +50,7 @@ def assert_same(actual, in_flax, model, tolerance=1e-6):
 
 def test_the_networks_have_the_same_gradient():
     def compute_gradient(model):
-        task, batch = build_twin(model).model, tuple(array[:8] for array in load_data().train)
+        task, batch = build_twin(model).problem.model, tuple(array[:8] for array in load_data().train)
         return compile_quickly(jax.grad(lambda params: task.loss(params, {}, batch, None)[0]))(draw_tree(model, 0))
 
     expected = compute_gradient("Linen")
@@ -57,11 +59,11 @@ def test_the_networks_have_the_same_gradient():
 
 
 def test_nnx_has_the_layout_of_linen():
-    assert build_twin("Nnx", "local=muon").layout == build_twin("Linen", "local=muon").layout
+    assert build_twin("Nnx", "local=muon").problem.layout == build_twin("Linen", "local=muon").problem.layout
 
 
 def take_step(model, overrides):
-    method = build_twin(model, f"optimizer=synchronous {overrides}").local
+    method = build_twin(model, f"optimizer=synchronous {overrides}").method.local
     step = compile_quickly(lambda gradient, params: method.update(gradient, method.init(params), params)[0])
     return step(draw_tree(model, 1), draw_tree(model, 0))
 
@@ -93,7 +95,7 @@ def test_muon_and_max_norm_are_those_of_pytorch():
 
 def exchange_once(model, overrides):
     """Return a worker's first message, and the center that the server makes of it."""
-    rules = build_twin(model, overrides).optimizer
+    rules = build_twin(model, overrides).method.optimizer
 
     def exchange(start, end):
         window = trial_window(rules, start)._replace(end=end)
@@ -135,8 +137,8 @@ def test_the_layout_of_gpt2_and_of_its_lora_is_that_of_their_layers(tmp_path, ra
     overrides = f"model=hf model.id={tiny.saved('gpt2', tmp_path)} dataset.file={tmp_path}/mine.txt dataset.context=16"
     lora = f"model.lora.rank={rank} model.lora.targets=[c_attn,c_proj]" if rank else ""
     experiment = build(validate(compose(f"launcher=sim local=muon {overrides} {lora}")))
-    params = experiment.model.initial[0]
-    matrices = [each for each in experiment.layout.parameters if each.is_matrix]
+    params = experiment.problem.model.initial[0]
+    matrices = [each for each in experiment.problem.layout.parameters if each.is_matrix]
     actual = [(each.role, *each.count_sizes(params[each.name].shape)[1:]) for each in matrices]
     if rank:
         assert actual == [("hidden", *sizes) for sizes in [(16, 2), (2, 48), (16, 2), (2, 16), (64, 2), (2, 16)]]

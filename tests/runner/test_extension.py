@@ -8,7 +8,7 @@ import pytest
 import distopt
 from distopt.cli import main
 from distopt.errors import ConfigError, ResultsError
-from distopt.runner.kept import Records
+from distopt.runner.kept import ActiveRun
 from distopt.runs import checkpoints
 from tests.marks import repetition
 
@@ -88,7 +88,7 @@ def test_without_a_shared_checkpoint_training_starts_over_with_a_warning(shorter
 @pytest.mark.parametrize("name", ["", "name=second"])
 def test_an_interrupted_continuation_resumes_when_its_command_is_repeated(monkeypatch, name):
     distopt.run(BOOTH, "steps=21 name=first")
-    command, write = f"resume=results/first steps=50 {name}", Records.write
+    command, write = f"resume=results/first steps=50 {name}", ActiveRun.write
 
     def interrupt(self, news):
         write(self, news)
@@ -96,7 +96,7 @@ def test_an_interrupted_continuation_resumes_when_its_command_is_repeated(monkey
             raise KeyboardInterrupt
 
     with monkeypatch.context() as patch:
-        patch.setattr(Records, "write", interrupt)
+        patch.setattr(ActiveRun, "write", interrupt)
         with pytest.raises(KeyboardInterrupt):
             distopt.run(command)
     continued = distopt.run(command)

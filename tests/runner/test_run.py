@@ -1,7 +1,6 @@
 """Every end of a run leaves a folder that says how it ended; signals ask first and abort second."""
 
 import signal
-import sys
 from collections.abc import Iterator
 from pathlib import Path
 from types import SimpleNamespace
@@ -12,6 +11,7 @@ import pytest
 from distopt.config import compose
 from distopt.errors import ConfigError, DistoptError
 from distopt.launchers import sim
+from distopt.launchers.inprocess import engine_plan
 from distopt.records import Interrupted, News, Outcome, Watch
 from distopt.runner import run as runner
 from distopt.runs import results
@@ -30,7 +30,7 @@ def launcher(end: BaseException | Outcome) -> SimpleNamespace:
             raise end
         yield News([], [], outcome=end)
 
-    return SimpleNamespace(CLOCK="virtual", TOGETHER=False, check=lambda experiment: ["take care"], launch=launch)
+    return SimpleNamespace(CLOCK="virtual", PLANS_ENGINE=False, check=lambda experiment: ["take care"], launch=launch)
 
 
 @pytest.mark.parametrize(
@@ -44,7 +44,7 @@ def launcher(end: BaseException | Outcome) -> SimpleNamespace:
 def test_every_end_is_recorded(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, end: BaseException | Outcome, status: str, reason: str | None
 ) -> None:
-    monkeypatch.setitem(sys.modules, "distopt.launchers.sim", launcher(end))
+    monkeypatch.setattr("distopt.launchers.sim", launcher(end))
     run = runner.run(compose(["launcher=sim", f"output={tmp_path}"]), signals=True)
     assert (run.status, run.info["reason"], len(run.commits)) == (status, reason, 9)
     assert "take care" in run.info["warnings"]
@@ -52,7 +52,7 @@ def test_every_end_is_recorded(
 
 
 def test_an_error_of_ours_leaves_a_folder_that_can_be_read(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setitem(sys.modules, "distopt.launchers.sim", launcher(ZeroDivisionError("a mistake")))
+    monkeypatch.setattr("distopt.launchers.sim", launcher(ZeroDivisionError("a mistake")))
     with pytest.raises(ZeroDivisionError):
         runner.run(compose(["launcher=sim", f"output={tmp_path}", "name=broken"]))
     assert results.load(tmp_path / "broken").status == "interrupted"  # its lock is released
@@ -102,7 +102,7 @@ def test_the_first_signal_asks_and_only_a_later_ctrl_c_aborts(
 def test_what_the_machine_lacks_is_a_reason_and_no_traceback(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, error: Exception, told: str
 ) -> None:
-    monkeypatch.setattr(runner, "launcher_of", lambda config: launcher(error))
+    monkeypatch.setattr("distopt.launchers.sim", launcher(error))
     run = runner.run(compose(["launcher=sim", "epochs=1", f"output={tmp_path}"]))
     assert (run.status, len(run.commits)) == ("failed", 9)
     assert run.info["reason"].startswith(told)
@@ -118,7 +118,7 @@ def test_runs_that_ended_before_another_failed_are_kept(tmp_path: Path, monkeypa
         return (yield from train(experiment, *others))
 
     monkeypatch.setattr(sim, "train", fails)
-    monkeypatch.setattr(sim, "ROOM_BYTES", 1)
+    monkeypatch.setattr(engine_plan, "ROOM_BYTES", 1)
     plain = ["launcher=sim", f"output={tmp_path}", "model=booth", "dataset=none", "epochs=null", "stop.updates=9"]
     first, second, third = runner.run_together([compose([*plain, f"seed={seed}"]) for seed in range(3)])
     assert (first.status, len(first.commits)) == ("stopped", 9)

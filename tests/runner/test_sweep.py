@@ -14,6 +14,7 @@ import pytest
 from distopt.config import compose
 from distopt.runner import run as runner
 from distopt.runner.attempts import Job, Made
+from distopt.runner.engines import preview_small_run
 from distopt.runner.finished import claim
 from distopt.runner.sweep import End, Sweep, duration
 from distopt.runs.results import load
@@ -117,7 +118,7 @@ def test_few_runs_that_share_programs_train_in_equal_numbers(tmp_path: Path, mon
     ("words", "small"), [("launcher=sim", True), ("launcher=sim model=mlp_thesis", False), ("", False)]
 )
 def test_only_small_runs_in_virtual_time_leave_cores_idle(words: str, small: bool) -> None:
-    assert runner.is_small(compose(words)) == small
+    assert (preview_small_run(compose(words)) is not None) == small
 
 
 def test_of_runs_that_train_together_one_may_be_refused(tmp_path: Path) -> None:

@@ -62,5 +62,5 @@ def test_both_sides_have_the_same_models_and_samples(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     for work in ROWS.values():
         ours = build(validate(compose(overrides(work))))
-        assert ours.parameters == sum(each.numel() for each in NETWORKS[work.model]().parameters())
-        assert ours.dataset.size == pytest.approx(TRAIN, abs=1)
+        assert ours.problem.parameters == sum(each.numel() for each in NETWORKS[work.model]().parameters())
+        assert ours.problem.dataset.size == pytest.approx(TRAIN, abs=1)

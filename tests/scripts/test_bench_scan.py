@@ -21,7 +21,7 @@ def test_the_methods_come_from_the_registries():
 )
 def test_a_size_is_what_its_title_says(size, parameters, arrays):
     experiment = outline(validate(compose(scan.list_overrides(scan.SIZES[size][1]))))
-    assert experiment.parameters == pytest.approx(parameters, rel=0.02)
+    assert experiment.problem.parameters == pytest.approx(parameters, rel=0.02)
     assert sum(map(len, shapes(experiment).params.values())) == arrays
 
 

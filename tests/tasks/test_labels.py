@@ -132,12 +132,12 @@ def test_settings_that_do_not_go_together() -> None:
 def test_progress_and_evaluation_have_sums_of_one_shape(tmp_path: Path) -> None:
     data = load("csv", file=save(FRAME, tmp_path / "t.csv"), label=["a", "b", "c"], kind="labels")
     it = experiment("agn", model={"name": "logistic"}, data=data)
-    params, state = it.model.init(jax.random.key(0))
-    shapes = jax.eval_shape(lambda: it.model.loss(params, state, data.train, jax.random.key(0)))[1][1]
-    assert jax.tree.map(lambda a: (a.shape, a.dtype), it.model.no_sums()) == jax.tree.map(
+    params, state = it.problem.model.init(jax.random.key(0))
+    shapes = jax.eval_shape(lambda: it.problem.model.loss(params, state, data.train, jax.random.key(0)))[1][1]
+    assert jax.tree.map(lambda a: (a.shape, a.dtype), it.problem.model.no_sums()) == jax.tree.map(
         lambda a: (a.shape, a.dtype), shapes
     )
     rows = Evaluator(it, state)(params, update=0, time_s=0.0, samples=0)
-    outputs, _ = it.model.forward(params, state, data.validation, None)
+    outputs, _ = it.problem.model.forward(params, state, data.validation, None)
     assert rows[1]["auc"] == pytest.approx(roc_auc_score(data.validation[1], outputs), abs=2e-3)
     assert models.TRAINABLE["logistic"] == ("classes", "labels")

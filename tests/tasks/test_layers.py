@@ -112,7 +112,10 @@ def build_with(overrides):
 def test_a_driver_on_a_cpu_and_a_worker_on_a_gpu_read_one_layout(monkeypatch):
     experiment = build_with("model=resnet local=muon")
     monkeypatch.setattr(jax, "default_backend", lambda: "gpu")
-    assert trace_layout(experiment.model, [array[:2] for array in experiment.dataset.train]) == experiment.layout
+    assert (
+        trace_layout(experiment.problem.model, [array[:2] for array in experiment.problem.dataset.train])
+        == experiment.problem.layout
+    )
 
 
 def test_sparse_features_have_layers_and_a_run_says_what_muon_takes():

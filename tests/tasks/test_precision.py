@@ -22,9 +22,9 @@ def built(precision: str, *overrides: str) -> Experiment:
 
 
 def gradient(made: Experiment) -> tuple[float, Any, Any]:
-    params, state = made.model.init(jax.random.key(0))
-    batch = jax.tree.map(lambda a: a[:64], made.dataset.train)  # type: ignore[union-attr]
-    differentiate = jax.jit(jax.value_and_grad(made.model.loss, has_aux=True))
+    params, state = made.problem.model.init(jax.random.key(0))
+    batch = jax.tree.map(lambda a: a[:64], made.problem.dataset.train)  # type: ignore[union-attr]
+    differentiate = jax.jit(jax.value_and_grad(made.problem.model.loss, has_aux=True))
     (loss, (after, _)), found = differentiate(params, state, batch, jax.random.key(1))
     return float(loss), found, after
 
@@ -56,9 +56,9 @@ def test_what_is_kept_or_sent_is_float32_and_the_loss_is_close(overrides: list[s
 
 def test_products_are_of_bfloat16() -> None:
     made = built("bf16")
-    params, state = made.model.init(jax.random.key(0))
-    batch = jax.tree.map(lambda a: a[:4], made.dataset.train)  # type: ignore[union-attr]
-    traced = jax.make_jaxpr(lambda p: made.model.forward(p, state, batch, None)[0])(params)
+    params, state = made.problem.model.init(jax.random.key(0))
+    batch = jax.tree.map(lambda a: a[:4], made.problem.dataset.train)  # type: ignore[union-attr]
+    traced = jax.make_jaxpr(lambda p: made.problem.model.forward(p, state, batch, None)[0])(params)
     products = [each for each in str(traced).splitlines() if "dot_general" in each]
     assert products
     assert all("bf16" in each for each in products)

@@ -92,9 +92,9 @@ def test_evaluation_is_the_same_however_it_is_cut() -> None:
     data = Dataset("some", rows, batch(11, 30, 9, 3), (20, 30), 1, kind="ranking")
     task = models.build({"name": "factorisation", "rank": 3}, data.shape, 1, "ranking")
     params, state = task.init(jax.random.key(0))
-    it = experiment("agn")._replace(dataset=data)
+    it = experiment("agn").with_problem(dataset=data)
     whole, cut = (
-        Evaluator(it._replace(model=task._replace(at_once=size)), state)(params, update=0, time_s=0.0, samples=0)
+        Evaluator(it.with_problem(model=task._replace(at_once=size)), state)(params, update=0, time_s=0.0, samples=0)
         for size in (100, 7)
     )
     for one, other in zip(whole, cut, strict=True):

@@ -13,8 +13,9 @@ from distopt.datasets.language.blocks import Blocks, Weights
 from distopt.records import LOSS, Metric
 from distopt.tasks import Task, classes, numbers, tokens
 from distopt.tasks.smoothing import smoothed
-from distopt.training.evaluation.evaluator import Evaluator, reached
-from distopt.training.plan.experiment import Goal
+from distopt.training.evaluation.evaluator import Evaluator
+from distopt.training.evaluation.stopping import StopPolicy
+from distopt.training.plan.evaluations import Goal
 from distopt.training.worker.batches import Itinerary
 from distopt.training.worker.worker_programs import Replica
 from tests.small import BOOTH, SGD, experiment
@@ -76,8 +77,10 @@ def test_evaluation_of_documents_is_the_same_however_it_is_cut(at_once: int) -> 
         return jnp.asarray(table)[batch[0][:, :-1].astype(int)] * params["x"][0], state
 
     it = experiment("agn")
-    task = Task(it.model.init, forward, tokens.measure, tokens.METRICS, tokens.finish, tokens.SUMS, at_once=at_once)
-    rows = Evaluator(it._replace(model=task, dataset=data), {})(
+    task = Task(
+        it.problem.model.init, forward, tokens.measure, tokens.METRICS, tokens.finish, tokens.SUMS, at_once=at_once
+    )
+    rows = Evaluator(it.with_problem(model=task, dataset=data), {})(
         {"x": jnp.array([2.0, 0.0])}, update=1, time_s=0.0, samples=0
     )
     logits = log_softmax(2 * table.astype(np.float64))
@@ -110,8 +113,8 @@ def test_evaluation_is_the_same_however_it_is_cut(at_once: int) -> None:
     def forward(params: Any, state: Any, batch: Any, key: Any) -> tuple[Any, Any]:
         return batch[0][:, :2] * params["x"][0], state
 
-    task = Task(it.model.init, forward, classes.measure, classes.METRICS, at_once=at_once)
-    rows = Evaluator(it._replace(model=task, dataset=data), {})(
+    task = Task(it.problem.model.init, forward, classes.measure, classes.METRICS, at_once=at_once)
+    rows = Evaluator(it.with_problem(model=task, dataset=data), {})(
         {"x": jnp.array([2.0, 0.0])}, update=1, time_s=0.0, samples=0
     )
     logits = x[:, :2] * 2
@@ -127,8 +130,9 @@ def test_evaluation_is_the_same_however_it_is_cut(at_once: int) -> None:
 )
 def test_a_goal_is_reached_from_its_own_side(better: Any, value: float, ends: bool) -> None:
     goal = Goal(Metric("score", better, format=".2f"), 0.6, "stop.target")
-    said = reached([goal], [{"split": "train", "score": 9.0}, {"split": "validation", "score": value}])
-    assert said == (f"stop.target=0.6 reached: validation score {value:.2f}" if ends else None)
+    rows = [{"split": "train", "score": 9.0, "time_s": 1.0}, {"split": "validation", "score": value, "time_s": 1.0}]
+    stop = StopPolicy({}, [goal]).check_evaluation(rows)
+    assert (stop and stop.reason) == (f"stop.target=0.6 reached: validation score {value:.2f}" if ends else None)
 
 
 def test_an_ensemble_of_texts_has_the_mean_of_probabilities() -> None:
@@ -144,15 +148,15 @@ def test_objective_and_penalty_are_minimized_and_the_loss_is_measured() -> None:
 
     it = experiment("agn", local=SGD | {"learning_rate": 0.5}, on_bad_commit="stop")
     task = Task(
-        it.model.init, lambda params, state, batch, key: (jnp.sum(params["x"]), state), measure, (LOSS,),
+        it.problem.model.init, lambda params, state, batch, key: (jnp.sum(params["x"]), state), measure, (LOSS,),
         sums=("loss", "goal", "rest"), objective="goal", penalty=lambda params: jnp.sum(params["x"] ** 2),
     )  # fmt: skip
-    replica = Replica(it._replace(model=task))
-    flight = replica.fly(replica.begin(), Itinerary(it, 0).next())
+    replica = Replica(it.with_problem(model=task))
+    flight = replica.compute_window(replica.start(), Itinerary(it, 0).next())
     x = np.array(BOOTH["start"])
     np.testing.assert_allclose(flight.window.end["x"], x - 0.5 * (1.5 + 2 * x))
     assert {name: float(value) for name, value in flight.measured.items()} == {"loss": x.sum() / 2}
-    row = Evaluator(it._replace(model=task), {})({"x": jnp.array(x)}, update=0, time_s=0, samples=0)[0]
+    row = Evaluator(it.with_problem(model=task), {})({"x": jnp.array(x)}, update=0, time_s=0, samples=0)[0]
     assert (row["loss"], row["penalty"]) == pytest.approx((x.sum() / 2, (x**2).sum()))
     assert "goal" not in row
 

@@ -18,7 +18,7 @@ ADAM = {"name": "adam", "learning_rate": 0.1, "b1": 0.9, "b2": 0.99, "eps": 1e-3
 
 
 def why(rules: DistributedOptimizer, **top: Any) -> str | None:
-    return apart(experiment("averaging", workers=4, **top)._replace(optimizer=rules))
+    return apart(experiment("averaging", workers=4, **top).with_method(optimizer=rules))
 
 
 def folding(fold: Any) -> DistributedOptimizer:
@@ -59,7 +59,9 @@ def test_a_server_that_remembers_each_commit_cannot_be_left_out() -> None:
 
 def test_replies_must_be_the_same_for_all() -> None:
     assert "differ from worker to worker" in (why(easgd(rho=1.0, elastic_learning_rate=0.1)) or "")
-    assert apart(experiment("averaging", workers=1)._replace(optimizer=easgd(rho=1, elastic_learning_rate=0.1))) is None
+    assert (
+        apart(experiment("averaging", workers=1).with_method(optimizer=easgd(rho=1, elastic_learning_rate=0.1))) is None
+    )
 
 
 def test_a_rule_that_pulls_needs_a_server() -> None:

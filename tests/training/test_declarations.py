@@ -62,7 +62,7 @@ def test_false_declarations_fail_the_contract():
 @pytest.mark.parametrize("name", ["synchronous", "dcasgd", "iag", "dana", "omnivore", "ringleader"])
 def test_a_server_that_clips_cannot_be_sharded(name):
     made = built(f"optimizer={name} local=lion local.clip_norm=0.1")
-    assert made.optimizer.server.elementwise is False
+    assert made.method.optimizer.server.elementwise is False
     assert "local.clip_norm" in inseparable(made)
 
 
@@ -76,6 +76,6 @@ def test_a_server_that_clips_cannot_be_sharded(name):
 )
 def test_declarations_hold_through_local_optimizers_and_wrappers(words):
     experiment = built(f"model=mlp workers=8 {'' if 'optimizer=' in words else 'optimizer=synchronous'} {words}")
-    rules = experiment.optimizer
+    rules = experiment.method.optimizer
     assert None not in (rules.server.mean_only, rules.server.elementwise)
-    check_declarations(rules, 8, experiment.model.initial[0])
+    check_declarations(rules, 8, experiment.problem.model.initial[0])

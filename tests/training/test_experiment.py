@@ -19,44 +19,46 @@ def experiment(*overrides: str) -> Experiment:
 
 def test_every_sample_belongs_to_one_worker() -> None:
     made = experiment("workers=7")
-    assert sorted(np.concatenate(made.shards)) == list(range(made.train_samples or 0))
+    assert sorted(np.concatenate(made.problem.shards)) == list(range(made.problem.train_samples or 0))
 
 
 @pytest.mark.parametrize("workers", [1, 3, 16])
 def test_epochs_count_over_all_workers(workers: int) -> None:
     made = experiment(f"workers={workers}", "epochs=3", "batch_size=10")
-    assert made.train_samples is not None
-    drawn = made.budget.sum() * 10
-    assert 3 * made.train_samples <= drawn < 3 * made.train_samples + 10 * workers
-    assert made.limited
+    assert made.problem.train_samples is not None
+    drawn = made.budget.steps.sum() * 10
+    assert 3 * made.problem.train_samples <= drawn < 3 * made.problem.train_samples + 10 * workers
+    assert made.budget.limited
 
 
 def test_updates_are_foreseen() -> None:
     alone = experiment("optimizer=agn", "workers=4", "epochs=10")
-    assert alone.expected_updates == int(np.ceil(alone.budget / alone.window).sum())
+    assert alone.budget.expected_updates == int(np.ceil(alone.budget.steps / alone.budget.window).sum())
     together = experiment("optimizer=easgd", "workers=4", "epochs=10")
-    assert together.expected_updates == int(np.ceil(together.budget / together.window).max())
+    assert together.budget.expected_updates == int(np.ceil(together.budget.steps / together.budget.window).max())
     whole = experiment("optimizer=backup", "workers=4", "epochs=10", "dataset.partition=dirichlet", "dataset.alpha=0.2")
-    assert whole.expected_updates == sorted(whole.windows)[1]  # then 2 of 4 workers are left, and no quorum of 3
-    assert experiment("optimizer=agn", "stop.updates=5").expected_updates == 5
-    assert experiment("epochs=null", "stop.seconds=1").expected_updates is None
-    assert experiment("optimizer=zealous", "stop.updates=500").expected_updates == 500
+    assert (
+        whole.budget.expected_updates == sorted(whole.budget.windows)[1]
+    )  # then 2 of 4 workers are left, and no quorum of 3
+    assert experiment("optimizer=agn", "stop.updates=5").budget.expected_updates == 5
+    assert experiment("epochs=null", "stop.seconds=1").budget.expected_updates is None
+    assert experiment("optimizer=zealous", "stop.updates=500").budget.expected_updates == 500
     early = experiment("optimizer=zealous", "epochs=40", "evaluate.points=10")
-    assert (early.expected_updates, early.evaluate_every) == (None, 100)
+    assert (early.budget.expected_updates, early.evaluation.every) == (None, 100)
 
 
 @pytest.mark.parametrize(("points", "every", "expected"), [(4, "null", 2), (1000, "null", 1), (4, "7", 7)])
 def test_evaluations_are_spread_over_the_run(points: int, every: str, expected: int) -> None:
     made = experiment("stop.updates=8", f"evaluate.points={points}", f"evaluate.every={every}")
-    assert made.evaluate_every == expected
+    assert made.evaluation.every == expected
 
 
 def test_without_data_only_a_criterion_ends_the_run() -> None:
     made = experiment("model=beale", "dataset=none", "stop.updates=5")
-    assert not made.limited
-    assert (made.budget == UNLIMITED).all()
-    assert made.parameters == 2
-    assert made.train_samples is None
+    assert not made.budget.limited
+    assert (made.budget.steps == UNLIMITED).all()
+    assert made.problem.parameters == 2
+    assert made.problem.train_samples is None
 
 
 def test_the_sequential_baseline_uses_one_worker_and_says_so() -> None:
@@ -70,7 +72,7 @@ def test_what_distorts_results_is_said() -> None:
     uneven = ["workers=4", "epochs=8", "dataset.partition=dirichlet", "dataset.alpha=0.2"]
     warning, weights = warnings_of(experiment("optimizer=averaging", *uneven))
     assert "clients.weighting=samples" in weights
-    windows = experiment("optimizer=averaging", *uneven).windows
+    windows = experiment("optimizer=averaging", *uneven).budget.windows
     assert f"{min(windows)} to {max(windows)} windows: the last {max(windows) - min(windows)} of" in warning
     for fair in ("optimizer=backup", f"stop.updates={min(windows)}"):
         assert warnings_of(experiment("optimizer=averaging", *uneven, fair)) == [weights]
@@ -121,16 +123,16 @@ def test_mistakes_of_several_parts_are_reported_together() -> None:
 
 def test_the_same_configuration_gives_the_same_shards_everywhere() -> None:
     def shards(*overrides: str) -> list[Any]:
-        return [shard.tolist() for shard in experiment("dataset.partition=dirichlet", *overrides).shards]
+        return [shard.tolist() for shard in experiment("dataset.partition=dirichlet", *overrides).problem.shards]
 
     assert shards() == shards()
     assert shards() != shards("seed=1")
 
 
 def test_budgets_in_steps_and_tokens_take_the_place_of_epochs() -> None:
-    assert experiment("workers=3", "steps=17").budget.tolist() == [17, 17, 17]
+    assert experiment("workers=3", "steps=17").budget.steps.tolist() == [17, 17, 17]
     text = ["model=gpt", "dataset=pydoc", "dataset.context=64", "batch_size=16", "workers=3"]
-    assert experiment(*text, "tokens=10000").budget.tolist() == [4, 4, 4]  # of 64 · 16 tokens each
+    assert experiment(*text, "tokens=10000").budget.steps.tolist() == [4, 4, 4]  # of 64 · 16 tokens each
     with pytest.raises(ConfigError, match="tokens=10: the data are no text; set epochs or steps"):
         experiment("tokens=10")
 

@@ -102,7 +102,7 @@ def test_a_product_with_a_large_transposed_matrix_is_swapped():
 
 def test_stored_runs_keep_the_kernels_that_they_were_trained_with():
     def window(config):
-        return str(Replica(build(config)).traced().jaxpr)
+        return str(Replica(build(config)).trace_window().jaxpr)
 
     def stored(config):
         return completed({key: value for key, value in config.items() if key != "legacy_kernels"})
@@ -116,7 +116,10 @@ def test_stored_runs_keep_the_kernels_that_they_were_trained_with():
 
 def test_the_single_gradient_of_a_large_model_needs_no_loop():
     one, two = (["model.hidden=[512,512]", "optimizer=synchronous", f"optimizer.window={n}"] for n in (1, 2))
-    assert ["while[" in str(Replica(build(validate(compose(it)))).traced().jaxpr) for it in (one, two)] == [False, True]
+    assert ["while[" in str(Replica(build(validate(compose(it)))).trace_window().jaxpr) for it in (one, two)] == [
+        False,
+        True,
+    ]
 
 
 def test_an_option_that_the_compiler_lacks_is_recognized():

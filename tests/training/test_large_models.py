@@ -11,7 +11,7 @@ import pytest
 import distopt
 from distopt.config import compose, validate
 from distopt.errors import ConfigError
-from distopt.runner.run import check
+from distopt.runner.preparation import check
 from distopt.system.files import memory
 from distopt.training.building import build
 from distopt.training.checks import capacity
@@ -30,23 +30,23 @@ def built(*words):
 @pytest.mark.parametrize("budget", ["steps=20", "steps=500", "epochs=1", "epochs=null stop.seconds=5"])
 def test_evaluations_take_at_most_a_fifth_and_all_optimizers_get_the_same_samples(budget):
     server, gossip = (built(*LARGE, *budget.split(), f"optimizer={name}") for name in ("adag", "dpsgd"))
-    steps = 2000 if "seconds" in budget else server.budget.sum()
-    points, train, validation = server.evaluations
+    steps = 2000 if "seconds" in budget else server.budget.steps.sum()
+    points, train, validation = server.evaluation_bounds
     evaluated, trained = (points + 1) * (train + validation), 3 * 8 * steps  # in forward passes of a sample
     assert 0.15 < evaluated / (evaluated + trained) <= 0.2
-    assert gossip.evaluations[1:] == (train, validation)
-    assert gossip.points < points
+    assert gossip.evaluation_bounds[1:] == (train, validation)
+    assert gossip.evaluation.points < points
 
 
 def test_small_models_and_runs_without_the_bound_evaluate_everything():
-    assert built(*GPT, "steps=20").evaluations is None
-    assert built(*LARGE, "steps=20", "evaluate.share=null").evaluations is None
+    assert built(*GPT, "steps=20").evaluation_bounds is None
+    assert built(*LARGE, "steps=20", "evaluate.share=null").evaluation_bounds is None
 
 
 def test_a_bounded_run_says_so_and_evaluates_as_planned(monkeypatch, tmp_path):
     monkeypatch.setattr(evaluation_budget, "LARGE", 0)
     words = ["launcher=sim", "workers=2", "steps=30", "optimizer.window=1", f"output={tmp_path}"]
-    run, plan = distopt.run(words), built(*words).evaluations
+    run, plan = distopt.run(words), built(*words).evaluation_bounds
     accuracies = run.evals.query("split == 'validation'")["accuracy"]
     assert len(accuracies) == plan.points + 1
     assert (accuracies * plan.validation).round(4).mod(1).eq(0).all()

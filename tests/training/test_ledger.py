@@ -38,7 +38,7 @@ def of_rounds(topology: str, windows: Sequence[int], lag: int = 0, whole: int | 
 
 def of_meetings(topology: str, windows: Sequence[int]) -> MeetingLedger:
     made = ledger(
-        experiment("adpsgd", settings={"order": "code"}, topology={"name": "ring"}).optimizer,
+        experiment("adpsgd", settings={"order": "code"}, topology={"name": "ring"}).method.optimizer,
         CENTER,
         peering(topology, len(windows), meetings=True),
         windows,

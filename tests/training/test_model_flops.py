@@ -32,10 +32,8 @@ def test_dense_layers_count_three_times_and_the_first_twice():
 def test_a_transformer_has_the_count_of_the_palm_paper(more):
     """Per token, 6 N + 12 L d T for N weights in products, L layers of width d, and a context of T."""
     experiment = outline_experiment(f"{GPT} {more}")
-    layers, vocabulary = (
-        experiment.config["model"]["layers"],
-        len(experiment.model.initial[0]["embedding"]["embedding"]),
-    )
+    layers = experiment.config["model"]["layers"]
+    vocabulary = len(experiment.problem.model.initial[0]["embedding"]["embedding"])
     weights = 12 * layers * 16**2 + vocabulary * 16
     assert count_model_flops(experiment) == 4 * 24 * (6 * weights + 12 * layers * 16 * 24)
 

@@ -12,7 +12,7 @@ from distopt.training import building
 from distopt.training.pipeline import numbers
 from distopt.training.plan.experiment import Experiment
 from distopt.training.plan.program_cache import family
-from distopt.training.worker.worker_programs import stepping
+from distopt.training.worker.worker_programs import identify_step_program
 
 
 def built(*overrides: str) -> Experiment:
@@ -39,7 +39,7 @@ def test_runs_that_differ_in_numbers_share_programs() -> None:
     assert family(one) == family(built("optimizer.gamma=0.3", "local.learning_rate=0.7"))
     assert family(one) == family(built("optimizer.gamma=0.1", "optimizer.window=40"))
     assert family(one) != family(built("optimizer.gamma=0.1", "optimizer.form=norm"))
-    assert family(one) != family(one._replace(optimizer=one.optimizer._replace()))  # rules of somebody else
+    assert family(one) != family(one.with_method(optimizer=one.method.optimizer._replace()))  # rules of somebody else
 
 
 CELL = """
@@ -61,17 +61,17 @@ def test_what_a_notebook_defines_again_is_built_again(monkeypatch: pytest.Monkey
     exec(CELL + "rules.edited = net.edited = True", vars(notebook))  # an unchanged cell keeps its programs
     other = built("optimizer=averaging", override)
     assert programs != family(other)
-    assert (one.optimizer, one.model) != (other.optimizer, other.model)
+    assert (one.method.optimizer, one.problem.model) != (other.method.optimizer, other.problem.model)
 
 
 def test_optimizers_that_leave_local_steps_alone_share_their_program() -> None:
-    program, names = stepping(built("optimizer=adag"))
+    program, names = identify_step_program(built("optimizer=adag"))
     assert "local.learning_rate" in names
     assert not [name for name in names if name.startswith("optimizer.")]
-    assert program == stepping(built("optimizer=easgd", "local.learning_rate=0.7"))[0]
-    assert program != stepping(built("optimizer=adag", "local=sgd"))[0]
-    assert program != stepping(built("optimizer=fedprox"))[0]  # pulls every step towards the center
-    assert program != stepping(built("optimizer=adag", "attack=label_flip", "attack.attackers=1"))[0]
+    assert program == identify_step_program(built("optimizer=easgd", "local.learning_rate=0.7"))[0]
+    assert program != identify_step_program(built("optimizer=adag", "local=sgd"))[0]
+    assert program != identify_step_program(built("optimizer=fedprox"))[0]  # pulls every step towards the center
+    assert program != identify_step_program(built("optimizer=adag", "attack=label_flip", "attack.attackers=1"))[0]
 
 
 def test_numbers_have_the_type_that_pythons_have() -> None:

@@ -112,7 +112,7 @@ def test_momentum_of_the_optimizer_sums_scheduled_steps() -> None:
         x = x + v
     it = booth("eamsgd", workers=1, settings=rules, window=12)
     replica = Replica(it)
-    flight = replica.fly(replica.begin(), Itinerary(it, 0).next())
+    flight = replica.compute_window(replica.start(), Itinerary(it, 0).next())
     np.testing.assert_allclose(flight.window.end["x"], x + 0.5 * v, rtol=1e-5)
 
 
@@ -168,14 +168,14 @@ def test_a_number_of_updates_that_is_not_known_beforehand(optimizer: str, more: 
 
 def test_without_a_budget_a_length_in_updates_is_enough() -> None:
     composed = compose(["schedule=cosine", "epochs=null", "schedule.clock=updates", "stop.updates=40"])
-    assert building.build(validate(composed)).schedule is None
+    assert building.build(validate(composed)).method.schedule is None
     composed = compose(["schedule=cosine", "epochs=null", "schedule.length=30", "stop.updates=40"])
-    assert building.build(validate(composed)).clock(0, 5) == (5, 1, 30)
+    assert Itinerary(building.build(validate(composed)), 0, first_step=5).next().clock == (5, 1, 30)
 
 
 def test_a_schedule_may_end_with_a_share_of_the_budget() -> None:
     composed = compose(["schedule=cosine", "schedule.clock=share", "schedule.length=0.5", "steps=40", "epochs=null"])
-    assert building.build(validate(composed)).clock(0, 10) == (0.25, 1 / 40, 0.5)
+    assert Itinerary(building.build(validate(composed)), 0, first_step=10).next().clock == (0.25, 1 / 40, 0.5)
 
 
 def test_where_commits_are_gradients_the_server_follows_the_schedule() -> None:

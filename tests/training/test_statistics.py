@@ -18,12 +18,12 @@ from distopt.optimizers.parts.carried import Sent, carrying
 from distopt.rules import Commits, DistributedOptimizer, Evaluated, Statistic
 from distopt.runs.results import Run
 from distopt.tasks import Task
-from distopt.training.building import build, taught
+from distopt.training.building import add_teacher_outputs, build
 from distopt.training.pipeline import statistics
 from distopt.training.pipeline.trial import trial_commit
 from distopt.training.server.server import Server
 from distopt.training.worker.batches import Itinerary
-from distopt.training.worker.worker import Position
+from distopt.training.worker.state import WorkerState
 from distopt.training.worker.worker_programs import Replica
 from distopt.trees import named
 from tests.launchers.records import assert_same
@@ -179,11 +179,11 @@ def test_they_are_the_workers_own_by_hand(tmp_path: Path, name: str) -> None:
     experiment = build(validate(compose(settings)))
     replica = Replica(experiment)
     ways = [Itinerary(experiment, worker) for worker in range(2)]
-    positions = [replica.begin() for _ in ways]
+    positions = [replica.start() for _ in ways]
     for _ in range(4):  # windows of two steps
-        flights = [replica.fly(position, way.next()) for position, way in zip(positions, ways, strict=True)]
+        flights = [replica.compute_window(position, way.next()) for position, way in zip(positions, ways, strict=True)]
         mean = jax.tree.map(lambda *ends: sum(ends) / 2, *[flight.window.end for flight in flights])
-        positions = [Position(mean, flight.local, flight.model, flight.rule) for flight in flights]
+        positions = [WorkerState(mean, flight.local, flight.model, flight.rule) for flight in flights]
     states = [position.model for position in positions]
     _, found = parts(run)
     both: Any = jax.tree.map(lambda *leaves: np.stack(leaves), *states)
@@ -192,7 +192,7 @@ def test_they_are_the_workers_own_by_hand(tmp_path: Path, name: str) -> None:
     assert found.keys() == expected.keys()
     for key, value in expected.items():
         np.testing.assert_allclose(found[key], value, rtol=1e-5, atol=1e-7)
-    task, data = experiment.model, experiment.dataset
+    task, data = experiment.problem.model, experiment.problem.dataset
     assert data
     measured = []
     for state in states if name == "local" else [like]:
@@ -216,8 +216,8 @@ def test_a_replay_has_the_same_bits(
 
 def test_seeds_share_their_programs() -> None:
     experiments = [build(validate(compose([*RUN, "model.statistics=local", f"seed={seed}"]))) for seed in (0, 1)]
-    assert experiments[0].program == experiments[1].program
-    assert experiments[0].optimizer is experiments[1].optimizer
+    assert experiments[0].sizes.program_key == experiments[1].sizes.program_key
+    assert experiments[0].method.optimizer is experiments[1].method.optimizer
 
 
 @pytest.mark.parametrize("width", [1, repetition(4)])
@@ -236,9 +236,9 @@ def test_a_teacher_says_what_its_run_measured(tmp_path: Path, optimizer: str, na
     words = [*RUN, f"optimizer={optimizer}", f"model.statistics={name}", f"output={tmp_path}"]
     teacher = distopt.run(words)
     plain = [*RUN, "model.norm=none", "distillation.temperature=1", f"teacher={teacher.folder}"]
-    (made,) = taught([build(validate(compose(plain)))])
-    assert made.dataset
-    _, y, says = made.dataset.validation
+    (made,) = add_teacher_outputs([build(validate(compose(plain)))])
+    assert made.problem.dataset
+    _, y, says = made.problem.dataset.validation
     loss = -says[np.arange(len(y)), y].mean()
     if optimizer == "adag" and name == "local":  # they speak together, and are measured one by one
         assert loss < teacher.summary["validation_loss_final"]

@@ -6,7 +6,7 @@ from distopt.cli import main
 from distopt.config import compose, validate
 from distopt.errors import ConfigError
 from distopt.launchers.workload import cluster
-from distopt.runner.run import check
+from distopt.runner.preparation import check
 from distopt.training.building import build
 from distopt.training.checks.support import CONFLICTS, FEATURES, REFUSED
 

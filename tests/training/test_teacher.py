@@ -13,7 +13,7 @@ from distopt.cli import main
 from distopt.config import compose, fingerprint, located, validate
 from distopt.errors import ConfigError
 from distopt.runs.results import Run
-from distopt.training.building import build, taught
+from distopt.training.building import add_teacher_outputs, build
 from distopt.training.plan.experiment import Experiment
 
 RUN = ["workers=2", "epochs=4", "evaluate.points=1", "local.learning_rate=0.01"]
@@ -41,16 +41,16 @@ def student(teacher: Path, *overrides: str) -> Experiment:
 
 def told(teacher: Run, *overrides: str) -> tuple[Experiment, np.ndarray]:
     """A student, and what its teacher says of the validation data."""
-    (made,) = taught([student(teacher.folder, *overrides)])
-    assert made.dataset
-    return made, made.dataset.validation[-1]
+    (made,) = add_teacher_outputs([student(teacher.folder, *overrides)])
+    assert made.problem.dataset
+    return made, made.problem.dataset.validation[-1]
 
 
 @pytest.mark.parametrize("name", ["adag", "ensemble"])
 def test_a_teacher_says_what_its_run_measured(teachers: dict[str, Run], name: str) -> None:
     made, says = told(teachers[name], "distillation.temperature=1")
-    assert made.dataset
-    _, y, _ = made.dataset.validation
+    assert made.problem.dataset
+    _, y, _ = made.problem.dataset.validation
     assert (says.argmax(axis=1) == y).mean() == pytest.approx(teachers[name].summary["validation_accuracy_final"])
     loss = -says[np.arange(len(y)), y].mean()
     assert loss == pytest.approx(teachers[name].summary["validation_loss_final"], rel=1e-4)
@@ -63,8 +63,8 @@ def test_a_run_with_an_average_of_its_center_teaches_as_its_center(tmp_path: Pat
 
 def test_members_teach_the_mean_of_their_softened_probabilities(teachers: dict[str, Run]) -> None:
     made, says = told(teachers["ensemble"], "distillation.temperature=3")
-    assert made.dataset
-    x = made.dataset.validation[0].reshape(len(says), -1)
+    assert made.problem.dataset
+    x = made.problem.dataset.validation[0].reshape(len(says), -1)
     with np.load(teachers["ensemble"].folder / "model.npz") as arrays:
         (kernel,) = (array for array in arrays.values() if array.ndim == 3)
         (bias,) = (array for array in arrays.values() if array.ndim == 2)
@@ -77,20 +77,20 @@ def test_statistics_of_a_teacher_are_computed_anew(tmp_path: Path) -> None:
     normal = [*OTHER, "model.norm=batch", "optimizer=adag", f"output={tmp_path}"]
     teacher = distopt.run(normal)
     made, says = told(teacher, "distillation.temperature=1")
-    assert made.dataset
-    hits = says.argmax(axis=1) == made.dataset.validation[1]
+    assert made.problem.dataset
+    hits = says.argmax(axis=1) == made.problem.dataset.validation[1]
     assert hits.mean() == pytest.approx(teacher.summary["validation_accuracy_final"])
 
 
 def test_seeds_share_teacher_task_and_what_is_said(teachers: dict[str, Run]) -> None:
     first = student(teachers["adag"].folder)
-    other = build({**first.config, "seed": 1}, first.dataset)
-    assert other.dataset is first.dataset
-    assert other.program == first.program
+    other = build({**first.config, "seed": 1}, first.problem.dataset)
+    assert other.problem.dataset is first.problem.dataset
+    assert other.sizes.program_key == first.sizes.program_key
     again, hotter = student(teachers["adag"].folder), student(teachers["adag"].folder, "distillation.temperature=2")
-    assert again.model is first.model is not hotter.model
-    heard = taught([first, other])
-    assert heard[0].dataset is heard[1].dataset
+    assert again.problem.model is first.problem.model is not hotter.problem.model
+    heard = add_teacher_outputs([first, other])
+    assert heard[0].problem.dataset is heard[1].problem.dataset
 
 
 def test_another_architecture_learns_and_a_replay_has_the_same_bits(
@@ -178,7 +178,7 @@ def test_where_classes_have_names_of_their_own_the_data_are_those_of_the_teacher
 
     with pytest.raises(ConfigError, match=r"learnt on another file than .*own.npz, with scales or classes"):
         own(1)
-    assert own(0).dataset
+    assert own(0).problem.dataset
 
 
 def test_numbers_of_another_scale_have_another_teacher(tmp_path: Path) -> None:
@@ -187,7 +187,7 @@ def test_numbers_of_another_scale_have_another_teacher(tmp_path: Path) -> None:
     data = ["model=linear", "dataset=npz", "dataset.kind=numbers", f"dataset.file={tmp_path / 'n.npz'}"]
     data.append("dataset.train_y=price")
     teacher = distopt.run([*TINY, *data, f"output={tmp_path}"]).folder
-    assert student(teacher, *data).dataset
+    assert student(teacher, *data).problem.dataset
     for key, its, mine in (("train_y", "price", "cost"), ("validation_fraction", "0.2", "0.5")):
         with pytest.raises(ConfigError, match=f"learnt with dataset.{key}={its}, and here it is {mine}; make them"):
             student(teacher, *data, f"dataset.{key}={mine}")

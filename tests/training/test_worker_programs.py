@@ -13,7 +13,7 @@ from distopt.training.plan.experiment import Experiment
 from distopt.training.plan.shapes import shapes
 from distopt.training.worker import worker
 from distopt.training.worker.batches import Batches, Itinerary
-from distopt.training.worker.worker import Flight, Kept
+from distopt.training.worker.state import FinishedWindow, LocalState
 from distopt.training.worker.worker_programs import Replica
 from tests.small import ADAM, SGD, blobs, experiment
 
@@ -30,8 +30,8 @@ def with_dropout(**options: Any) -> Experiment:
     return small(model=MLP | {"dropout": 0.5}, **options)
 
 
-def fly(replica: Replica, batches: Batches) -> Flight:
-    return replica.fly(replica.begin(), batches)
+def fly(replica: Replica, batches: Batches) -> FinishedWindow:
+    return replica.compute_window(replica.start(), batches)
 
 
 def close(a: Any, b: Any) -> None:
@@ -44,16 +44,18 @@ def identical(a: Any, b: Any) -> bool:
 
 @pytest.mark.parametrize("counts", [False, True], ids=["as on a CPU", "as on a GPU"])
 def test_a_window_is_a_loop_of_optax_steps(monkeypatch: pytest.MonkeyPatch, counts: bool) -> None:
-    monkeypatch.setattr(worker, "counts", lambda: counts)
+    monkeypatch.setattr(worker, "prefers_fixed_loops", lambda: counts)
     monkeypatch.setattr(program_cache, "_programs", OrderedDict())
     it = small()
     replica, batches = Replica(it), Itinerary(it, 1).next()
     flight = fly(replica, batches)
-    params, state, losses = replica.params, it.local.init(replica.params), []
+    params, state, losses = replica.params, it.method.local.init(replica.params), []
     for indices in batches.indices[: batches.steps]:
-        batch = (it.dataset.train[0][indices], it.dataset.train[1][indices])
-        (loss, _), gradient = jax.value_and_grad(it.model.loss, has_aux=True)(params, {}, batch, jax.random.key(9))
-        updates, state = it.local.update(gradient, state, params)
+        batch = (it.problem.dataset.train[0][indices], it.problem.dataset.train[1][indices])
+        (loss, _), gradient = jax.value_and_grad(it.problem.model.loss, has_aux=True)(
+            params, {}, batch, jax.random.key(9)
+        )
+        updates, state = it.method.local.update(gradient, state, params)
         params = optax.apply_updates(params, updates)
         losses.append(loss)
     assert batches.steps == 4
@@ -72,8 +74,8 @@ def test_a_synchronous_worker_stays_and_sums_gradients() -> None:
     flight = fly(replica, batches)
     # The mean of four batches' gradients is the gradient of all twelve samples.
     rows = batches.indices[: batches.steps].ravel()
-    batch = (it.dataset.train[0][rows], it.dataset.train[1][rows])
-    expected = jax.grad(lambda params: it.model.loss(params, {}, batch, jax.random.key(9))[0])(replica.params)
+    batch = (it.problem.dataset.train[0][rows], it.problem.dataset.train[1][rows])
+    expected = jax.grad(lambda params: it.problem.model.loss(params, {}, batch, jax.random.key(9))[0])(replica.params)
     close(flight.message, expected)
     assert identical(flight.window.end, replica.params)
 
@@ -83,7 +85,7 @@ def test_the_tail_of_a_budget_is_a_shorter_window() -> None:
     itinerary = Itinerary(it, 0)
     assert [int(itinerary.next().steps) for _ in range(2)] == [7, 5]
     assert itinerary.remaining == 0
-    assert it.budget.tolist() == [12, 12]
+    assert it.budget.steps.tolist() == [12, 12]
 
 
 def test_windows_of_any_length_take_the_same_steps() -> None:
@@ -92,10 +94,10 @@ def test_windows_of_any_length_take_the_same_steps() -> None:
     for window in (7, 4):
         it = with_dropout(epochs=3, window=window)
         replica, itinerary = Replica(it), Itinerary(it, 1)
-        position = replica.begin()
+        position = replica.start()
         while itinerary.remaining:
-            flight = replica.fly(position, itinerary.next())
-            position = replica.land(flight.window.end, flight)
+            flight = replica.compute_window(position, itinerary.next())
+            position = replica.adopt_reply(flight.window.end, flight)
         ends.append(position.params)
     close(*ends)
 
@@ -108,7 +110,7 @@ def test_dropout_depends_on_seed_worker_and_step_alone() -> None:
     assert not identical(first, fly(replica, batches._replace(worker=np.int32(1))).window.end)
     assert not identical(first, fly(replica, batches._replace(first_step=np.int32(1))).window.end)
     reseeded = Replica(with_dropout(seed=1))
-    assert not identical(first, reseeded.fly(replica.begin(), batches).window.end)
+    assert not identical(first, reseeded.compute_window(replica.start(), batches).window.end)
 
 
 def test_initial_parameters_depend_on_the_seed_alone() -> None:
@@ -121,7 +123,7 @@ def test_initial_parameters_depend_on_the_seed_alone() -> None:
 def test_the_local_state_survives_a_pull_if_asked(on_pull: str) -> None:
     replica = Replica(small(local=MOMENTUM | {"on_pull": on_pull}))
     flight = fly(replica, Itinerary(replica.experiment, 0).next())
-    state = replica.land(replica.params, flight).local
+    state = replica.adopt_reply(replica.params, flight).local
     momentum = max(float(np.abs(leaf).max()) for leaf in jax.tree.leaves(state))
     assert (momentum > 0) == (on_pull == "keep")
     if on_pull == "keep":
@@ -136,10 +138,10 @@ def test_who_goes_on_in_a_workers_place_has_its_local_state_as_after_any_pull(on
     kept = jax.tree.map(np.array, flight.kept)
     before = jax.tree.map(np.copy, kept)
     center = jax.tree.map(lambda leaf: leaf + 1, replica.params)
-    position = replica.begin(center, kept)
+    position = replica.restart(center, kept)
     assert identical(position.params, center)
-    assert identical(position.local, kept.local if on_pull == "keep" else replica.begin(center).local)
-    jax.block_until_ready(replica.fly(position, Itinerary(made, 0).next()))
+    assert identical(position.local, kept.local if on_pull == "keep" else replica.restart(center).local)
+    jax.block_until_ready(replica.compute_window(position, Itinerary(made, 0).next()))
     assert identical(kept, before), "its buffers are not its own"
 
 
@@ -157,8 +159,8 @@ def test_who_goes_on_in_a_workers_place_has_its_local_state_as_after_any_pull(on
 def test_what_a_rule_knows_of_the_center_is_that_of_the_last_pull(optimizer: str, settings: Any, knows: Any) -> None:
     replica = Replica(small(optimizer, settings=settings))
     center = jax.tree.map(lambda leaf: leaf + 1, replica.params)
-    began = replica.begin()
-    position = replica.begin(center, Kept(began.local, began.model, began.rule))
+    began = replica.start()
+    position = replica.restart(center, LocalState(began.local, began.model, began.rule))
     assert identical(knows(position.rule), center)
 
 
@@ -167,12 +169,12 @@ def test_full_and_tail_windows_share_one_program() -> None:
 
     def forward(*arguments: Any) -> Any:
         traces.append(0)
-        return it.model.forward(*arguments)
+        return it.problem.model.forward(*arguments)
 
-    replica, itinerary = Replica(it._replace(model=it.model._replace(forward=forward))), Itinerary(it, 0)
+    replica, itinerary = Replica(it.with_problem(model=it.problem.model._replace(forward=forward))), Itinerary(it, 0)
     flight = fly(replica, itinerary.next())
     after_first = len(traces)
-    tail = replica.fly(replica.land(replica.params, flight), itinerary.next())
+    tail = replica.compute_window(replica.adopt_reply(replica.params, flight), itinerary.next())
     assert int(tail.window.steps) == 5
     assert len(traces) == after_first > 0
 
@@ -180,13 +182,13 @@ def test_full_and_tail_windows_share_one_program() -> None:
 @pytest.mark.parametrize("optimizer", ["downpour", "synchronous", "dana"])
 def test_a_commit_that_waits_for_the_center_is_the_one_made_at_once(optimizer: str) -> None:
     it = small(optimizer, settings={"momentum": 0.5} if optimizer == "dana" else None)
-    rules = it.optimizer._replace(worker=it.optimizer.worker._replace(pull=True))
-    at_once, waiting = Replica(it), Replica(it._replace(optimizer=rules))
+    rules = it.method.optimizer._replace(worker=it.method.optimizer.worker._replace(pull=True))
+    at_once, waiting = Replica(it), Replica(it.with_method(optimizer=rules))
     first, second = (fly(replica, Itinerary(it, 1).next()) for replica in (at_once, waiting))
     assert second.message is None
     second = waiting.commit(second, waiting.params)
     close(first.message, second.message)
-    close(*(replica.land(replica.params, flight) for replica, flight in ((at_once, first), (waiting, second))))
+    close(*(replica.adopt_reply(replica.params, flight) for replica, flight in ((at_once, first), (waiting, second))))
 
 
 @pytest.mark.parametrize("optimizer", ["agn", "averaging", "synchronous"])
@@ -202,11 +204,11 @@ def test_shapes_are_those_of_what_travels(optimizer: str) -> None:
 
 def test_steps_taken_one_by_one_have_the_bits_of_those_taken_at_once() -> None:
     replica = Replica(small("zealous", settings={"explore": True}, model=MLP | {"dropout": 0.5}))
-    batches, position = Itinerary(replica.experiment, 1).next(), replica.begin()
-    progress = replica.depart(position)
+    batches, position = Itinerary(replica.experiment, 1).next(), replica.start()
+    progress = replica.open_window(position)
     for steps in range(1, 4):
-        progress = replica.step(position, progress, batches._replace(steps=np.int32(steps)))
-    one_by_one = replica.arrive(position, progress, batches)
-    at_once = replica.fly(replica.begin(), batches._replace(steps=np.int32(3)))
+        progress = replica.take_steps(position, progress, batches._replace(steps=np.int32(steps)))
+    one_by_one = replica.close_window(position, progress, batches)
+    at_once = replica.compute_window(replica.start(), batches._replace(steps=np.int32(3)))
     assert identical(one_by_one, at_once)
     assert int(one_by_one.window.steps) == 3

@@ -13,7 +13,8 @@ class Foreseen:
     """The updates of a run, of which some may be looked at before they are due."""
 
     def __init__(self, order: Iterable[Update], workers: int) -> None:
-        self._order, self._most = iter(order), LOOKAHEAD * workers
+        self._order = iter(order)
+        self._most = LOOKAHEAD * workers
         self._read: deque[Update] = deque()
         self._steps: dict[int, deque[int]] = {}  # of the windows behind each worker's commits in these
 

@@ -20,7 +20,7 @@ from distopt.training.plan.shapes import Shapes, shapes
 from distopt.training.server.messages import Applied, Delivery
 from distopt.training.server.parts import cut, divide, join, part_of
 from distopt.training.server.server import Server
-from distopt.training.worker.worker import Flight, Position
+from distopt.training.worker.state import FinishedWindow, WorkerState
 from distopt.training.worker.worker_programs import Replica
 
 Order = Sequence[tuple[int, int]]
@@ -28,7 +28,7 @@ Order = Sequence[tuple[int, int]]
 
 
 class InParts(Single):
-    """Computes a worker's window when a server needs it; see `distopt.launchers.inprocess.loop.Engine`.
+    """Computes a worker's window when a server needs it; see `distopt.launchers.inprocess.engine.Engine`.
 
     Rows are those of the first server; how far the center has moved is not known when they are made.
 
@@ -44,14 +44,16 @@ class InParts(Single):
         self._like = shapes(experiment).params
         self._parts = divide(self._like, len(orders) + 1)
         self._orders = [deque(order) for order in orders]
-        self._open: dict[int, tuple[Reply, Flight]] = {}  # by worker, the first part of a reply that is not adopted yet
+        # By worker, the first part of a reply that is not adopted yet.
+        self._open: dict[int, tuple[Reply, FinishedWindow]] = {}
         self._made: dict[tuple[int, int], Delivery] = {}  # commits that not all servers have taken
         self._left: dict[tuple[int, int], int] = {}  # by how many these are still to be taken
         super().__init__(experiment, replica)
 
-    def _serve(self) -> Server:
+    def _make_server(self) -> Server:
         """Return the first server, and make the others."""
-        params, workers = self._replica.params, self._experiment.workers
+        params = self._replica.params
+        workers = self._experiment.workers
         servers = [Server(self._rules, cut(params, part), workers, self._program) for part in self._parts]
         self._first, *self._others = servers
         return self._first
@@ -76,7 +78,7 @@ class InParts(Single):
         """Let a worker pull at a checkpoint, where all servers have applied the same commits."""
         self._catch_up()
         if worker in self._open:
-            self._flights[worker] = self._open.pop(worker)[1]
+            self._unanswered[worker] = self._open.pop(worker)[1]
         return jax.device_put(join([each.pull(worker) for each in (self._first, *self._others)], self._like))
 
     def finish(self) -> None:
@@ -84,17 +86,17 @@ class InParts(Single):
         for server in (self._first, *self._others):
             server.finish()
 
-    def _position(self, worker: int) -> Position:
+    def _find_state(self, worker: int) -> WorkerState:
         """Return where a worker is, once all servers have answered its last commit."""
         if worker not in self._open:
-            return super()._position(worker)
-        first, flight = self._open.pop(worker)
+            return super()._find_state(worker)
+        first, finished = self._open.pop(worker)
         replies = [first]
         for i, server in enumerate(self._others):
             while server.applied[worker] < self._sequence[worker]:
                 self._advance(i)
             replies.append(server.replies[worker])
-        return self._replica.land(join(replies, self._like), flight)
+        return self._replica.adopt_reply(join(replies, self._like), finished)
 
     def _advance(self, index: int) -> None:
         """Let a server take the next commit of its order."""
@@ -107,14 +109,16 @@ class InParts(Single):
 
     def _make(self, worker: int, sequence: int) -> Delivery:
         """Compute a worker's next window and keep its commit for all servers."""
-        delivery = super()._delivery(Commit(worker, 0, 0.0, 0.0, 0.0))
+        delivery = super()._compute_delivery(Commit(worker, 0, 0.0, 0.0, 0.0))
         assert delivery.sequence == sequence, "else the orders contradict each other"
-        self._made[worker, sequence], self._left[worker, sequence] = delivery, len(self._parts)
+        self._made[worker, sequence] = delivery
+        self._left[worker, sequence] = len(self._parts)
         return delivery
 
-    def _delivery(self, commit: Commit) -> Delivery:
+    def _compute_delivery(self, commit: Commit) -> Delivery:
         """Return a worker's commit to the first server."""
-        worker, sequence = commit.worker, self._first.applied[commit.worker] + 1
+        worker = commit.worker
+        sequence = self._first.applied[commit.worker] + 1
         made = self._made.get((worker, sequence)) or self._make(worker, sequence)
         self._count(worker, sequence)
         if commit.kept:
@@ -127,11 +131,11 @@ class InParts(Single):
         if not self._left[worker, sequence]:
             del self._left[worker, sequence], self._made[worker, sequence]
 
-    def _land(self, update: Update, applied: Applied) -> None:
+    def _hand_out_replies(self, update: Update, applied: Applied) -> None:
         """Keep the first part of each reply until the worker needs all of them."""
         for worker, reply in applied.replies.items():
-            self._open[worker] = reply, self._flights.pop(worker)
-        self._stay(applied)
+            self._open[worker] = reply, self._unanswered.pop(worker)
+        self._continue_unanswered(applied)
         self.samples += applied.samples
         measured: dict[str, Any] = {**applied.measured, "distance": np.full(len(applied.deliveries), np.nan)}
         self._unread.append((update.time_s, applied._replace(measured=measured, pulled=None)))

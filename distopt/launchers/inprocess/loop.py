@@ -1,70 +1,24 @@
 """Training in this process in a given commit order and on a given clock: the loop behind `sim` and `replay`."""
 
-from collections.abc import Generator, Iterable, Mapping
-from typing import Any, Protocol
-
-import numpy as np
+from collections.abc import Iterable, Iterator
 
 from distopt.cluster import Update
+from distopt.launchers.inprocess.engine import Engine, Rows
 from distopt.launchers.inprocess.events import PendingEvents, list_losses
 from distopt.launchers.inprocess.foreseen import Foreseen
 from distopt.launchers.inprocess.remainder import remainder
-from distopt.records import Checkpoint, Event, Interrupted, News, Outcome, Training, Watch
-from distopt.rules import Params
+from distopt.launchers.saved_state import EngineState, LoopState
+from distopt.records import Checkpoint, Interrupted, News, Training, Watch
 from distopt.runs.checkpoints import Due, pack
+from distopt.runs.stops import DONE, SIGNALLED, Cause, Stop
 from distopt.training.evaluation.evaluator import Evaluator
 from distopt.training.evaluation.replicas import merged
-from distopt.training.evaluation.targets import Targets
+from distopt.training.evaluation.stopping import StopPolicy
 from distopt.training.pipeline.statistics import kept
 from distopt.training.plan.experiment import Experiment
 from distopt.training.plan.flops import product_rate
 from distopt.training.worker import devices
 from distopt.training.worker.worker_programs import Replica
-
-Rows = list[dict[str, Any]]
-Taking = Generator[News, None, Rows]
-NOTHING = News([], [])  # yielded by an engine that waits for work it shares with other runs
-SIGNALLED = "stopped by a signal"
-
-
-class Engine(Protocol):
-    """Applies updates in a given order; it may hold some back to compute them together.
-
-    Rows may come later than their update: `flush` returns the rest.
-    """
-
-    samples: int  # in the windows of the updates taken
-    diverged: str | None  # why training ended early
-    events: list[Event]  # since the last update taken
-
-    def steady(self, coming: Foreseen) -> bool:
-        """Return whether a flush now would change nothing that follows."""
-
-    @property
-    def version(self) -> int:
-        """Return the number of updates taken."""
-
-    @property
-    def result(self) -> Params:
-        """Return what is evaluated after the updates applied so far.
-
-        It is the optimizer's `Result`, or else the center; without a server the parameters of all workers, stacked.
-        """
-
-    def take(self, update: Update, coming: Foreseen) -> Taking:
-        """Take the next update, knowing some of those after it; return the rows of earlier ones that are ready."""
-
-    def flush(self) -> Taking:
-        """Apply the updates held back; return all rows that were not returned yet."""
-
-    def finish(self) -> None:
-        """Right after a flush, when training is over, apply what the rule still keeps."""
-
-    def save(self) -> tuple[Any, dict[str, Any]]:
-        """Return the state right after a flush, for `load`: a tree of arrays, and numbers for JSON."""
-
-    def load(self, arrays: Mapping[str, np.ndarray], numbers: Mapping[str, Any]) -> None:
-        """Restore what `save` returned; the arrays are given by their paths in the tree."""
 
 
 def train(
@@ -80,102 +34,134 @@ def train(
     """Train in the order and on the clock that `order` gives, from the experiment's checkpoint if it has one.
 
     At the end what the rule keeps is applied, unless training diverged, or `finishes` says that the order breaks off.
-    Checkpoints change nothing that is computed: they are taken where the engine is flushed anyway, or where a flush
-    changes nothing that follows.
     """
     watch.enter("compile")
-    judge = Judge(experiment, Evaluator(experiment, replica.model_state), watch, replica.devices)
-    now, taken, cadence = 0.0, 0, experiment.cadence()
-    if start := experiment.start:
-        now, taken, judge.evaluated = start.time_s, start.numbers["taken"], start.numbers["evaluated"]
-        judge.targets.since = start.numbers.get("since")
-        engine.load(start.arrays, start.numbers["engine"])
-        cadence.resume(start.update, now, judge.evaluated)
-        order = remainder(order, start, experiment.optimizer.synchrony)
+    loop = TrainingLoop(experiment, engine, replica, watch, interrupted)
+    if experiment.start:
+        loop.restore(experiment.start)
+        order = remainder(order, experiment.start, experiment.budget.synchrony)
     else:
-        yield News([], judge(engine, now))
-    due = Due(experiment.config["checkpoint"], engine.version)
-    pending = PendingEvents(start.rows.get("commits", 0) if start else 0)
+        yield News(evals=loop.evaluate_center())
     watch.enter("train")
-    coming = Foreseen(order, experiment.workers)
-    for update in coming:
-        if interrupted() and not due(engine.version, stopping=True):  # else it trains on until it can be saved
-            judge.reason = SIGNALLED
-            break
-        losses = list_losses(update, engine.version)
-        rows = yield from engine.take(update, coming)
-        pending.add(update, losses + engine.events)
-        now, taken = update.time_s, taken + 1
-        judge.reason = judge.stall = update.stalled
-        counts = update.ends or bool(update.commits)  # a worker that comes or goes ends no run
-        evaluates = counts and (judge.ends(engine.version, now) or cadence.due(engine.version, now))
-        # Asked once: time passes while news are written. Not after a dropped commit, whose time the cadence ignores.
-        keeps = due(engine.version, interrupted()) and (evaluates or (bool(update.commits) and engine.steady(coming)))
-        if evaluates or keeps:
-            rows += yield from engine.flush()
-        events = pending.release(rows, everything=keeps and not engine.diverged)
-        evals = judge(engine, now) if evaluates and not engine.diverged else []
-        if rows or evals or events:
-            yield News(rows, evals, events=events)
-        if judge.reason or engine.diverged:
-            break
-        if keeps:
-            arrays, numbers = engine.save()
-            numbers = {"engine": numbers, "taken": taken, "evaluated": judge.evaluated, "seconds": watch.spent()}
-            numbers["since"] = judge.targets.since
-            yield News([], [], checkpoint=Checkpoint(engine.version, now, pack(arrays), numbers))
-            del arrays
-            yield News([], [])  # nobody holds the checkpoint now, whose arrays the next update donates
-            due.taken(engine.version)
-    rows = yield from engine.flush()
-    yield News(rows, [], events=pending.release(rows, everything=not engine.diverged))
+    yield from loop.take_updates(Foreseen(order, experiment.workers))
     if finishes and not engine.diverged:
         engine.finish()
-    return (yield from _conclude(experiment, engine, judge, watch, now))
+    return (yield from loop.conclude())
 
 
-def _conclude(experiment: Experiment, engine: Engine, judge: "Judge", watch: Watch, now: float) -> Training:
-    """Hand over the result of a run that has ended, evaluate it, and return the outcome."""
-    center = kept(merged(experiment.optimizer, engine.result))
-    yield News([], [], center=center)
-    if not engine.diverged:
-        yield News([], judge(engine, now))
-    status = "interrupted" if judge.reason == SIGNALLED else "stopped" if judge.reason else "done"
-    status = "failed" if status == "stopped" and not engine.version else status  # the workers never came
-    phase = watch.enter("evaluate")  # others may go on training
-    details = {**devices.told(), "product_flops_per_s": product_rate(experiment.precision)}  # its matrices are no peak
-    watch.enter(phase)
-    details["stall"] = judge.stall
-    return Outcome("diverged" if engine.diverged else status, engine.diverged or judge.reason, center, details)
+class TrainingLoop:
+    """Drives an engine through a commit order; it evaluates, takes checkpoints and stops between two updates."""
 
-
-class Judge:
-    """Evaluates the engine's result off the clock, and says when a stop criterion is met."""
-
-    def __init__(self, experiment: Experiment, evaluate: Evaluator, watch: Watch, placed: devices.Devices) -> None:
-        self.reason: str | None = None
-        self.stall: str | None = None  # why nobody can train any more, though steps are left
-        self._stop, self.targets = experiment.config["stop"], Targets(experiment)
-        self._evaluate, self._devices = evaluate, placed
+    def __init__(
+        self, experiment: Experiment, engine: Engine, replica: Replica, watch: Watch, interrupted: Interrupted
+    ) -> None:
+        self._experiment = experiment
+        self._engine = engine
         self._watch = watch
-        self.evaluated = -1  # the last update with an evaluation
+        self._interrupted = interrupted
+        self._devices = replica.devices
+        self._evaluator = Evaluator(experiment, replica.model_state)
+        self._cadence = experiment.evaluation.make_cadence()
+        self._policy = StopPolicy(experiment.config["stop"], experiment.evaluation.goals)
+        self._events = PendingEvents(0)
+        self._time_s = 0.0
+        self._taken = 0  # entries of the commit order
+        self._evaluated = -1  # the last update with an evaluation
+        self._stop: Stop | None = None
+        self._stall: str | None = None  # why nobody can train any more, though steps are left
 
-    def __call__(self, engine: Engine, time_s: float) -> list[dict[str, Any]]:
-        """Return the rows of an evaluation of the current result; none if this version was evaluated already."""
-        if self.evaluated == engine.version:
+    def restore(self, checkpoint: Checkpoint) -> None:
+        """Continue from what `_make_checkpoint` returned."""
+        loop_state = LoopState.read(checkpoint)
+        engine_state = EngineState.read(checkpoint)
+        self._engine.load(checkpoint.arrays, engine_state.counters)
+        self._taken = engine_state.taken
+        self._time_s = checkpoint.time_s
+        self._evaluated = loop_state.evaluated
+        self._policy.held_since = loop_state.held_since
+        self._cadence.resume(checkpoint.update, checkpoint.time_s, loop_state.evaluated)
+        self._events = PendingEvents(checkpoint.rows.get("commits", 0))
+
+    def _make_checkpoint(self) -> Checkpoint:
+        arrays, counters = self._engine.save()
+        checkpoint = Checkpoint(self._engine.version, self._time_s, pack(arrays), {})
+        checkpoint = EngineState(self._taken, counters).add_to(checkpoint)
+        return LoopState(self._evaluated, self._policy.held_since, self._watch.spent()).add_to(checkpoint)
+
+    def take_updates(self, coming: Foreseen) -> Iterator[News]:
+        """Take updates until the order ends, the run diverges, or something stops it."""
+        engine = self._engine
+        checkpoint_due = Due(self._experiment.config["checkpoint"], engine.version)
+        for update in coming:
+            if self._interrupted() and not checkpoint_due(engine.version, stopping=True):
+                self._stop = SIGNALLED  # with checkpoints, a run first trains on until it can be saved
+                break
+            yield from self._take_update(update, coming, checkpoint_due)
+            if self._stop or engine.diverged:
+                break
+        rows = yield from engine.flush()
+        yield News(commits=rows, events=self._events.release(rows, everything=not engine.diverged))
+
+    def _take_update(self, update: Update, coming: Foreseen, checkpoint_due: Due) -> Iterator[News]:
+        """Take one entry of the order, and the evaluation and the checkpoint that are due after it."""
+        engine = self._engine
+        losses = list_losses(update, engine.version)
+        rows = yield from engine.take(update, coming)
+        self._events.add(update, losses + engine.events)
+        self._time_s = update.time_s
+        self._taken += 1
+        self._stall = update.stalled
+        self._stop = Stop(Cause.STALL, update.stalled) if update.stalled else None
+
+        evaluates = False
+        if update.ends or update.commits:  # a worker that comes or goes ends no run
+            self._stop = self._policy.check_update(engine.version, self._time_s) or self._stop
+            evaluates = self._stop is not None or self._cadence.due(engine.version, self._time_s)
+        saves = checkpoint_due(engine.version, self._interrupted())
+        if saves and not evaluates:
+            # A checkpoint must change no bit. Nor may it follow a dropped commit, whose time the cadence ignores.
+            saves = bool(update.commits) and engine.can_flush(coming)
+        if evaluates or saves:
+            rows += yield from engine.flush()
+
+        events = self._events.release(rows, everything=saves and not engine.diverged)
+        evaluations = self.evaluate_center() if evaluates and not engine.diverged else []
+        if rows or evaluations or events:
+            yield News(commits=rows, evals=evaluations, events=events)
+        if saves and not self._stop and not engine.diverged:
+            yield News(checkpoint=self._make_checkpoint())
+            yield News()  # nobody holds the checkpoint now, whose arrays the next update donates
+            checkpoint_due.taken(engine.version)
+
+    def evaluate_center(self) -> Rows:
+        """Evaluate the engine's result off the clock, unless this version was evaluated, and ask the stop policy."""
+        engine = self._engine
+        if self._evaluated == engine.version:
             return []
-        phase = self._watch.enter("compile" if self.evaluated < 0 else "evaluate")  # the first one is hardly more
+        is_first = self._evaluated < 0  # which is hardly more than its compilation
+        phase = self._watch.enter("compile" if is_first else "evaluate")
         result = self._devices.place_evaluated(engine.result)
-        rows = self._evaluate(result, update=engine.version, time_s=time_s, samples=engine.samples)
-        self.evaluated = engine.version
-        self.reason = self.reason or self.targets.ends(rows)
+        rows = self._evaluator(result, update=engine.version, time_s=self._time_s, samples=engine.samples)
+        self._evaluated = engine.version
+        self._stop = self._stop or self._policy.check_evaluation(rows)
         self._watch.enter(phase)
         return rows
 
-    def ends(self, version: int, time_s: float) -> bool:
-        """Return whether training ends: `stop.updates` or `stop.seconds` is reached, or an evaluation met a target."""
-        if self._stop["updates"] is not None and version >= self._stop["updates"]:
-            self.reason = f"stop.updates={self._stop['updates']} reached"
-        elif self._stop["seconds"] is not None and time_s >= self._stop["seconds"]:
-            self.reason = f"stop.seconds={self._stop['seconds']} reached"
-        return self.reason is not None
+    def conclude(self) -> Training:
+        """Hand over the result of a run that has ended, evaluate it, and return the outcome."""
+        engine = self._engine
+        center = kept(merged(self._experiment.method.optimizer, engine.result))
+        yield News(center=center)
+        if engine.diverged:
+            self._stop = Stop(Cause.DIVERGENCE, engine.diverged)
+        else:
+            yield News(evals=self.evaluate_center())
+        stop = self._stop or DONE
+        if stop.status == "stopped" and not engine.version:  # the workers never came
+            stop = Stop(Cause.FAILURE, stop.reason)
+        phase = self._watch.enter("evaluate")  # other runs may go on training
+        details = devices.told()  # first, as the matrices of the next line are no peak of the run's memory
+        details["product_flops_per_s"] = product_rate(self._experiment.sizes.precision)
+        details["stall"] = self._stall
+        self._watch.enter(phase)
+        return stop.make_outcome(center, details)

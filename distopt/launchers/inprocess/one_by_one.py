@@ -15,14 +15,13 @@ import jax.numpy as jnp
 import numpy as np
 
 from distopt.cluster import Commit, Update
+from distopt.launchers.inprocess.engine import Rows, Taking
 from distopt.launchers.inprocess.events import describe_return
 from distopt.launchers.inprocess.foreseen import Foreseen
-from distopt.launchers.inprocess.loop import Rows, Taking
 from distopt.launchers.inprocess.windows import Windows
 from distopt.launchers.workload import queued
 from distopt.records import Event
 from distopt.rules import Params, Reply, Rounds
-from distopt.rules.alignment import align_state
 from distopt.rules.peering import Gone
 from distopt.runs.checkpoints import unpack
 from distopt.training.pipeline import debugging
@@ -35,7 +34,7 @@ from distopt.training.server.server import Server
 from distopt.training.server.trips import Trip
 from distopt.training.server.update import compile_fold, fold_program
 from distopt.training.worker.batches import Itinerary
-from distopt.training.worker.worker import Flight, Kept, Position
+from distopt.training.worker.state import FinishedWindow, WorkerState
 from distopt.training.worker.worker_programs import Replica
 from distopt.trees import LARGE, tree_bytes
 
@@ -43,7 +42,7 @@ UNREAD = 4  # updates whose rows have not been read; each keeps the center befor
 
 
 class Single:
-    """Takes one window after the other; see `distopt.launchers.inprocess.loop.Engine`."""
+    """Takes one window after the other; see `distopt.launchers.inprocess.engine.Engine`."""
 
     _foreseen = True  # whether it is known where windows open before their commits are due
 
@@ -51,23 +50,24 @@ class Single:
         self.samples = 0
         self.diverged: str | None = None
         self.events: list[Event] = []
-        self.queued = self._foreseen and queued(experiment)  # then a flight waits for its worker's pull
+        self.queued = self._foreseen and queued(experiment)  # then a window's adoption waits for its worker's pull
         self._experiment = experiment
         self._replica = replica
         self._program = fold_program(experiment)
         layout = shapes(experiment)
-        self._rules = experiment.optimizer
-        self._server: Server | Regions = self._serve()
-        self._rule, self._synchrony = experiment.optimizer.worker, experiment.optimizer.synchrony
+        self._rules = experiment.method.optimizer
+        self._server: Server | Regions = self._make_server()
+        self._rule = experiment.method.optimizer.worker
+        self._synchrony = experiment.method.optimizer.synchrony
         self._traffic = traffic(layout, self._synchrony)
         debugged = debugging.is_on(experiment.config)
         if not debugged:  # else the rules would show made-up values, and stop at their NaNs
             self._warm_up_servers(layout)
             replica.warm_up()
         replica.release()  # the server has them until every worker has begun
-        self.windows = Windows(experiment, replica, self._position, foreseen=self._foreseen and not debugged)
-        self._positions: list[Position | None] = [None] * experiment.workers
-        self._flights: dict[int, Flight] = {}
+        self.windows = Windows(experiment, replica, self._find_state, foreseen=self._foreseen and not debugged)
+        self._states: list[WorkerState | None] = [None] * experiment.workers
+        self._unanswered: dict[int, FinishedWindow] = {}  # windows whose commits wait for their replies
         self._fetched: dict[int, Params] = {}  # centers that workers pulled for their next commit
         self._sequence = [0] * experiment.workers
         self._away: set[int] = set()  # lost workers, whose parameters are evaluated no more
@@ -75,14 +75,15 @@ class Single:
         self._unread: deque[tuple[float, Applied]] = deque()  # with their times
         self._lag = UNREAD if tree_bytes(layout.params) < LARGE else 0
 
-    def _serve(self) -> Server | Regions:
+    def _make_server(self) -> Server | Regions:
         """Return the server, or those of regions."""
-        run, above = self._experiment, self._rules.above
-        served = self._rules, self._replica.params, run.workers, self._program
+        experiment = self._experiment
+        above = self._rules.above
+        arguments = self._rules, self._replica.params, experiment.workers, self._program
         if above:
-            folding = shared(run, "above", lambda: compile_fold(above.rules))
-            return Regions(*served, debugging.bind(run.config, folding), guarded=run.guarded)
-        return Server(*served, guarded=run.guarded, peering=run.peering)
+            global_fold = shared(experiment, "above", lambda: compile_fold(above.rules))
+            return Regions(*arguments, debugging.bind(experiment.config, global_fold), guarded=experiment.guarded)
+        return Server(*arguments, guarded=experiment.guarded, peering=experiment.method.peering)
 
     def _warm_up_servers(self, layout: Shapes) -> None:
         """Compile the updates."""
@@ -98,8 +99,9 @@ class Single:
         """Return what is evaluated after the updates taken; see `Engine.result`."""
         if self._rules.peers is None or self._rules.result is not None:
             return self._server.result
-        left = [each for worker, each in enumerate(self._positions) if worker not in self._away]
-        whole, initial = self._replica.devices.whole, self._replica.params
+        left = [each for worker, each in enumerate(self._states) if worker not in self._away]
+        whole = self._replica.devices.whole
+        initial = self._replica.params
 
         def stack(trees: list[Any]) -> Any:
             return jax.tree.map(lambda *leaves: jnp.stack(leaves), *trees)
@@ -109,46 +111,58 @@ class Single:
             lambda: stack([self._rule.init(initial) if each is None else whole(each.rule) for each in left]),
         )
 
-    def steady(self, coming: Foreseen) -> bool:
+    def can_flush(self, coming: Foreseen) -> bool:
         """Return whether no commit waits for its quorum."""
         return not self._server.pending
 
     def save(self) -> tuple[Any, dict[str, Any]]:
         """Return the server, the workers and their places in their budgets."""
-        server, numbers = self._server.save()
-        ahead, told = self.windows.save()
-        flying = ahead.keys() | self._flights.keys()  # their positions were donated
-        begun = {k: position for k, position in enumerate(self._positions) if position and k not in flying}
-        workers = {"begun": begun, "fetched": self._fetched, "ahead": ahead, "flights": self._flights}
-        workers |= {"late": self.windows.late} if self.windows.late else {}
-        return workers | {"server": server}, {
-            "server": numbers,
-            "workers": {name: list(each) for name, each in workers.items()},
-            **told,
+        server_arrays, server_counters = self._server.save()
+        ahead, window_counters = self.windows.save()
+        between_windows = {}
+        for worker, state in enumerate(self._states):
+            if state and worker not in ahead and worker not in self._unanswered:  # else it was donated
+                between_windows[worker] = state
+        arrays = {"begun": between_windows, "fetched": self._fetched, "ahead": ahead, "flights": self._unanswered}
+        if self.windows.late:
+            arrays["late"] = self.windows.late
+        counters = {
+            "server": server_counters,
+            "workers": {name: list(by_worker) for name, by_worker in arrays.items()},
+            **window_counters,
             "samples": self.samples,
             "sequence": list(self._sequence),
             "kept": sorted(self._kept),
         }
+        return arrays | {"server": server_arrays}, counters
 
     def load(self, arrays: Mapping[str, np.ndarray], numbers: Mapping[str, Any]) -> None:
         """Restore what `save` returned."""
-        begin = jax.eval_shape(self._replica.begin, shapes(self._experiment).params)
-        flight = self._replica.traced().out_info
-        made = jax.eval_shape(self._replica.commit, flight, begin.params) if self._rule.pull else flight
-        likes = {"begun": begin, "fetched": begin.params, "ahead": flight, "flights": made}
-        likes["late"] = shapes(self._experiment).reply
-        like = {name: dict.fromkeys(workers, likes[name]) for name, workers in numbers["workers"].items()}
-        latest = {"latest": likes["late"]} if numbers["server"].get("has_latest") else {}
-        tree = unpack(like | {"server": self._server.save()[0] | latest}, arrays)
+        tree = unpack(self._find_saved_shapes(numbers), arrays)
+        devices = self._replica.devices
         self._server.load(tree["server"], numbers["server"])
-        own = self._replica.devices.own
-        for worker, position in tree["begun"].items():
-            self._positions[worker] = own(position)
-        self._fetched, self._flights = tree["fetched"], own(tree["flights"])
-        self.windows.load(own(tree["ahead"]), numbers)
+        for worker, state in tree["begun"].items():
+            self._states[worker] = devices.own(state)
+        self._fetched = tree["fetched"]
+        self._unanswered = devices.own(tree["flights"])
+        self.windows.load(devices.own(tree["ahead"]), numbers)
         self.windows.late = tree.get("late", {})
-        self.samples, self._sequence = numbers["samples"], list(numbers["sequence"])
+        self.samples = numbers["samples"]
+        self._sequence = list(numbers["sequence"])
         self._kept = set(numbers["kept"])
+
+    def _find_saved_shapes(self, counters: Mapping[str, Any]) -> dict[str, Any]:
+        """Return the shapes of the arrays that `save` returned beside these counters."""
+        layout = shapes(self._experiment)
+        state = jax.eval_shape(self._replica.restart, layout.params)
+        finished = self._replica.trace_window().out_info
+        committed = jax.eval_shape(self._replica.commit, finished, state.params) if self._rule.pull else finished
+        kinds = {"begun": state, "fetched": state.params, "ahead": finished, "flights": committed, "late": layout.reply}
+        tree = {name: dict.fromkeys(workers, kinds[name]) for name, workers in counters["workers"].items()}
+        tree["server"], _ = self._server.save()
+        if counters["server"].get("has_latest"):
+            tree["server"]["latest"] = layout.reply
+        return tree
 
     def flush(self) -> Taking:
         """Return the rows of all updates that have not been read.
@@ -157,20 +171,20 @@ class Single:
         """
         yield from ()  # makes this a generator; it never waits for other runs
         self.windows.settle()
-        return self._read(0)
+        return self._read_rows(0)
 
     def take(self, update: Update, coming: Foreseen) -> Taking:
         """Compute the windows of an update's commits, deliver them, and let the answered workers continue."""
         yield from ()  # see above
         self.events = []
-        rows = self._read(self._lag)
+        rows = self._read_rows(self._lag)
         if self.diverged:  # what happened later is no part of the run
             return rows
         due = self.version + 1
         try:
             self._carry_out(update, coming)
         except debugging.NotFinite as error:
-            rows += self._read(0)
+            rows += self._read_rows(0)
             self.diverged = self.diverged or f"update {due}: {error}"
         return rows
 
@@ -179,82 +193,85 @@ class Single:
         for commit in update.dropped:
             self._deliver(update, commit)  # before workers return: one that has just pulled is not late
         for worker in update.returned:  # its window is lost; it starts over from the current center
-            self._positions[worker] = self._return(worker)
+            self._states[worker] = self._restart(worker)
             self.windows.lose(worker)
-            itinerary, sequence = self.windows.itineraries[worker], self._sequence[worker]
-            rules, kept = self._experiment.optimizer, worker in self._kept
+            itinerary = self.windows.itineraries[worker]
+            sequence = self._sequence[worker]
+            rules = self._experiment.method.optimizer
+            kept = worker in self._kept
             self.events.append(describe_return(rules, update, self.version, itinerary, sequence, kept=kept))
         for trip in update.trips or ():
-            self._travel(update, trip)
+            self._exchange_above(update, trip)
         if isinstance(self._server, Server):
-            self._lose(update, self._server)
+            self._update_membership(update, self._server)
         for worker in update.pulled:
             if not self.queued:
                 self._fetched[worker] = self._server.pull(worker)
-            elif worker in self._flights:  # else it has just started, or returned
+            elif worker in self._unanswered:  # else it has just started, or returned
                 self._adopt(worker, self._server.pull(worker))
         for i, commit in enumerate(update.commits):
             self._foresee(update.commits[i:], coming)
             self._deliver(update, commit)
         if update.commits and update.ends and isinstance(self._server, Server) and (applied := self._server.close()):
-            self._land(update, applied)
+            self._hand_out_replies(update, applied)
         if self._in_rounds:
             for worker in update.vanished:
-                self._part_with(update, worker)
+                self._exclude_worker(update, worker)
         while update.trips is None and isinstance(self._server, Regions) and (trips := self._server.coming()):
             for trip in trips:
-                self._travel(update, trip)
+                self._exchange_above(update, trip)
 
-    def _travel(self, update: Update, trip: Trip) -> None:
+    def _exchange_above(self, update: Update, trip: Trip) -> None:
         """Let the server of a region exchange with the one above, and the workers that waited for it continue."""
         assert isinstance(self._server, Regions), "else there is one server"
         self.events.append(Event(self.version, update.time_s, -1, trip.kind, owner=trip.region))
         if applied := self._server.travel(trip):
-            self._land(update, applied)
+            self._hand_out_replies(update, applied)
 
-    def _lose(self, update: Update, server: Server) -> None:
+    def _update_membership(self, update: Update, server: Server) -> None:
         """Go on without lost workers, and let others take over what is left of their budgets."""
         for worker in update.left:
             if worker not in self._away:
-                self._part_with(update, worker, kept=self._in_rounds)
-            server.gone[worker] = Gone(self._sequence[worker], self._experiment.windows[worker])
+                self._exclude_worker(update, worker, kept=self._in_rounds)
+            server.gone[worker] = Gone(self._sequence[worker], self._experiment.budget.windows[worker])
         suspensions = [server.suspend(loss.worker) for loss in update.suspended]
         for applied in (*server.lose(update.left), *filter(None, suspensions)):
-            self._land(update, applied)
+            self._hand_out_replies(update, applied)
         for worker, owner, first in update.joined:
             server.join(worker)
-            self._note(update, worker, "taken over", owner, first)
+            self._record_event(update, worker, "taken over", owner, first)
 
     @property
     def _in_rounds(self) -> bool:
         return isinstance(self._rules.peers, Rounds)
 
-    def _part_with(self, update: Update, worker: int, *, kept: bool = False) -> None:
+    def _exclude_worker(self, update: Update, worker: int, *, kept: bool = False) -> None:
         """Leave the parameters of a lost worker out of evaluations from here on."""
         self._away.add(worker)
-        self._note(update, worker, "orphaned", worker, self.windows.itineraries[worker].step, kept=kept)
+        self._record_event(update, worker, "orphaned", worker, self.windows.itineraries[worker].step, kept=kept)
 
-    def _note(self, update: Update, worker: int, kind: str, owner: int, first_step: int, *, kept: bool = False) -> None:
+    def _record_event(
+        self, update: Update, worker: int, kind: str, owner: int, first_step: int, *, kept: bool = False
+    ) -> None:
         """Record an event of the order."""
-        told = (self.version, update.time_s, worker, kind, "", 0, self._sequence[worker], owner, first_step)
-        self.events.append(Event(*told, int(kept)))
+        event = Event(self.version, update.time_s, worker, kind, sequence=self._sequence[worker])
+        self.events.append(event._replace(owner=owner, first_step=first_step, kept=int(kept)))
 
-    def _return(self, worker: int) -> Position:
-        """Let a worker start over from the current center, with the local state of its last commit if kept.
+    def _restart(self, worker: int) -> WorkerState:
+        """Let a worker start over from the current center, with the local state of its last commit if that was kept.
 
         Where workers exchange in rounds it is where it was after its last one, and takes the same window again.
         """
         if self._in_rounds:
-            return self._positions[worker] or self._replica.begin()
-        center, position = self._pull(worker), self._positions[worker]
-        flight = self._flights.pop(worker, None) if self.queued or worker in self._kept else None
-        if worker not in self._kept:
-            position = self._replica.begin(center)
-            return position._replace(rule=align_state(position.rule, self.version))
-        if flight:
-            return self._replica.begin(center, flight.kept)
-        assert position, "it has returned before, with no commit since"
-        return self._replica.begin(center, Kept(*position[1:]))
+            return self._states[worker] or self._replica.start()
+        center = self._pull(worker)
+        unanswered = self._unanswered.pop(worker, None) if self.queued or worker in self._kept else None
+        kept = None
+        if worker in self._kept:
+            last_known = unanswered or self._states[worker]
+            assert last_known, "it has committed, or returned before with no commit since"
+            kept = last_known.kept
+        return self._replica.restart(center, kept, self.version)
 
     def _pull(self, worker: int) -> Params:
         return self._server.pull(worker)
@@ -266,38 +283,42 @@ class Single:
     def _foresee(self, due: Sequence[Commit], coming: Foreseen) -> None:
         """Let other cores compute the windows of next commits, as far as it is known where they open."""
         updates = (self._experiment.config["stop"]["updates"] or math.inf) - self.version - 1
-        self.windows.foresee(chain(due, coming.commits(updates)), self._flights)
+        self.windows.foresee(chain(due, coming.commits(updates)), self._unanswered)
 
     def _deliver(self, update: Update, commit: Commit) -> None:
         """Deliver a commit; the order may give the commits of an update together or one by one."""
-        applied = self._server.deliver(self._delivery(commit))
+        applied = self._server.deliver(self._compute_delivery(commit))
         if applied is not None:
-            self._land(update, applied)
+            self._hand_out_replies(update, applied)
 
-    def _land(self, update: Update, applied: Applied) -> None:
+    def _hand_out_replies(self, update: Update, applied: Applied) -> None:
         """Let the answered workers continue, and keep what is to be recorded."""
         for worker, reply in applied.replies.items():
             if self._synchrony.overlap and worker not in self._kept:
-                self._positions[worker] = self._replica.stay(self._flights.pop(worker))
+                self._states[worker] = self._replica.continue_without_reply(self._unanswered.pop(worker))
                 self.windows.late[worker] = reply
             elif worker not in self._kept and not (self.queued and self._synchrony.answered(self._sequence[worker])):
                 self._adopt(worker, reply)
         self.samples += applied.samples
-        self._stay(applied)
+        self._continue_unanswered(applied)
         self._unread.append((update.time_s, self._server.measure(applied)))
 
     def _adopt(self, worker: int, reply: Reply) -> None:
         """Let a worker continue from the reply to its commit."""
-        go_on = self._replica.start_over if worker in self._server.refused else self._replica.land
-        self._positions[worker] = go_on(reply, self._flights.pop(worker))
+        finished = self._unanswered.pop(worker)
+        if worker in self._server.refused:
+            self._states[worker] = self._replica.restart_after_refusal(reply, finished)
+        else:
+            self._states[worker] = self._replica.adopt_reply(reply, finished)
 
-    def _stay(self, applied: Applied) -> None:
+    def _continue_unanswered(self, applied: Applied) -> None:
         """Let committers that get no reply go on from the end of their windows."""
-        for d in applied.deliveries:
-            if not self._synchrony.answered(d.sequence) and d.worker not in self._server.refused | self._kept:
-                self._positions[d.worker] = self._replica.stay(self._flights.pop(d.worker))
+        for delivery in applied.deliveries:
+            worker = delivery.worker
+            if not self._synchrony.answered(delivery.sequence) and worker not in self._server.refused | self._kept:
+                self._states[worker] = self._replica.continue_without_reply(self._unanswered.pop(worker))
 
-    def _read(self, most: int) -> Rows:
+    def _read_rows(self, most: int) -> Rows:
         """Return the rows of the oldest updates until at most `most` are unread; stop at one that diverged."""
         rows: Rows = []
         while len(self._unread) > most and not self.diverged:
@@ -309,18 +330,21 @@ class Single:
                 break
         return rows
 
-    def _delivery(self, commit: Commit) -> Delivery:
+    def _compute_delivery(self, commit: Commit) -> Delivery:
         """Compute a worker's next window and wrap its commit."""
-        worker, itinerary = commit.worker, self.windows.itineraries[commit.worker]
-        keeps = commit.kept and not self._in_rounds
-        (self._kept.add if keeps else self._kept.discard)(worker)
+        worker = commit.worker
+        itinerary = self.windows.itineraries[commit.worker]
+        if commit.kept and not self._in_rounds:
+            self._kept.add(worker)
+        else:
+            self._kept.discard(worker)
         if commit.share is not None:
             itinerary = Itinerary(self._experiment, *commit.share)
-        flight = self.windows.take(worker, itinerary, commit.steps)
+        finished = self.windows.take(worker, itinerary, commit.steps)
         if self._rule.pull:  # an order without pulls means a pull right before each commit
             center = self._fetched.pop(worker, None)
-            flight = self._replica.commit(flight, self._server.pull(worker) if center is None else center)
-        self._flights[worker] = flight
+            finished = self._replica.commit(finished, self._server.pull(worker) if center is None else center)
+        self._unanswered[worker] = finished
         self._sequence[worker] += 1
         sequence = self._sequence[worker]
         up, down = commit.traffic or (self._traffic.sent(sequence), self._traffic.down(sequence))
@@ -328,10 +352,10 @@ class Single:
         return Delivery(
             worker=worker,
             sequence=sequence,
-            message=self._replica.devices.whole(flight.message),
+            message=self._replica.devices.whole(finished.message),
             steps=itinerary.last,
-            samples=itinerary.last * self._experiment.batch_size if self._experiment.dataset else 0,
-            measured=flight.measured,
+            samples=itinerary.last * self._experiment.budget.batch_size if self._experiment.problem.dataset else 0,
+            measured=finished.measured,
             compute_s=commit.compute_s,
             exchange_s=commit.exchange_s,
             bytes_up=up,
@@ -339,9 +363,9 @@ class Single:
             server_s=commit.server_s,
             last=itinerary.remaining <= 0 or commit.share is not None,
             partner=commit.partner,
-            columns=self._replica.columns(flight) | hidden,
+            columns=self._replica.measure_window(finished) | hidden,
         )
 
-    def _position(self, worker: int) -> Position:
+    def _find_state(self, worker: int) -> WorkerState:
         """Return where a worker's next window opens."""
-        return self._positions[worker] or self._replica.begin()
+        return self._states[worker] or self._replica.start()

@@ -6,6 +6,7 @@ from itertools import chain, islice
 
 from distopt.cluster import Update
 from distopt.errors import ResultsError
+from distopt.launchers.saved_state import EngineState
 from distopt.records import Checkpoint
 from distopt.rules.synchrony import Synchrony
 
@@ -16,15 +17,19 @@ def remainder(order: Iterable[Update], start: Checkpoint, synchrony: Synchrony) 
     Raises:
         ResultsError: the order has changed, and its updates depend on each other, as those of a quorum do.
     """
-    order, held, seen = iter(order), start.numbers["engine"]["sequence"], Counter[int]()
+    order = iter(order)
+    saved = EngineState.read(start)
+    held = saved.commits
+    seen = Counter[int]()
 
     def is_new(update: Update) -> bool:
         workers = [commit.worker for commit in (*update.dropped, *update.commits)]
         seen.update(workers)
         return any(seen[worker] > held[worker] for worker in workers)
 
-    overdue, shift = [], 0.0
-    for update in islice(order, start.numbers["taken"]):
+    overdue = []
+    shift = 0.0
+    for update in islice(order, saved.taken):
         shift = start.time_s - update.time_s
         if is_new(update):
             overdue.append(update)

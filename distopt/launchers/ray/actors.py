@@ -39,8 +39,9 @@ class Actors:
         self._experiment = experiment
         self._layout, self._client = layout, client
         self._first: Any = None  # the first server
-        self._data = ray.put(experiment.dataset and experiment.dataset._replace(encoding=Encoding()))
-        self._weights, self._converted = ray.put(experiment.weights), ray.put(experiment.model.converted)
+        self._data = ray.put(experiment.problem.dataset and experiment.problem.dataset._replace(encoding=Encoding()))
+        self._weights = ray.put(experiment.problem.weights)
+        self._converted = ray.put(experiment.problem.model.converted)
         own = plugins.bundles(experiment.config)  # last, in case their modules have the names of others
         self._code = ray.put({name: each for name, each in plugins.held().items() if name not in own} | own)
         needs = {"CPU": layout.cpus} | ({"GPU": layout.gpus} if layout.gpus else {})
@@ -48,7 +49,7 @@ class Actors:
         self._bundles = plan_bundles(strategy, layout, ray.nodes())
         self._idle, self._keys = idle or Idle(ray), dict[Any, Hashable]()
         self._arrivals: list[Any] | None = []
-        computing = experiment.devices, experiment.config["matmul_precision"]
+        computing = experiment.sizes.devices, experiment.config["matmul_precision"]
         self._shape = (len(layout.hosted), *layout[1:], strategy, *computing) if _reusable(experiment, layout) else None
         self._places = self._idle.places(self._shape) or placement_group(
             [{name: actors * amount for name, amount in needs.items()} for actors in self._bundles], strategy=strategy
@@ -76,8 +77,8 @@ class Actors:
         run = self._experiment
         calls = max(CALLS, 4 * run.workers + 8)  # at a time: a commit may wait for its quorum, and be sent again
         options: dict[str, Any] = {"max_concurrency": calls, "scheduling_strategy": on_node(spec.node)}
-        given = spec.backend, run.source, run.budget.tolist(), epoch
-        threads = _idle_cores(run) if run.optimizer.synchrony.barrier(run.workers) else 0
+        given = spec.backend, run.source, run.budget.steps.tolist(), epoch
+        threads = _idle_cores(run) if run.method.optimizer.synchrony.barrier(run.workers) else 0
         server = self._actor(spec.host, spec.node, SERVER, *given, threads=threads, **options)
         self._first = self._first or server
         return server
@@ -105,7 +106,7 @@ class Actors:
     def _group(
         self, host: type[Host], place: Hashable, hosted: list[int], membership: Membership, **options: Any
     ) -> Any:
-        options["devices"] = self._experiment.devices // membership.size
+        options["devices"] = self._experiment.sizes.devices // membership.size
         given: tuple[Any, ...] = self._client, self._experiment.config, self._data, hosted, self._first
         given += self._weights, self._converted, membership
         return self._actor(host, place, WORKER, *given, **options)
@@ -126,7 +127,7 @@ class Actors:
         options = {"max_concurrency": WORKER_CALLS} | NO_RETRIES | options
         idle = cores() // 2 if self._layout.gpus else 0  # for actors that have none of their own, beside GPUs
         precision = self._experiment.config["matmul_precision"]
-        framework = select_framework(self._experiment.config, self._experiment.model)
+        framework = select_framework(self._experiment.config, self._experiment.problem.model)
         variables = build_environment(cpus or idle or threads, gpus, devices, framework)
         variables |= {"JAX_DEFAULT_MATMUL_PRECISION": precision} if precision else {}
         key = host, place, options["max_concurrency"], *variables.items()
@@ -153,8 +154,8 @@ class Actors:
 
 def list_packages(experiment: Experiment) -> tuple[str, ...]:
     """Return the optional packages that workers need, for a model or a teacher that runs eagerly."""
-    names = [experiment.config["model"]["name"]] if experiment.model.eager else []
-    teacher = experiment.dataset and experiment.dataset.teacher
+    names = [experiment.config["model"]["name"]] if experiment.problem.model.eager else []
+    teacher = experiment.problem.dataset and experiment.problem.dataset.teacher
     if teacher and teacher.converted and teacher.converted.is_eager:
         names.append(teacher.config["model"]["name"])
     if "hf" in names:
@@ -168,11 +169,11 @@ def _reusable(experiment: Experiment, layout: Layout) -> bool:
     JAX's collectives are set up once in a process, injected faults may deliver calls late, and the compiled programs of
     a converted model hold its weights.
     """
-    has_collectives = experiment.together or layout.team_size > 1
-    return not (has_collectives or experiment.config["launcher"]["chaos"] or experiment.model.converted)
+    has_collectives = experiment.all_reduces or layout.team_size > 1
+    return not (has_collectives or experiment.config["launcher"]["chaos"] or experiment.problem.model.converted)
 
 
 def _idle_cores(experiment: Experiment) -> int:
     """Return the threads of a server whose workers wait for it: theirs, if the update is large enough to divide."""
-    large = tree_bytes(experiment.model.initial[0]) >= LARGE
+    large = tree_bytes(experiment.problem.model.initial[0]) >= LARGE
     return min(cores(), experiment.workers) // modes.servers(experiment.config) if large else 0

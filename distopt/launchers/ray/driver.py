@@ -19,11 +19,13 @@ from distopt.launchers.ray.hosts.placement import Placement, require_room
 from distopt.launchers.ray.modes import MODES
 from distopt.launchers.ray.transport.channel import Endpoint
 from distopt.launchers.ray.transport.pieces import Assembly, Messages
+from distopt.launchers.saved_state import LoopState
 from distopt.records import Checkpoint, Interrupted, News, Watch
 from distopt.rules.windows import plan_of
 from distopt.runs.checkpoints import Due, wanted
+from distopt.runs.stops import DONE, SIGNALLED, Cause, Stop
 from distopt.system import preload
-from distopt.training.evaluation.targets import Targets
+from distopt.training.evaluation.stopping import StopPolicy
 from distopt.training.pipeline.statistics import kept
 from distopt.training.plan.experiment import Experiment
 from distopt.training.plan.module_device import select_framework
@@ -32,7 +34,6 @@ from distopt.training.plan.shapes import shapes
 SETTLE_S = 10.0  # after the end, for what is still under way
 REPLACEMENTS = 3  # of a worker in a row without a commit: after these, the next one would most likely die too
 CHECKPOINT_S = 60.0  # between checkpoints where replacing a worker needs them, and none are asked for
-SIGNALLED = "interrupted", "stopped by a signal"
 
 
 class Driver:
@@ -94,10 +95,10 @@ class Driver:
         self._watch.enter("compile")
         center = self._prepare(nodes)
         self._watch.enter("train")  # the server's clock starts with this call: no commit may be later than training
-        servers, cadence = self._mode.actors, self._experiment.cadence()
+        servers, cadence = self._mode.actors, self._experiment.evaluation.make_cadence()
         saved = [*map(self._send, servers, split(self.checkpoint))] if self.checkpoint else [None] * len(servers)
         self._wait([each.call.remote("start", center, cadence, own) for each, own in zip(servers, saved, strict=True)])
-        if self.checkpoint and self.checkpoint.numbers["evaluated"] == self.checkpoint.update:
+        if self.checkpoint and LoopState.read(self.checkpoint).evaluated == self.checkpoint.update:
             # The server's first snapshot was evaluated before the checkpoint.
             self._evaluation.done, self._evaluation.last = 1, self.checkpoint.update
         self._attendance = Attendance(self._ray, self._timeout)
@@ -116,7 +117,7 @@ class Driver:
         experiment = self._experiment
         resources = self._ray.cluster_resources()
         gpus = resources.get("GPU", 0)
-        framework = select_framework(experiment.config, experiment.model)
+        framework = select_framework(experiment.config, experiment.problem.model)
         lacking = lacking_cuda(self._ray, self._wait, framework) if gpus else None
         self.layout = layout(experiment, resources.get("CPU", 0), gpus, lacking)
         self.warnings = unused(
@@ -135,9 +136,11 @@ class Driver:
             require_same_versions(self._ray, {*nodes} - {here}, self._wait, more=packages)
         self._mode.actors = [self._actors.server(spec, self._epoch) for spec in specs]
         self._teams = [self._actors.create_team(hosted) for hosted in self.layout.hosted]
-        targets = Targets(experiment)
-        meanwhile = bool(targets) or self._saves  # needed during training
-        self._evaluation = Evaluation(self._ray, self._actors, self._mode, targets, self._timeout)
+        policy = StopPolicy(experiment.config["stop"], experiment.evaluation.goals)
+        if self.checkpoint:
+            policy.held_since = LoopState.read(self.checkpoint).held_since
+        meanwhile = bool(policy.goals) or self._saves  # needed during training
+        self._evaluation = Evaluation(self._ray, self._actors, self._mode, policy, self._timeout)
         if meanwhile:  # on a GPU if workers have them, if need be on one of theirs
             self._evaluation.actor = self._leaders[0] if self.layout.evaluates_on_worker else self._actors.evaluator()
         self._wait(self._actors.arrivals())
@@ -161,13 +164,13 @@ class Driver:
             hosted = [workers for workers in self.layout.hosted for _ in range(self.layout.team_size)]
             self.warnings += fallbacks or unlike(hosted, kinds)
         center = self._workers[0].call.remote("initial")
-        if plan_of(experiment.optimizer.worker.steps.until):
+        if plan_of(experiment.method.optimizer.worker.steps.until):
             speeds = self.checkpoint.numbers["speeds"] if self.checkpoint else self._speeds()
-            experiment = self._experiment = experiment._replace(speeds=tuple(speeds))
+            experiment = self._experiment = experiment.with_budget(speeds=tuple(speeds))
         afar = {*self._placement.workers, *nodes} != {self._placement.driver}
         addresses = self._wait(call_all(servers, "backend.listen")) if afar else [None] * len(servers)
         endpoints = [Endpoint(*each) for each in zip(nodes, paths, addresses, strict=True)]
-        self._wait(call_all(self._workers, "attach", endpoints, experiment.speeds))
+        self._wait(call_all(self._workers, "attach", endpoints, experiment.budget.speeds))
         for worker in self._leaders if afar else ():  # one after the other: each alone on the lines
             self._wait(worker.call.remote("client.probe"))
         if afar:
@@ -183,8 +186,8 @@ class Driver:
         least = min(step_s.values())
         return tuple(least / step_s[worker] for worker in sorted(step_s))
 
-    def train(self, may_restart: Callable[[], bool]) -> Generator[News, None, tuple[str, str | None]]:
-        """Collect records until every worker has stopped, or all are to restart; return status and reason."""
+    def train(self, may_restart: Callable[[], bool]) -> Generator[News, None, Stop]:
+        """Collect records until every worker has stopped, or all are to restart; return why training ended."""
         failure, patience = None, math.inf
         try:
             while self._attendance.groups:
@@ -193,16 +196,16 @@ class Driver:
                         replaces = self._on_loss == "replace" and self._mode.restarts and not (own or failure)
                         if replaces and may_restart() and not self._interrupted():
                             self.restarts = True
-                            return "failed", problem
+                            return Stop(Cause.FAILURE, problem)
                         failure = failure or problem
-                        self._mode.first("end", "failed", failure)
+                        self._mode.first("end", Stop(Cause.FAILURE, failure))
                         patience = min(patience, time.monotonic() + SETTLE_S)
                 if self._mode.deadlocks and time.monotonic() > patience:
                     self._attendance.dismiss()  # they may wait for each other: some have noticed the loss, others not
                 if self._interrupted() and self._saves and not failure:
                     self._mode.first("checkpoints.request", SIGNALLED)
                 elif self._interrupted():
-                    self._mode.first("end", *SIGNALLED)
+                    self._mode.first("end", SIGNALLED)
                 yield from self._news()
                 if self._due(self._version) and not failure:
                     self._mode.first("checkpoints.request")
@@ -214,8 +217,8 @@ class Driver:
                 time.sleep(0 if settled else POLL_S)
         except Lost as error:
             self.lost = True  # this is the cause, whatever failures workers reported
-            return "failed", f"the parameter server failed: {error}"
-        return ("failed", failure) if failure else (self._ended or ("done", None))
+            return Stop(Cause.FAILURE, f"the parameter server failed: {error}")
+        return Stop(Cause.FAILURE, failure) if failure else self._ended or DONE
 
     def _news(self) -> Generator[News, None, None]:
         """Yield what the servers have recorded; the rows before a checkpoint come with it."""
@@ -240,12 +243,15 @@ class Driver:
         assembly = Assembly()
         for index in range(messages):
             assembly.add(self._mode.first("checkpoints.message", index))
-        checkpoint = checkpoint._replace(arrays=assembly.arrays)
-        speeds = list(self._experiment.speeds)
-        more = {"evaluated": self._evaluation.last, "seconds": self._watch.spent(), "speeds": speeds}
-        self.checkpoint, self._checkpointed = checkpoint._replace(numbers={**checkpoint.numbers, **more}), snapshots
+        numbers = {**checkpoint.numbers, "speeds": list(self._experiment.budget.speeds)}
+        checkpoint = checkpoint._replace(arrays=assembly.arrays, numbers=numbers)
+        self.checkpoint = self._read_loop_state().add_to(checkpoint)
+        self._checkpointed = snapshots
         self._due.taken(checkpoint.update)
         return self.checkpoint
+
+    def _read_loop_state(self) -> LoopState:
+        return LoopState(self._evaluation.last, self._evaluation.policy.held_since, self._watch.spent())
 
     def check_servers(self) -> None:
         """Note in `lost` whether a server is gone."""
@@ -274,7 +280,7 @@ class Driver:
         self._replacements |= dict.fromkeys(group.hosted, again + 1)
         team = self._actors.create_team(group.hosted)
         incarnation = group.incarnation + 1
-        call = ("replace", self._mode.actors, self._epoch, incarnation, self._experiment.speeds)
+        call = ("replace", self._mode.actors, self._epoch, incarnation, self._experiment.budget.speeds)
         self._teams.append(team)
         self._attendance.enter(make_group(team, group.hosted, call, incarnation))
         return None
@@ -290,8 +296,8 @@ class Driver:
             saved = self.checkpoint
             if saved and saved.update == self._version and self._evaluation.done == self._checkpointed:
                 # It was saved ahead of these evaluations, which a resume would otherwise undo.
-                numbers = {**saved.numbers, "evaluated": self._evaluation.last}
-                yield News([], [], checkpoint=saved._replace(numbers=numbers))
+                state = self._read_loop_state()._replace(seconds=LoopState.read(saved).seconds)
+                yield News(checkpoint=state.add_to(saved))
 
     def center(self) -> dict[str, Any] | None:
         """Return the final center by name; None if it was lost with the server."""
@@ -314,7 +320,7 @@ class Driver:
             "cpus_per_actor": self.layout.cpus,
             "gpus_per_actor": self.layout.gpus,
         }
-        return details | ({"speeds": list(self._experiment.speeds)} if self._experiment.speeds else {})
+        return details | ({"speeds": list(self._experiment.budget.speeds)} if self._experiment.budget.speeds else {})
 
     def _where(self) -> dict[str, Any]:
         """Return what `run.json` says about where actors were when training began, the evaluator: where it is."""

@@ -8,7 +8,8 @@ from distopt.launchers.ray.actors import Actors
 from distopt.launchers.ray.control.mode import Mode
 from distopt.launchers.ray.hosts.calls import Lost, Stopped
 from distopt.records import Interrupted, News
-from distopt.training.evaluation.targets import Targets
+from distopt.runs.stops import Cause, Stop
+from distopt.training.evaluation.stopping import StopPolicy
 
 SLICE_S = 0.5  # for which the driver waits for evaluations before it looks after the workers again
 ATTEMPTS = 3  # evaluators that may be lost in a row
@@ -21,11 +22,11 @@ class Evaluation:
         ray: the module.
         actors: makes evaluators.
         mode: whose actors have the snapshots.
-        targets: that end training.
+        policy: says which evaluation ends training.
         timeout: seconds in which servers hand out a snapshot.
     """
 
-    def __init__(self, ray: Any, actors: Actors, mode: Mode, targets: Targets, timeout: float) -> None:
+    def __init__(self, ray: Any, actors: Actors, mode: Mode, policy: StopPolicy, timeout: float) -> None:
         self.done = 0  # snapshots evaluated
         self.last = -1  # the update of the latest of them
         self.actor: Any = None  # that evaluates during training
@@ -33,7 +34,7 @@ class Evaluation:
         self._ray = ray
         self._actors = actors
         self._mode = mode
-        self._targets = targets
+        self.policy = policy
         self._lost, self._timeout = 0, timeout  # evaluators lost in a row
 
     def follow(self, snapshots: int, interrupted: Interrupted, *, wait: bool) -> list[dict[str, Any]]:
@@ -60,8 +61,8 @@ class Evaluation:
                 continue
             self._lost = 0
             found += rows
-            if reason := self._targets.ends(rows):
-                self._mode.first("end", "stopped", reason)
+            if stop := self.policy.check_evaluation(rows):
+                self._mode.first("end", stop)
         return found
 
     def _ready(self, until: float) -> bool:
@@ -84,7 +85,9 @@ class Evaluation:
         actor = next(candidates)
         while self.done < snapshots:
             try:
-                yield News([], self._next(actor))
+                rows = self._next(actor)
+                self.policy.check_evaluation(rows)  # training is over, but a resumed run needs `held_since`
+                yield News(evals=rows)
             except Lost as error:
                 if (other := next(candidates, None)) is None:
                     raise Lost(f"the center cannot be evaluated: {error}") from None
@@ -108,7 +111,7 @@ class Evaluation:
             self.actor = self._actors.evaluator()
             return
         self.actor = None
-        self._mode.first("end", "failed", f"the center cannot be evaluated: {error}")
+        self._mode.first("end", Stop(Cause.FAILURE, f"the center cannot be evaluated: {error}"))
 
     def _candidates(self, workers: Sequence[Any]) -> Iterator[Any]:
         """Yield the actors that may evaluate: the existing ones, then a new one."""

@@ -23,10 +23,12 @@ from distopt.launchers.ray.hosts.calls import Lost, Stopped
 from distopt.launchers.ray.hosts.idle import Idle
 from distopt.launchers.ray.hosts.layout import layout
 from distopt.launchers.ray.memory import count_device_bytes, memory, require_scratch
+from distopt.launchers.saved_state import LoopState
 from distopt.plugins import parts
 from distopt.records import FINISHED, Interrupted, Launch, News, Outcome, Watch
 from distopt.rules import modes
 from distopt.runs.provenance import cores
+from distopt.runs.stops import SIGNALLED_EARLY, Cause, Stop
 from distopt.system import gpus
 from distopt.training.checks import capacity
 from distopt.training.plan.experiment import Experiment
@@ -36,7 +38,7 @@ from distopt.trees import tree_bytes
 
 CLOCK = "wall"
 RESTORED = 3  # times from one checkpoint: after these, the next server would most likely fail too
-TOGETHER = False
+PLANS_ENGINE = False
 MAC_STORE_BYTES = 2**31  # Ray refuses a larger object store on macOS
 
 
@@ -68,7 +70,7 @@ def check(experiment: Experiment) -> list[str]:
     words = devices.warnings(experiment)
     if (name := experiment.config["cluster"]["name"]) != "homogeneous":
         words.append(f"cluster={name}: is for launcher=sim; real workers ignore it, so add launcher=sim")
-    if experiment.config["launcher"]["on_worker_loss"] == "continue" and not experiment.limited:
+    if experiment.config["launcher"]["on_worker_loss"] == "continue" and not experiment.budget.limited:
         words.append(
             "launcher.on_worker_loss=continue without a budget: nobody takes over the data of a lost worker; set "
             "launcher.on_worker_loss=replace, or epochs"
@@ -81,7 +83,7 @@ def check(experiment: Experiment) -> list[str]:
         return words
     gpu_count = _count_gpus(experiment)
     if (
-        gpu_count and not experiment.model.eager
+        gpu_count and not experiment.problem.model.eager
     ):  # workers and their activations are there; the server stays on the host
         capacity.require(experiment, memory(experiment).totals.get("server", 0), steps=0)
         _require_gpu_memory(experiment)
@@ -93,7 +95,7 @@ def check(experiment: Experiment) -> list[str]:
 
 def _count_gpus(experiment: Experiment) -> int:
     """Return the GPUs of this machine on which a run's workers can compute."""
-    framework = select_framework(experiment.config, experiment.model)
+    framework = select_framework(experiment.config, experiment.problem.model)
     wants_gpus = experiment.config["launcher"]["gpus_per_actor"] != 0
     return len(gpus.list_visible(framework)) if framework and wants_gpus else 0
 
@@ -110,7 +112,7 @@ def _require_gpu_memory(experiment: Experiment) -> None:
 def _require_sendable(experiment: Experiment) -> None:
     """Raise ConfigError if actors need a notebook's function that cannot be pickled."""
     groups = ["optimizer", "local", *parts.COMMON]
-    if experiment.model.eager or not experiment.model.converted:
+    if experiment.problem.model.eager or not experiment.problem.model.converted:
         groups.append("model")
     for name, each in plugins.bundles({group: experiment.config[group] for group in groups}).items():
         if each.problem:
@@ -133,12 +135,12 @@ def _warn_of_contention(experiment: Experiment, gpu_count: int = 0) -> list[str]
 
 
 def launch(experiments: Sequence[Experiment], watch: Watch, interrupted: Interrupted) -> Launch:
-    """Train on Ray; see `distopt.launchers`."""
+    """Train on Ray; see `Launcher`."""
     (experiment,) = experiments
     needs = _needs(experiment)
     with reuse.resource(partial(_cluster, needs), lambda kept: kept.suits(needs)) as cluster:
         outcome = yield from _train(cluster, experiment, watch, interrupted)
-        yield News([], [], outcome=outcome)
+        yield News(outcome=outcome)
         if outcome.status not in FINISHED:  # the fault may be the cluster's
             reuse.release()
 
@@ -161,9 +163,9 @@ def _train(
             return outcome
         start = driver.checkpoint
         restored[start.update if start else 0] += 1
-        yield News([], [], undone=outcome.reason)
+        yield News(undone=outcome.reason)
         if start:
-            watch.back(start.numbers["seconds"])
+            watch.back(LoopState.read(start).seconds)
             experiment, epoch = experiment._replace(start=start), epoch + 1
 
 
@@ -178,27 +180,27 @@ def _attempt(
     try:
         driver.start()
     except Stopped:
-        return Outcome(
-            "interrupted", "while the server was restored" if restored else "before training began", None, {}
-        )
+        stop = Stop(Cause.SIGNAL, "while the server was restored") if restored else SIGNALLED_EARLY
+        return stop.make_outcome()
     if driver.warnings and not restored:
-        yield News([], [], warnings=driver.warnings)
-    status, reason = yield from driver.train(may_restart)
+        yield News(warnings=driver.warnings)
+    stop = yield from driver.train(may_restart)
     if driver.restarts:
-        return Outcome(status, reason, None, {})
+        return stop.make_outcome()
     watch.enter("evaluate")
-    center, sound = driver.center(), driver.lost or status in FINISHED
-    yield News([], [], center=center)
+    center, sound = driver.center(), driver.lost or stop.status in FINISHED
+    yield News(center=center)
     details = driver.details()
     try:
         yield from driver.evaluate()
     except Lost as error:
         driver.check_servers()
         cause = f"the parameter server failed: {error}" if driver.lost else str(error)
-        status, reason = "failed", reason if status == "failed" else cause
+        if stop.cause is not Cause.FAILURE:
+            stop = Stop(Cause.FAILURE, cause)
     if driver.lost and sound and driver.checkpoint and experiment.config["launcher"]["on_server_loss"] == "restore":
         driver.restarts = may_restart()
-    return Outcome(status, reason, center, details)
+    return stop.make_outcome(center, details)
 
 
 @contextmanager
@@ -220,13 +222,13 @@ def _needs(experiment: Experiment) -> Needs:
     settings = experiment.config["launcher"]
     if settings["address"] is not None:
         return Needs(settings["address"], settings["log_to_driver"], 0)
-    data = in_memory((data.train, data.validation)) if (data := experiment.dataset) else 0
+    data = in_memory((data.train, data.validation)) if (data := experiment.problem.dataset) else 0
     kept = experiment.workers * tree_bytes(local_state.layout(experiment))  # travels with checkpoints and late commits
-    copies = 8 + bool(experiment.weights)
-    if experiment.optimizer.above:  # the commit of each region's server may be under way, or the reply
-        copies += 2 * (experiment.optimizer.synchrony.groups or 1)
-    frozen = tree_bytes(converted.frozen) if (converted := experiment.model.converted) else 0
-    needed = int(1.5 * data + 1.1 * frozen) + copies * 4 * experiment.parameters + 3 * kept
+    copies = 8 + bool(experiment.problem.weights)
+    if experiment.method.optimizer.above:  # the commit of each region's server may be under way, or the reply
+        copies += 2 * (experiment.method.optimizer.synchrony.groups or 1)
+    frozen = tree_bytes(converted.frozen) if (converted := experiment.problem.model.converted) else 0
+    needed = int(1.5 * data + 1.1 * frozen) + copies * 4 * experiment.problem.parameters + 3 * kept
     most = MAC_STORE_BYTES if sys.platform == "darwin" else needed  # beyond its store Ray spills to disk
     store = settings["object_store_bytes"] or max(200 * 2**20, min(needed, most))
     return Needs(None, settings["log_to_driver"], store, _count_gpus(experiment) or None)

@@ -42,7 +42,9 @@ class Memory(NamedTuple):
 def memory(experiment: Experiment, servers: int = 1, nodes: int = 1) -> Memory:
     """Return the memory of a run whose workers and servers are dealt evenly to nodes."""
     layout, workers = shapes(experiment), experiment.workers
-    frozen = tree_bytes(converted.frozen) if (converted := experiment.model.converted) else 0  # shared on a node
+    frozen = (
+        tree_bytes(converted.frozen) if (converted := experiment.problem.model.converted) else 0
+    )  # shared on a node
     if experiment.mode == "allreduce":
         worker = _worker(experiment, layout, 0)
         worker["rule"] += _state(experiment, layout)
@@ -72,18 +74,20 @@ def count_device_bytes(experiment: Experiment, hosted: int, replicas: int | None
     """
     worker = _worker(experiment, shapes(experiment), 0)
     held = hosted * (worker["local"] + worker["rule"]) + (replicas or hosted) * worker["parameters"]
-    frozen = dict(converted.frozen) if (converted := experiment.model.converted) else {}
-    shards = partition(frozen, experiment.devices, experiment.sharding, experiment.layout)
-    data = tree_bytes(experiment.dataset.train) if experiment.dataset and experiment.resident else 0
-    return (held + worker["gradients"]) // experiment.devices + sum(shard.bytes for shard in shards) + data
+    frozen = dict(converted.frozen) if (converted := experiment.problem.model.converted) else {}
+    shards = partition(frozen, experiment.sizes.devices, experiment.sizes.sharding, experiment.problem.layout)
+    data = (
+        tree_bytes(experiment.problem.dataset.train) if experiment.problem.dataset and experiment.sizes.resident else 0
+    )
+    return (held + worker["gradients"]) // experiment.sizes.devices + sum(shard.bytes for shard in shards) + data
 
 
 def require_scratch(experiment: Experiment) -> None:
     """Raise ConfigError if the snapshots that wait for the end of training cannot fit into scratch files."""
-    if wanted(experiment.config) or experiment.goals or not experiment.expected_updates:
+    if wanted(experiment.config) or experiment.evaluation.goals or not experiment.budget.expected_updates:
         return  # they are evaluated meanwhile, or their number is unknown
-    points = experiment.expected_updates // experiment.evaluate_every + 1
-    each = tree_bytes(shapes(experiment).params) * (experiment.workers if experiment.peering else 1)
+    points = experiment.budget.expected_updates // experiment.evaluation.every + 1
+    each = tree_bytes(shapes(experiment).params) * (experiment.workers if experiment.method.peering else 1)
     if points * each > SNAPSHOT_MEMORY + (free := shutil.disk_usage(scratch.folder()).free):
         key = "every" if experiment.config["evaluate"]["every"] else "points"
         raise ConfigError(
@@ -94,8 +98,8 @@ def require_scratch(experiment: Experiment) -> None:
 
 def _server(experiment: Experiment, layout: Shapes, slots: int) -> dict[str, int]:
     """Return what all servers hold together."""
-    rules, workers = experiment.optimizer, experiment.workers
-    if experiment.peering:
+    rules, workers = experiment.method.optimizer, experiment.workers
+    if experiment.method.peering:
         return {"slots": workers * slots}
     quorum, center = rules.synchrony.quorums(workers)[-1], tree_bytes(layout.params)
     checkpointed = wanted(experiment.config) or experiment.start is not None
@@ -118,11 +122,11 @@ def _state(experiment: Experiment, layout: Shapes) -> int:
 
 def _states(experiment: Experiment, layout: Shapes) -> Any:
     """Return the shapes of the states of server rule, inner optimizer and worker rule; a sweep traces them once."""
-    rules = experiment.optimizer
+    rules = experiment.method.optimizer
 
     def initial(params: Any) -> tuple[Any, Any, Any]:
-        server = () if experiment.peering else rules.server.init(params, experiment.workers)
-        return server, experiment.local.init(params), rules.worker.init(params)
+        server = () if experiment.method.peering else rules.server.init(params, experiment.workers)
+        return server, experiment.method.local.init(params), rules.worker.init(params)
 
     return shared(experiment, "states", lambda: jax.eval_shape(initial, layout.params), on=family(experiment))
 
@@ -137,20 +141,20 @@ def _older(synchrony: Synchrony, workers: int) -> int:
 
 def _worker(experiment: Experiment, layout: Shapes, slots: int) -> dict[str, int]:
     """Return what a worker holds while it computes, on all its devices together."""
-    rule, params = experiment.optimizer.worker, layout.params
+    rule, params = experiment.method.optimizer.worker, layout.params
 
     def held(tree: Any) -> int:
-        parts = partition(tree, experiment.devices, experiment.sharding, experiment.layout)
-        return experiment.devices * sum(part.bytes for part in parts)
+        parts = partition(tree, experiment.sizes.devices, experiment.sizes.sharding, experiment.problem.layout)
+        return experiment.sizes.devices * sum(part.bytes for part in parts)
 
-    _, model = experiment.model.initial
+    _, model = experiment.problem.model.initial
     _, local, own = _states(experiment, layout)
     each = held(params)
     # Who continues from the center reads it in its slot, and makes its commit where the window's parameters were.
-    in_place = experiment.mode != "allreduce" and not (replies(experiment) or rule.pull or experiment.peering)
+    in_place = experiment.mode != "allreduce" and not (replies(experiment) or rule.pull or experiment.method.peering)
     return {
         "parameters": each if in_place else 2 * each,
-        "gradients": each * {"local": 1, "gradients": experiment.window > 1}.get(rule.steps.takes, 2),
+        "gradients": each * {"local": 1, "gradients": experiment.budget.window > 1}.get(rule.steps.takes, 2),
         "local": held(local) + held(model),
         "rule": held(own),
         "commit": 0 if in_place and held(layout.message) == each else held(layout.message),
@@ -162,6 +166,6 @@ def _slots(experiment: Experiment, layout: Shapes) -> int:
     """Return the bytes of shared memory for what one worker exchanges."""
     kept = local_state.layout(experiment) if "on_worker_loss" in experiment.config["launcher"] else ()
     kept = () if spills(experiment.workers, tree_bytes(kept)) else kept
-    if experiment.peering:
-        return room(*Places(experiment.peering, layout).sizes(Wire(kept)))
+    if experiment.method.peering:
+        return room(*Places(experiment.method.peering, layout).sizes(Wire(kept)))
     return room(*[Wire(tree).buffer_bytes for tree in (layout.message, layout.reply, layout.center, kept)])

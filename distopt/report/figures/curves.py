@@ -163,7 +163,7 @@ def _draw(axes: Axes, runs: Configuration, metric: str, split: str, x: Axis, loo
     curves = [_plotted(run, metric, split, x) for run in runs.finished]
     band = convergence.aggregate(curves, [run.seed for run in runs.finished])
     is_main = look["linestyle"] == LINES[0]
-    weight = {} if is_main else {"linewidth": 0.8, "markersize": 3, "markerfacecolor": "white"}
+    weight: dict[str, Any] = {} if is_main else {"linewidth": 0.8, "markersize": 3, "markerfacecolor": "white"}
     if np.isfinite(band.mean).any():  # matplotlib cannot place markers on a line without finite points
         axes.plot(band.x, band.mean, markeredgewidth=0.7, label=f"{runs.label} ({split})", **weight, **look)
     if len(curves) > 1 and is_main:

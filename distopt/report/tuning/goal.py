@@ -9,6 +9,7 @@ from distopt.metrics.convergence import Curve, best, curve, to_hold
 from distopt.metrics.statistics import Interval, mean_interval, median_interval
 from distopt.records import Metric
 from distopt.runs.results import Run
+from distopt.runs.stops import Cause
 from distopt.schema.overrides import NO_OVERRIDES, Overrides
 
 DEADLINE = "stop.deadline"
@@ -127,7 +128,8 @@ class Goal(NamedTuple):
         if run is None or found is None or not found.y.size:
             return Score(self.worst, folder=str(run.folder) if run else None)
         sound = run.finished and bool(np.isfinite(found.y[-1]))
-        value, ending = self._value(found, sound, pruned=(run.info["reason"] or "").startswith(DEADLINE))
+        pruned = run.stop is not None and run.stop.cause is Cause.DEADLINE
+        value, ending = self._value(found, sound, pruned=pruned)
         numbers, last = run.summary, float(found.y[-1]) if sound else float("nan")
         values = last, best(found.y, self.metric.better), float(found.y[0])
         rounds = numbers["commits"] / run.info["workers"]

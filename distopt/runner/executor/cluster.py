@@ -11,6 +11,7 @@ from rich.console import Console
 
 from distopt import models, plugins
 from distopt.errors import ConfigError, DistoptError
+from distopt.launchers.interface import is_virtual
 from distopt.launchers.ray.hosts import nodes
 from distopt.launchers.ray.hosts.host import TrialHost, packed
 from distopt.launchers.ray.hosts.layout import gpu_places, nvidia_gpus, without_gpus
@@ -18,8 +19,8 @@ from distopt.runner.executor.inputs import Orders
 from distopt.runner.executor.remote import Actor
 from distopt.runner.executor.scheduler import Lost
 from distopt.runner.placement import count_devices, find_framework
+from distopt.runner.preparation import ensure_validated
 from distopt.runner.resources import Resources
-from distopt.runner.run import checked, is_virtual
 from distopt.system.files.untrusted import reason
 from distopt.system.gpus import JAX, Framework, build_environment
 
@@ -41,7 +42,7 @@ def connected(
     valid = []
     for config in configs:
         with suppress(ConfigError):  # such a run fails by itself
-            valid.append(checked(config))
+            valid.append(ensure_validated(config))
     if not all(map(is_virtual, valid)):
         way = f"add launcher=sim, or give real workers launcher.address={address}"
         raise ConfigError(f"{KEY}={address}: is for simulated runs; {way}")

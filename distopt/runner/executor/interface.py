@@ -13,13 +13,13 @@ from rich.console import Console
 
 from distopt import plugins
 from distopt.config.identity import contents
+from distopt.launchers.interface import is_virtual
 from distopt.runner.attempts import Job, Made
 from distopt.runner.executor.local import Machine
 from distopt.runner.executor.scheduler import Backend, Scheduler
 from distopt.runner.finished import History
 from distopt.runner.placement import count_devices, count_processes, describe_use, list_gpus
 from distopt.runner.resources import Resources
-from distopt.runner.run import is_virtual
 from distopt.training.plan.loading import reusing
 
 T = TypeVar("T")

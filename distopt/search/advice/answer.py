@@ -113,7 +113,7 @@ def describe_scoring(found: Measured) -> list[str]:
     name = found.plan.goal.metric.name
     if name.startswith(AVERAGE) or found.plan.experiment.config["schedule"]["name"] != "constant":
         return []
-    has_average = any(metric.name == name for metric in found.plan.experiment.model.metrics)
+    has_average = any(metric.name == name for metric in found.plan.experiment.problem.model.metrics)
     remedy = f"; evaluate.average=polynomial metric={AVERAGE}{name} scores averaged weights" if has_average else ""
     return [
         "Speed-ups hold for a constant learning rate without weight averaging, where one worker suffers most from "
@@ -166,7 +166,7 @@ def write(found: Measured, rows: pd.DataFrame, audited: list[Finding], easier: p
         (folder / f"crossover.{format}").unlink(missing_ok=True)
     if len(grid):
         large = plan.experiment.config["cluster"]["proxy_for"]
-        caption = f"{plan.experiment.clients} workers · {timing.model.plain_step_s:.3g} s per step"
+        caption = f"{plan.experiment.budget.clients} workers · {timing.model.plain_step_s:.3g} s per step"
         caption += f" · a proxy for {large:,.0f} parameters" if large else ""
         measured = rows[rows["basis"] == RUN]
         figure = {"crossover": lambda: crossover_figure(grid, measured, network, plan.goal.words, caption, alone_s)}

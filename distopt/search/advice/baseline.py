@@ -104,7 +104,7 @@ def _find_fastest(plan: Plan, ladders: Mapping[str, Sequence[Rung]]) -> tuple[Co
 def _count_budget(plan: Plan, ladders: Mapping[str, Sequence[Rung]]) -> int:
     """Return the steps of all workers of a distributed run together; if updates end it, at the longest window."""
     experiment = plan.experiment
-    longest = max((rung.window for rungs in ladders.values() for rung in rungs), default=experiment.window)
+    longest = max((rung.window for rungs in ladders.values() for rung in rungs), default=experiment.budget.window)
     return count_steps(experiment) or int(experiment.config["stop"]["updates"] * experiment.workers * longest)
 
 

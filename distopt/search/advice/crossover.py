@@ -26,7 +26,7 @@ def own_network(timing: Timing) -> Network:
 def bandwidths(timing: Timing) -> list[float]:
     """Return the user's bandwidth, and 1 and 3 times the powers of ten in bit/s over which methods change places."""
     own = own_network(timing).bytes_per_s
-    even = 4 * timing.experiment.parameters * proxy_scale(timing.experiment) / timing.model.plain_step_s
+    even = 4 * timing.experiment.problem.parameters * proxy_scale(timing.experiment) / timing.model.plain_step_s
     rates = (digit * 10.0**power / 8 for power in range(16) for digit in (1, 3))
     return sorted({rate for rate in rates if even / SLOWEST <= rate <= even / FASTEST} | {own} - {np.inf})
 

@@ -14,9 +14,9 @@ OVERLAP, DELAY = "fragments.overlap", "optimizer.overlap"
 
 def compressions(question: Question, experiment: Experiment) -> list[Overrides]:
     """Return the quantizations to try on a method, which may still refuse them."""
-    if question.given("compression") or experiment.config["compression"]["name"] != "none" or experiment.peering:
+    if question.given("compression") or experiment.config["compression"]["name"] != "none" or experiment.method.peering:
         return []
-    return [INT8] if experiment.cohorts else [INT8, BOTH_WAYS] if experiment.mode == "allreduce" else [BOTH_WAYS]
+    return [INT8] if experiment.budget.cohorts else [INT8, BOTH_WAYS] if experiment.mode == "allreduce" else [BOTH_WAYS]
 
 
 def overlap(question: Question, experiment: Experiment, window: int, exchange_steps: float) -> Overrides:

@@ -112,7 +112,7 @@ def _by_window(question: Question, method: Contender, build: Build) -> dict[int,
     require_runnable(experiment)
     compressions, errors = extras.compressions(question, experiment), []
     windows = given_windows(method, experiment) or [each for each in WINDOWS if method.accepts({WINDOW: each})]
-    for window in windows or [experiment.window]:
+    for window in windows or [experiment.budget.window]:
         try:
             plain = best = modelled = pick_fastest(options(window, NO_OVERRIDES), lambda each: 1 / each.utilisation)
         except ConfigError as error:  # such as a window that failures never let end
@@ -146,9 +146,9 @@ def _row(question: Question, method: Contender, found: Mapping[int, Options], bu
         experiment = build(validate(method.config({WINDOW: window}, option.setting)))
     servers = option.timing.model.place_servers(experiment.workers).servers
     needed = footprint.on_ray(experiment, None, 0, servers).totals
-    frozen = tree_bytes(converted.frozen) if (converted := experiment.model.converted) else 0
+    frozen = tree_bytes(converted.frozen) if (converted := experiment.problem.model.converted) else 0
     rates = rates_of(experiment, option.predicted)
-    bounds = experiment.optimizer.warnings(experiment.workers, window)
+    bounds = experiment.method.optimizer.warnings(experiment.workers, window)
     served = experiment.mode not in ("allreduce", "gossip")
     return {
         "optimizer": method.label,
@@ -174,7 +174,7 @@ def _row(question: Question, method: Contender, found: Mapping[int, Options], bu
 def rates_of(experiment: Experiment, predicted: Mapping[str, Any]) -> dict[str, Any]:
     """Return the throughput, staleness and load of a prediction."""
     time_s = max(predicted["time_s"], np.finfo(float).tiny)
-    told = {"clock": "virtual", "peering": experiment.peering.told if experiment.peering else None}
+    told = {"clock": "virtual", "peering": experiment.method.peering.told if experiment.method.peering else None}
     cycle_s = max(predicted["compute_s"] + predicted["exchange_s"], np.finfo(float).tiny)
     return {
         "utilisation": predicted["compute_s"] / cycle_s,

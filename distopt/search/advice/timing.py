@@ -130,11 +130,11 @@ class Timing(NamedTuple):
     def seconds(self, updates: float, seed: int, commits: int = COMMITS) -> float:
         """Return the time of an update by its number, with the delays that a seed draws."""
         load = self.load._replace(seed=seed, cohorts=self.load.cohorts and self.load.cohorts._replace(seed=seed))
-        most = min(round(updates), self._rounds(commits) * load.workers // self.experiment.quorum)
+        most = min(round(updates), self._rounds(commits) * load.workers // self.experiment.budget.quorum)
         made = (update.time_s for update in schedule(self.model, load) if update.commits)
         times = [self.model.start_s, *islice(made, max(1, most))]
         done = len(times) - 1
-        settled = min(load.workers // self.experiment.quorum, done - 1)  # first windows wait for no reply
+        settled = min(load.workers // self.experiment.budget.quorum, done - 1)  # first windows wait for no reply
         return float(times[-1] + (updates - done) * (times[-1] - times[settled]) / (done - settled))
 
     def steady(self, window: int, overlap: int = 0) -> dict[str, Any]:
@@ -148,7 +148,7 @@ class Timing(NamedTuple):
             load = load._replace(steps=np.full(load.workers, 4 * rounds * window))
         load = load._replace(window=window, synchrony=load.synchrony._replace(overlap=overlap))
         typical = self.model._replace(start_s=0.0, typical_speeds=True)
-        found = predict(typical, load, rounds * load.workers // self.experiment.quorum)
+        found = predict(typical, load, rounds * load.workers // self.experiment.budget.quorum)
         cycle_s, alone_s = found["compute_s"] + found["exchange_s"], found["steps"] * self.model.mean_step_s
         speedup = load.workers * alone_s / (max(found["commits"], 1) * cycle_s)
         return found | {"utilisation": found["compute_s"] / cycle_s, "speedup": speedup}

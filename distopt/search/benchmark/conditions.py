@@ -49,7 +49,7 @@ class Pace(NamedTuple):
 
 def compute_network(experiment: Experiment, ratio: float) -> Network:
     """Return the links on which a worker sends the uncompressed model and receives it in the time of `ratio` steps."""
-    bytes_per_s = 2 * BYTES * experiment.parameters / (ratio * cluster(experiment).plain_step_s)
+    bytes_per_s = 2 * BYTES * experiment.problem.parameters / (ratio * cluster(experiment).plain_step_s)
     return Network(float(f"{bytes_per_s:.6g}"), 0.0)
 
 
@@ -136,7 +136,7 @@ def time_method(
         if steps := _select_retimable(paces[rung.window]):
             curves = read_curves(plan.goal, rung.final or rung.runs)
             experiment = next(iter(paces[rung.window].values())).timing.experiment
-            table, per_round = _tabulate_paces(benchmark, steps), experiment.workers // experiment.quorum
+            table, per_round = _tabulate_paces(benchmark, steps), experiment.workers // experiment.budget.quorum
             timed.append(Result(rung.window, str(rung.setting), RETIMED, table, curves, per_round))
     for condition, rung in _list_promising(rungs, paces):
         if condition.cluster in clusters:

@@ -196,7 +196,7 @@ def _predict_row(name: str, experiment: Experiment) -> dict[str, Any]:
     """Return what is predicted of an optimizer; raises ConfigError if it cannot run."""
     require_runnable(experiment)
     found = predict(cluster(experiment), workload(experiment), UPDATES)
-    bounds = experiment.optimizer.warnings(experiment.workers, experiment.window)
+    bounds = experiment.method.optimizer.warnings(experiment.workers, experiment.budget.window)
     return {"optimizer": name, **rates_of(experiment, found), "bounds": bounds, "experiment": experiment}
 
 

@@ -10,8 +10,8 @@ from zlib import crc32
 from distopt.config import request, validate
 from distopt.config.quoting import quoted
 from distopt.errors import ConfigError, DistoptError
+from distopt.launchers.interface import is_virtual
 from distopt.report.tuning.names import short_name, short_names
-from distopt.runner.run import is_virtual
 from distopt.schema.overrides import Overrides
 from distopt.search.study.families import family
 from distopt.search.study.file import Asked

@@ -19,7 +19,7 @@ from distopt.report.tuning.names import resolved
 from distopt.report.tuning.tuned import Tuned
 from distopt.runner.executor.interface import Executor
 from distopt.runner.placement import place_driver
-from distopt.runner.run import check
+from distopt.runner.preparation import check
 from distopt.schema.overrides import Overrides
 from distopt.search.tuning.contenders import Contender
 from distopt.search.tuning.journal import journal
@@ -60,8 +60,8 @@ def goal_of(contenders: Sequence[Contender], settings: Settings) -> Goal:
         devices.ask(config)
         built = building.build(config, data)
         check([built])
-        data = built.dataset
-        known = {metric.name: metric for metric in built.evaluated}
+        data = built.problem.dataset
+        known = {metric.name: metric for metric in built.evaluation.metrics}
         if settings.metric and find_column(settings.metric, known) not in known:
             raise ConfigError(f"metric={settings.metric}: no such metric; choose from {listed(known)}")
     metric = known[find_column(settings.metric or next(iter(known)), known)]
@@ -78,11 +78,11 @@ def goal_of(contenders: Sequence[Contender], settings: Settings) -> Goal:
     target = None if value is None else float(value)
     if measured in NON_NEGATIVE and target is not None and target <= 0:
         raise ConfigError(f"target={value}: no run can reach it, as {metric.name} is positive; give a value > 0")
-    split = "validation" if built.dataset and length(built.dataset.validation) else "train"
+    split = "validation" if built.problem.dataset and length(built.problem.dataset.validation) else "train"
     within = None if isinstance(settings.within, str) else settings.within
     goal = Goal(metric, split, target, within, reported_on=contenders[0].overrides.get("held_out", "test"))
-    own_loss = built.model.reduction and measured != "accuracy"  # of which a trivial predictor says nothing
-    return goal._replace(trivial=None if own_loss else baseline(built.dataset, goal))
+    own_loss = built.problem.model.reduction and measured != "accuracy"  # of which a trivial predictor says nothing
+    return goal._replace(trivial=None if own_loss else baseline(built.problem.dataset, goal))
 
 
 def tune(contenders: Sequence[Contender], settings: Settings, goal: Goal, console: Console) -> Tuning:

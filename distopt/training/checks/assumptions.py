@@ -23,7 +23,7 @@ OVERLAP = "fragments.overlap"
 def require_assumptions(experiment: Experiment) -> None:
     """Raise ConfigError if a part of the rules would be left out or replaced."""
     config = experiment.config
-    bare = experiment._replace(optimizer=unwrapped(config, experiment.layout))
+    bare = experiment.with_method(optimizer=unwrapped(config, experiment.problem.layout))
     if WRAPPED_RULES.is_in(config["release"]) and (problem := next(_list_problems(bare), None)):
         raise ConfigError(f"optimizer={plugins.short(config['optimizer']['name'])}: {problem}")
 
@@ -35,7 +35,7 @@ def warn_of_flat_fragments(experiment: Experiment) -> list[str]:
     """
     if not _has_fragments(experiment):
         return []
-    rules = unwrapped(experiment.config, experiment.layout)
+    rules = unwrapped(experiment.config, experiment.problem.layout)
     if rules.server.elementwise:
         return []
     with suppress(TypeError, ValueError, LookupError):  # it needs the model's shapes, and then fails on a fragment too
@@ -54,7 +54,7 @@ def _has_fragments(experiment: Experiment) -> bool:
 
 
 def _list_problems(bare: Experiment) -> Iterator[str]:
-    rules = bare.optimizer
+    rules = bare.method.optimizer
     if _has_fragments(bare):
         for reason in _check_fragments(bare):
             yield f"{reason}; set fragments.count=1 and fragments.blend=0"
@@ -73,7 +73,7 @@ def _list_problems(bare: Experiment) -> Iterator[str]:
 
 
 def _check_fragments(bare: Experiment) -> Iterator[str]:
-    rules, fragments = bare.optimizer, bare.config["fragments"]
+    rules, fragments = bare.method.optimizer, bare.config["fragments"]
     if rules.synchrony.overlap and not fragments["overlap"]:
         yield f"{OVERLAP}=0 would replace its own overlap of {rules.synchrony.overlap}, unless you set that too"
     if shapes(bare).replaces_local:
@@ -89,14 +89,14 @@ def _check_fragments(bare: Experiment) -> Iterator[str]:
 
 
 def _check_regions(bare: Experiment) -> Iterator[str]:
-    assert bare.optimizer.above
-    rules, _, waits = bare.optimizer.above
+    assert bare.method.optimizer.above
+    rules, _, waits = bare.method.optimizer.above
     if waits and _has_own_replies(bare):
         yield (
             "after a global exchange the workers of a region get its center, and not `Update.replies`; leave these "
             "out, or set `Above.waits` to False"
         )
-    if bare.optimizer.result:
+    if bare.method.optimizer.result:
         yield "with regions the global server is evaluated; move `result` into `Above.rules`"
     is_plain = rules.worker.steps == Steps() and not (rules.worker.pull or rules.peers or rules.above or rules.local)
     if not is_plain or rules.synchrony.overlap or not _commits_as_region(rules, shapes(bare).params):
@@ -120,6 +120,6 @@ def _has_own_replies(bare: Experiment) -> bool:
 
 def _is_refuted(trial: Callable[..., object], bare: Experiment) -> bool:
     try:
-        return verification.refutes(trial, bare.optimizer, shapes(bare).params, bare.workers)
+        return verification.refutes(trial, bare.method.optimizer, shapes(bare).params, bare.workers)
     except (TypeError, ValueError, LookupError):  # such as a reply with another structure than the center's
         return True

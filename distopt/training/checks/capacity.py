@@ -14,10 +14,12 @@ COSTLY = 10**12  # operations of a step from which compiling it, to learn the si
 
 def client_bytes(experiment: Experiment) -> int:
     """Return the size of what the server keeps of sampled clients."""
-    rules = experiment.optimizer
+    rules = experiment.method.optimizer
     if rules.visits is None:
         return 0
-    state = jax.eval_shape(lambda params: rules.server.init(params, experiment.workers), experiment.model.initial[0])
+    state = jax.eval_shape(
+        lambda params: rules.server.init(params, experiment.workers), experiment.problem.model.initial[0]
+    )
     return tree_bytes(state.table)
 
 
@@ -32,9 +34,13 @@ def require(experiment: Experiment, needed: int, steps: int = 1) -> None:
     config, free = experiment.config, memory.free()
     pretrained = config["model"]["name"] == "hf"
     if needed > free and 4 * (kept := client_bytes(experiment)) > needed:  # checkpoints may add two copies
-        inner = "local.on_pull=reset, " if experiment.optimizer.visits and experiment.optimizer.visits.local else ""
+        inner = (
+            "local.on_pull=reset, "
+            if experiment.method.optimizer.visits and experiment.method.optimizer.visits.local
+            else ""
+        )
         raise ConfigError(
-            f"workers={experiment.clients}: the state of all clients takes {in_words(kept)}, the run needs "
+            f"workers={experiment.budget.clients}: the state of all clients takes {in_words(kept)}, the run needs "
             f"{in_words(needed)}, and {in_words(free)} are free; take {inner}fewer clients, or "
             "optimizer=fedavg, whose clients have none"
         )
@@ -42,13 +48,14 @@ def require(experiment: Experiment, needed: int, steps: int = 1) -> None:
         lora = ", model.lora.rank=8" if pretrained and not config["model"]["lora"]["rank"] else ""
         simulated = ", launcher=sim" if config["launcher"]["name"] == "ray" else ""
         raise ConfigError(
-            f"workers={experiment.workers}: with {experiment.parameters:,} trained parameters the run needs about "
-            f"{in_words(needed)} of memory, and {in_words(free)} are free; take fewer workers{lora}{simulated} or a "
+            f"workers={experiment.workers}: with {experiment.problem.parameters:,} trained parameters "
+            f"the run needs about {in_words(needed)} of memory, and {in_words(free)} are free; "
+            f"take fewer workers{lora}{simulated} or a "
             "smaller model"
         )
-    if needed + (samples := 2 * max(1, steps) * experiment.window_bytes) > free:  # on the host and on the device
+    if needed + (samples := 2 * max(1, steps) * experiment.sizes.window_bytes) > free:  # on the host and on the device
         raise ConfigError(
-            f"optimizer.window={experiment.window}: a worker reads the samples of a window at once, which needs "
+            f"optimizer.window={experiment.budget.window}: a worker reads the samples of a window at once, which needs "
             f"{in_words(samples)} of memory, and {in_words(free - needed)} are left; take a shorter window or a "
             "smaller batch_size"
         )
@@ -70,14 +77,15 @@ def require_on_device(experiment: Experiment, needed: int, limit: int | None = N
         return
     if needed > limit:
         lora = "model.lora.rank=8, " if config["model"]["name"] == "hf" and not config["model"]["lora"]["rank"] else ""
-        sharded = f"launcher.devices_per_worker={2 * experiment.devices}"
-        sharded += " model.sharding=fsdp" if experiment.sharding == "none" else ""
+        sharded = f"launcher.devices_per_worker={2 * experiment.sizes.devices}"
+        sharded += " model.sharding=fsdp" if experiment.sizes.sharding == "none" else ""
         raise ConfigError(
-            f"workers={experiment.workers}: with {experiment.parameters:,} trained parameters the run needs at least "
-            f"{in_words(needed)} of GPU memory, and a process has {in_words(limit)}; take fewer workers, {lora}or "
+            f"workers={experiment.workers}: with {experiment.problem.parameters:,} trained parameters "
+            f"the run needs at least {in_words(needed)} of GPU memory, and a process has {in_words(limit)}; "
+            f"take fewer workers, {lora}or "
             f"more GPUs, as with {sharded}"
         )
-    if is_here and experiment.devices == 1:  # `step_bytes` is of one device
+    if is_here and experiment.sizes.devices == 1:  # `step_bytes` is of one device
         _require_activations(experiment, 1, limit - needed, "GPU memory")
 
 

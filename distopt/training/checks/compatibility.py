@@ -31,10 +31,10 @@ from distopt.trees import paths
 
 def require_compatible(draft: Experiment, *, model: bool = True) -> None:
     """Raise ConfigError with all that does not fit together; without `model`, that is only a number of parameters."""
-    config, task, optimizer = draft.config, draft.model, draft.optimizer
+    config, task, optimizer = draft.config, draft.problem.model, draft.method.optimizer
     require(config, draft.mode)  # for programs that have changed a configuration since `validate`
-    problems = _of_model(config, task, optimizer) + _odd_norms(config, task, draft.layout) if model else []
-    if problems := problems + _of_settings(config, draft.dataset, task, optimizer):
+    problems = _of_model(config, task, optimizer) + _odd_norms(config, task, draft.problem.layout) if model else []
+    if problems := problems + _of_settings(config, draft.problem.dataset, task, optimizer):
         raise ConfigError(problems)
     _check_ends(draft)
 
@@ -49,9 +49,9 @@ def require_outputs(config: Mapping[str, Any]) -> None:
 def require_replies(whole: Experiment) -> None:
     """Raise ConfigError if the pipeline's replies do not suit a schedule at the server, or skipped commits."""
     config = whole.config
-    if whole.schedule is None and config["schedule"]["name"] != "constant":
+    if whole.method.schedule is None and config["schedule"]["name"] != "constant":
         _check_replies(whole)
-    if sampled(config) and not whole.optimizer.synchrony.barrier(whole.workers):
+    if sampled(config) and not whole.method.optimizer.synchrony.barrier(whole.workers):
         _require_stateless_clients(whole)
     if whole.guarded and sampled(config) and isinstance(shapes(whole).reply, Seat):
         raise ConfigError(
@@ -66,7 +66,7 @@ def _require_stateless_clients(whole: Experiment) -> None:
     config, reply = whole.config, shapes(whole).reply
     if not isinstance(reply, Seat):
         return
-    has_inner_state = reply.local is not None and whole.optimizer.local is None
+    has_inner_state = reply.local is not None and whole.method.optimizer.local is None
     remedy = "set local=sgd or local.on_pull=reset" if has_inner_state else "choose fedbuff without compression"
     raise ConfigError(
         f"clients.share={config['clients']['share']:g} optimizer={plugins.short(config['optimizer']['name'])}: its "
@@ -76,10 +76,10 @@ def _require_stateless_clients(whole: Experiment) -> None:
 
 def _check_ends(experiment: Experiment) -> None:
     """Raise ConfigError if the graph that is left does not suit the optimizer once some workers are done."""
-    peering, peers = experiment.peering, experiment.optimizer.peers
+    peering, peers = experiment.method.peering, experiment.method.optimizer.peers
     if peering is None or peers is None:
         return
-    windows = experiment.windows
+    windows = experiment.budget.windows
     last = min(experiment.config["stop"]["updates"] or math.inf, max(windows))
     for done in sorted({each for each in windows if each < last}):
         left = [k for k, each in enumerate(windows) if each > done]

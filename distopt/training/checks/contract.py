@@ -51,7 +51,9 @@ def check(experiment: Experiment) -> list[str]:
     own_code = plugins.named({group: config[group] for group in ARGUMENTS})
     if not foreign and not own_code and config["local"]["name"] in local.MAKERS:
         return []
-    params = jax.tree.map(lambda leaf: jax.ShapeDtypeStruct(leaf.shape, leaf.dtype), experiment.model.initial[0])
+    params = jax.tree.map(
+        lambda leaf: jax.ShapeDtypeStruct(leaf.shape, leaf.dtype), experiment.problem.model.initial[0]
+    )
     if source is None:
         return _checked(experiment, params)
     if (key := (source.key([*numbers(config)]), str(params))) not in _passed:
@@ -70,24 +72,28 @@ def explained(draft: Experiment) -> Iterator[None]:
 
 
 def _checked(experiment: Experiment, params: Params) -> list[str]:
-    config, bare = experiment.config, unwrapped(experiment.config, experiment.layout)
+    config, bare = experiment.config, unwrapped(experiment.config, experiment.problem.layout)
     inner, named = (f"{group}={plugins.short(config[group]['name'])}" for group in ("local", "optimizer"))
     make = factory(config["optimizer"]["name"])
-    factor = {} if experiment.schedule is None else {"factor": np.float32(1)}
+    factor = {} if experiment.method.schedule is None else {"factor": np.float32(1)}
 
     def trial(rules: DistributedOptimizer) -> Callable[[Params], Any]:
         def call(params: Params) -> Any:
-            gradient = _take_gradient(rules, params, experiment.local.init(params))
-            return _step(experiment.local, params, **factor), gradient, _exchange(rules, params, experiment.workers)
+            gradient = _take_gradient(rules, params, experiment.method.local.init(params))
+            return (
+                _step(experiment.method.local, params, **factor),
+                gradient,
+                _exchange(rules, params, experiment.workers),
+            )
 
         return call
 
-    method = local.build(config["local"], layout=experiment.layout, release=config["release"])
+    method = local.build(config["local"], layout=experiment.problem.layout, release=config["release"])
     if problem := _problem(config, lambda params: _step(method, params), params):
         raise ConfigError(f"{inner}: its updates {problem}; they get only gradients, state and parameters")
     _check_parts(experiment, params)
     try:
-        repeatable = _is_repeatable(config, trial(experiment.optimizer), params)
+        repeatable = _is_repeatable(config, trial(experiment.method.optimizer), params)
     except ConfigError:
         raise
     except Exception as error:  # code of others may fail in any way
@@ -105,7 +111,7 @@ def _checked(experiment: Experiment, params: Params) -> list[str]:
         )
     if config["local"]["name"] != local.OWN and not local.is_used(make, bare):
         warnings.append(f"{inner} has no effect: {named} does not run the configured inner optimizer")
-    if bare.result is None and hides_average(jax.eval_shape(experiment.local.init, params)):
+    if bare.result is None and hides_average(jax.eval_shape(experiment.method.local.init, params)):
         warnings.append(
             f"{inner} {named}: a schedule-free method is evaluated where it takes gradients, and not at its average; "
             "choose it with local=FILE.py:NAME, and give optax.partition a function that labels any tree"
@@ -124,7 +130,7 @@ def _check_parts(experiment: Experiment, params: Params) -> None:
 
 
 def _compress(settings: Mapping[str, Any], experiment: Experiment, params: Params) -> None:
-    method, key, layout = compression.build(settings), jax.random.key(0), experiment.layout
+    method, key, layout = compression.build(settings), jax.random.key(0), experiment.problem.layout
     arrays = layout.split_layers(params) if layout.parameters else params
     memory = method.init(arrays, key)
     code, after = _pair(method.encode, method.encode(arrays, memory, key), "(code, memory) from encode")
@@ -135,13 +141,13 @@ def _compress(settings: Mapping[str, Any], experiment: Experiment, params: Param
 def _fold(settings: Mapping[str, Any], experiment: Experiment, params: Params) -> None:
     fold = folds.build(settings)
     state = fold.init(params)
-    message, after = _pair(fold.of, fold.of(repeated(params, experiment.quorum), state), "(message, state)")
+    message, after = _pair(fold.of, fold.of(repeated(params, experiment.budget.quorum), state), "(message, state)")
     _kept(fold.of, "the message", params, message)
     _kept(fold.of, "the state", state, after)
 
 
 def _forge(settings: Mapping[str, Any], experiment: Experiment, params: Params) -> None:
-    (attack, _), commits = attacks.build(settings, experiment.clients), experiment.quorum
+    (attack, _), commits = attacks.build(settings, experiment.budget.clients), experiment.budget.quorum
     if attack.forge:
         moves, keys = repeated((params, jax.random.key_data(jax.random.key(0))), commits)
         forged = attack.forge(moves, jnp.ones(commits, bool), keys if attack.random else None)

@@ -39,7 +39,7 @@ UNNORMALIZED = "its outputs are no probabilities of its classes; return logits, 
 
 def told(experiment: Experiment) -> list[str]:
     """Return a line with what was inferred about the model, if anything was."""
-    notes = "; ".join(f"{name}: {words}" for name, words in sorted(experiment.model.notes))
+    notes = "; ".join(f"{name}: {words}" for name, words in sorted(experiment.problem.model.notes))
     return [f"{_named(experiment)}: {notes}"] if notes else []
 
 
@@ -47,7 +47,13 @@ def warnings(experiment: Experiment) -> list[str]:
     """Return what is doubtful about the way the model is used."""
     doubts = _probed(experiment) + repeatability.list_warnings(experiment) + user_metrics.list_warnings(experiment)
     found = [f"{_named(experiment)}: {each}" for each in doubts]
-    return [*experiment.model.warnings, *_idle(experiment), *_inherited(experiment), *_unused(experiment), *found]
+    return [
+        *experiment.problem.model.warnings,
+        *_idle(experiment),
+        *_inherited(experiment),
+        *_unused(experiment),
+        *found,
+    ]
 
 
 def _named(experiment: Experiment) -> str:
@@ -56,7 +62,9 @@ def _named(experiment: Experiment) -> str:
 
 def _idle(experiment: Experiment) -> list[str]:
     """Return a warning for each setting of the group `adapter` that does not apply."""
-    name, data, notes = experiment.config["model"]["name"], experiment.dataset, dict(experiment.model.notes)
+    name = experiment.config["model"]["name"]
+    data = experiment.problem.dataset
+    notes = dict(experiment.problem.model.notes)
     given, own = DEFAULT._replace(**experiment.config.get("adapter", {})), models.is_foreign(name)
     images = data is not None and len(data.shape) == 3 and ("input" in notes or name in models.CONVOLUTIONAL)
     idle = {
@@ -64,9 +72,9 @@ def _idle(experiment: Experiment) -> list[str]:
         "outputs": given.outputs == "probabilities" and "outputs" not in notes,
         "classes_as_vocabulary": given.classes_as_vocabulary and not own,
         "bos": not given.bos and name != "hf",
-        "execution": given.execution != "auto" and not experiment.model.converted,
-        "threads": given.threads != 1 and not experiment.model.eager,
-        "device": given.device != "auto" and not experiment.model.eager,
+        "execution": given.execution != "auto" and not experiment.problem.model.converted,
+        "threads": given.threads != 1 and not experiment.problem.model.eager,
+        "device": given.device != "auto" and not experiment.problem.model.eager,
         "id2label": not given.id2label and name != "hf",
         "chat_template": given.chat_template is False and (data is None or data.encoding.chat_template is None),
     }
@@ -76,18 +84,19 @@ def _idle(experiment: Experiment) -> list[str]:
 
 def _unused(experiment: Experiment) -> list[str]:
     """Return warnings of a loss, labels or augmentation that are not used as their author may expect."""
-    config, data, found = experiment.config, experiment.dataset, []
-    if (file := plugins.file_of(config["model"]["name"])) and not experiment.model.reduction:
+    config, data, found = experiment.config, experiment.problem.dataset, []
+    if (file := plugins.file_of(config["model"]["name"])) and not experiment.problem.model.reduction:
         for name, it in vars(plugins.module_of(file[0], _named(experiment))).items():
             if "loss" in name and inspect.isfunction(it) and [*inspect.signature(it).parameters][1:2] == ["batch"]:
                 found.append(f"{_named(experiment)}: its file's {name} is not used; add model.loss={file[0]}:{name}")
-    if data and data.structure and data.relative and experiment.model.reduction:
+    if data and data.structure and data.relative and experiment.problem.model.reduction:
         found.append(
             f"dataset.kind={data.kind}: your loss gets renumbered or scaled labels; dataset.kind=auto keeps them"
         )
     if data and data.augmented:
+        method = experiment.method
         limits = {
-            f"optimizer={config['optimizer']['name']}: trains on one draw of the augmentation": experiment.portions,
+            f"optimizer={config['optimizer']['name']}: trains on one draw of the augmentation": method.portions,
             f"teacher={config['teacher']}: sees one draw of the augmentation, and not the student's": data.teacher,
             "dataset.resident=true: has no effect on fresh draws": config["dataset"].get("resident") is True,
         }
@@ -97,7 +106,9 @@ def _unused(experiment: Experiment) -> list[str]:
 
 def _inherited(experiment: Experiment) -> list[str]:
     """Return a warning if the run that `init_from` names gave its images another layout, or may have."""
-    source, data, now = experiment.config.get("init_from"), experiment.dataset, Adapter.of(experiment.config).channels
+    source = experiment.config.get("init_from")
+    data = experiment.problem.dataset
+    now = Adapter.of(experiment.config).channels
     if not source or data is None or len(data.shape) != 3:
         return []
     try:
@@ -105,22 +116,34 @@ def _inherited(experiment: Experiment) -> list[str]:
         then = Adapter.of(config).channels
     except BROKEN:  # it is a file
         return []
-    layout = dict(experiment.model.notes).get("input", layouts.SAME)
-    usual = layouts.TO_FIRST if experiment.model.converted else layouts.SAME if layout == layouts.TO_LAST else layout
+    layout = dict(experiment.problem.model.notes).get("input", layouts.SAME)
+    usual = (
+        layouts.TO_FIRST
+        if experiment.problem.model.converted
+        else layouts.SAME
+        if layout == layouts.TO_LAST
+        else layout
+    )
     if then == now or layout == info.get("adapter", {"input": usual}).get("input", layouts.SAME):
         return []
     return [f"init_from={source}: may have learnt images in another layout; adapter.channels={then or 'null'} keeps it"]
 
 
 def _probed(experiment: Experiment) -> list[str]:
-    config, data, model = experiment.config, experiment.dataset, experiment.model
+    config, data, model = experiment.config, experiment.problem.dataset, experiment.problem.model
     if data is None or model.reduction or "loss" not in dict(model.notes):
         return []
     if COPIES * tree_bytes(model.initial[0]) > memory.free():
         return ["is too large to check here whether its outputs depend on other samples or later tokens"]
     rows = np.random.default_rng(0).choice(data.size, (2, SAMPLES), replace=data.size < 2 * SAMPLES)
     batches = [jax.tree.map(lambda leaf, some=some: leaf[some], data.train[:2]) for some in rows]
-    given = config, origin.sizes_of(config, data, model.converted), model.converted, experiment.weights, *batches
+    given = (
+        config,
+        origin.sizes_of(config, data, model.converted),
+        model.converted,
+        experiment.problem.weights,
+        *batches,
+    )
     try:
         return findings(*given)
     except Exception as error:  # code of others may fail in any way

@@ -36,9 +36,9 @@ def require_mode(experiment: Experiment) -> None:
 
 
 def _unshardable(experiment: Experiment) -> str | None:
-    synchrony, workers = experiment.optimizer.synchrony, experiment.workers
-    if modes.servers(experiment.config) > experiment.parameters:
-        return f"the model has {experiment.parameters:,} parameters, and each server needs one; set"
+    synchrony, workers = experiment.method.optimizer.synchrony, experiment.workers
+    if modes.servers(experiment.config) > experiment.problem.parameters:
+        return f"the model has {experiment.problem.parameters:,} parameters, and each server needs one; set"
     partial = any(1 < size < workers for size in synchrony.quorums(workers)) or synchrony.max_staleness is not None
     ordered = partial or synchrony.grace or synchrony.overlap or experiment.guarded
     if ordered and experiment.config["launcher"].get("consistency") == "per_shard":
@@ -48,17 +48,19 @@ def _unshardable(experiment: Experiment) -> str | None:
 
 
 def _irreducible(experiment: Experiment) -> str | None:
-    synchrony = experiment.optimizer.synchrony
+    synchrony = experiment.method.optimizer.synchrony
     if not synchrony.barrier(experiment.workers) or synchrony.period > 1 or synchrony.start_after:
         return "all-reduce needs a barrier over all workers; choose a synchronous optimizer, or"
     # Fragments tell a server more than their commits do, so the rule is also probed without them.
-    why = apart(experiment) or apart(experiment._replace(optimizer=unwrapped(experiment.config, experiment.layout)))
+    why = apart(experiment) or apart(
+        experiment.with_method(optimizer=unwrapped(experiment.config, experiment.problem.layout))
+    )
     return why and f"{why}, or"
 
 
 def apart(experiment: Experiment) -> str | None:
     """Return why a server must see the commits of a barrier one by one, and the way out; None if it need not."""
-    rules, q = experiment.optimizer, experiment.workers
+    rules, q = experiment.method.optimizer, experiment.workers
     if rules.worker.pull:
         return "its workers fetch the center before each commit, and no server has it; choose another optimizer"
     if isinstance(rules.worker.steps.until, WhenFree):
@@ -69,10 +71,10 @@ def apart(experiment: Experiment) -> str | None:
         name = plugins.short(experiment.config["compression"]["name"])
         return f"the codes of compression={name} do not add up to a code of their sum; leave out summable=True"
     if rules.carried or gathers(experiment) or _encoded(rules):  # these wrappers pass the rule's messages on
-        rules = unwrapped(experiment.config, experiment.layout)
+        rules = unwrapped(experiment.config, experiment.problem.layout)
     declared = rules.server.mean_only
     try:
-        if declared is False or refutes_mean_only(rules, experiment.model.initial[0], q):
+        if declared is False or refutes_mean_only(rules, experiment.problem.model.initial[0], q):
             return (
                 "its update needs each commit by itself, not their sum, or its replies differ from worker to worker; "
                 "choose an optimizer that takes their mean"
@@ -93,7 +95,7 @@ def gathers(experiment: Experiment) -> bool:
     if config["fold"]["name"] != "mean" or config["attack"]["name"] != "none" or sends_codes(experiment):
         return True
     in_step = config["on_bad_commit"] != "restart"  # else a worker may have another mask than the others
-    return _encoded(experiment.optimizer) and not (in_step and compression.summable(config["compression"]))
+    return _encoded(experiment.method.optimizer) and not (in_step and compression.summable(config["compression"]))
 
 
 def sends_codes(experiment: Experiment) -> bool:
@@ -101,23 +103,24 @@ def sends_codes(experiment: Experiment) -> bool:
 
     Integers are indices, seeds or quantized values, and the floats beside them mean nothing without them.
     """
-    rules = unwrapped(experiment.config, experiment.layout)
+    rules = unwrapped(experiment.config, experiment.problem.layout)
     if _encoded(rules):
         return True
 
     def trace() -> tuple[Any]:
-        return (find_shapes(experiment.config, partial(trial_commit, rules), experiment.model.initial[0])[0],)
+        return (find_shapes(experiment.config, partial(trial_commit, rules), experiment.problem.model.initial[0])[0],)
 
-    (message,) = shared(experiment, "unwrapped message", trace, on=(experiment.model, rules))
+    (message,) = shared(experiment, "unwrapped message", trace, on=(experiment.problem.model, rules))
     return not all(jnp.issubdtype(leaf.dtype, jnp.floating) for leaf in jax.tree.leaves(message))
 
 
 def _is_wrongly_summable(experiment: Experiment) -> bool:
     """Return whether a compressor of the user's would be all-reduced, and random messages show that it must not."""
     settings = experiment.config["compression"]
-    if not (is_own(settings) and _encoded(experiment.optimizer)) or gathers(experiment):
+    if not (is_own(settings) and _encoded(experiment.method.optimizer)) or gathers(experiment):
         return False
-    method, params = encode_by_layer(compression.build(settings), experiment.layout), experiment.model.initial[0]
+    method = encode_by_layer(compression.build(settings), experiment.problem.layout)
+    params = experiment.problem.model.initial[0]
     return bool(shared(experiment, "summable", lambda: (refutes_summable(method, params),))[0])
 
 
@@ -134,13 +137,13 @@ def require_aggregation(experiment: Experiment) -> None:
     config = experiment.config
     if config["fold"]["name"] == "mean":
         return
-    if words := apart(experiment._replace(optimizer=unwrapped(config, experiment.layout))):
+    if words := apart(experiment.with_method(optimizer=unwrapped(config, experiment.problem.layout))):
         raise ConfigError(f"fold={config['fold']['name']} optimizer={config['optimizer']['name']}: {words}")
 
 
 def inseparable(experiment: Experiment) -> str | None:
     """Return why an update cannot be made part by part; None: it can. See `ServerRule.declare`."""
-    rules = experiment.optimizer
+    rules = experiment.method.optimizer
     if rules.worker.pull:
         return "its workers fetch the center before each commit, which only one server can answer"
     if isinstance(rules.worker.steps.until, WhenFree):

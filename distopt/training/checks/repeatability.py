@@ -8,6 +8,10 @@ from distopt.training.plan.seeding import SeededFunction
 
 def list_warnings(experiment: Experiment) -> list[str]:
     """Return a warning if building and tracing the model again gives other constants."""
-    if not isinstance(experiment.model.init, SeededFunction):
+    if not isinstance(experiment.problem.model.init, SeededFunction):
         return []
-    return [] if inspect_model(experiment.config, experiment.dataset).has_fixed_constants else [randomness.UNSEEDED]
+    return (
+        []
+        if inspect_model(experiment.config, experiment.problem.dataset).has_fixed_constants
+        else [randomness.UNSEEDED]
+    )

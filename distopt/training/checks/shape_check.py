@@ -22,10 +22,10 @@ def check(experiment: Experiment) -> None:
     Raises:
         ConfigError: it changes the shape or dtype of its state, its outputs do not fit the data, or tracing fails.
     """
-    name, task, data = experiment.config["model"]["name"], experiment.model, experiment.dataset
+    name, task, data = experiment.config["model"]["name"], experiment.problem.model, experiment.problem.dataset
     if data is None or name in models.TRAINABLE:
         return
-    size, context = experiment.batch_size, data.shape if data.kind == "tokens" else ()
+    size, context = experiment.budget.batch_size, data.shape if data.kind == "tokens" else ()
     rows = batch_shapes(data, size)
 
     def trial(batch: Any, key: jax.Array) -> tuple[Params, ModelState, ModelState, Outputs, Sums]:

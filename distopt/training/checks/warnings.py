@@ -12,7 +12,7 @@ from distopt.training.checks.properties import sends_codes
 from distopt.training.evaluation import evaluation_budget
 from distopt.training.pipeline.stages import unwrapped
 from distopt.training.plan import per_client
-from distopt.training.plan.budget import list_own_shards
+from distopt.training.plan.division import list_own_shards
 from distopt.training.plan.experiment import Experiment
 
 LEAST_MASS = 0.05
@@ -23,19 +23,25 @@ MISPLACED = 0.2  # share of the weight that equal weights give to other clients 
 
 def warnings_of(experiment: Experiment) -> list[str]:
     """Return what may distort the results of this configuration."""
-    words = list(experiment.dataset.warnings) if experiment.dataset else []
-    if experiment.clients < experiment.config["workers"]:
+    words = list(experiment.problem.dataset.warnings) if experiment.problem.dataset else []
+    if experiment.budget.clients < experiment.config["workers"]:
         name = experiment.config["optimizer"]["name"]
         words.append(f"optimizer={name} uses {experiment.workers} of the {experiment.config['workers']} workers")
-    if experiment.dataset and min(len(shard) for shard in experiment.shards) < experiment.batch_size:
-        words.append(f"some shards have fewer samples than batch_size={experiment.batch_size}: a batch repeats samples")
-    in_steps = experiment.config["clients"]["epochs"] is None
-    if experiment.limited and in_steps and experiment.budget.min() < experiment.window:
+    if (
+        experiment.problem.dataset
+        and min(len(shard) for shard in experiment.problem.shards) < experiment.budget.batch_size
+    ):
         words.append(
-            f"some workers take only {experiment.budget.min()} local steps, less than one window of {experiment.window}"
+            f"some shards have fewer samples than batch_size={experiment.budget.batch_size}: a batch repeats samples"
+        )
+    in_steps = experiment.config["clients"]["epochs"] is None
+    if experiment.budget.limited and in_steps and experiment.budget.steps.min() < experiment.budget.window:
+        words.append(
+            f"some workers take only {experiment.budget.steps.min()} local steps, "
+            f"less than one window of {experiment.budget.window}"
         )
     fragments = experiment.config["fragments"]["count"]
-    if experiment.limited and (fewest := min(experiment.windows)) < fragments:
+    if experiment.budget.limited and (fewest := min(experiment.budget.windows)) < fragments:
         words.append(
             f"fragments.count={fragments}: some workers have only {fewest} windows, and never exchange the rest of the "
             "model; set a shorter optimizer.window"
@@ -50,16 +56,16 @@ def warnings_of(experiment: Experiment) -> list[str]:
         words.append(f"release={experiment.config['release']}: {correction.former}; {correction.release} corrects that")
     if experiment.config["refit_preprocessing"] and not experiment.config["init_from"]:
         words.append("refit_preprocessing=true has no effect without init_from")
-    return words + experiment.optimizer.warnings(experiment.workers, experiment.window)
+    return words + experiment.method.optimizer.warnings(experiment.workers, experiment.budget.window)
 
 
 def uneven(experiment: Experiment) -> list[str]:
     """Return a warning if a barrier will have fewer commits at the end, because some budgets end earlier."""
-    rules = experiment.optimizer
-    barrier = experiment.quorum == experiment.workers or (rules.above is not None and rules.above.waits)
-    if not experiment.limited or not barrier or rules.synchrony.whole:
+    rules = experiment.method.optimizer
+    barrier = experiment.budget.quorum == experiment.workers or (rules.above is not None and rules.above.waits)
+    if not experiment.budget.limited or not barrier or rules.synchrony.whole:
         return []
-    windows = sorted(experiment.windows)
+    windows = sorted(experiment.budget.windows)
     updates = min(windows[-1], experiment.config["stop"]["updates"] or windows[-1])
     alone = updates - windows[0]
     if alone <= max(1, updates // 50):
@@ -72,21 +78,23 @@ def uneven(experiment: Experiment) -> list[str]:
 
 def _departed(experiment: Experiment) -> list[str]:
     """Return a warning if workers may leave before the end, and the rules do not forget them."""
-    config, effect = experiment.config, experiment.optimizer.after_loss
+    config, effect = experiment.config, experiment.method.optimizer.after_loss
     if effect is None:
         return []
     told = f"optimizer={config['optimizer']['name']} does not forget a worker that leaves: {effect}"
     if config["launcher"].get("on_worker_loss") == "continue":
         waiting = "replace" if config["launcher"]["name"] == "ray" else "null"
         return [f"launcher.on_worker_loss=continue: {told}; set launcher.on_worker_loss={waiting}"]
-    if experiment.limited and (fewest := min(experiment.windows)) + 1 < EARLY * (most := max(experiment.windows)):
+    if experiment.budget.limited and (fewest := min(experiment.budget.windows)) + 1 < EARLY * (
+        most := max(experiment.budget.windows)
+    ):
         return [f"workers end after {fewest} to {most} windows, and {told}; set epochs=null and stop.updates"]
     return []
 
 
 def _warn_on_ray(experiment: Experiment) -> list[str]:
     """Return a warning for each way in which real workers choose their clients otherwise than simulated ones."""
-    config, cohorts, warnings = experiment.config, experiment.cohorts, []
+    config, cohorts, warnings = experiment.config, experiment.budget.cohorts, []
     if config["launcher"]["name"] != "ray":
         return []
     if trace := config["cluster"]["failures"].get("trace"):
@@ -102,7 +110,7 @@ def _warn_on_ray(experiment: Experiment) -> list[str]:
 
 def _warn_of_graph(experiment: Experiment) -> list[str]:
     """Return the optimizer's own warning about its graph."""
-    peering, peers = experiment.peering, experiment.optimizer.peers
+    peering, peers = experiment.method.peering, experiment.method.optimizer.peers
     if peering is None or not isinstance(peers, Rounds):
         return []
     doubt = peers.doubts(peering.topology, range(experiment.workers))
@@ -112,11 +120,11 @@ def _warn_of_graph(experiment: Experiment) -> list[str]:
 
 def _warn_of_lost_classes(experiment: Experiment) -> list[str]:
     """Return a warning if attackers are users who keep their own samples, and no honest user has some class."""
-    config, data = experiment.config, experiment.dataset
+    config, data = experiment.config, experiment.problem.dataset
     if data is None or data.kind != "classes" or config["dataset"].get("partition") != "key":
         return []
-    attacking = attackers(config["attack"], experiment.clients)
-    honest = [shard for client, shard in enumerate(experiment.shards) if client not in attacking]
+    attacking = attackers(config["attack"], experiment.budget.clients)
+    honest = [shard for client, shard in enumerate(experiment.problem.shards) if client not in attacking]
     if not attacking or not honest:
         return []
     labels = data.train[1][:]
@@ -131,8 +139,8 @@ def _warn_of_lost_classes(experiment: Experiment) -> list[str]:
 
 def _converted(experiment: Experiment) -> list[str]:
     """Return a warning for each way in which a converted module differs from PyTorch in this run."""
-    config, size = experiment.config, experiment.config["micro_batch_size"] or experiment.batch_size
-    if not (converted := experiment.model.converted):
+    config, size = experiment.config, experiment.config["micro_batch_size"] or experiment.budget.batch_size
+    if not (converted := experiment.problem.model.converted):
         return []
     single = converted.description.get("single") if size == 1 else None
     return [f"model={config['model']['name']}: {each}" for each in (*converted.differences(size), single) if each]
@@ -140,7 +148,7 @@ def _converted(experiment: Experiment) -> list[str]:
 
 def _weights(experiment: Experiment) -> list[str]:
     """Return a warning if very unequal shards count the same, or if weights by samples have no effect."""
-    config, sizes = experiment.config, np.array([len(shard) for shard in experiment.shards])
+    config, sizes = experiment.config, np.array([len(shard) for shard in experiment.problem.shards])
     if not sizes.any() or np.abs(sizes / sizes.sum() - 1 / len(sizes)).sum() / 2 < MISPLACED:
         return []
     if (fold := config["fold"]["name"]) != "mean":
@@ -155,10 +163,10 @@ def _weights(experiment: Experiment) -> list[str]:
 
 def _unowned(experiment: Experiment) -> list[str]:
     """Return a warning if clients are evaluated, and no held-out sample is one of theirs."""
-    data, config = experiment.dataset, experiment.config
-    if data is None or not per_client.wanted(config, experiment.optimizer):
+    data, config = experiment.problem.dataset, experiment.config
+    if data is None or not per_client.wanted(config, experiment.method.optimizer):
         return []
-    shards = list_own_shards(config, experiment.shards)
+    shards = list_own_shards(config, experiment.problem.shards)
     owner = per_client.owners(data, shards, config["dataset"]["partition"])["validation"]
     if not len(owner) or (owner >= 0).any():
         return []
@@ -167,10 +175,10 @@ def _unowned(experiment: Experiment) -> list[str]:
 
 def _apart(experiment: Experiment) -> list[str]:
     """Return a warning if regions train each on its own until the end."""
-    above, updates = experiment.optimizer.above, experiment.expected_updates
+    above, updates = experiment.method.optimizer.above, experiment.budget.expected_updates
     if above is None or updates is None:
         return []
-    each = max(1, updates // (experiment.optimizer.synchrony.groups or 1))
+    each = max(1, updates // (experiment.method.optimizer.synchrony.groups or 1))
     if each >= above.period:
         return []
     return [
@@ -182,7 +190,7 @@ def _undeclared(experiment: Experiment) -> list[str]:
     """Return a warning for each property of the server rule that the run relies on, and that was only probed."""
     config = experiment.config
     needed = {
-        "mean_only": (experiment.together and not sends_codes(experiment)) or config["fold"]["name"] != "mean",
+        "mean_only": (experiment.all_reduces and not sends_codes(experiment)) or config["fold"]["name"] != "mean",
         "elementwise": experiment.mode == "shards" and config["launcher"]["name"] == "ray",
     }
     return [
@@ -195,7 +203,7 @@ def _undeclared(experiment: Experiment) -> list[str]:
 
 def _drained(experiment: Experiment) -> list[str]:
     """Return a warning if almost all push-sum mass is in flight before the first message arrives."""
-    peering, workers = experiment.peering, range(experiment.workers)
+    peering, workers = experiment.method.peering, range(experiment.workers)
     if not (peering and peering.push_sum and peering.lag):
         return []
     left = float(peering.heard(1, workers).weights[:, 0].min()) ** peering.lag
@@ -209,21 +217,22 @@ def _drained(experiment: Experiment) -> list[str]:
 
 def _uncovered(experiment: Experiment) -> list[str]:
     """Return a warning if the portions of the data leave samples out, or take many twice."""
-    if not (experiment.dataset and experiment.portions):
+    if not (experiment.problem.dataset and experiment.method.portions):
         return []
-    portions, size = experiment.portions, experiment.dataset.size
-    taken, needed = portions * experiment.window * experiment.batch_size, -(-size // (portions * experiment.batch_size))
-    if needed == experiment.window:
+    portions, size = experiment.method.portions, experiment.problem.dataset.size
+    taken = portions * experiment.budget.window * experiment.budget.batch_size
+    needed = -(-size // (portions * experiment.budget.batch_size))
+    if needed == experiment.budget.window:
         return []
     return [
-        f"{portions} portions of optimizer.window={experiment.window} batches are {taken:,} samples of {size:,}: "
-        f"optimizer.window={needed} takes each once"
+        f"{portions} portions of optimizer.window={experiment.budget.window} batches are {taken:,} samples "
+        f"of {size:,}: optimizer.window={needed} takes each once"
     ]
 
 
 def _noisy(experiment: Experiment) -> list[str]:
     """Return a warning for each setting of the model that makes the loss differ between the passes of a method."""
-    if not experiment.portions:
+    if not experiment.method.portions:
         return []
     model, name = experiment.config["model"], experiment.config["optimizer"]["name"]
     return [
@@ -237,10 +246,10 @@ def _noisy(experiment: Experiment) -> list[str]:
 def _unsent(experiment: Experiment) -> list[str]:
     """Return a warning if random-k leaves most parameters out of all commits of a worker."""
     settings = experiment.config["compression"]
-    if settings["name"] != "randomk" or not experiment.limited:
+    if settings["name"] != "randomk" or not experiment.budget.limited:
         return []
-    key, commits = "count" if settings["count"] else "share", max(experiment.windows)
-    share = min(1, settings["count"] / experiment.parameters) if settings["count"] else settings["share"]
+    key, commits = "count" if settings["count"] else "share", max(experiment.budget.windows)
+    share = min(1, settings["count"] / experiment.problem.parameters) if settings["count"] else settings["share"]
     if (never := (1 - share) ** commits) <= 0.5:
         return []
     return [
@@ -254,8 +263,8 @@ def _warn_of_rate_zero(experiment: Experiment) -> list[str]:
     settings = experiment.config["schedule"]
     if not (length := settings.get("length")) or not (schedule := schedules.build(settings)):
         return []
-    clock = (experiment.schedule and experiment.schedule.clock) or "updates"
-    if experiment.reach[clock] <= length or schedule.factor(schedules.Clock(length, 1.0, length)) > 1e-6:
+    clock = (experiment.method.schedule and experiment.method.schedule.clock) or "updates"
+    if experiment.budget.reach[clock] <= length or schedule.factor(schedules.Clock(length, 1.0, length)) > 1e-6:
         return []
     remedy = "raise schedule.length" + ", or set schedule.final above 0" * ("final" in settings)
     return [
@@ -266,12 +275,12 @@ def _warn_of_rate_zero(experiment: Experiment) -> list[str]:
 
 def _unforeseen(experiment: Experiment) -> list[str]:
     """Return a warning if a schedule is as long as a number of updates that only the run will show."""
-    schedule, synchrony = experiment.config["schedule"], experiment.optimizer.synchrony
-    at_server = schedule["name"] != "constant" and experiment.schedule is None
-    if not (at_server and experiment.limited) or schedule["length"]:
+    schedule, synchrony = experiment.config["schedule"], experiment.method.optimizer.synchrony
+    at_server = schedule["name"] != "constant" and experiment.method.schedule is None
+    if not (at_server and experiment.budget.limited) or schedule["length"]:
         return []
     drops = synchrony.max_staleness is not None and synchrony.quorum < experiment.workers
-    if not (drops or synchrony.grace or isinstance(experiment.optimizer.worker.steps.until, Judged | WhenFree)):
+    if not (drops or synchrony.grace or isinstance(experiment.method.optimizer.worker.steps.until, Judged | WhenFree)):
         return []
     return [
         "schedule.clock=updates: how many updates there will be is not known beforehand, so the schedule may end too "

@@ -17,8 +17,8 @@ def compute_constant_loss(experiment: Experiment) -> float | None:
 
     None if the task has no such prediction, if the loss is the user's own, or if reading labels would run user code.
     """
-    data = experiment.dataset
-    if data is None or data.kind not in SCORERS or experiment.model.reduction is not None:
+    data = experiment.problem.dataset
+    if data is None or data.kind not in SCORERS or experiment.problem.model.reduction is not None:
         return None
     targets = select_targets(data.train, data.kind)
     if data.on_demand and not isinstance(targets, np.ndarray):

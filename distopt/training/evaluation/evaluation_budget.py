@@ -2,7 +2,8 @@
 
 from distopt.datasets.dataset import length
 from distopt.training.plan import per_client
-from distopt.training.plan.experiment import Evaluations, Experiment
+from distopt.training.plan.evaluations import EvaluationBounds
+from distopt.training.plan.experiment import Experiment
 from distopt.training.plan.flops import forward_flops, step_flops
 from distopt.training.plan.step_time import step_seconds
 
@@ -11,16 +12,16 @@ POINTS, SAMPLES = 4, 8  # points go first, down to this many; then validation sa
 SUBSET = 4  # validation samples for each evaluated training sample
 
 
-def bounded(experiment: Experiment) -> Evaluations | None:
+def bounded(experiment: Experiment) -> EvaluationBounds | None:
     """Return fewer evaluations than `evaluate` asks for; None if all fit, or the length of the run is not known.
 
     The samples depend on model, data and budget alone, so that all optimizers are measured on the same ones.
     """
-    settings, data, steps = experiment.config["evaluate"], experiment.dataset, _steps(experiment)
+    settings, data, steps = experiment.config["evaluate"], experiment.problem.dataset, _steps(experiment)
     if settings["share"] is None or data is None or steps is None or (forward := forward_flops(experiment)) < LARGE:
         return None
     allowed = settings["share"] / (1 - settings["share"]) * steps * step_flops(experiment) / forward
-    asked = Evaluations(settings["points"], min(settings["samples"], data.size), length(data.validation))
+    asked = EvaluationBounds(settings["points"], min(settings["samples"], data.size), length(data.validation))
     models = _models(experiment)
     if (asked.points + 1) * models * (asked.train + asked.validation) <= allowed:
         return None
@@ -28,26 +29,26 @@ def bounded(experiment: Experiment) -> Evaluations | None:
     validation = min(asked.validation, max(SAMPLES, fitting))
     train = min(asked.train, max(1, (validation or fitting) // SUBSET))
     points = int(allowed / (models * (train + validation))) - 1
-    return Evaluations(max(1, min(asked.points, points)), train, validation)
+    return EvaluationBounds(max(1, min(asked.points, points)), train, validation)
 
 
 def warnings(experiment: Experiment) -> list[str]:
     """Return what the bound leaves out."""
-    if (plan := experiment.evaluations) is None or experiment.dataset is None:
+    if (plan := experiment.evaluation_bounds) is None or experiment.problem.dataset is None:
         return []
     settings = experiment.config["evaluate"]
     points = "" if settings["every"] or settings["start"] else f" at {plan.points + 1} points"
     return [
-        f"evaluate.share={settings['share']}: {plan.validation:,} of {length(experiment.dataset.validation):,} "
+        f"evaluate.share={settings['share']}: {plan.validation:,} of {length(experiment.problem.dataset.validation):,} "
         f"validation samples and {plan.train:,} training samples are evaluated{points}; evaluate.share=null takes all"
     ]
 
 
 def _steps(experiment: Experiment) -> float | None:
     """Return the local steps of all workers, by the first limit; a step's time is known only in simulation."""
-    config, limits = experiment.config, [float(experiment.budget.sum())] if experiment.limited else []
+    config, limits = experiment.config, [float(experiment.budget.steps.sum())] if experiment.budget.limited else []
     if updates := config["stop"]["updates"]:
-        limits.append(updates * experiment.quorum * experiment.window)
+        limits.append(updates * experiment.budget.quorum * experiment.budget.window)
     if (seconds := config["stop"]["seconds"]) and config["launcher"]["name"] == "sim":
         limits.append(experiment.workers * seconds / step_seconds(experiment))
     return min(limits, default=None)
@@ -55,7 +56,7 @@ def _steps(experiment: Experiment) -> float | None:
 
 def _models(experiment: Experiment) -> int:
     """Return how many sets of parameters one evaluation measures."""
-    rules = experiment.optimizer
+    rules = experiment.method.optimizer
     several = (rules.result and rules.result.members) or (rules.carried and rules.carried.each)
     replicas = bool(rules.peers) and experiment.config["evaluate"]["replicas"]
     beside: int = experiment.workers * replicas + per_client.wanted(experiment.config, rules)

@@ -1,6 +1,6 @@
 """Evaluation of the center, or of what the optimizer names instead, always outside the training clock."""
 
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping
 from functools import partial
 from typing import Any
 
@@ -25,8 +25,8 @@ from distopt.training.evaluation.splits import (
 from distopt.training.evaluation.whole_split import SecondPass, list_user_metrics, plan_second_pass
 from distopt.training.pipeline import statistics
 from distopt.training.plan import per_client
-from distopt.training.plan.budget import list_own_shards
-from distopt.training.plan.experiment import Experiment, Goal
+from distopt.training.plan.division import list_own_shards
+from distopt.training.plan.experiment import Experiment
 from distopt.training.plan.loading import derived
 from distopt.training.plan.program_cache import shared
 from distopt.trees import fetched, repeated
@@ -54,10 +54,10 @@ class Evaluator:
 
     def __init__(self, experiment: Experiment, model_state: ModelState) -> None:
         self._model_state = model_state
-        self._task = task = experiment.model
-        result = experiment.optimizer.result
+        self._task = task = experiment.problem.model
+        result = experiment.method.optimizer.result
         self._ensemble = result is not None and result.members
-        self._carried = experiment.optimizer.carried
+        self._carried = experiment.method.optimizer.carried
         self._averages = experiment.config["evaluate"].get("average") is not None
         self._each = bool(self._carried and self._carried.each) and not self._ensemble
         refreshes = bool(model_state) and statistics.are_recomputed(experiment.config, task)
@@ -76,18 +76,18 @@ class Evaluator:
         self._batches: Any = ()
         self._whole: Callable[..., Any] | None = None
         self._clients: per_client.PerClient | None = None
-        if data := experiment.dataset:
-            plan = experiment.evaluations
+        if data := experiment.problem.dataset:
+            plan = experiment.evaluation_bounds
             evaluated = partial(select_evaluated, experiment)
-            if per_client.wanted(experiment.config, experiment.optimizer):
-                shards = list_own_shards(experiment.config, experiment.shards)
+            if per_client.wanted(experiment.config, experiment.method.optimizer):
+                shards = list_own_shards(experiment.config, experiment.problem.shards)
                 owners = per_client.owners(data, shards, experiment.config["dataset"]["partition"])
                 (train,), (validation,) = evaluated((owners["train"],), (owners["validation"],))
                 program = shared(experiment, "sums of clients", lambda: task.jit(per_client.add_up), on=task)
                 owners = {"train": train, "validation": validation}
-                self._clients = per_client.PerClient(task, program, experiment.clients, owners)
+                self._clients = per_client.PerClient(task, program, experiment.budget.clients, owners)
             sizes = plan and (plan.train, plan.validation), experiment.config["evaluate"]["samples"]
-            key = "splits", sizes, task.at_once, experiment.resident, experiment.batch_size
+            key = "splits", sizes, task.at_once, experiment.sizes.resident, experiment.budget.batch_size
             self._splits = derived(data, key, lambda: splits(*evaluated(data.train, data.validation), experiment))
             if list_user_metrics(experiment):
                 for split, samples in zip(self._splits, evaluated(data.train, data.validation), strict=False):
@@ -95,8 +95,8 @@ class Evaluator:
             if are_cheap(self._splits, experiment):
                 parts = self._norm, self._penalty, self._sums
                 self._whole = shared(experiment, f"all {name}", lambda: jax.jit(partial(in_one_call, *parts)), on=task)
-            self._batches = jax.device_put(statistics.batches(data, experiment.batch_size)) if refreshes else ()
-        self._gossip = bool(experiment.optimizer.peers)
+            self._batches = jax.device_put(statistics.batches(data, experiment.budget.batch_size)) if refreshes else ()
+        self._gossip = bool(experiment.method.optimizer.peers)
         each = self._gossip and experiment.config["evaluate"]["replicas"]
         self._replicas = Replicas(experiment, model_state, self._batches) if each else None
 
@@ -240,18 +240,3 @@ def _ensemble(task: Task, members: Params, states: ModelState, batch: Batch) -> 
     outputs = jax.lax.map(lambda one: task.forward(one[0], one[1], batch, None)[0], (members, states))  # to save memory
     found = {MEMBER: jax.lax.map(lambda one: task.measure(one, batch), outputs)}
     return found | {prefix: task.measure(combine(outputs), batch) for prefix, combine in task.combine}
-
-
-def reached(goals: Sequence[Goal], rows: list[dict[str, Any]]) -> str | None:
-    """Return the goal that an evaluation reaches, with the values, or None.
-
-    Args:
-        goals: of the experiment.
-        rows: of one evaluation; `validation` decides, or the only split there is.
-    """
-    row = rows[-1]
-    for metric, target, key in goals:
-        value = row[metric.name]
-        if value <= target if metric.better == "lower" else value >= target:
-            return f"{key}={target} reached: {row['split']} {metric.name} {value:{metric.format}}"
-    return None

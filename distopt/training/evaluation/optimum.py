@@ -32,14 +32,14 @@ class Known:
     """
 
     def __init__(self, experiment: Experiment) -> None:
-        data = experiment.dataset
+        data = experiment.problem.dataset
         assert data is not None
-        assert experiment.model.optimum is not None
+        assert experiment.problem.model.optimum is not None
         settings = json.dumps([experiment.config[key] for key in DECIDE], sort_keys=True)
         mark = sha256(f"{settings} {digest.of_arrays(leaves(data.train))}".encode()).hexdigest()[:32]
-        self._objective = Objective(experiment.model, data.train, start := _kept(mark))
+        self._objective = Objective(experiment.problem.model, data.train, start := _kept(mark))
         if mark not in _found:
-            _found[mark] = found = experiment.model.optimum(self._objective)
+            _found[mark] = found = experiment.problem.model.optimum(self._objective)
             if found.point is not None and found.point is not start:
                 _keep(mark, found.point)
         self.optimum = _found[mark]
@@ -53,8 +53,8 @@ class Known:
 
 def known(experiment: Experiment) -> Known:
     """Return the `Known` of an experiment, which the runs of a sweep or tuning share."""
-    assert experiment.dataset is not None
-    return derived(experiment.dataset, ("optimum", experiment.model), lambda: Known(experiment))
+    assert experiment.problem.dataset is not None
+    return derived(experiment.problem.dataset, ("optimum", experiment.problem.model), lambda: Known(experiment))
 
 
 def _kept(mark: str) -> Any:

@@ -12,8 +12,9 @@ from distopt.datasets.dataset import length, take, whole
 from distopt.rules import Params
 from distopt.tasks import Batch, ModelState
 from distopt.training.evaluation.spool import Spool
-from distopt.training.plan.experiment import RESIDENT, Experiment
+from distopt.training.plan.experiment import Experiment
 from distopt.training.plan.flops import forward_flops
+from distopt.training.plan.sizes import RESIDENT
 from distopt.trees import Chunks, fetched, tree_bytes
 
 FEW = 8  # batches of which one program is still compiled quickly
@@ -22,22 +23,22 @@ CHEAP_FLOPS = 10**8  # of an evaluation up to which its calls from Python count
 
 def splits(train: Batch, validation: Batch, experiment: Experiment) -> dict[str, Iterable[Batch]]:
     """Return the batches of each split that has samples."""
-    found = {"train": make_chunks(train, experiment, experiment.resident or tree_bytes(train) <= RESIDENT)}
+    found = {"train": make_chunks(train, experiment, experiment.sizes.resident or tree_bytes(train) <= RESIDENT)}
     return found | (
-        {"validation": make_chunks(validation, experiment, experiment.resident)} if length(validation) else {}
+        {"validation": make_chunks(validation, experiment, experiment.sizes.resident)} if length(validation) else {}
     )
 
 
 def select_evaluated(experiment: Experiment, train: Batch, validation: Batch) -> tuple[Batch, Batch]:
     """Return the samples of each split that are evaluated."""
-    plan = experiment.evaluations
+    plan = experiment.evaluation_bounds
     some = subset(train, count_evaluated_train(experiment))
     return some, subset(validation, plan.validation) if plan else validation
 
 
 def count_evaluated_train(experiment: Experiment) -> int:
     """Return how many training samples are evaluated at most."""
-    plan = experiment.evaluations
+    plan = experiment.evaluation_bounds
     return plan.train if plan else int(experiment.config["evaluate"]["samples"])
 
 
@@ -54,9 +55,9 @@ def subset(samples: Batch, size: int) -> Batch:
 
 def make_chunks(samples: Batch, experiment: Experiment, resident: bool) -> Iterable[Batch]:
     """Return samples in the portions that are evaluated together: on the device, or read at each evaluation."""
-    task = experiment.model
-    if experiment.dataset and experiment.dataset.on_demand:
-        return Spool(samples, task.at_once, experiment.batch_size)
+    task = experiment.problem.model
+    if experiment.problem.dataset and experiment.problem.dataset.on_demand:
+        return Spool(samples, task.at_once, experiment.budget.batch_size)
     return jax.device_put([*Chunks(whole(samples), task.at_once)]) if resident else Chunks(samples, task.at_once)
 
 
@@ -68,7 +69,7 @@ def added_up(sums: Iterable[Any]) -> Any:
 
 def are_cheap(found: Mapping[str, Iterable[Batch]], experiment: Experiment) -> bool:
     """Return whether splits are better evaluated by `in_one_call`, into which frozen weights would be compiled."""
-    if experiment.model.frozen or not all(isinstance(each, list) for each in found.values()):
+    if experiment.problem.model.frozen or not all(isinstance(each, list) for each in found.values()):
         return False
     sizes = [length(batch) for each in found.values() for batch in each]
     return len(sizes) <= FEW and sum(sizes) * forward_flops(experiment) <= CHEAP_FLOPS

@@ -21,7 +21,7 @@ from distopt.tasks import Batch, ModelState, Sums, Task
 from distopt.training.evaluation.splits import added_up, make_chunks, subset
 from distopt.training.plan.experiment import Experiment
 from distopt.training.plan.program_cache import shared
-from distopt.training.worker.worker_programs import beginning
+from distopt.training.worker.worker_programs import draw_initial_values
 from distopt.trees import Chunks, describe_rows
 
 LARGEST = 2**25  # entries of the largest array up to which a split is evaluated as one batch
@@ -46,7 +46,7 @@ class SecondPass(NamedTuple):
 
 def list_user_metrics(experiment: Experiment) -> list[str]:
     """Return the metrics that are meant for a whole split. Those of a contrastive loss are meant for a batch."""
-    task = experiment.model
+    task = experiment.problem.model
     if task.reduction and task.reduction.separable and corrections.OWN_LOSSES.is_in(experiment.config["release"]):
         return [metric.name for metric in task.metrics if metric.name != LOSS.name]
     return []
@@ -56,8 +56,8 @@ def plan_second_pass(experiment: Experiment, samples: Batch, chunks: Iterable[Ba
     """Return a split as one batch, or else in shuffled chunks; None if its usual chunks give the right values."""
     if length(next(iter(chunks))) == length(samples):
         return None
-    tolerance = _choose_tolerance(experiment.model, samples)
-    if fits_one_batch(experiment.model, samples):
+    tolerance = _choose_tolerance(experiment.problem.model, samples)
+    if fits_one_batch(experiment.problem.model, samples):
         return SecondPass([whole(samples)], tolerance)
     if not find_batch_dependent(experiment):
         return None
@@ -81,13 +81,13 @@ def fits_one_batch(task: Task, samples: Batch) -> bool:
 
 def find_batch_dependent(experiment: Experiment) -> list[str]:
     """Return the user's metrics that a trial does not show to be means or sums over the parts of a batch."""
-    assert experiment.dataset is not None
-    task, names = experiment.model, list_user_metrics(experiment)
-    batch = whole(subset(experiment.dataset.train, max(2, min(TRIAL_SAMPLES, task.at_once))))
+    assert experiment.problem.dataset is not None
+    task, names = experiment.problem.model, list_user_metrics(experiment)
+    batch = whole(subset(experiment.problem.dataset.train, max(2, min(TRIAL_SAMPLES, task.at_once))))
     parts = Chunks(batch, math.ceil(length(batch) / TRIAL_PARTS))
     measure = shared(experiment, "sums of a trial", lambda: task.jit(_measure_batch), on=task)
     tolerance = _choose_tolerance(task, batch)
-    initial, state, _ = beginning(experiment)
+    initial, state, _ = draw_initial_values(experiment)
     differing, always_zero = set(), set(names) - {ACCURACY.name}
     for shift in TRIAL_SHIFTS:
         params = _shift_parameters(initial, shift)

@@ -52,7 +52,8 @@ class DebuggedProgram(partial):
                         call()
             return results
         except FloatingPointError as error:
-            operation, line = str(error).splitlines()[0].partition(". ")[0], plugins.line_of(error)
+            operation = str(error).splitlines()[0].partition(". ")[0]
+            line = plugins.line_of(error)
             remedy = "" if eager or line else "; debug=true finds the operation"
             raise NotFinite(f"{operation}{line}{remedy}") from error
         except BdbQuit:
@@ -79,7 +80,8 @@ def muted(config: Config) -> Iterator[None]:
     if not is_on(config):
         yield
         return
-    hook, sys.breakpointhook = sys.breakpointhook, lambda *arguments, **named: None
+    hook = sys.breakpointhook
+    sys.breakpointhook = lambda *arguments, **named: None
     try:
         with redirect_stdout(io.StringIO()), jax.debug_nans(False), jax.debug_infs(False):
             yield

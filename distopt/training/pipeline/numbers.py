@@ -39,7 +39,8 @@ def of(source: Source | None, names: tuple[str, ...] | None = None) -> Numbers:
     """Return the numbers of a configuration, or those with these names; none where nothing is known of the rules."""
     if source is None:
         return Numbers((), _vector(()))
-    given, names = settings.numbers(source.config), taken(source) if names is None else names
+    given = settings.numbers(source.config)
+    names = taken(source) if names is None else names
     return Numbers(names, _vector(tuple(given[name] for name in names)))
 
 
@@ -69,13 +70,14 @@ def _computes(source: Source, names: Sequence[str]) -> bool:
     """Return whether rules and local method can be traced with arguments in the place of these settings."""
 
     def trial(values: jax.Array) -> Any:
-        method, rules, schedule = source.given(names, values).rules(anew)
+        method, rules, schedule = source.with_numbers(names, values).build_rules(anew)
         params: Any
         params = {f"Dense_{i}": {"kernel": jnp.ones((WIDTH, WIDTH)), "bias": jnp.ones(WIDTH)} for i in range(LAYERS)}
         if parameters := source.layout.parameters:
             params = {each.name: jnp.ones((WIDTH,) * len(each.axes)) for each in _pick_examples(parameters)}
         factor = {} if schedule is None else {"factor": schedule.factor(Clock(*jnp.ones(3)))}
-        correct, method = rules.worker.steps.correct, optax.with_extra_args_support(method)
+        correct = rules.worker.steps.correct
+        method = optax.with_extra_args_support(method)
         _, gradient = trial_gradient(rules, params, method.init(params))
         gradient = correct(gradient, params, params, rules.worker.init(params)) if correct else gradient
         moved = method.update(gradient, method.init(params), params, **factor)

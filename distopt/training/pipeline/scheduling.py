@@ -83,7 +83,8 @@ def _server_rate(config: Mapping[str, Any]) -> Any:
 
 def _by_speed(config: Mapping[str, Any], optimizer: DistributedOptimizer) -> bool:
     """Return whether the length of windows depends on how fast a worker is."""
-    plan, window = plan_of(optimizer.worker.steps.until), config["optimizer"]["window"]
+    plan = plan_of(optimizer.worker.steps.until)
+    window = config["optimizer"]["window"]
     return plan is not None and plan.steps(window, 1, 1.0) != plan.steps(window, 1, 0.5)
 
 

@@ -51,7 +51,8 @@ def of_one(
 
     What is no floating-point number, such as a count or a key, has no mean and stays as it is.
     """
-    refresh, state = task.refresh, put(state, learnt or {})
+    refresh = task.refresh
+    state = put(state, learnt or {})
     assert refresh is not None
     each = jax.lax.map(lambda batch: refresh(params, state, batch), batches)
     means = jax.tree.map(
@@ -130,7 +131,9 @@ def _select_numbers(task: Task, names: Iterable[str]) -> list[str]:
 
 def list_carried(config: Mapping[str, Any], task: Task, batch: Any) -> list[str]:
     """Return the names of the state that the commits of a run carry, where a server can keep it; raises ConfigError."""
-    which, name, release = chosen(config), config["model"]["name"], config.get("release", RELEASE)
+    which = chosen(config)
+    name = config["model"]["name"]
+    release = config.get("release", RELEASE)
     try:
         names = [] if which == "recompute" else running(task, batch)
         if corrections.OWN_EVALUATION.is_in(release):

@@ -46,7 +46,8 @@ def trial_window(optimizer: DistributedOptimizer, params: Params) -> Window:
     center = params if optimizer.worker.pull else None
     carried = optimizer.carried
     statistics = {one.name: jnp.asarray(one.array) for one in carried.statistics} if carried else None
-    steps, loss = jnp.ones((), jnp.int32), jnp.zeros(())
+    steps = jnp.ones((), jnp.int32)
+    loss = jnp.zeros(())
     gradient = params if optimizer.worker.steps.takes != "local" else None
     client = Client(steps - 1, jnp.ones((), jnp.float32), steps - 1) if optimizer.visits else None
     window = Window(params, params, steps, gradient, local, jax.random.key(0), center, loss, statistics, client)
@@ -121,17 +122,21 @@ def exchange(optimizer: DistributedOptimizer, params: Params, workers: int) -> E
         params: θ̃₀.
         workers: n.
     """
-    worker, server, q = optimizer.worker, optimizer.server, optimizer.synchrony.quorums(workers)[-1]
+    worker = optimizer.worker
+    server = optimizer.server
+    q = optimizer.synchrony.quorums(workers)[-1]
     message, committed = trial_commit(optimizer, params)
     messages, pulled = repeated((message, params), q)
     state = server.init(params, workers)
-    who, none = jnp.arange(q), jnp.zeros(q, jnp.int32)
+    who = jnp.arange(q)
+    none = jnp.zeros(q, jnp.int32)
     update = server.update(Commits(who, none, messages, pulled, none + 1), state, params)
     told = None if update.replies is None else jax.tree.map(lambda leaf: leaf[0], update.replies)
     window = trial_window(optimizer, params)
     reply = params if told is None else told
     (adopted, local), landed = adopt_reply(optimizer, reply, landing(window), window.local, committed)
     names = "the center", "the server's state", "the parameters", "the worker's state"
-    before, after = (params, state, params, worker.init(params)), (update.center, update.state, adopted, landed)
+    before = (params, state, params, worker.init(params))
+    after = (update.center, update.state, adopted, landed)
     both = [dict(zip(names, each, strict=True)) for each in (before, after)]
     return Exchange(message, told, both[0], both[1], update.metrics, local)

@@ -73,7 +73,8 @@ class Needs(NamedTuple):
 
     def into(self, rule: State, kept: list[jax.Array]) -> State:
         """Return a rule's state with the leaves that were kept of another one."""
-        (leaves, structure), others = jax.tree.flatten(rule), iter(kept)
+        leaves, structure = jax.tree.flatten(rule)
+        others = iter(kept)
         chosen = [next(others) if own else leaf for leaf, own in zip(leaves, self.rule, strict=True)]
         return jax.tree.unflatten(structure, chosen)
 
@@ -102,7 +103,8 @@ def visited(
         absent: whether workers change their clients from round to round.
         local: the inner optimizer, if its state is kept for absent clients.
     """
-    worker, server = optimizer.worker, optimizer.server
+    worker = optimizer.worker
+    server = optimizer.server
 
     def needs(params: Params) -> Needs:
         return _needs(optimizer, local, params) if absent else Needs(False, False, [])
@@ -120,7 +122,8 @@ def visited(
 
     def init(center: Params, workers: int) -> State:
         counts_workers = not optimizer.synchrony.barrier(workers) and not _has_rows(server, center)
-        inner, kept = server.init(center, workers if counts_workers else clients), needs(center)
+        inner = server.init(center, workers if counts_workers else clients)
+        kept = needs(center)
         if not kept.any:
             return Roster(inner)
         first = Seat(center, local.init(center) if local and kept.local else None, worker.init(center))
@@ -135,9 +138,11 @@ def visited(
         result = inner._replace(state=Roster(inner.state), norm=norm, metrics=metrics)
         if left is None:
             return result
-        kept, (window, own, rule) = needs(center), left
+        kept = needs(center)
+        window, own, rule = left
         replies = repeated(inner.center, len(norm)) if inner.replies is None else inner.replies
-        hand_over, params = jax.vmap(partial(_adopt_for_client, optimizer, center)), None
+        hand_over = jax.vmap(partial(_adopt_for_client, optimizer, center))
+        params = None
         if kept.params:  # the reply is for the client that leaves; else for the one that comes
             params, own, rule = hand_over(replies, window, own, rule)
         rows = jnp.where(commits.worker == NOBODY, NOBODY, client.number)
@@ -185,7 +190,8 @@ def _needs(optimizer: DistributedOptimizer, local: optax.GradientTransformation 
 
     traced = jax.make_jaxpr(adopted)((params, params), jax.eval_shape(rule.init, params)).jaxpr
     used = {id(each) for each in (*traced.outvars, *(var for step in traced.eqns for var in step.invars))}
-    read, ends = [id(each) in used for each in traced.invars], 2 * len(jax.tree.leaves(params))
+    read = [id(each) in used for each in traced.invars]
+    ends = 2 * len(jax.tree.leaves(params))
     remembers = local is not None and bool(jax.tree.leaves(jax.eval_shape(local.init, params)))
     return Needs(any(read[:ends]), remembers, read[ends:])
 

@@ -1,117 +1,109 @@
-"""Shards and budgets: which samples a worker draws from, and how many local steps it takes."""
+"""How much a run trains: each worker's local steps, and the windows and updates that these give."""
 
-from collections.abc import Mapping
-from typing import Any
+import math
+from typing import NamedTuple
 
 import numpy as np
 
-from distopt.compat.corrections import HONEST_SHARDS
-from distopt.datasets import Dataset
-from distopt.datasets.partition import draw_shards, partition, users
-from distopt.datasets.sampler import steps_for
-from distopt.errors import ConfigError
-from distopt.optimizers.robust import attackers
-from distopt.rules import DistributedOptimizer
-from distopt.schema.choices import packaged
-from distopt.settings import flat
+from distopt.optimizers.schedules import CLOCKS
+from distopt.rules import windows
+from distopt.rules.synchrony import Synchrony
+from distopt.rules.windows import Judged, Until, WhenFree
+from distopt.training.plan.cohorts import Cohorts
 
 UNLIMITED = 2**31 - 1  # local steps of a worker that no budget limits
 
 
-def by_key(config: Mapping[str, Any], data: Dataset | None) -> tuple[Mapping[str, Any], Dataset | None]:
-    """Return the configuration with a worker for each key under `dataset.partition=key`, and the data.
+class Budget(NamedTuple):
+    """The local steps of all workers, and how they are cut into windows and joined into updates."""
 
-    These warn if another number of workers was asked for.
+    steps: np.ndarray  # of each worker, int64, shape (n,)
+    window: int  # λ
+    batch_size: int
+    max_updates: int | None  # `stop.updates`
+    until: Until  # what ends a window of the method before λ steps
+    synchrony: Synchrony  # when the method's commits make an update
+    cohorts: Cohorts | None = None  # the client of each worker in each round, with sampling or local epochs
+    shares: np.ndarray | None = None  # pₖ of each client, where they are sampled or weighted
+    speeds: tuple[float, ...] = ()  # of each worker relative to the fastest, in (0, 1]; (): not known, taken as 1
 
-    Raises:
-        DataError: the data have no keys.
-    """
-    if data is None or config["dataset"]["partition"] != "key":
-        return config, data
-    count, asked = len(users(data.keys)), config["workers"]
-    if asked not in (count, packaged("config")["workers"]):
-        words = f"workers={asked} is not used: dataset.partition=key makes {count:,} clients, one for each key"
-        data = data._replace(warnings=tuple(dict.fromkeys((*data.warnings, words))))
-    return {**config, "workers": count}, data
+    @property
+    def workers(self) -> int:
+        """n, the workers that really train."""
+        return len(self.steps)
 
+    @property
+    def clients(self) -> int:
+        """The number of clients, each with a shard; without sampling every worker is one."""
+        return self.cohorts.clients if self.cohorts else self.workers
 
-def divide(
-    config: Mapping[str, Any], data: Dataset | None, workers: int, samples: int | None = None
-) -> tuple[list[np.ndarray], np.ndarray]:
-    """Deal the training samples to the workers and turn the budget into local steps.
+    @property
+    def limited(self) -> bool:
+        """Whether the local steps end the run."""
+        return bool(self.steps.max() < UNLIMITED)
 
-    The honest workers share all samples, as in published benchmarks of robust aggregation. Each attacker gets a random
-    shard of their mean size. Attackers take their part of the epochs, so that their number does not change the steps.
+    @property
+    def counts_rounds(self) -> bool:
+        """Whether the budget is in rounds, since the commit order draws clients whose local epochs are not known."""
+        return bool(self.cohorts and self.cohorts.drawn and self.cohorts.windows is not None)
 
-    With a number of `samples`, as in a prediction, the shards are even and have only their lengths.
+    @property
+    def windows(self) -> list[int]:
+        """The number of windows of each worker; the fewest possible where windows may end early."""
+        if self.cohorts and self.cohorts.windows is not None:
+            return [self.cohorts.rounds] * self.workers
+        until = self.until if self.limited else None  # else there is no end to count up to
+        counts = []
+        for worker, steps in enumerate(self.steps.tolist()):
+            counts.append(windows.count(until, self.window, self.read_speed(worker), steps))
+        return counts
 
-    Returns:
-        One array of indices per worker, and the local steps of each, int64, shape (n,).
+    def count_window_steps(self, worker: int, sequence: int, remaining: int) -> int:
+        """Return the local steps of a worker's window number `sequence`, at most `remaining`."""
+        if self.cohorts and self.cohorts.windows is not None:
+            client = self.cohorts.client(worker, sequence - 1)
+            return min(int(self.cohorts.windows[client]), remaining)
+        return windows.length(self.until, self.window, sequence, self.read_speed(worker), remaining)
 
-    Raises:
-        ConfigError: fewer samples than shards, or a budget that such data do not have.
-    """
-    settings, total = config["dataset"], samples or (data.size if data else 0)
-    shared = settings.get("partition") == "shared"  # every worker holds all samples, and takes its part of the budget
-    borrowers = list_borrowers(config, workers)
-    honest = workers - len(borrowers)
-    if data is None or samples:
-        small, rest = (total, 0) if shared else divmod(total, honest)
-        longer = np.broadcast_to(np.int32(0), small + 1)
-        shards = [longer] * rest + [longer[:small]] * (honest - rest)
-        borrowed = [longer[:small]] * len(borrowers)
-    else:
-        shards = partition(total, data.keys, honest, settings["partition"], settings.get("alpha", 1.0), config["seed"])
-        borrowed = draw_shards(total, total // honest, len(borrowers), config["seed"])
-    for worker, shard in zip(borrowers, borrowed, strict=True):
-        shards.insert(worker, shard)
-    sizes = [-(-total // workers)] * workers if shared else [-(-len(shard) * honest // workers) for shard in shards]
-    return shards, steps_of(config, data.shape[0] if data and data.kind == "tokens" else None, sizes)
+    def read_speed(self, worker: int) -> float:
+        """Return a worker's local steps per second relative to the fastest worker's, in (0, 1]."""
+        return self.speeds[worker] if self.speeds else 1.0
 
+    @property
+    def quorum(self) -> int:
+        """The commits per update while every worker is active."""
+        return self.synchrony.quorums(self.workers)[-1]
 
-def list_borrowers(config: Mapping[str, Any], workers: int) -> tuple[int, ...]:
-    """Return the attackers that get no part of the partition, and borrow samples of the honest workers; ordered.
+    @property
+    def expected_updates(self) -> int | None:
+        """The number of updates that the budget allows; None if only the run will show it."""
+        if not self.limited or isinstance(self.until, Judged | WhenFree):
+            return self.max_updates
+        updates = self._count_updates()
+        return min(updates, self.max_updates or updates)
 
-    There are none where each worker is a user with samples of its own, or where nobody is honest.
-    """
-    if not (HONEST_SHARDS.is_in(config["release"]) and HONEST_SHARDS.concerns(flat(config))):
-        return ()
-    attacking = attackers(config["attack"], workers)
-    return attacking if len(attacking) < workers else ()
+    @property
+    def reach(self) -> dict[str, float]:
+        """How far each clock of a schedule gets; infinite if nothing limits it."""
+        if not self.limited:
+            return dict.fromkeys(CLOCKS, math.inf) | {"updates": self.max_updates or math.inf}
+        return {
+            "steps": int(self.steps.max()),
+            "share": 1,
+            "samples": int(self.steps.sum()) * self.batch_size,
+            "updates": self._count_updates(),
+        }
 
-
-def list_own_shards(config: Mapping[str, Any], shards: list[np.ndarray]) -> list[np.ndarray]:
-    """Return the shards without borrowed samples, so that no sample is in two of them."""
-    borrowers = list_borrowers(config, len(shards))
-    return [shard[:0] if worker in borrowers else shard for worker, shard in enumerate(shards)]
-
-
-def steps_of(config: Mapping[str, Any], tokens: int | None, sizes: list[int]) -> np.ndarray:
-    """Return the local steps of each worker, int64, shape (n,), by the first of the budgets that is set.
-
-    `steps` are those of each worker; `tokens` are those of all workers together, divided evenly; `epochs` are passes
-    over each worker's shard.
-
-    Args:
-        config: with these budgets and the batch size.
-        tokens: T, predicted in each sample; None if samples are no texts.
-        sizes: samples of each worker's shard, 0 without data.
-
-    Raises:
-        ConfigError: a budget in tokens for samples that have none.
-    """
-    workers, batch = len(sizes), config["batch_size"]
-    if config["steps"] is not None:
-        return np.full(workers, config["steps"], np.int64)
-    if config["tokens"] is not None:
-        if tokens is None:
-            raise ConfigError(f"tokens={config['tokens']}: the data are no text; set epochs or steps instead")
-        return np.full(workers, -(-config["tokens"] // (tokens * batch * workers)), np.int64)
-    if config["epochs"] is None or not any(sizes):
-        return np.full(workers, UNLIMITED, np.int64)
-    return np.array([steps_for(size, config["epochs"], batch) for size in sizes], np.int64)
-
-
-def whole_portions(budget: np.ndarray, optimizer: DistributedOptimizer, window: int) -> np.ndarray:
-    """Return the local steps of each worker, rounded up to whole windows where a window is a portion of the data."""
-    return -(-budget // window) * window if optimizer.worker.steps.passes else budget
+    def _count_updates(self) -> int:
+        """Return the number of updates that the local steps are enough for."""
+        if self.synchrony.whole:
+            return sorted(self.windows)[-self.quorum]
+        windows_by_group: dict[int, list[int]] = {}
+        for worker, count in enumerate(self.windows):
+            group = self.synchrony.group_of(worker, self.workers)
+            windows_by_group.setdefault(group, []).append(count)
+        updates = 0
+        for counts in windows_by_group.values():
+            waits_for_all = self.synchrony.quorum >= len(counts)
+            updates += max(counts) if waits_for_all else sum(counts) // self.synchrony.quorum
+        return updates

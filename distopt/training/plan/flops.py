@@ -29,23 +29,25 @@ def step_flops(experiment: Experiment) -> int:
     A product (m, k) × (k, n) counts 2 m k n. What else a step does is left out, as it is bound by memory; so a model
     without matrix products has 0.
     """
-    if eager := experiment.model.eager:
-        return int(experiment.batch_size * eager["flops"][1])
+    if eager := experiment.problem.model.eager:
+        return int(experiment.budget.batch_size * eager["flops"][1])
     name = f"flops of {_batch(experiment)}"
     return int(
-        shared(experiment, name, lambda: (operations(_gradient(experiment).jaxpr.jaxpr),), on=experiment.model)[0]
+        shared(experiment, name, lambda: (operations(_gradient(experiment).jaxpr.jaxpr),), on=experiment.problem.model)[
+            0
+        ]
     )
 
 
 def forward_flops(experiment: Experiment) -> int:
     """Return the operations of evaluating one sample; 0 if the model cannot be traced, which `shape_check` tells."""
-    task = experiment.model
+    task = experiment.problem.model
     if task.eager:
         return int(task.eager["flops"][0])
 
     def count() -> tuple[int]:
         try:
-            like = *task.initial, batch_shapes(experiment.dataset, 1)
+            like = *task.initial, batch_shapes(experiment.problem.dataset, 1)
             return (
                 operations(jax.make_jaxpr(lambda p, state, batch: task.forward(p, state, batch, None))(*like).jaxpr),
             )
@@ -62,20 +64,20 @@ def step_bytes(experiment: Experiment) -> int:
         found = _gradient(experiment, rewritten).lower().compile().memory_analysis()
         return (found.temp_size_in_bytes + found.output_size_in_bytes,)
 
-    return int(shared(experiment, f"bytes of {_batch(experiment)}", analyse, on=experiment.model)[0])
+    return int(shared(experiment, f"bytes of {_batch(experiment)}", analyse, on=experiment.problem.model)[0])
 
 
 def _batch(experiment: Experiment) -> str:
-    return f"a batch of {experiment.batch_size} in parts of {experiment.config['micro_batch_size']}"
+    return f"a batch of {experiment.budget.batch_size} in parts of {experiment.config['micro_batch_size']}"
 
 
 def gradient(experiment: Experiment, rewrite: Callable[[Any], Any] = rewritten) -> tuple[Callable[..., Any], tuple]:
     """Return the value and gradient of a batch as a function, and the shapes of its arguments; the first is frozen."""
-    task, micro = experiment.model, experiment.config["micro_batch_size"]
+    task, micro = experiment.problem.model, experiment.config["micro_batch_size"]
 
     # No array is made: nothing may compute before the launcher has begun.
     key, frozen = jax.eval_shape(lambda: jax.random.key(0)), task.converted.frozen if task.converted else {}
-    like = frozen, *task.initial, batch_shapes(experiment.dataset, experiment.batch_size), key
+    like = frozen, *task.initial, batch_shapes(experiment.problem.dataset, experiment.budget.batch_size), key
     return rewrite(lambda frozen, *given: value_and_grad(task.holding(frozen), micro)(*given)), like
 
 

@@ -34,10 +34,10 @@ def read_layout(config: Mapping[str, Any], task: Task, data: Dataset | None) -> 
 def describe_muon(experiment: Experiment) -> list[str]:
     """Return a line that says which matrices Muon takes, if it is the inner optimizer."""
     settings = experiment.config["local"]
-    if settings["name"] != "muon" or not experiment.layout.parameters:
+    if settings["name"] != "muon" or not experiment.problem.layout.parameters:
         return []
-    chosen = local.list_muon_matrices(settings, experiment.model.initial[0], experiment.layout)
-    matrices = [parameter for parameter in experiment.layout.parameters if parameter.is_matrix]
+    chosen = local.list_muon_matrices(settings, experiment.problem.model.initial[0], experiment.problem.layout)
+    matrices = [parameter for parameter in experiment.problem.layout.parameters if parameter.is_matrix]
     for_muon = [parameter.name for parameter in matrices if parameter.name in chosen]
     for_adam = [f"{parameter.name} ({parameter.role})" for parameter in matrices if parameter.name not in chosen]
     return [f"local=muon: Muon takes {listed(for_muon, 4)}; AdamW takes {listed(['all vectors', *for_adam], 8)}"]

@@ -27,16 +27,20 @@ def count_model_flops(experiment: Experiment) -> int:
     A product of the forward pass counts once, and once more for each operand that needs a gradient. So a dense layer
     counts three times, but the first layer and a frozen one twice.
     """
-    if experiment.model.eager:
+    if experiment.problem.model.eager:
         return step_flops(experiment)
 
     def count() -> tuple[int]:
-        task, (_, (frozen, params, *rest)) = experiment.model, gradient(experiment)
+        task, (_, (frozen, params, *rest)) = experiment.problem.model, gradient(experiment)
         traced = jax.make_jaxpr(lambda params, frozen, *rest: task.holding(frozen).loss(params, *rest))
         jaxpr, weights = traced(params, frozen, *rest).jaxpr, len(jax.tree.leaves(params))
         return (count_passes(jaxpr, [i < weights for i in range(len(jaxpr.invars))]).flops,)
 
-    return int(shared(experiment, f"model FLOPs of {experiment.batch_size} samples", count, on=experiment.model)[0])
+    return int(
+        shared(
+            experiment, f"model FLOPs of {experiment.budget.batch_size} samples", count, on=experiment.problem.model
+        )[0]
+    )
 
 
 def count_passes(jaxpr: Any, trained_inputs: Sequence[bool]) -> Count:

@@ -31,7 +31,7 @@ def choose_options(experiment: Experiment, options: dict[str, Any] | None) -> di
 
     XLA's newer code generator for fused operations takes half as long again, and small models gain nothing from it.
     """
-    if not experiment.shares_programs:
+    if not experiment.sizes.shares_programs:
         return options
     name = "xla_cpu_use_fusion_emitters"
     return (options or {}) | (quick() or {}) | ({name: False} if _has_flag(name) else {})
@@ -62,7 +62,7 @@ def shared(experiment: Experiment, name: str, make: Callable[[], Any], on: Hasha
     `make` may use only the experiment's model, local optimizer, rules and shapes. If `on` is given, for example the
     model, `make` may use only that; runs with other optimizers then share the program too.
     """
-    key = (experiment.program if on is None else on, name)
+    key = (experiment.sizes.program_key if on is None else on, name)
     program = _programs.pop(key, None) or make()
     _programs[key] = program
     while len(_programs) > (KEPT_IN_SEARCHES if experiment.config["launcher"].get("share_programs") else KEPT):
@@ -86,11 +86,11 @@ def program(
         donate: the argument of the function whose memory it may use for its results.
         options: of the compiler.
     """
-    bare, (names, values) = experiment.bare, numbers.of(experiment.source)
+    bare, (names, values) = experiment.without_samples, numbers.of(experiment.source)
 
     def compile_it() -> Callable[..., Any]:
         def function(values: jax.Array, *arguments: Any) -> Any:
-            return make(bare.taking(names, values))(*arguments)
+            return make(bare.with_numbers(names, values))(*arguments)
 
         donated = () if donate is None else donate + 1
         return jax.jit(function, donate_argnums=donated, compiler_options=choose_options(experiment, options))
@@ -101,5 +101,5 @@ def program(
 def family(experiment: Experiment) -> Hashable:
     """Return the key of programs that take an experiment's numbers as arguments: runs with equal keys share them."""
     if (source := experiment.source) is None:
-        return experiment.program
-    return experiment.model, source.key(numbers.taken(source)), *experiment.sizes
+        return experiment.sizes.program_key
+    return experiment.problem.model, source.key(numbers.taken(source)), *experiment.sizes.key

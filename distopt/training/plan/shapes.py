@@ -37,12 +37,12 @@ def replies(experiment: Experiment) -> bool:
 
 def count_gradients(experiment: Experiment) -> int:
     """Return how many gradients a local step takes."""
-    rules, method = experiment.optimizer, experiment.local
+    rules, method = experiment.method.optimizer, experiment.method.local
     if rules.worker.steps.gradient is None:
         return 1
 
     def trace() -> list[Any]:
-        params, _ = experiment.model.initial
+        params, _ = experiment.problem.model.initial
         losses: list[Any] = find_shapes(
             experiment.config, lambda p: trial_gradient(rules, p, method.init(p))[0], params
         )
@@ -59,8 +59,8 @@ def _traced(experiment: Experiment) -> tuple[Shapes, bool]:
 
 
 def _trace(experiment: Experiment) -> tuple[Shapes, bool]:
-    rules = experiment.optimizer
-    params, _ = experiment.model.initial
+    rules = experiment.method.optimizer
+    params, _ = experiment.problem.model.initial
     traced = find_shapes(experiment.config, lambda p: exchange(rules, p, experiment.workers), params)
     layout = Shapes(params, traced.message, traced.reply, params if rules.worker.pull else ())
     own = traced

@@ -28,7 +28,7 @@ REPEATS, TIMING_S = 25, 2.0  # steps that are timed, or fewer after so many seco
 def proxy_scale(experiment: Experiment) -> float:
     """Return how many times as many parameters the model of `cluster.proxy_for` has; 1 without one."""
     large = experiment.config["cluster"]["proxy_for"]
-    return float(large / experiment.parameters) if large else 1.0
+    return float(large / experiment.problem.parameters) if large else 1.0
 
 
 def step_seconds(experiment: Experiment) -> float:
@@ -38,13 +38,13 @@ def step_seconds(experiment: Experiment) -> float:
         return float(step["seconds"])
     if name == HERE:
         gpus.take()  # a step is timed where it would be trained
-        return proxy_scale(experiment) * timed_step(experiment) / experiment.devices
+        return proxy_scale(experiment) * timed_step(experiment) / experiment.sizes.devices
     if not (flops := model_flops(experiment)):
         raise ConfigError(
             f"cluster.step.accelerator={name}: matrix products do not decide this model's step time; "
             "set cluster.step.seconds instead"
         )
-    return float(flops / (1e12 * select_peak(experiment).tflops * step["mfu"] * experiment.devices))
+    return float(flops / (1e12 * select_peak(experiment).tflops * step["mfu"] * experiment.sizes.devices))
 
 
 class Peak(NamedTuple):
@@ -60,9 +60,9 @@ def select_peak(experiment: Experiment) -> Peak:
     peaks = ACCELERATORS[config["cluster"]["step"]["accelerator"]]
     if config["cluster"]["proxy_for"] or is_stand_in(experiment):
         return Peak(peaks.half, "16 bits, assumed for a model of which only the size is known")
-    if experiment.precision != "float32" and not peaks.has_bfloat16 and BFLOAT16_PEAK.is_in(config["release"]):
+    if experiment.sizes.precision != "float32" and not peaks.has_bfloat16 and BFLOAT16_PEAK.is_in(config["release"]):
         return Peak(peaks.default, "float32, as it has no bfloat16 units")
-    if experiment.precision != "float32" or not ACCELERATOR_STEP.is_in(config["release"]):
+    if experiment.sizes.precision != "float32" or not ACCELERATOR_STEP.is_in(config["release"]):
         return Peak(peaks.half, "16 bits")
     if config["matmul_precision"] in ("highest", "float32"):
         return Peak(peaks.highest, f"float32 at matmul_precision={config['matmul_precision']}")
@@ -71,24 +71,24 @@ def select_peak(experiment: Experiment) -> Peak:
 
 def is_stand_in(experiment: Experiment) -> bool:
     """Return whether a model is only a number of parameters, as `--parameters` gives it."""
-    params = experiment.model.initial[0]
-    return experiment.dataset is not None and not isinstance(params, dict) and not forward_flops(experiment)
+    params = experiment.problem.model.initial[0]
+    return experiment.problem.dataset is not None and not isinstance(params, dict) and not forward_flops(experiment)
 
 
 def count_tokens(experiment: Experiment) -> int:
     """Return the tokens of a local step; a sample that is no text counts as one."""
-    data = experiment.dataset
-    return experiment.batch_size * (data.shape[0] if data and data.kind == "tokens" else 1)
+    data = experiment.problem.dataset
+    return experiment.budget.batch_size * (data.shape[0] if data and data.kind == "tokens" else 1)
 
 
 def model_flops(experiment: Experiment) -> float:
     """Return the model FLOPs of a step of the model that is simulated; of a stand-in, six per parameter and token."""
-    if (data := experiment.dataset) is None or data.sparse or data.kind in ("ratings", "ranking"):
+    if (data := experiment.problem.dataset) is None or data.sparse or data.kind in ("ratings", "ranking"):
         return 0.0  # a sample touches few of the parameters
     if forward_flops(experiment):
         count = count_model_flops if ACCELERATOR_STEP.is_in(experiment.config["release"]) else step_flops
         return proxy_scale(experiment) * count(experiment)
-    return proxy_scale(experiment) * PASSES * 2 * experiment.parameters * count_tokens(experiment)
+    return proxy_scale(experiment) * PASSES * 2 * experiment.problem.parameters * count_tokens(experiment)
 
 
 def timed_step(experiment: Experiment) -> float:
@@ -97,18 +97,18 @@ def timed_step(experiment: Experiment) -> float:
     Raises:
         ConfigError: the model is a stand-in, or does not fit into the memory.
     """
-    params, stand_in = experiment.model.initial[0], is_stand_in(experiment)
+    params, stand_in = experiment.problem.model.initial[0], is_stand_in(experiment)
     if stand_in or COPIES * tree_bytes(params) > memory.free():
         why = "--parameters gives no model to time" if stand_in else "the model is too large for this machine"
         raise ConfigError(f"cluster.step.accelerator={HERE}: {why}; name an accelerator, or set cluster.step.seconds")
-    name = f"time of a batch of {experiment.batch_size}"
-    return float(shared(experiment, name, lambda: (_time_on_device(experiment),), on=experiment.model)[0])
+    name = f"time of a batch of {experiment.budget.batch_size}"
+    return float(shared(experiment, name, lambda: (_time_on_device(experiment),), on=experiment.problem.model)[0])
 
 
 def _time_on_device(experiment: Experiment) -> float:
-    module_device.place(experiment.config, experiment.model)
+    module_device.place(experiment.config, experiment.problem.model)
     try:
-        with experiment.model.choose_backend():
+        with experiment.problem.model.choose_backend():
             return _timed(experiment)
     finally:
         module_device.release()

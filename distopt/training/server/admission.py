@@ -35,7 +35,8 @@ class Admission:
         self.pulled = [0] * workers  # the version of the center that each worker pulled last
         everyone = sorted(range(workers) if active is None else active)
         first = 1 if synchrony.start_after else len(everyone)
-        self.active, self.late = set(everyone[:first]), set(everyone[first:])
+        self.active = set(everyone[:first])
+        self.late = set(everyone[first:])
         self.held: set[int] = set()  # workers that wait, too far ahead (`bound`), or too late (`rejoins`)
         self._synchrony = synchrony
         self._group = [synchrony.group_of(k, workers) for k in range(workers)]
@@ -69,7 +70,9 @@ class Admission:
 
     def load(self, saved: Mapping[str, Any]) -> None:
         """Restore what `save` returned."""
-        self.version, self.pulled, self._applied = saved["version"], [*saved["pulled"]], [*saved["counts"]]
+        self.version = saved["version"]
+        self.pulled = [*saved["pulled"]]
+        self._applied = [*saved["counts"]]
         self._met = [*saved["met"]]
         self.active, self.late, self.held, self._gone = (
             set(saved[name]) for name in ("active", "late", "held", "gone")
@@ -107,7 +110,8 @@ class Admission:
 
     def _meet(self, worker: int, last: bool, partner: int) -> Verdict:
         """Count a meeting, which changes the values of both workers."""
-        staleness, self._met[worker] = self._met[worker], 0
+        staleness = self._met[worker]
+        self._met[worker] = 0
         if partner >= 0:
             self._met[partner] += 1
         return self.commit(worker, last)._replace(staleness=(staleness,))
@@ -174,7 +178,8 @@ class Admission:
 
     def _late(self, worker: int) -> bool:
         """Return whether the center has moved more than `max_staleness` times since a worker's pull."""
-        most, period = self._synchrony.max_staleness, self._synchrony.period
+        most = self._synchrony.max_staleness
+        period = self._synchrony.period
         return most is not None and self.version // period - self.pulled[worker] // period > most
 
     def _quorum(self, group: int) -> int:
@@ -209,7 +214,8 @@ class Admission:
         """Let late workers start after `start_after` updates, or once no other worker is active."""
         if not self.late or (self.version < self._synchrony.start_after and self.active):
             return ()
-        joined, self.late = tuple(sorted(self.late)), set()
+        joined = tuple(sorted(self.late))
+        self.late = set()
         self.active.update(joined)
         self._left.update(self._group[k] for k in joined)
         self._at[0] += len(joined)
@@ -243,11 +249,13 @@ class Admission:
         if bound is not None:
             while self.active and not self._at[self._slowest]:
                 self._slowest += 1
-            ahead, waiting = self._slowest + bound, self.held.union(committers)
+            ahead = self._slowest + bound
+            waiting = self.held.union(committers)
             self.held = {k for k in waiting if k in self.active and self._applied[k] > ahead}
             committers = tuple(sorted(waiting - self.held))
         elif self.held:
-            committers, self.held = tuple(sorted(self.held.union(committers))), set()
+            committers = tuple(sorted(self.held.union(committers)))
+            self.held = set()
         for k in committers:
             if self._synchrony.answered(self._applied[k]):
                 self.pulled[k] = self.version

@@ -52,7 +52,8 @@ class Ledger(Server):
 
     def reset(self, center: Params, workers: int) -> None:
         """Start over, at version 0."""
-        self.center, self.state = center, ()
+        self.center = center
+        self.state = ()
         self.admission = Admission(self.optimizer.synchrony, workers)
         self.applied = [0] * workers
         self.pending: dict[int, Delivery] = {}  # commits whose workers wait for their turn
@@ -74,7 +75,8 @@ class Ledger(Server):
     def load(self, arrays: Mapping[str, Any], numbers: Mapping[str, Any]) -> None:
         """Restore what `save` returned."""
         self.admission.load(numbers["admission"])
-        self.applied, self.gone = [*numbers["applied"]], {worker: Gone(*each) for worker, *each in numbers["gone"]}
+        self.applied = [*numbers["applied"]]
+        self.gone = {worker: Gone(*each) for worker, *each in numbers["gone"]}
         for worker, each in self.gone.items():
             self.ends[worker] = each.last
 
@@ -188,7 +190,8 @@ class RoundLedger(Ledger):
         number = self.applied[worker]
         there, heard = self._heard_in(number)
         row = there.index(worker)
-        sources, weights = heard.sources[row].tolist(), heard.weights[row].tolist()
+        sources = heard.sources[row].tolist()
+        weights = heard.weights[row].tolist()
         heard_of = [(k, w) for i, (k, w) in enumerate(zip(sources, weights, strict=True)) if i == 0 or k != worker]
         if any(self.applied[k] < number - self.peering.lag for k, _ in heard_of[1:]):
             return None

@@ -4,10 +4,14 @@ import math
 from collections.abc import Mapping
 from typing import Any, NamedTuple
 
-from distopt.errors import DistoptError
-from distopt.rules import Message, Params, Reply
+import jax
+import numpy as np
 
-FINITE = "center is finite"  # among what is measured of an update; whoever records that takes it out
+from distopt.errors import DistoptError
+from distopt.rules import Links, Message, Params, Reply
+
+Column = jax.Array | np.ndarray  # a value per commit, shape (q,), or one for the update, shape ()
+FINITE = "center is finite"  # among the metrics of a vectorized update; whoever records that takes it out
 
 
 class Diverged(DistoptError):
@@ -40,6 +44,28 @@ class Delivery(NamedTuple):
     server_s: float = 0.0  # of the server's work on it, if that is known beforehand
 
 
+class CommitOrigins(NamedTuple):
+    """Where the q commits of an update come from: the arguments of `fold_lists` after the messages."""
+
+    workers: np.ndarray  # int32, shape (q,)
+    staleness: np.ndarray  # likewise
+    steps: np.ndarray  # of their windows, likewise
+    pulled: list[Params] | None  # the center that each pulled last; None: all pulled the current one
+    links: Links | None = None  # whom each hears, if workers exchange with neighbours
+
+    def select(self, places: list[int]) -> "CommitOrigins":
+        """Return the origins of some of the commits to a server."""
+        pulled = None if self.pulled is None else [self.pulled[place] for place in places]
+        return CommitOrigins(self.workers[places], self.staleness[places], self.steps[places], pulled)
+
+
+class RuleOutput(NamedTuple):
+    """What an update gives besides the new center and state."""
+
+    measured: Mapping[str, Column] = {}
+    replies: Mapping[int, Reply] = {}  # by worker; whoever has none gets the center
+
+
 class Dropped(NamedTuple):
     """A commit that was answered with the center and not applied."""
 
@@ -60,10 +86,11 @@ class Applied(NamedTuple):
     staleness: list[int]
     pulled: list[Params] | None  # by the committers; None: all of them pulled `before`
     replies: dict[int, Reply]  # of all answered workers
-    measured: Mapping[str, Any]  # arrays: per commit, shape (q,), or per update, shape ()
+    measured: Mapping[str, Column]  # by the names that the table `commits` gives them
     refused: tuple[int, ...] = ()  # committers whose commit was left out; their replies are the center
     dropped: Dropped | None = None
     after: Params = None  # the center that it has made, until that is checked; None: there is nothing to check
+    is_center_finite: jax.Array | None = None  # the result of that check, shape ()
 
     @property
     def samples(self) -> int:

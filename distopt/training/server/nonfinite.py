@@ -13,26 +13,25 @@ import jax.numpy as jnp
 import numpy as np
 
 from distopt.rules import Message, Params, State
+from distopt.training.server.messages import CommitOrigins
+from distopt.training.server.update import Folded
 
 
 class Sifted(NamedTuple):
     """An update without its commits that are not finite."""
 
-    folded: Any  # `distopt.training.server.update.Folded` of the kept commits; None: no commit was kept
+    folded: Folded | None  # of the kept commits; None: no commit was kept
     kept: list[int]  # places of the kept commits among all of the update
-    measured: dict[str, Any]  # of all commits, shape (q,); NaN where there is nothing to measure
+    measured: dict[str, np.ndarray]  # of all commits, shape (q,); NaN where there is nothing to measure
 
 
-def sift(
-    fold: Callable[..., Any],
+def fold_finite(
+    fold: Callable[..., Folded],
     center: Params,
     state: State,
     messages: Sequence[Message],
     loss: Sequence[Any],
-    who: np.ndarray,
-    staleness: np.ndarray,
-    steps: np.ndarray,
-    pulled: list[Params] | None,
+    origins: CommitOrigins,
 ) -> Sifted:
     """Fold the finite commits of an update; fold none if the center would not be finite.
 
@@ -42,20 +41,16 @@ def sift(
         state: of the server rule; it is copied, because `fold` donates it.
         messages: of the q committers; None for one that is left out in any case.
         loss: of their windows.
-        who: the committers, shape (q,).
-        staleness: of their commits, shape (q,).
-        steps: of their windows, shape (q,).
-        pulled: the centers they pulled; None: all of them `center`.
+        origins: of the commits.
     """
-    measured: dict[str, Any] = {"commit_norm": np.full(len(who), np.nan)}
+    measured: dict[str, np.ndarray] = {"commit_norm": np.full(len(messages), np.nan)}
     finite = [math.isfinite(value) for value in jax.device_get(list(loss))]
     tried = [i for i, message in enumerate(messages) if message is not None]
     while tried:
-        some = [messages[i] for i in tried]
-        seen = None if pulled is None else [pulled[i] for i in tried]
-        folded = fold(center, jax.tree.map(jnp.array, state), some, who[tried], staleness[tried], steps[tried], seen)
+        candidates = [messages[i] for i in tried]
+        folded = fold(center, jax.tree.map(jnp.array, state), candidates, *origins.select(tried))
         for name, values in {"commit_norm": folded.norm, **folded.update.metrics}.items():
-            measured.setdefault(name, np.full(len(who), np.nan))[tried] = np.asarray(values)
+            measured.setdefault(name, np.full(len(messages), np.nan))[tried] = np.asarray(values)
         good = [i for i in tried if finite[i] and math.isfinite(measured["commit_norm"][i])]
         if good == tried:
             if is_finite(folded.update.center):

@@ -34,9 +34,11 @@ def cut(tree: Any, part: Part) -> tuple[Any, ...]:
     """Return a part of a tree: views where its leaves are NumPy arrays. Every shard gets a commit's statistics."""
     if isinstance(tree, Sent):
         return tree._replace(rule=cut(tree.rule, part))
-    pieces, first = [], 0
+    pieces = []
+    first = 0
     for leaf in jax.tree.leaves(tree):
-        start, stop = max(part.start - first, 0), min(part.stop - first, leaf.size)
+        start = max(part.start - first, 0)
+        stop = min(part.stop - first, leaf.size)
         if start < stop:
             pieces.append(leaf.reshape(-1)[start:stop])
         first += leaf.size
@@ -48,10 +50,12 @@ def join(pieces: Sequence[tuple[Any, ...]], like: Any) -> Any:
     if isinstance(first := pieces[0], Evaluated):
         params, _, averages = zip(*pieces, strict=True)
         return Evaluated(join(params, like), first.statistics, first.average and join(averages, like))
-    rest, leaves = [np.asarray(piece) for part in pieces for piece in part], []
+    rest = [np.asarray(piece) for part in pieces for piece in part]
+    leaves = []
     shapes, structure = jax.tree.flatten(like)
     for leaf in shapes:
-        found, size = [], 0
+        found = []
+        size = 0
         while size < leaf.size:
             found.append(rest.pop(0))
             size += found[-1].size

@@ -60,8 +60,11 @@ class Region:
     """
 
     def __init__(self, number: int, server: Server, above: Above, programs: Programs, trips: Trips) -> None:
-        self.number, self.server, self.trips = number, server, trips
-        self._waits, self._programs = above.waits, programs
+        self.number = number
+        self.server = server
+        self.trips = trips
+        self._waits = above.waits
+        self._programs = programs
         self.start = server.center  # when it last adopted a reply
         self.state = above.rules.worker.init(server.center)
         self.sent, _ = trial_commit(above.rules, server.center)  # its last commit
@@ -76,30 +79,37 @@ class Region:
         commits = self.trips.updated(self.number, done=not self.server.active)
         if commits:
             self.commit()
-        applied, q = self.server.measure(applied), len(applied.deliveries)
+        q = len(applied.deliveries)
+        applied = self.server.measure(applied)
         last = (np.arange(q) == q - 1) * commits  # its row has what is exchanged with the global server
         wide = {name: last * tree_bytes(tree) for name, tree in zip(WIDE, (self.sent, self.start), strict=True)}
         applied = applied._replace(measured={**applied.measured, "region": np.full(q, self.number), **wide})
         if commits and self._waits:
-            self.held, applied = sorted(applied.replies), applied._replace(replies={})
+            self.held = sorted(applied.replies)
+            applied = applied._replace(replies={})
         return applied, commits
 
     def commit(self) -> None:
         """Make a commit of what the region has learnt since it last adopted a reply."""
-        self.steps, self.sequence = self.trips.since[self.number], self.sequence + 1
+        self.steps = self.trips.since[self.number]
+        self.sequence = self.sequence + 1
         self.sent, self.state = self._programs.commit(self.start, self.server.center, np.int32(self.steps), self.state)
 
     @property
     def delivery(self) -> Delivery:
         """The last commit."""
-        sent, last = (self.number, self.sequence, self.sent, self.steps), not self.server.active
+        sent = (self.number, self.sequence, self.sent, self.steps)
+        last = not self.server.active
         return Delivery(*sent, 0, {}, 0.0, 0.0, tree_bytes(self.sent), last)
 
     def merge(self, reply: Reply) -> dict[int, Reply]:
         """Adopt the reply to the last commit; return the replies to the workers that waited for it."""
-        server, steps = self.server, np.int32(self.trips.since[self.number])
+        server = self.server
+        steps = np.int32(self.trips.since[self.number])
         server.center, self.state = self._programs.adopt(reply, self.start, server.center, steps, self.state)
-        self.start, held, self.held = server.center, self.held, []
+        self.start = server.center
+        held = self.held
+        self.held = []
         self.trips.merged(self.number)
         for worker in held:
             server.replies[worker] = server.pull(worker)
@@ -145,12 +155,15 @@ class Regions:
         guarded: bool = False,
     ) -> None:
         assert optimizer.above, "else all workers have the same server"
-        rules, members = optimizer.above, members_of(optimizer, workers)
-        self._trips, programs = Trips(len(members), rules.period), Programs.of(rules)
+        rules = optimizer.above
+        members = members_of(optimizer, workers)
+        self._trips = Trips(len(members), rules.period)
+        programs = Programs.of(rules)
         servers = [Server(optimizer, center, workers, program, guarded=guarded, members=own) for own in members]
         self._regions = [Region(i, server, rules, programs, self._trips) for i, server in enumerate(servers)]
         self._of = {worker: region for region, own in zip(self._regions, members, strict=True) for worker in own}
-        self._servers, self._above = servers, Server(rules.rules, center, len(members), above)
+        self._servers = servers
+        self._above = Server(rules.rules, center, len(members), above)
         self._replies: list[Reply] = [center] * len(members)
         self._reached: set[int] = set()  # regions under way whose commit has reached the server above
         self._answered: set[int] = set()  # of these, those that it has answered
@@ -248,9 +261,11 @@ class Regions:
             for given, fields in zip((arrays, numbers), SAVED, strict=True):
                 vars(region).update({field: given[name][i] for name, field in fields.items()})
         self._replies = [*arrays["replies"]]
-        self._reached, self._answered = set(numbers["reached"]), set(numbers["answered"])
+        self._reached = set(numbers["reached"])
+        self._answered = set(numbers["answered"])
         self._trips.load(numbers["trips"])
-        self.version, self._known = numbers["version"], numbers["known"]
+        self.version = numbers["version"]
+        self._known = numbers["known"]
         for number in sorted(self._reached - self._answered):  # they wait for their quorum again
             self._arrive(number)
 
@@ -263,7 +278,8 @@ class Regions:
         try:
             return self._servers[0].rows(applied, time_s)
         except Diverged:
-            self.version, self._above.center = applied.version - 1, applied.before
+            self.version = applied.version - 1
+            self._above.center = applied.before
             raise
 
     def _arrive(self, region: int) -> None:

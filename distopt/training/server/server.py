@@ -1,33 +1,32 @@
 """The parameter server: the single writer of the center. No I/O, no clock; the same object in every launcher."""
 
-import math
 from collections.abc import Callable, Mapping, Sequence
 from functools import cached_property
-from typing import Any, NoReturn
+from typing import Any
 
 import jax
 import jax.numpy as jnp
 import numpy as np
 
-from distopt.records import Row, commit_row
-from distopt.rules import DistributedOptimizer, Evaluated, Links, Message, Params, Reply, State
+from distopt.records import Row
+from distopt.rules import DistributedOptimizer, Evaluated, Links, Message, Params, Reply, State, Update
 from distopt.rules.peering import Gone, Peering
 from distopt.system import process
 from distopt.training.pipeline.trial import trial_commit
 from distopt.training.server.admission import Admission, Verdict
 from distopt.training.server.messages import (
-    FINITE,
     Applied,
+    CommitOrigins,
     Delivery,
     Diverged,
     Dropped,
     Misfit,
-    diverged,
-    diverged_at_server,
+    RuleOutput,
 )
-from distopt.training.server.nonfinite import all_finite, sift
+from distopt.training.server.nonfinite import all_finite, fold_finite
+from distopt.training.server.rows import tabulate_commits
 from distopt.training.server.update import Folded, compile_fold, distance_program, finish, idle
-from distopt.trees import fetched, owned, tree_bytes
+from distopt.trees import owned, tree_bytes
 
 
 class Server:
@@ -71,7 +70,7 @@ class Server:
         self._latest: Reply | None = None  # what the last update replied, also to the late; None: the center
         self.gone: dict[int, Gone] = {}  # lost workers whose neighbours go on without them
         self.refused: set[int] = set()  # workers whose last commit was refused: their reply is the center
-        self._together = self.optimizer.synchrony.barrier(workers)
+        self._has_barrier = self.optimizer.synchrony.barrier(workers)
         self._emptied = False
 
     def _reset_state(self, workers: int) -> None:
@@ -141,12 +140,12 @@ class Server:
         """Continue without lost workers; return the updates and answers that waited only for them."""
         for worker in workers:
             self.forget(worker)
-        found = []
+        effects = []
         for worker in workers:
             verdict = self.admission.lose(worker)
             if verdict.committers or verdict.released:
-                found.append(self._carry_out(verdict))  # before the next verdict, which may be another update
-        return found
+                effects.append(self._carry_out(verdict))  # before the next verdict, which may be another update
+        return effects
 
     def suspend(self, worker: int) -> Applied | None:
         """Continue without a worker until it pulls the center; return the answers that waited only for it."""
@@ -168,12 +167,16 @@ class Server:
 
     def load(self, arrays: Mapping[str, Any], numbers: Mapping[str, Any]) -> None:
         """Restore what `save` returned; workers must send commits that waited for their quorum again."""
-        self.center, self.state, self._latest = arrays["center"], arrays["state"], arrays.get("latest")
+        self.center = arrays["center"]
+        self.state = arrays["state"]
+        self._latest = arrays.get("latest")
         self.admission.load(numbers["admission"])
-        self.applied, self.pending = list(numbers["applied"]), {}
+        self.applied = list(numbers["applied"])
+        self.pending = {}
         for worker, pulled in zip(self._everyone, arrays["pulled"], strict=True):
             self.pulled[worker] = pulled
-        self.replies, self.refused = [self.center] * len(self.pulled), set(numbers["refused"])
+        self.replies = [self.center] * len(self.pulled)
+        self.refused = set(numbers["refused"])
 
     def pull(self, worker: int) -> Params:
         """Note that a worker pulls the center without a commit, and return the center.
@@ -212,93 +215,122 @@ class Server:
         """Return what is evaluated and kept: the center, or a copy of the optimizer's `Result`."""
         if not self.optimizer.keeps_more:
             return self.center
-        found = self.optimizer.evaluated(self.center, self.state)
-        return jax.tree.map(jnp.copy, found)  # a copy, because the state gets donated
+        result = self.optimizer.evaluated(self.center, self.state)
+        return jax.tree.map(jnp.copy, result)  # a copy, because the state gets donated
 
     def warm_up(self, message: Message) -> None:
         """Compile the update for full quorums of commits shaped like `message`; at version 0 it changes nothing."""
         message = jax.tree.map(lambda m: jnp.zeros(m.shape, m.dtype), message)
         for q in self.optimizer.synchrony.quorums(len(self.pulled)):
-            whence = self._whence(range(q), [0] * q, [1] * q)
-            all_finite(jax.block_until_ready(self._fold(self.center, self.state, [message] * q, *whence)).update.center)
+            origins = self._gather_origins(range(q), [0] * q, [1] * q)
+            folded = jax.block_until_ready(self._fold(self.center, self.state, [message] * q, *origins))
+            all_finite(folded.update.center)
+            del folded  # it holds the state
             self._reset_state(len(self.pulled))  # making it again takes less memory than a copy
-            if (pulled := whence[3]) is not None:
-                distance_program(self.center, pulled)
+            if origins.pulled is not None:
+                distance_program(self.center, origins.pulled)
 
-    def _whence(
+    def _gather_origins(
         self, workers: Sequence[int], staleness: Sequence[int], steps: Sequence[int], partner: int | None = None
-    ) -> tuple[Any, ...]:
-        """Return what the update now due is told besides messages: the arguments of `fold_lists` from `worker` on."""
-        pulled = None if self._together else [self.pulled[worker] for worker in workers]
-        told = (*(np.array(each, np.int32) for each in (workers, staleness, steps)), pulled)
-        if self.peering is None:
-            return told
-        heard = self.peering.heard(max(1, self.version), workers, partner, self.gone)
-        return *told, Links(jnp.asarray(heard.sources), jnp.asarray(heard.weights))
+    ) -> CommitOrigins:
+        """Return what the update that is due is told besides the messages."""
+        links = None
+        if self.peering is not None:
+            heard = self.peering.heard(max(1, self.version), workers, partner, self.gone)
+            links = Links(jnp.asarray(heard.sources), jnp.asarray(heard.weights))
+        return CommitOrigins(
+            workers=np.array(workers, np.int32),
+            staleness=np.array(staleness, np.int32),
+            steps=np.array(steps, np.int32),
+            pulled=None if self._has_barrier else [self.pulled[worker] for worker in workers],
+            links=links,
+        )
 
     def _carry_out(self, verdict: Verdict) -> Applied:
         """Update the center if there is a quorum, and answer the released workers."""
-        before, deliveries = self.center, [self.pending.pop(worker) for worker in verdict.committers]
-        pulled, measured, told = None, dict[str, Any](), dict[int, Reply]()
+        before = self.center
+        deliveries = [self.pending.pop(worker) for worker in verdict.committers]
+        pulled = None
+        output = RuleOutput()
         if deliveries:
-            steps, partner = [d.steps for d in deliveries], deliveries[0].partner
-            whence = self._whence(verdict.committers, verdict.staleness, steps, partner)
-            pulled = whence[3]
-            measured, told = self._update(deliveries, *whence)
-        for d in deliveries:
-            self.applied[d.worker] = d.sequence
-        replies = self._reply(verdict, told)
-        heads = [d._replace(message=None) for d in deliveries]
-        refused = tuple(self.refused.intersection(verdict.committers))
-        staleness = list(verdict.staleness)
-        after = self.center if deliveries and not (self._guarded or self.peering) else None
-        return Applied(self.version, before, heads, staleness, pulled, replies, measured, refused, after=after)
+            steps = [delivery.steps for delivery in deliveries]
+            origins = self._gather_origins(verdict.committers, verdict.staleness, steps, deliveries[0].partner)
+            pulled = origins.pulled
+            update_center = self._fold_finite_commits if self._guarded else self._fold_commits
+            output = update_center(deliveries, origins)
+        for delivery in deliveries:
+            self.applied[delivery.worker] = delivery.sequence
+        replies = self._answer_workers(verdict, output.replies)
+        needs_check = deliveries and not (self._guarded or self.peering)
+        return Applied(
+            version=self.version,
+            before=before,
+            deliveries=[delivery._replace(message=None) for delivery in deliveries],
+            staleness=list(verdict.staleness),
+            pulled=pulled,
+            replies=replies,
+            measured=output.measured,
+            refused=tuple(self.refused.intersection(verdict.committers)),
+            after=self.center if needs_check else None,
+        )
 
-    def _update(self, deliveries: list[Delivery], *whence: Any) -> tuple[dict[str, Any], dict[int, Reply]]:
-        """Update the center; return what was measured of the commits, and the rule's own replies."""
-        messages, workers = [d.message for d in deliveries], [d.worker for d in deliveries]
-        kept = list(range(len(deliveries)))
-        if self._guarded:
-            loss = [d.measured["loss"] for d in deliveries]
-            folded, kept, measured = sift(self._fold, self.center, self.state, messages, loss, *whence)
-            accepted = {workers[i] for i in kept}
-            self.refused = self.refused.union(workers) - accepted
-            if folded is None:
-                if self.optimizer.synchrony.period > 1:  # the refused update keeps its place in the period
-                    self._idle(1)
-                return measured, {}
-        else:
-            folded = self._fold(self.center, self.state, messages, *whence)
-            measured = {"commit_norm": folded.norm, **folded.update.metrics}
-        self.center, self.state, told = folded.update.center, folded.update.state, folded.update.replies
-        return measured, dict(zip((workers[i] for i in kept), told or (), strict=bool(told)))
+    def _fold_commits(self, deliveries: Sequence[Delivery], origins: CommitOrigins) -> RuleOutput:
+        """Update the center with all commits."""
+        messages = [delivery.message for delivery in deliveries]
+        folded = self._fold(self.center, self.state, messages, *origins)
+        replies = self._install_update(folded.update, origins.workers.tolist())
+        return RuleOutput({"commit_norm": folded.norm, **folded.update.metrics}, replies)
 
-    def _reply(self, verdict: Verdict, told: Mapping[int, Reply]) -> dict[int, Reply]:
-        """Return the replies of the answered workers, from the rule (`told`) or the center, and note what they pull."""
+    def _fold_finite_commits(self, deliveries: Sequence[Delivery], origins: CommitOrigins) -> RuleOutput:
+        """Update the center with the finite commits, and note the workers of the others as refused."""
+        messages = [delivery.message for delivery in deliveries]
+        losses = [delivery.measured["loss"] for delivery in deliveries]
+        sifted = fold_finite(self._fold, self.center, self.state, messages, losses, origins)
+        accepted = [deliveries[place].worker for place in sifted.kept]
+        self.refused = self.refused.union(origins.workers.tolist()).difference(accepted)
+        if sifted.folded is not None:
+            return RuleOutput(sifted.measured, self._install_update(sifted.folded.update, accepted))
+        if self.optimizer.synchrony.period > 1:  # the refused update keeps its place in the period
+            self._idle(1)
+        return RuleOutput(sifted.measured)
+
+    def _install_update(self, update: Update, workers: Sequence[int]) -> dict[int, Reply]:
+        """Take the center and the state of an update; return the rule's own replies to its workers, if it has any."""
+        self.center = update.center
+        self.state = update.state
+        return dict(zip(workers, update.replies, strict=True)) if update.replies else {}
+
+    def _answer_workers(self, verdict: Verdict, rule_replies: Mapping[int, Reply]) -> dict[int, Reply]:
+        """Return the replies to the released workers, from the rule or else the center, and note what they pull."""
         synchrony = self.optimizer.synchrony
-        answered = [k for k in verdict.released if synchrony.answered(self.applied[k]) or k in self.refused]
         if verdict.committers and synchrony.max_staleness is not None:
-            self._latest = next(iter(told.values()), None)
-        for worker in answered:
+            self._latest = next(iter(rule_replies.values()), None)
+        replies = {}
+        for worker in verdict.released:
+            is_refused = worker in self.refused
+            if not is_refused and not synchrony.answered(self.applied[worker]):
+                continue
             self.admission.pull(worker)
             self.pulled[worker] = self.center
-            refused = self._latest is None or worker in self.refused
-            self.replies[worker] = told.get(worker, self.center if refused else self._latest)
-        return {worker: self.replies[worker] for worker in answered}
+            default = self.center if is_refused or self._latest is None else self._latest
+            self.replies[worker] = rule_replies.get(worker, default)
+            replies[worker] = self.replies[worker]
+        return replies
 
     def measure(self, applied: Applied) -> Applied:
         """Start to compute how far the center has moved since each committer pulled, and whether it is finite."""
         if "distance" in applied.measured:
             return applied
-        q = len(applied.deliveries)
-        distance = np.zeros(q) if applied.pulled is None else distance_program(applied.before, applied.pulled)
-        checked = {} if applied.after is None else {FINITE: all_finite(applied.after)}
-        return applied._replace(measured={**applied.measured, **checked, "distance": distance}, pulled=None, after=None)
-
-    def _take_back(self, applied: Applied, reason: str) -> NoReturn:
-        """Return to the center before an update, and raise Diverged."""
-        self.admission.version, self.center = applied.version - 1, applied.before
-        raise Diverged(reason)
+        if applied.pulled is None:
+            distance = np.zeros(len(applied.deliveries))
+        else:
+            distance = distance_program(applied.before, applied.pulled)
+        return applied._replace(
+            measured={**applied.measured, "distance": distance},
+            is_center_finite=None if applied.after is None else all_finite(applied.after),
+            pulled=None,
+            after=None,
+        )
 
     def rows(self, applied: Applied, time_s: float = 0.0) -> list[Row]:
         """Return the rows of a dropped commit and of an update's commits; wait until the update is computed.
@@ -310,49 +342,15 @@ class Server:
         Raises:
             Diverged: a loss, a commit or the new center is not finite; the center is set back to before the update.
         """
-        applied = self.measure(applied)
-        gone = applied.dropped
-        deliveries = [*applied.deliveries, *([gone.delivery] if gone else [])]
-        told = [{**d.measured, **d.columns} for d in deliveries]
-        measured, told = fetched((applied.measured, told))
-        finite_center = measured.pop(FINITE, True)
-        if not self._guarded:
-            for d, norm, window in zip(applied.deliveries, measured.get("commit_norm", ()), told, strict=False):
-                if not (math.isfinite(window["loss"]) and math.isfinite(norm)):
-                    self._take_back(applied, diverged(applied.version, d.worker, window["loss"], norm))
-            if not finite_center:
-                self._take_back(applied, diverged_at_server(applied.version))
-
-        def row(d: Delivery, update: int, staleness: int, values: Mapping[str, Any], accepted: int = 1) -> Row:
-            met = {} if d.partner is None else {"partner": d.partner}
-            return commit_row(
-                update,
-                d.worker,
-                staleness,
-                time_s,
-                steps=d.steps,
-                samples=d.samples,
-                sequence=d.sequence,
-                bytes_up=d.bytes_up,
-                bytes_down=d.bytes_down,
-                compute_s=d.compute_s,
-                exchange_s=d.exchange_s,
-                server_s=d.server_s,
-                accepted=accepted,
-                **met,
-                **{name: float(value) for name, value in values.items()},
-            )
-
-        rows = []
-        if gone:
-            unknown = dict.fromkeys(("commit_norm", "distance"), math.nan)
-            rows.append(row(gone.delivery, gone.version, gone.staleness, told.pop() | unknown, accepted=0))
-        for i, (d, staleness, window) in enumerate(zip(applied.deliveries, applied.staleness, told, strict=True)):
-            own = {name: value[i] if value.ndim else value for name, value in measured.items()}
-            rows.append(row(d, applied.version, staleness, window | own))
+        try:
+            rows = tabulate_commits(self.measure(applied), time_s, requires_finite=not self._guarded)
+        except Diverged:
+            self.admission.version = applied.version - 1
+            self.center = applied.before
+            raise
         if self._guarded:
-            for each in rows:
-                each["refused"] = int(each["accepted"] == 1 and each["worker"] in applied.refused)
-                if each["refused"]:  # answered with the center, whatever the rule replies
-                    each["bytes_down"] = tree_bytes(applied.before) * (1 + self.optimizer.worker.pull)
+            for row in rows:
+                row["refused"] = int(row["accepted"] == 1 and row["worker"] in applied.refused)
+                if row["refused"]:  # answered with the center, whatever the rule replies
+                    row["bytes_down"] = tree_bytes(applied.before) * (1 + self.optimizer.worker.pull)
         return rows

@@ -51,4 +51,5 @@ class Trips:
 
     def load(self, saved: Mapping[str, Any]) -> None:
         """Restore what `save` returned."""
-        self.since, self.under_way = [*saved["since"]], set(saved["under_way"])
+        self.since = [*saved["since"]]
+        self.under_way = set(saved["under_way"])

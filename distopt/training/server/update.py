@@ -56,7 +56,8 @@ def idle(
         quorum: commits of each update.
     """
     zeros = jax.tree.map(lambda m: jnp.zeros((quorum, *m.shape), m.dtype), message)
-    nobody, none = jnp.full(quorum, NOBODY, jnp.int32), jnp.zeros(quorum, jnp.int32)
+    nobody = jnp.full(quorum, NOBODY, jnp.int32)
+    none = jnp.zeros(quorum, jnp.int32)
 
     def one(_: Any, before: tuple[Params, State]) -> tuple[Params, State]:
         center, state = before
@@ -138,7 +139,7 @@ def compile_fold_of(source: Source) -> Callable[..., Folded]:
     names, values = numbers.of(source)
 
     def function(values: jax.Array, *arguments: Any) -> Folded:
-        _, rules, _ = source.given(names, values).rules(anew)
+        _, rules, _ = source.with_numbers(names, values).build_rules(anew)
         return fold_lists(rules)(*arguments)
 
     return in_place(partial(jax.jit(state_first(function), donate_argnums=2), values))
@@ -175,4 +176,4 @@ def _stack(trees: list[Any]) -> Any:
 
 def fold_program(experiment: Experiment) -> Callable[..., Folded]:
     """Return `fold_lists` of an experiment, compiled; it changes the state in place."""
-    return in_place(program(experiment, "fold", lambda it: state_first(fold_lists(it.optimizer)), donate=1))
+    return in_place(program(experiment, "fold", lambda it: state_first(fold_lists(it.method.optimizer)), donate=1))

@@ -11,6 +11,7 @@ import numpy as np
 from distopt.datasets.mapped import Draw
 from distopt.datasets.sampler import RoundSampler, Sampler
 from distopt.rules import Client
+from distopt.training.plan.clock import ScheduleClock
 from distopt.training.plan.experiment import Experiment
 from distopt.training.worker.gathering import Gatherer, drawn
 
@@ -21,7 +22,7 @@ class Batches(NamedTuple):
     worker: Any  # int32, shape ()
     first_step: Any  # int32, shape ()
     steps: Any  # int32, shape (), at most λ; the tail of a budget is a shorter window
-    indices: Any  # int32, shape (`Experiment.rows`, batch size); rows beyond `steps` are not read
+    indices: Any  # int32, shape (`ProgramSizes.rows`, batch size); rows beyond `steps` are not read
     samples: Any = None  # the samples of these rows, where the device does not keep all of them; leaves (λ, batch, …)
     clock: Any = None  # of the schedule of the local method, see `schedules.Clock`; None without one
     client: Any = None  # for whom it is taken, see `rules.Client`; None unless clients are sampled or weighted
@@ -33,27 +34,32 @@ class Itinerary:
 
     def __init__(self, experiment: Experiment, worker: int, first_step: int = 0, windows: int = 0) -> None:
         self.worker = worker
-        self.budget = int(experiment.budget[worker])
+        self.budget = int(experiment.budget.steps[worker])
         self.step = first_step  # local steps taken so far
         self._windows = windows  # windows begun so far
         self.last = 0  # steps of the last window
         self._experiment = experiment
-        data, batch = experiment.dataset, experiment.batch_size
-        self._rows, self._numbered = experiment.rows, experiment.optimizer.worker.sends == "periodic"
-        self._cohorts, shard = experiment.cohorts, experiment.shards[worker]
+        schedule = experiment.method.schedule
+        self._clock = ScheduleClock(schedule, experiment.budget, experiment.config) if schedule else None
+        data = experiment.problem.dataset
+        batch = experiment.budget.batch_size
+        self._rows = experiment.sizes.rows
+        self._numbered = experiment.method.optimizer.worker.sends == "periodic"
+        self._cohorts = experiment.budget.cohorts
+        shard = experiment.problem.shards[worker]
         self._sampler = Sampler(shard, batch, experiment.seed, worker) if data and not self._cohorts else None
         self._rounds = RoundSampler(batch, experiment.seed) if data and self._cohorts else None
-        streamed = data if data and not experiment.resident else None
+        streamed = data if data and not experiment.sizes.resident else None
         self._on_demand = streamed.train if streamed and streamed.on_demand else None
         self._gatherer = (
-            Gatherer(streamed.train, experiment.window * batch) if streamed and not self._on_demand else None
+            Gatherer(streamed.train, experiment.budget.window * batch) if streamed and not self._on_demand else None
         )
 
     @property
     def remaining(self) -> int:
         """Return the local steps left; an upper bound if the budget counts rounds."""
-        if self._cohorts and self._experiment.counts_rounds:
-            return (self._cohorts.rounds - self._windows) * self._experiment.window
+        if self._cohorts and self._experiment.budget.counts_rounds:
+            return (self._cohorts.rounds - self._windows) * self._experiment.budget.window
         return self.budget - self.step
 
     def save(self) -> list[int]:
@@ -67,12 +73,15 @@ class Itinerary:
     @property
     def ahead(self) -> int:
         """Return the number of steps of the next window."""
-        return self._experiment.steps(self.worker, self._windows + 1, self.remaining)
+        return self._experiment.budget.count_window_steps(self.worker, self._windows + 1, self.remaining)
 
     def next(self, steps: int = 0) -> Batches:
         """Return the next window's batches and advance; `steps`, if not 0, overrides its length."""
-        steps, first, number = steps or self.ahead, self.step, self._windows
-        clock, samples = self._experiment.clock(self.worker, first, number), None
+        steps = steps or self.ahead
+        first = self.step
+        number = self._windows
+        clock = self._clock.read(self.worker, first, number) if self._clock else None
+        samples = None
         window = first, steps, number, self._whose(number)
         if self._gatherer:
             indices, samples = self._gatherer.take(window, lambda: self._indices(*window))
@@ -86,27 +95,29 @@ class Itinerary:
         if self._gatherer and self.remaining > 0:
             following = self.step, self.ahead, number + 1, self._whose(number + 1)
             self._gatherer.foresee(following, lambda: self._indices(*following))
-        client, numbered = self._client(number), np.int32(number + 1) if self._numbered else None
+        client = self._client(number)
+        numbered = np.int32(number + 1) if self._numbered else None
         return Batches(
             np.int32(self.worker), np.int32(first), np.int32(steps), indices, samples, clock, client, numbered
         )
 
     def several(self, steps: np.ndarray) -> Batches:
         """Return what `next` would for windows of these lengths, stacked; the device must keep the samples."""
-        before, total = np.cumsum(steps) - steps, int(steps.sum())
+        before = np.cumsum(steps) - steps
+        total = int(steps.sum())
         firsts = (self.step + before).astype(np.int32)
-        indices = np.zeros((len(steps), self._rows, self._experiment.batch_size), np.int32)
+        indices = np.zeros((len(steps), self._rows, self._experiment.budget.batch_size), np.int32)
         if self._sampler:
             indices[np.arange(self._rows) < steps[:, None]] = self._sampler.batches(self.step, total)
         numbers = range(self._windows, self._windows + len(steps))
         for i, number in enumerate(numbers if self._rounds else ()):
             indices[i, : steps[i]] = self._of_round(int(steps[i]), number, self._whose(number))
         clock = client = None
-        if (shares := self._experiment.shares) is not None:
+        if (shares := self._experiment.budget.shares) is not None:
             whose = np.array([self._whose(number) for number in (*numbers, numbers.stop)], np.int32)
             client = Client(whose[:-1], shares[whose[:-1]], whose[1:])
-        if self._experiment.schedule is not None:
-            clocks = [self._experiment.clock(self.worker, *each) for each in zip(firsts.tolist(), numbers, strict=True)]
+        if self._clock:
+            clocks = [self._clock.read(self.worker, *each) for each in zip(firsts.tolist(), numbers, strict=True)]
             clock = jax.tree.map(lambda *leaves: np.array(leaves), *clocks)
         self.step += total
         self._windows += len(steps)
@@ -116,8 +127,8 @@ class Itinerary:
         return Batches(workers, firsts, steps, indices, None, clock, client, numbered)
 
     def _indices(self, first: int, steps: int, number: int, client: int) -> np.ndarray:
-        """Return the rows of the samples of a window, int32 of shape (`Experiment.rows`, batch size)."""
-        indices = np.zeros((self._rows, self._experiment.batch_size), np.int32)
+        """Return the rows of the samples of a window, int32 of shape (`ProgramSizes.rows`, batch size)."""
+        indices = np.zeros((self._rows, self._experiment.budget.batch_size), np.int32)
         if self._sampler:
             indices[:steps] = self._sampler.batches(first, steps)
         elif self._rounds:
@@ -127,7 +138,7 @@ class Itinerary:
     def _of_round(self, steps: int, number: int, client: int) -> np.ndarray:
         """Return the batches of the worker's client in a round."""
         assert self._rounds is not None
-        return self._rounds.batches(self._experiment.shards[client], client, number, steps)
+        return self._rounds.batches(self._experiment.problem.shards[client], client, number, steps)
 
     def _whose(self, number: int) -> int:
         """Return the client of the worker's window number 0, 1, …"""
@@ -135,7 +146,7 @@ class Itinerary:
 
     def _client(self, number: int) -> Client | None:
         """Return what rules are told of that client."""
-        if (shares := self._experiment.shares) is None:
+        if (shares := self._experiment.budget.shares) is None:
             return None
         client = self._whose(number)
         return Client(np.int32(client), shares[client], np.int32(self._whose(number + 1)))

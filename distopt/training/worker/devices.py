@@ -75,7 +75,8 @@ def partition(tree: Any, devices: int, sharding: str, layout: Layout = NO_LAYOUT
     """Return what each device holds of the arrays of a tree, or of their shapes, in order."""
     parts = []
     for name, leaf in zip(paths(tree), jax.tree.leaves(tree), strict=True):
-        axis, size = split(leaf.shape, devices, sharding, name, layout), tree_bytes(leaf)
+        axis = split(leaf.shape, devices, sharding, name, layout)
+        size = tree_bytes(leaf)
         why = ""
         if axis is None:
             small = sharding == "none" or leaf.size <= SMALL
@@ -86,13 +87,14 @@ def partition(tree: Any, devices: int, sharding: str, layout: Layout = NO_LAYOUT
 
 def held(experiment: Experiment) -> dict[str, Any]:
     """Return what each device holds of a replica, by name: bytes in all and of each array, for tables and JSON."""
-    params, _ = experiment.model.initial
-    local = jax.eval_shape(experiment.local.init, params)
+    params, _ = experiment.problem.model.initial
+    local = jax.eval_shape(experiment.method.local.init, params)
     parts, kept = (
-        partition(tree, experiment.devices, experiment.sharding, experiment.layout) for tree in (params, local)
+        partition(tree, experiment.sizes.devices, experiment.sizes.sharding, experiment.problem.layout)
+        for tree in (params, local)
     )
     return {
-        "devices": experiment.devices,
+        "devices": experiment.sizes.devices,
         "parameter_bytes": sum(part.bytes for part in parts),
         "local_bytes": sum(part.bytes for part in kept),
         "arrays": [part._asdict() for part in parts],
@@ -101,25 +103,30 @@ def held(experiment: Experiment) -> dict[str, Any]:
 
 def warnings(experiment: Experiment) -> list[str]:
     """Return what of an experiment does not divide among the devices of a worker."""
-    k, sharding = experiment.devices, experiment.sharding
+    k = experiment.sizes.devices
+    sharding = experiment.sizes.sharding
     if k == 1:
         return [f"model.sharding={sharding}: set launcher.devices_per_worker=2 or more"] if sharding != "none" else []
     words = _of_pipeline(experiment) if sharding == "pipeline" else []
-    params, _ = experiment.model.initial
-    parts = partition(params, k, sharding, experiment.layout)
+    params, _ = experiment.problem.model.initial
+    parts = partition(params, k, sharding, experiment.problem.layout)
     if whole := [f"{part.name} {list(part.shape)}" for part in parts if part.why.startswith("no axis")]:
         named = listed(whole, SHOWN)
         words.append(f"model.sharding={sharding}: no axis divides by {k}, so every device has a whole copy of {named}")
     elif sharding != "none" and all(part.axis is None for part in parts):
         words.append(f"model.sharding={sharding}: no array has more than {SMALL} numbers, so none is split")
-    if sharding in ("none", "fsdp") and experiment.batch_size % k:
-        words.append(f"batch_size={experiment.batch_size} does not divide by {k}: every device computes whole batches")
+    if sharding in ("none", "fsdp") and experiment.budget.batch_size % k:
+        words.append(
+            f"batch_size={experiment.budget.batch_size} does not divide by {k}: every device computes whole batches"
+        )
     return words
 
 
 def _of_pipeline(experiment: Experiment) -> list[str]:
     """Return what keeps the stages of a pipeline from working all the time."""
-    config, stages, words = experiment.config, experiment.stages, []
+    config = experiment.config
+    stages = experiment.sizes.stages
+    words = []
     if micro_batches(config) < stages:
         fitting = [size for size in range(1, config["batch_size"] // stages + 1) if config["batch_size"] % size == 0]
         remedy = f"micro_batch_size={fitting[-1]} or less" if fitting else "a larger batch_size, and micro_batch_size=1"
@@ -218,7 +225,8 @@ def told() -> dict[str, Any]:
     """
     global _reported
     device = jax.local_devices()[0]
-    before, _reported = _reported, (device.memory_stats() or {}).get("peak_bytes_in_use", 0)
+    before = _reported
+    _reported = (device.memory_stats() or {}).get("peak_bytes_in_use", 0)
     kind = describe_placed() or device.device_kind
     return {"device": kind, "peak_device_bytes": _reported if _reported > before else None}
 
@@ -242,9 +250,11 @@ class Devices:
     """
 
     def __init__(self, experiment: Experiment) -> None:
-        self._count, self._sharding, self._mesh = experiment.devices, experiment.sharding, None
-        self._layout = experiment.layout
-        if self._count > 1 or experiment.together:
+        self._count = experiment.sizes.devices
+        self._sharding = experiment.sizes.sharding
+        self._mesh = None
+        self._layout = experiment.problem.layout
+        if self._count > 1 or experiment.all_reduces:
             self._mesh = self._choose_mesh()
         self._near = jax.default_backend() == "cpu"  # programs then read the host's arrays where they are
         self._turn: AbstractContextManager[Any] = threading.Lock()

@@ -32,7 +32,8 @@ class Gatherer:
 
     def take(self, window: Any, rows: Rows) -> Gathered:
         """Return rows and samples of a window; `window` is what it was foreseen as. Calls of `rows` never overlap."""
-        foreseen, self._foreseen = self._foreseen, None
+        foreseen = self._foreseen
+        self._foreseen = None
         if foreseen is not None:
             _release(self._bytes)
             known, future = foreseen

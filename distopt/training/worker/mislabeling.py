@@ -16,10 +16,12 @@ def mislabeled(experiment: Experiment) -> Callable[[Batch, Any], Batch]:
 
     For attackers class y of C is C − 1 − y; evaluations never see that.
     """
-    attack, data = experiment.config["attack"], experiment.dataset
+    attack = experiment.config["attack"]
+    data = experiment.problem.dataset
     if attack["name"] != "label_flip" or data is None:
         return lambda batch, worker: batch
-    who, last = attackers(attack, experiment.clients), data.classes - 1
+    who = attackers(attack, experiment.budget.clients)
+    last = data.classes - 1
 
     def seen(batch: Batch, worker: jax.Array) -> Batch:
         x, y, *rest = batch

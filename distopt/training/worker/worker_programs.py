@@ -2,7 +2,7 @@
 
 import weakref
 from collections.abc import Callable, Hashable
-from functools import cached_property, partial
+from functools import cached_property
 from typing import Any
 
 import jax
@@ -22,7 +22,9 @@ from distopt.training.plan.shapes import shapes
 from distopt.training.plan.weights import applied
 from distopt.training.worker.batches import Batches, Itinerary
 from distopt.training.worker.devices import Devices, is_sharded
-from distopt.training.worker.worker import Flight, Kept, Position, Progress, Resident, Worker
+from distopt.training.worker.restart import keep_after_refusal, read_pulled_params, restart_worker
+from distopt.training.worker.state import FinishedWindow, LocalState, OpenWindow, WorkerState
+from distopt.training.worker.worker import Resident, Worker
 from distopt.trees import LARGE, owned, tree_bytes
 
 
@@ -31,44 +33,55 @@ class Replica:
 
     Args:
         experiment: the run.
-        brief: leave out of flights where their windows began and ended, unless a rule or a record asks for that.
+        brief: leave out of finished windows where they began and ended, unless a rule or a record asks for that.
         devices: on which it lies; None: those of this process.
     """
 
     def __init__(self, experiment: Experiment, brief: bool = False, devices: Devices | None = None) -> None:
         self.experiment = experiment
-        process.expect_model(tree_bytes(experiment.model.initial[0]))
-        self.worker = worker = Worker(experiment)
-        self._held, self.model_state, self.step_key = beginning(experiment)
+        model = experiment.problem.model
+        process.expect_model(tree_bytes(model.initial[0]))
+        self.worker = Worker(experiment)
+        self._held, self.model_state, step_key = draw_initial_values(experiment)
         self._remember(self._held)
         self.devices = devices or Devices(experiment)
-        if (converted := experiment.model.converted) and is_sharded(experiment.config):
-            converted.move_frozen(self.devices.place)  # also for evaluations
-        self.step_key = self.devices.spread(self.step_key)
-        pinned, alone = self.devices.pinned, self.devices.serialize
-        brief = brief and self._forgets()
-        window, arrival = ("brief window", "brief arrival") if brief else ("window", "arrival")
-        looping = partial(program, experiment, options=without_copies())
+        if model.converted and is_sharded(experiment.config):
+            model.converted.move_frozen(self.devices.place)  # also for evaluations
+        self.step_key = self.devices.spread(step_key)
+        self._make_programs(brief and self._can_forget_endpoints())
+
+    def _make_programs(self, brief: bool) -> None:
+        """Make a program of each of the worker's pure functions; it compiles at its first call."""
+        experiment = self.experiment
+        pinned = self.devices.pinned
+        serialize = self.devices.serialize
+        prefix = "brief " if brief else ""
+
+        def jit(name: str, select: Callable[[Worker], Callable[..., Any]], **options: Any) -> Callable[..., Any]:
+            return program(experiment, name, lambda traced: pinned(select(Worker(traced, brief))), **options)
+
         # The local state is donated, because it is never needed again. The parameters are not: `adopt` may read them.
-        self._window = looping(window, lambda it: pinned(Worker(it, brief).window), donate=1)
-        self.advance = alone(self._window)
+        self._window = jit(f"{prefix}window", lambda worker: worker.compute_window, donate=1, options=without_copies())
+        self.window_program = serialize(self._window)
         # Windows that may be cut off after any step have their own programs in every launcher: steps then give the same
         # bits, taken one by one or all at once.
-        self._depart = alone(program(experiment, "departure", lambda it: pinned(Worker(it).depart), donate=1))
-        self._steps = alone(looping("steps", lambda it: pinned(Worker(it).steps), donate=0))
-        # Not of use for anything that comes out, so the sums are not donated.
-        self._arrive = alone(program(experiment, arrival, lambda it: pinned(_arrival(Worker(it, brief))), donate=0))
-        self.adopt = alone(self._adoption())
-        self._commit = alone(program(experiment, "commit", lambda it: pinned(Worker(it).commit)))
-        self._catch = alone(program(experiment, "catch", lambda it: pinned(Worker(it).catch)))
-        self._positions = alone(shared(experiment, "positions", lambda: jax.jit(worker.positions)))
+        self._open = serialize(jit("open", lambda worker: worker.open_window, donate=1))
+        self._steps = serialize(jit("steps", lambda worker: worker.take_steps, donate=0, options=without_copies()))
+        self._close = serialize(jit(f"{prefix}close", _close_with_separate_sums, donate=0))
+        self._commit = serialize(jit("commit", lambda worker: worker.commit))
+        self._adopt_in_window = serialize(jit("adopt in window", lambda worker: worker.adopt_in_window))
+        self._endpoints = serialize(shared(experiment, "endpoints", lambda: jax.jit(self.worker.measure_endpoints)))
+        if self._adopts_as_is:  # no program, so nothing is copied
+            self._adopt = serialize(lambda reply, window, kept: WorkerState(reply, *kept))
+        else:
+            self._adopt = serialize(jit("adopt", _adopt_with_separate_state, donate=2))
 
     @property
     def params(self) -> Params:
         """The initial parameters. After `release` they are made again if nobody holds them any more."""
         leaves = [leaf() for leaf in self._initial]
         if any(leaf is None for leaf in leaves):
-            return self._remember(beginning(self.experiment)[0])
+            return self._remember(draw_initial_values(self.experiment)[0])
         return jax.tree.unflatten(self._structure, leaves)
 
     def _remember(self, params: Params) -> Params:
@@ -84,162 +97,145 @@ class Replica:
     @cached_property
     def data(self) -> Resident:
         """The training samples and the frozen weights on the device."""
-        return Resident(self._samples(), self.devices.place(self.experiment.model.frozen))
+        return Resident(self._load_samples(), self.devices.place(self.experiment.problem.model.frozen))
 
-    def _samples(self) -> Any:
-        data = self.experiment.dataset
-        if not self.experiment.resident:
+    def _load_samples(self) -> Any:
+        data = self.experiment.problem.dataset
+        if not self.experiment.sizes.resident:
             return ()
-        if data and self.experiment.portions:  # shuffled, so that each portion is a fair sample; the same for all seeds
+        if (
+            data and self.experiment.method.portions
+        ):  # shuffled, so that each portion is a fair sample; the same for all seeds
             order = np.random.default_rng(0).permutation(data.size)
             return self.devices.spread(jax.device_put(jax.tree.map(lambda array: array[order], data.train)))
         return self.devices.spread(jax.device_put(whole(data.train) if data else ()))
 
-    def begin(self, center: Params | None = None, kept: Kept | None = None) -> Position:
-        """Return the position a worker starts from.
+    def start(self) -> WorkerState:
+        """Return a worker's state before training."""
+        return self.restart(self.params)
 
-        Args:
-            center: that it has pulled, or the `Seat` of its client; None: version 0.
-            kept: its state at its last commit; None: it starts with fresh state.
-        """
-        seat = center if isinstance(center, Seat) else None
-        params = self.params if center is None else seat.params if seat else center
-        rule = self.experiment.optimizer.worker
-        if kept is None:
-            kept = Kept(None, self.model_state, rule.init(params))
-        else:
-            kept = kept._replace(rule=rule.rejoin(params, kept.rule))
-        if seat:
-            own = jax.tree.map(jnp.array, seat.rule)
-            kept = kept._replace(local=kept.local if seat.local is None else seat.local, rule=own)
-        earlier = None if self.worker.reset else kept.local
-        local = owned(lambda: self.experiment.local.init(params) if earlier is None else earlier)  # they get donated
-        kept = self.devices.own(kept._replace(local=local))
-        return Position(self.devices.place(params), *kept)
+    def restart(self, pulled: Params | Seat, kept: LocalState | None = None, version: int | None = None) -> WorkerState:
+        """Return the state of `restart_worker` on the devices, in buffers of its own that may be donated."""
+        state = owned(lambda: restart_worker(self.experiment.method, pulled, self.model_state, kept, version).kept)
+        return WorkerState(self.devices.place(read_pulled_params(pulled)), *self.devices.own(state))
+
+    def restart_after_refusal(self, center: Params, finished: FinishedWindow) -> WorkerState:
+        """Start over from the center after a refused commit."""
+        policy = self.experiment.config["on_bad_commit"]
+        return self.restart(center, keep_after_refusal(self.experiment.method, policy, finished.kept, self.model_state))
+
+    def compute_window(self, state: WorkerState, batches: Batches) -> FinishedWindow:
+        """Take the local steps of one window and make its commit, if the worker rule does not pull before it."""
+        batches = self.devices.deal(batches)
+        if isinstance(self.experiment.budget.until, WhenFree):
+            progress = self.take_steps(state, self.open_window(state), batches)
+            return self.close_window(state, progress, batches)
+        return self.window_program(*state, batches, self.step_key, self.data)
+
+    def compute_overlapped_window(
+        self, state: WorkerState, batches: Batches, wait_for_reply: Callable[[], Reply]
+    ) -> FinishedWindow:
+        """Do as `compute_window`, and adopt the reply to the previous commit after `Synchrony.overlap` steps."""
+        overlap = np.minimum(batches.steps, np.int32(self.experiment.budget.synchrony.overlap))
+        progress = self.take_steps(state, self.open_window(state), batches._replace(steps=overlap))
+        jax.block_until_ready(progress)  # the steps are taken while the reply travels, not after it
+        reply = self.devices.place(wait_for_reply())
+        params, rule, progress = self._adopt_in_window(state.params, state.rule, progress, reply)
+        del reply  # the remaining steps need its memory
+        state = state._replace(params=params, rule=rule)
+        return self.close_window(state, self.take_steps(state, progress, batches), batches)
+
+    def open_window(self, state: WorkerState) -> OpenWindow:
+        """Open a window that may be cut off after any step."""
+        return self._open(state.params, state.local, state.model)
+
+    def take_steps(self, state: WorkerState, progress: OpenWindow, batches: Batches) -> OpenWindow:
+        """Take local steps until `batches.steps` of the window are taken."""
+        return self._steps(progress, state.params, state.rule, batches, self.step_key, self.data)
+
+    def close_window(self, state: WorkerState, progress: OpenWindow, batches: Batches) -> FinishedWindow:
+        """End a window where it is, and make its commit as `compute_window` does."""
+        return self._close(progress._replace(sums={}), progress.sums, state.params, state.rule, batches, self.step_key)
+
+    def commit(self, finished: FinishedWindow, center: Params) -> FinishedWindow:
+        """Make the commit of a window whose worker has pulled the center."""
+        window = finished.window._replace(center=self.devices.place(center))
+        message, rule = self._commit(window, *finished.kept)
+        return finished._replace(window=landing(window), rule=rule, message=message)
+
+    def adopt_reply(self, reply: Reply, finished: FinishedWindow) -> WorkerState:
+        """Adopt the server's reply to a window's commit; the window's state is donated."""
+        return self._adopt(self.devices.place(reply), finished.window, tuple(finished.kept))
+
+    def continue_without_reply(self, finished: FinishedWindow) -> WorkerState:
+        """Continue from the end of a window whose commit gets no reply, or a late one."""
+        return WorkerState(finished.window.end, *finished.kept)
+
+    def measure_window(self, finished: FinishedWindow) -> dict[str, jax.Array]:
+        """Return more columns of a window's row: where it opened and ended, and whether the rule ended it."""
+        columns = {}
+        if self.worker.records_endpoints:
+            columns = self._endpoints(finished.window.start, finished.window.end)
+        if finished.ended is not None:
+            columns["early"] = finished.ended
+        return columns
 
     def warm_up(self) -> None:
         """Compile and run every program once, so that no window has to compile."""
-        warm = Itinerary(self.experiment, 0).next()._replace(steps=np.int32(1))
-        flight = self.fly(self.begin(), warm)
-        if self.experiment.optimizer.worker.pull:
-            flight = self.commit(flight, self.params)
-        self.columns(flight)
-        flight = jax.block_until_ready(flight)._replace(message=None)  # the reply takes its memory
+        batches = Itinerary(self.experiment, 0).next()._replace(steps=np.int32(1))
+        finished = self.compute_window(self.start(), batches)
+        if self.experiment.method.optimizer.worker.pull:
+            finished = self.commit(finished, self.params)
+        self.measure_window(finished)
+        finished = jax.block_until_ready(finished)._replace(message=None)  # the reply takes its memory
         reply = jax.tree.map(lambda leaf: jnp.zeros(leaf.shape, leaf.dtype), shapes(self.experiment).reply)
-        jax.block_until_ready(self.land(reply, flight))
+        jax.block_until_ready(self.adopt_reply(reply, finished))
 
-    def fly(self, position: Position, batches: Batches) -> Flight:
-        """Take the local steps of one window and make its commit, if the worker rule does not pull before it."""
-        batches = self.devices.deal(batches)
-        if isinstance(self.experiment.optimizer.worker.steps.until, WhenFree):
-            return self.arrive(position, self.step(position, self.depart(position), batches), batches)
-        return self.advance(
-            position.params, position.local, position.model, position.rule, batches, self.step_key, self.data
-        )
-
-    def traced(self) -> Any:
-        """Return the program of a window, traced for its shapes; `fly` cannot be, as it has compiler options."""
-        advance: Any = self._window
-        position = jax.eval_shape(self.begin, shapes(self.experiment).params)
+    def trace_window(self) -> Any:
+        """Return the program of a window, traced for its shapes; its compiler options rule out `jax.eval_shape`."""
+        bound: Any = self._window
+        state = jax.eval_shape(self.restart, shapes(self.experiment).params)
         batches = Itinerary(self.experiment, 0).next()
-        return advance.func.trace(*advance.args, *position, batches, self.step_key, self.data)
-
-    def depart(self, position: Position) -> Progress:
-        """Open a window that may be cut off after any step."""
-        return self._depart(position.params, position.local, position.model)
-
-    def step(self, position: Position, progress: Progress, batches: Batches) -> Progress:
-        """Take local steps until `batches.steps` of the window are taken."""
-        return self._steps(progress, position.params, position.rule, batches, self.step_key, self.data)
-
-    def arrive(self, position: Position, progress: Progress, batches: Batches) -> Flight:
-        """End a window where it is, and make its commit as `fly` does."""
-        rest = (position.params, position.rule, batches, self.step_key)
-        return self._arrive(progress._replace(sums={}), progress.sums, *rest)
-
-    def fly_on(self, position: Position, batches: Batches, reply: Callable[[], Reply]) -> Flight:
-        """Take the steps of a window like `fly`, and adopt the reply to the commit before it on the way.
-
-        Args:
-            position: where the window opens.
-            batches: of the window.
-            reply: waits for it; called after as many steps as `Synchrony.overlap` says.
-        """
-        early = np.minimum(batches.steps, np.int32(self.experiment.optimizer.synchrony.overlap))
-        progress = self.step(position, self.depart(position), batches._replace(steps=early))
-        jax.block_until_ready(progress)  # the steps are taken meanwhile, not after it
-        params, rule, progress = self._catch(position.params, position.rule, progress, self.devices.place(reply()))
-        position = position._replace(params=params, rule=rule)
-        return self.arrive(position, self.step(position, progress, batches), batches)
-
-    def commit(self, flight: Flight, center: Params) -> Flight:
-        """Make the commit of a flight whose worker has pulled the center."""
-        window = flight.window._replace(center=self.devices.place(center))
-        message, rule = self._commit(window, flight.local, flight.model, flight.rule)
-        return flight._replace(window=landing(window), rule=rule, message=message)
-
-    def stay(self, flight: Flight) -> Position:
-        """Continue from the end of a flight's window, whose commit gets no reply."""
-        return Position(flight.window.end, flight.local, flight.model, flight.rule)
-
-    def start_over(self, center: Params, flight: Flight) -> Position:
-        """Start over from the center after a refused commit; `on_bad_commit` decides whether local state is kept."""
-        if self.experiment.config["on_bad_commit"] == "restart":
-            return self.begin(center)
-        kept = flight.kept
-        if self.experiment.optimizer.carried:  # statistics that are not finite would spoil every later commit
-            kept = kept._replace(model=self.model_state)
-        return self.begin(center, kept)
-
-    def land(self, reply: Reply, flight: Flight) -> Position:
-        """Adopt the server's reply to a flight's commit; the flight's state is donated."""
-        return self.adopt(self.devices.place(reply), flight.window, (flight.local, flight.model, flight.rule))
+        return bound.func.trace(*bound.args, *state, batches, self.step_key, self.data)
 
     @cached_property
     def _adopts_as_is(self) -> bool:
         """Whether workers continue from replies as they are, with all their state."""
-        rule, layout = self.experiment.optimizer.worker, shapes(self.experiment)
+        rule = self.experiment.method.optimizer.worker
+        layout = shapes(self.experiment)
         same: list[bool] = []
 
         def probe(reply: Reply, p: Params) -> None:
             state = rule.init(p)
-            window = trial_window(self.experiment.optimizer, p)
-            adopted = adopt_reply(self.experiment.optimizer, reply, landing(window), window.local, state)
+            window = trial_window(self.experiment.method.optimizer, p)
+            adopted = adopt_reply(self.experiment.method.optimizer, reply, landing(window), window.local, state)
             given = Adopted(reply, None), state
             structure: Any = jax.tree.structure(given)
             alike = structure == jax.tree.structure(adopted)
             same.append(alike and jax.tree.all(jax.tree.map(lambda a, b: a is b, adopted, given)))
 
         debugging.find_shapes(self.experiment.config, probe, layout.reply, layout.params)
-        return all(same) and not self.worker.reset and not isinstance(layout.reply, Seat)
+        return all(same) and not self.worker.resets_on_pull and not isinstance(layout.reply, Seat)
 
-    def _forgets(self) -> bool:
+    def _can_forget_endpoints(self) -> bool:
         """Return whether nobody asks where a window began and ended once its commit is made."""
-        rules = self.experiment.optimizer
+        rules = self.experiment.method.optimizer
         always = rules.synchrony.fetch == 1 and not rules.synchrony.overlap
-        return self._adopts_as_is and always and not rules.worker.pull and not self.worker.tells
-
-    def _adoption(self) -> Callable[[Reply, Window, tuple], Position]:
-        """Return the program for `adoption`; where replies are adopted as they are, a function that copies nothing."""
-        if self._adopts_as_is:
-            return lambda reply, window, kept: Position(reply, *kept)
-        # The worker's state is donated: it passes through, and would be copied otherwise.
-        return program(self.experiment, "adoption", lambda it: self.devices.pinned(_adoption(Worker(it))), donate=2)
-
-    def columns(self, flight: Flight) -> dict[str, jax.Array]:
-        """Return more columns of a flight's window: where it opened and ended, and whether the rule ended it."""
-        columns = self._positions(*flight.window[:2]) if self.worker.tells else {}
-        return columns if flight.ended is None else columns | {"early": flight.ended}
+        return self._adopts_as_is and always and not rules.worker.pull and not self.worker.records_endpoints
 
 
-def beginning(experiment: Experiment) -> tuple[Params, ModelState, jax.Array]:
+def draw_initial_values(experiment: Experiment) -> tuple[Params, ModelState, jax.Array]:
     """Return the initial parameters and model state, and the key of all steps. Saved weights enter no program."""
-    begin = shared(experiment, "begin", lambda: _beginning(experiment.model), on=experiment.model)
+    begin = shared(
+        experiment, "begin", lambda: _compile_initialization(experiment.problem.model), on=experiment.problem.model
+    )
     params, state, step_key = begin(jax.random.key(experiment.seed))
-    return *(applied(experiment.weights, params, state) if experiment.weights else (params, state)), step_key
+    return *(
+        applied(experiment.problem.weights, params, state) if experiment.problem.weights else (params, state)
+    ), step_key
 
 
-def _beginning(model: Task) -> Callable[[jax.Array], tuple[Params, ModelState, jax.Array]]:
+def _compile_initialization(model: Task) -> Callable[[jax.Array], tuple[Params, ModelState, jax.Array]]:
     """Return the program that makes of a run's key the initial parameters, model state, and the key of all steps."""
 
     def begin(key: jax.Array) -> tuple[Params, ModelState, jax.Array]:
@@ -249,22 +245,24 @@ def _beginning(model: Task) -> Callable[[jax.Array], tuple[Params, ModelState, j
     return jax.jit(begin, compiler_options=quick())
 
 
-def _arrival(worker: Worker) -> Callable[..., Flight]:
-    return lambda progress, sums, *rest: worker.arrive(progress._replace(sums=sums), *rest)
+def _close_with_separate_sums(worker: Worker) -> Callable[..., FinishedWindow]:
+    """Return `close_window` with the sums as an argument of their own: no result can use them, if they were donated."""
+    return lambda progress, sums, *rest: worker.close_window(progress._replace(sums=sums), *rest)
 
 
-def _adoption(worker: Worker) -> Callable[[Reply, Window, tuple], Position]:
-    return lambda reply, window, kept: worker.adoption(reply, Flight(window, *kept))
+def _adopt_with_separate_state(worker: Worker) -> Callable[[Reply, Window, tuple], WorkerState]:
+    """Return `adopt_reply` with the local state as an argument of its own: it passes through, so it is donated."""
+    return lambda reply, window, kept: worker.adopt_reply(reply, FinishedWindow(window, *kept))
 
 
-def stepping(experiment: Experiment) -> tuple[Hashable, tuple[str, ...]]:
+def identify_step_program(experiment: Experiment) -> tuple[Hashable, tuple[str, ...]]:
     """Return the key of programs that only take local steps, and the settings whose numbers they take.
 
     Most optimizers leave these steps to the local method, and then share what takes longest to compile.
     """
     source = experiment.source
-    if source is None or not Worker(experiment).free:
+    if source is None or not Worker(experiment).has_plain_steps:
         return family(experiment), numbers.taken(source) if source else ()
     names = tuple(name for name in numbers.taken(source) if name.startswith(("local.", "schedule.")))
-    takes = experiment.optimizer.worker.steps.takes
-    return (experiment.model, takes, source.key_of_steps(names), *experiment.sizes), names
+    takes = experiment.method.optimizer.worker.steps.takes
+    return (experiment.problem.model, takes, source.key_of_steps(names), *experiment.sizes.key), names

@@ -9,11 +9,12 @@ import pytest
 
 import distopt
 from distopt.config import compose, validate
-from distopt.launchers import sim
+from distopt.launchers.inprocess import engine_plan
 from distopt.launchers.inprocess.vectorized import chain
 from distopt.launchers.inprocess.vectorized.pool import Pool
 from distopt.launchers.inprocess.vectorized.programs import LocalSteps
-from distopt.runner.run import is_small
+from distopt.launchers.saved_state import EngineKind
+from distopt.runner.engines import preview_small_run
 from distopt.training.building import build
 from distopt.training.plan import program_cache
 from distopt.training.worker.batches import Itinerary
@@ -30,7 +31,7 @@ LOGISTIC = ["launcher=sim", "model=logistic", "workers=5", "epochs=4", "optimize
 def chains(monkeypatch):
     """Let short runs take chains of few windows; return the lengths of those taken."""
     lengths, take = [], Pool.chain
-    monkeypatch.setattr(sim, "MANY", 1)
+    monkeypatch.setattr(engine_plan, "MANY", 1)
     monkeypatch.setattr(chain, "WINDOWS", 20)
     monkeypatch.setattr(Pool, "chain", lambda it, turns, *rest: (lengths.append(len(turns)), take(it, turns, *rest))[1])
     return lengths
@@ -88,7 +89,7 @@ def test_checkpoints_change_no_bit_and_resume_with_chains(chains, monkeypatch):
     commits, evals, taken, outcome = train(words)
     assert (commits, evals) == plain[:2]
     assert len(taken) > 1
-    monkeypatch.setattr(sim, "MANY", 10**9)  # the checkpoint decides, not what a new run would choose
+    monkeypatch.setattr(engine_plan, "MANY", 10**9)  # the checkpoint decides, not what a new run would choose
     for rows, _, start in taken[:-1]:
         chains.clear()
         resumed = train(words, start)
@@ -136,8 +137,8 @@ MEDIUM = ["model=mlp", "model.hidden=[160,160]", "batch_size=64"]  # 38,000 para
 def test_only_long_runs_of_cheap_windows_take_chains(settings, expected):
     given = ["launcher=sim", "model=logistic", "optimizer=downpour", "workers=8", "optimizer.window=1", "steps=1000"]
     config = compose(list({word.partition("=")[0]: word for word in [*given, *settings]}.values()))
-    assert sim.chained(build(validate(config))) is expected
-    assert is_small(config) or not expected  # a sweep gives such runs a process per core
+    assert (engine_plan.plan_engine([build(validate(config))]).kind is EngineKind.CHAINED) is expected
+    assert preview_small_run(config) or not expected  # a sweep gives such runs a process per core
 
 
 def test_several_windows_at_once_are_those_taken_one_by_one():

@@ -5,7 +5,7 @@ import pytest
 
 import distopt
 from distopt.config import compose, validate
-from distopt.launchers import sim
+from distopt.launchers.inprocess import engine_plan
 from distopt.training.building import build
 
 
@@ -23,11 +23,11 @@ from distopt.training.building import build
 )
 def test_only_work_that_repays_compiling_is_vectorized(overrides, runs, is_vectorized):
     experiment = build(validate(compose(f"launcher=sim workers=16 {overrides}")))
-    assert (sim.choose_width([experiment] * runs) > 1) == is_vectorized
+    assert engine_plan.plan_engine([experiment] * runs).kind.is_vectorized == is_vectorized
 
 
 def test_a_short_run_continued_to_a_vectorized_length_has_the_bits_of_the_long_run(tmp_path, monkeypatch):
-    monkeypatch.setattr(sim, "MANY", 50)
+    monkeypatch.setattr(engine_plan, "MANY", 50)
     overrides = f"launcher=sim model=logistic optimizer=aeasgd optimizer.window=20 checkpoint.every=4 output={tmp_path}"
     short, whole = (distopt.run(overrides, steps=steps) for steps in (100, 300))
     continued = distopt.run(f"resume={short.folder} steps=300 output={tmp_path}/continued")

@@ -9,6 +9,7 @@ from omegaconf import OmegaConf
 import distopt
 from distopt.config import compose
 from distopt.launchers import sim
+from distopt.launchers.inprocess import engine_plan
 from distopt.runner.run import run_together
 from distopt.runs.results import Run
 from tests.launchers.inprocess.agreement import CLOSE, FAILING, HETEROGENEOUS, SAME
@@ -76,7 +77,7 @@ def test_large_replicas_are_trained_one_run_after_the_other(tmp_path: Path) -> N
 def test_what_does_not_fit_together_is_split(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     overrides = [f"output={tmp_path}", "stop.updates=20", *PLAIN]
     expected = together(*overrides)
-    monkeypatch.setattr(sim, "ROOM_BYTES", 2 * 6 * sim.replica_bytes(expected_experiment()))
+    monkeypatch.setattr(engine_plan, "ROOM_BYTES", 2 * 6 * engine_plan.count_replica_bytes(expected_experiment()))
     for run, other in zip(together(*overrides), expected, strict=True):
         assert_alike(run, other)
 

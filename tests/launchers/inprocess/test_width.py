@@ -6,6 +6,7 @@ import numpy as np
 import distopt
 from distopt.config import compose, validate
 from distopt.launchers import sim
+from distopt.launchers.inprocess import engine_plan
 from distopt.launchers.inprocess.vectorized.pool import Pool
 from distopt.training.building import build
 from distopt.training.plan.flops import step_bytes
@@ -15,9 +16,9 @@ def test_activations_bound_a_batch_on_a_gpu(monkeypatch):
     words = ["launcher=sim", "workers=128", "model=gpt", "dataset=pydoc", "dataset.partition=shared"]
     long, short = (build(validate(compose([*words, f"dataset.context={context}"]))) for context in (256, 16))
     monkeypatch.setattr(jax, "default_backend", lambda: "gpu")
-    assert step_bytes(long) > 10 * sim.replica_bytes(long)
-    assert 1 < sim.width([long]) < sim.width([short])
-    assert sim.width([long]) * step_bytes(long) <= sim.GPU_BYTES
+    assert step_bytes(long) > 10 * engine_plan.count_replica_bytes(long)
+    assert 1 < engine_plan.plan_engine([long]).width < engine_plan.plan_engine([short]).width
+    assert engine_plan.plan_engine([long]).width * step_bytes(long) <= engine_plan.GPU_BYTES
 
 
 def test_batches_that_do_not_fit_are_narrowed_and_lose_no_step(monkeypatch, tmp_path):

@@ -15,7 +15,7 @@ from distopt.training.worker.worker_programs import Replica
 def started(backend, overrides, every=5, saved=None):
     """Return an experiment, and the controller of one of its backends, ready for commits."""
     experiment = build(validate(compose(overrides)))
-    control = Controller(backend, experiment.source, experiment.budget.tolist(), int(saved is not None))
+    control = Controller(backend, experiment.source, experiment.budget.steps.tolist(), int(saved is not None))
     control.prepare(shapes(experiment), local_state.layout(experiment))
     control.start(jax.tree.map(np.asarray, Replica(experiment).params), Cadence(every), saved)
     return experiment, control

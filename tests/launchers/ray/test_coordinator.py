@@ -10,6 +10,7 @@ import numpy as np
 from distopt.launchers.ray.control.controller import Controller
 from distopt.launchers.ray.modes.allreduce.backend import Coordinator, Due, Made, Permit
 from distopt.rules import Evaluated
+from distopt.runs.stops import DONE, Cause, Stop
 from distopt.training.server.messages import Delivery
 from tests.launchers.ray.local import started
 
@@ -42,7 +43,7 @@ def test_all_enter_an_update_once_the_last_one_has_told_of_its_commit() -> None:
             (1, worker, 0.5) for worker in range(3)
         ]
         assert run.lose([2], 0, "gone")
-        run.end("failed", "worker 2 is gone")
+        run.end(Stop(Cause.FAILURE, "worker 2 is gone"))
         assert [ack.due for ack in await asyncio.gather(*waiting)] == [None, None]
 
     asyncio.run(scene())
@@ -59,7 +60,7 @@ def test_a_worker_that_is_done_enters_the_updates_of_the_others() -> None:
         assert run.backend.lacks(2)
         run.backend.hand_in(2, {"x": np.ones(2)})
         assert run.close() == [0, 2]
-        assert run.news(0, 0)[3] == ("done", None)
+        assert run.news(0, 0)[3] == DONE
 
     asyncio.run(scene())
 

@@ -14,7 +14,7 @@ from distopt.launchers.ray.transport.shared_memory import ALIGN
 from distopt.rules import Synchrony
 from distopt.training.server.messages import Delivery
 from distopt.training.server.server import Server
-from distopt.training.worker.worker import Kept
+from distopt.training.worker.state import LocalState
 from tests.small import experiment
 
 BUDGET, WINDOW = [40, 40, 25], 10
@@ -27,7 +27,7 @@ def assert_from_center(start: Start | None, crew: Members, place: Place) -> None
 
 
 def members(quorum: int = 1, local_states: LocalStates | None = None) -> Members:
-    rules = experiment("downpour", workers=3).optimizer._replace(synchrony=Synchrony(quorum))
+    rules = experiment("downpour", workers=3).method.optimizer._replace(synchrony=Synchrony(quorum))
     server = Server(rules, {"x": jnp.zeros(2)}, 3)
     kept = [] if local_states is None else [local_states.get]
     return Members(server, BUDGET, WINDOW, 0, lambda: 0.0, *kept)
@@ -143,7 +143,7 @@ def test_a_commit_that_waited_is_lost_with_its_worker() -> None:
 
 
 def test_who_goes_on_gets_what_came_with_the_last_commit_that_was_applied() -> None:
-    local_states = LocalStates(Kept(jnp.zeros(3), {}, ()), workers=3)
+    local_states = LocalStates(LocalState(jnp.zeros(3), {}, ()), workers=3)
     state = [np.full(ALIGN, number, np.uint8) for number in range(4)]
     crew = members(local_states=local_states)
     crew.lose([0, 1], 0, "gone")
@@ -164,7 +164,7 @@ def test_who_goes_on_gets_what_came_with_the_last_commit_that_was_applied() -> N
     assert told == [(0, 0), (0, 1), (1, 0)]
     saved = local_states.save(crew._server.applied)
     assert list(saved) == ["0"]
-    restored = LocalStates(Kept(jnp.zeros(3), {}, ()), workers=3)
+    restored = LocalStates(LocalState(jnp.zeros(3), {}, ()), workers=3)
     restored.load(saved, crew._server.applied)
     buffer = restored.get(0, 2)
     assert buffer is not None

@@ -40,7 +40,7 @@ def replayed(run: Run, folder: Path) -> Run:
     trace = {"name": "replay", "trace": str(run.folder.resolve())}
     free = {"launcher": trace, "stop": dict.fromkeys(run.config["stop"]), "output": str(folder / "again"), "name": None}
     timed = run.config["stop"]["seconds"] is not None  # the wall clock chose the updates to evaluate
-    every = run.config["evaluate"] | {"every": 1 if timed else build(run.config).evaluate_every}
+    every = run.config["evaluate"] | {"every": 1 if timed else build(run.config).evaluation.every}
     again = distopt.run({**run.config, **free, "evaluate": every})
     evals = again.evals[again.evals["update"].isin(run.evals["update"])] if timed else again.evals
     assert_same(evals, run.evals, ["update", "samples", "split", "loss", "accuracy", "consensus_distance"])
@@ -186,7 +186,7 @@ def test_the_others_go_on_without_a_lost_worker(tmp_path: Path, settings: Sequen
     [lost] = run.events.loc[run.events["kind"] == "lost", "worker"].tolist()
     assert run.events.loc[run.events["kind"] == "orphaned", "worker"].tolist() == [lost]
     assert_complete(run.commits, 4)
-    commits, windows = run.commits.groupby("worker").size(), build(run.config).windows
+    commits, windows = run.commits.groupby("worker").size(), build(run.config).budget.windows
     assert all(commits[k] == windows[k] for k in range(4) if k != lost)
     assert commits[lost] < windows[lost]
     evaluated(run)

@@ -15,6 +15,7 @@ from distopt.launchers import sim
 from distopt.launchers.ray.modes.server.backend import ParameterServer
 from distopt.launchers.ray.transport.shared_memory import Wire
 from distopt.runs.results import Run
+from distopt.runs.stops import SIGNALLED
 from distopt.training.building import build
 from distopt.training.plan.shapes import shapes
 from distopt.training.server.messages import Delivery
@@ -76,7 +77,7 @@ def test_a_pull_that_is_sent_again_is_answered_with_the_same_center() -> None:
     head = Delivery(1, 1, None, 1, 0, {"loss": 1.0}, 0.0, 0.0, 8, last=False)
     asyncio.run(server.exchange(head, message.pack({"x": np.ones(2, np.float32)})))
     assert [pulled(1), pulled(2)] == [[0, 0], [1, 1]]
-    control.end("interrupted", None)
+    control.end(SIGNALLED)
     assert server.pull(0, 3, True, 0, 0).stop
 
 

@@ -63,7 +63,7 @@ def delivery(worker: int, sequence: int) -> Delivery:
 
 async def trained(experiment: Experiment) -> tuple[list[Row], list[Row], Any]:
     """Let workers commit at random times; return the rows of commits and of events, and the final center."""
-    told = experiment.source, experiment.budget.tolist()
+    told = experiment.source, experiment.budget.steps.tolist()
     above = Local(Controller, GlobalServer, *told)
     regions = [Local(Controller, partial(RegionServer, region), *told) for region in range(2)]
     for each in (above, *regions):
@@ -75,7 +75,7 @@ async def trained(experiment: Experiment) -> tuple[list[Row], list[Row], Any]:
     wire = Wire(message(0, 1))
 
     async def work(worker: int) -> None:
-        server = regions[experiment.optimizer.synchrony.group_of(worker, experiment.workers)].guest.backend
+        server = regions[experiment.method.optimizer.synchrony.group_of(worker, experiment.workers)].guest.backend
         for sequence in range(1, COMMITS + 1):
             ack = await server.exchange(delivery(worker, sequence), wire.pack(message(worker, sequence)))
             assert not ack.stop
@@ -97,9 +97,14 @@ async def trained(experiment: Experiment) -> tuple[list[Row], list[Row], Any]:
 
 def repeated(experiment: Experiment, rows: list[Row], events: list[Row]) -> Any:
     """Return the final center of the same order in one process."""
-    above = experiment.optimizer.above
+    above = experiment.method.optimizer.above
     assert above
-    served = experiment.optimizer, {"x": jax.numpy.zeros(2)}, experiment.workers, compile_fold(experiment.optimizer)
+    served = (
+        experiment.method.optimizer,
+        {"x": jax.numpy.zeros(2)},
+        experiment.workers,
+        compile_fold(experiment.method.optimizer),
+    )
     regions = Regions(*served, compile_fold(above.rules))
     for each in sorted([*rows, *events], key=lambda row: (row["update"], "kind" in row)):
         if "kind" in each:

@@ -11,6 +11,7 @@ from distopt.launchers.ray.modes.gossip.backend import Permit
 from distopt.launchers.ray.modes.gossip.meetings import Meetings
 from distopt.launchers.ray.modes.gossip.peers import Home, whereabouts
 from distopt.launchers.ray.modes.gossip.rounds import Rounds
+from distopt.runs.stops import Cause, Stop
 from distopt.training.server.messages import Delivery
 from tests.launchers.ray.local import started
 
@@ -72,7 +73,7 @@ def test_those_who_no_longer_reach_each_other_end_the_run(topology: str, lost: l
         await asyncio.wait_for(waiting, 60)
         assert all([(await run.commit(worker, 3)).stop for worker in left])
         told = f"worker {lost[0]} left: without it topology={topology} is disconnected"
-        assert run.ended == ("failed", f"{told}; launcher.on_worker_loss=replace keeps it connected")
+        assert run.ended == Stop(Cause.FAILURE, f"{told}; launcher.on_worker_loss=replace keeps it connected")
         assert run.registry.server.version == 2
         for worker in left:
             run.hand_in(worker, 2)
@@ -150,7 +151,7 @@ def test_meetings_under_way_at_the_end_do_not_count() -> None:
         assert turns
         for worker in sorted(turns):
             assert run.registry.met(worker, 1, 0, 0).stop
-        assert run.ended == ("stopped", "stop.updates=1 reached")
+        assert run.ended == Stop(Cause.UPDATES, "stop.updates=1 reached", "stop.updates=1")
         assert sum([(await task).stop for task in tasks]) == 4 - len(turns)
         assert len(run.control.news(0, 0)[0]) == 1
 

@@ -76,7 +76,7 @@ def test_what_waits_at_the_end_is_applied(tmp_path: Path, name: str, end: str) -
     single, other = (distopt.run(["launcher=sim", *overrides, f"launcher.width={width}"]) for width in (1, 4))
     assert single.status == ("done" if end == "budget" else "stopped")
     updates = single.summary["updates"]
-    assert updates % build(single.config).optimizer.synchrony.period != 0, "nothing waits: choose another end"
+    assert updates % build(single.config).method.optimizer.synchrony.period != 0, "nothing waits: choose another end"
     assert single.evals["update"].max() == updates + 1
     if end != "budget":
         before, last = (single.evals.loc[single.evals["update"] == updates + i, "loss"].to_numpy() for i in (0, 1))

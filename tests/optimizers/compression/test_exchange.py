@@ -85,8 +85,8 @@ def test_without_error_feedback_a_commit_is_encoded_as_it_is() -> None:
 def test_a_method_that_leaves_nothing_out_changes_no_bit(name: str) -> None:
     settings = {"rho": 1.0, "elastic_learning_rate": 0.1} if "easgd" in name else {}
     plain = experiment(name, window=3, workers=3, settings=settings)
-    wrapped = plain._replace(optimizer=compressed(plain.optimizer, NOTHING, error_feedback=True))
-    order = [0, 1, 2] * 6 if plain.quorum > 1 else UNEVEN
+    wrapped = plain.with_method(optimizer=compressed(plain.method.optimizer, NOTHING, error_feedback=True))
+    order = [0, 1, 2] * 6 if plain.budget.quorum > 1 else UNEVEN
     one, other = train(plain, order), train(wrapped, order)
     assert one.center["x"].tobytes() == other.center["x"].tobytes()
     assert [row["commit_norm"] for row in one.commits] == [row["commit_norm"] for row in other.commits]
@@ -210,7 +210,7 @@ def test_what_a_dropped_commit_left_out_is_sent_by_the_next_one() -> None:
 def test_error_feedback_lets_top_1_find_the_minimum() -> None:
     method = apply(agn(), {"name": "topk", "share": 1.0, "count": 1, "error_feedback": True})
     plain = experiment("agn", window=3, workers=3)
-    center = train(plain._replace(optimizer=method), UNEVEN * 20).center["x"]
+    center = train(plain.with_method(optimizer=method), UNEVEN * 20).center["x"]
     np.testing.assert_allclose(center, array(1, 3), atol=0.1)
 
 

@@ -8,7 +8,7 @@ import pytest
 from distopt.config import compose, validate
 from distopt.optimizers.compression.randomk import draw_places
 from distopt.schema.run import RELEASE
-from distopt.training.pipeline.stages import exchanging
+from distopt.training.pipeline.stages import build_exchange
 from distopt.training.pipeline.trial import trial_commit
 
 DRAWS = 20_000
@@ -41,6 +41,6 @@ def test_places_of_a_large_model_differ_and_are_spread_evenly(k, size):
     ],
 )
 def test_only_earlier_releases_shuffle_all_places(overrides, release):
-    _, rules = exchanging(validate(compose(f"{overrides} release={release}")))
+    _, rules = build_exchange(validate(compose(f"{overrides} release={release}")))
     traced = jax.make_jaxpr(lambda params: trial_commit(rules, params)[0])(jnp.zeros(200))
     assert ("sort[" in str(traced)) == (release == "0.4")

@@ -130,8 +130,8 @@ def test_estimates_reach_the_common_minimum_where_error_feedback_stops(momentum:
 @pytest.mark.parametrize("name", ["agn", "synchronous"])
 def test_an_encoder_that_leaves_nothing_out_changes_nothing_but_rounding(name: str, wrap: Any) -> None:
     plain = experiment(name, window=3, workers=3)
-    wrapped = plain._replace(optimizer=wrap(plain.optimizer))
-    order = [0, 1, 2] * 6 if plain.quorum > 1 else UNEVEN
+    wrapped = plain.with_method(optimizer=wrap(plain.method.optimizer))
+    order = [0, 1, 2] * 6 if plain.budget.quorum > 1 else UNEVEN
     one, other = train(plain, order), train(wrapped, order)
     np.testing.assert_allclose(one.center["x"], other.center["x"], rtol=1e-5)
 
@@ -217,7 +217,7 @@ def test_sparse_loco_without_loss_is_averaging() -> None:
     plain = experiment("averaging", window=3, workers=3, local=SGD)
     rule = compressed(diloco(learning_rate=1.0, momentum=0.0), build(TOP | {"share": 1.0}), error_feedback=0.95)
     sparse = experiment("diloco", window=3, workers=3, settings={"learning_rate": 1.0, "momentum": 0.0})
-    one, other = train(plain, [0, 1, 2] * 6), train(sparse._replace(optimizer=rule), [0, 1, 2] * 6)
+    one, other = train(plain, [0, 1, 2] * 6), train(sparse.with_method(optimizer=rule), [0, 1, 2] * 6)
     np.testing.assert_allclose(one.center["x"], other.center["x"], rtol=1e-5)
 
 

@@ -55,8 +55,8 @@ def test_other_rules_take_the_fold_for_the_mean(optimizer: str) -> None:
     rules = {**config["optimizer"]}
     chosen = experiment(rules.pop("name"), settings=rules, workers=5, fold=config["fold"], window=rules.pop("window"))
     properties.require_aggregation(chosen)
-    server, center = chosen.optimizer.server, {"x": jnp.ones(2)}
-    q = chosen.quorum
+    server, center = chosen.method.optimizer.server, {"x": jnp.ones(2)}
+    q = chosen.budget.quorum
     honest = jnp.arange(1.0, q + 1)[:, None] * jnp.ones(2)
 
     def after(messages: jax.Array) -> np.ndarray:
@@ -74,7 +74,7 @@ def forged(attack: dict[str, Any], moves: Any, n: int = 5, keys: Any = None) -> 
         seen.append(commits.message)
         return plain.server.update(commits, state, center)
 
-    plain: DistributedOptimizer = experiment("diloco", workers=n, settings=DILOCO).optimizer
+    plain: DistributedOptimizer = experiment("diloco", workers=n, settings=DILOCO).method.optimizer
     rules = robust.attacked(plain._replace(server=plain.server._replace(update=update)), attack, n)
     message = {"x": jnp.asarray(moves, jnp.float32)}
     commits = Commits(jnp.arange(n), jnp.zeros(n, jnp.int32), (message, keys) if keys is not None else message, None)
@@ -156,6 +156,6 @@ def test_a_rule_that_needs_each_message_takes_no_fold() -> None:
 
     averaging = optimizers.from_config(validate(compose("optimizer=averaging")), optax.identity())
     chosen = experiment("averaging", workers=4)
-    assert properties.apart(chosen._replace(optimizer=averaging)) is None
+    assert properties.apart(chosen.with_method(optimizer=averaging)) is None
     odd = averaging._replace(server=averaging.server._replace(update=spread))
-    assert "not their sum" in (properties.apart(chosen._replace(optimizer=odd)) or "")
+    assert "not their sum" in (properties.apart(chosen.with_method(optimizer=odd)) or "")

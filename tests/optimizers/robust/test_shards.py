@@ -11,7 +11,7 @@ from distopt.datasets.partition import partition
 from distopt.training import building
 from distopt.training.checks.warnings import warnings_of
 from distopt.training.plan import per_client
-from distopt.training.plan.budget import list_own_shards
+from distopt.training.plan.division import list_own_shards
 
 COMMON = "launcher=sim model=logistic optimizer=synchronous workers=10"
 ATTACK = "attack=sign_flip attack.attackers=[0,7]"
@@ -30,7 +30,7 @@ def build(overrides):
 @pytest.mark.parametrize("scheme", ["iid", "label", "dirichlet", "pathological"])
 def test_honest_workers_have_the_partition_and_attackers_draw_from_all(scheme):
     experiment = build(f"{ATTACK} dataset.partition={scheme}")
-    data, shards = experiment.dataset, experiment.shards
+    data, shards = experiment.problem.dataset, experiment.problem.shards
     expected = partition(data.size, data.keys, 8, scheme, 0.5, 0)
     assert [shards[worker].tolist() for worker in HONEST] == [shard.tolist() for shard in expected]
     for attacker in (0, 7):
@@ -41,10 +41,10 @@ def test_honest_workers_have_the_partition_and_attackers_draw_from_all(scheme):
 
 def test_attackers_change_neither_the_steps_nor_their_prediction():
     attacked = build(f"{ATTACK} dataset.partition=iid")
-    assert attacked.budget.tolist() == [build("").budget.max()] * 10
+    assert attacked.budget.steps.tolist() == [build("").budget.steps.max()] * 10
     predicted = building.outline(attacked.config)
-    assert predicted.budget.tolist() == attacked.budget.tolist()
-    assert [*map(len, predicted.shards)] == [*map(len, attacked.shards)]
+    assert predicted.budget.steps.tolist() == attacked.budget.steps.tolist()
+    assert [*map(len, predicted.problem.shards)] == [*map(len, attacked.problem.shards)]
 
 
 @pytest.mark.parametrize(
@@ -52,7 +52,9 @@ def test_attackers_change_neither_the_steps_nor_their_prediction():
     ["attack=sign_flip attack.attackers=0", "attack=sign_flip attack.attackers=10", f"{ATTACK} release='0.4'"],
 )
 def test_without_attackers_or_honest_workers_and_in_old_runs_all_share(overrides):
-    assert [shard.tolist() for shard in build(overrides).shards] == [shard.tolist() for shard in build("").shards]
+    assert [shard.tolist() for shard in build(overrides).problem.shards] == [
+        shard.tolist() for shard in build("").problem.shards
+    ]
 
 
 def test_the_correction_concerns_only_runs_whose_shards_change():
@@ -65,12 +67,14 @@ def test_the_correction_concerns_only_runs_whose_shards_change():
 
 def test_only_honest_clients_are_evaluated():
     experiment = build(f"{ATTACK} dataset.partition=label")
-    owners = per_client.owners(experiment.dataset, list_own_shards(experiment.config, experiment.shards), "label")
+    owners = per_client.owners(
+        experiment.problem.dataset, list_own_shards(experiment.config, experiment.problem.shards), "label"
+    )
     assert set(owners["train"]) == set(owners["validation"]) == set(HONEST)
 
 
 def test_users_keep_their_samples_and_lost_classes_are_warned_of():
     experiment = build(f"{ATTACK} dataset.partition=key")
-    assert np.unique(experiment.dataset.keys[experiment.shards[7]]).tolist() == [7]
+    assert np.unique(experiment.problem.dataset.keys[experiment.problem.shards[7]]).tolist() == [7]
     assert any("attackers hold all samples of 2 of the 10 classes" in words for words in warnings_of(experiment))
     assert not any("attackers hold" in words for words in warnings_of(build(f"{ATTACK} dataset.partition=label")))

@@ -79,7 +79,7 @@ def test_a_shortlist_has_int8_only_where_it_sends_fewer_bytes(workers, offered):
 def test_the_windows_of_a_short_search_share_their_program(words, programs):
     planned = plan(ask([*words.split(), "model=logistic", "optimizer=averaging", "target=0.9"]))
     configs = [planned.ideal["averaging"].config({"optimizer.window": window}) for window in (2, 32, 128)]
-    assert len({planned.build(validate(config)).rows for config in configs}) == programs
+    assert len({planned.build(validate(config)).sizes.rows for config in configs}) == programs
 
 
 def test_a_time_budget_gives_a_partial_answer_that_resumes(command, tmp_path):

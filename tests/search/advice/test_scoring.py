@@ -14,8 +14,8 @@ from distopt.training.building import outline
 )
 def test_an_average_is_suggested_for_the_metrics_that_have_one(overrides):
     plain, averaging = (outline(validate(compose(f"{overrides} evaluate.average={each}"))) for each in ("null", "ema"))
-    recorded, suggested = {metric.name for metric in averaging.evaluated}, []
-    for metric in plain.evaluated:
+    recorded, suggested = {metric.name for metric in averaging.evaluation.metrics}, []
+    for metric in plain.evaluation.metrics:
         plan = SimpleNamespace(goal=SimpleNamespace(metric=metric), experiment=plain)
         (note,) = describe_scoring(SimpleNamespace(plan=plan))
         suggested.append(f"metric=average_{metric.name} " in note)

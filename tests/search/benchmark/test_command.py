@@ -122,7 +122,7 @@ def test_the_cost_ranges_from_the_cheapest_baseline_to_the_dearest(copy, monkeyp
     request = read_request([str(copy), "optimizer=agn,adag"])
     jobs = schedule.plan_jobs(request, baselines := schedule.read_baselines(request))
     steps = {"one worker": 1, "averaging": 10, "diloco": 25}
-    batch_size = jobs[0].entry.plan.experiment.batch_size
+    batch_size = jobs[0].entry.plan.experiment.budget.batch_size
     baselines = [searched._replace(samples=steps[searched.optimizer] * batch_size) for searched in baselines]
     assert f"; {duration(20)} to {duration(50)} in one process" in schedule.describe_cost(request, jobs, baselines)
 
@@ -134,7 +134,7 @@ def test_the_cost_without_a_speedup_has_every_worker_take_the_steps_of_one(copy,
     jobs = schedule.plan_jobs(request, baselines := schedule.read_baselines(request))
     one_worker, *others = baselines
     runs_of_one_worker = one_worker.attempts[0].trials + 2
-    one_worker = one_worker._replace(samples=3 * runs_of_one_worker * jobs[0].entry.plan.experiment.batch_size)
+    one_worker = one_worker._replace(samples=3 * runs_of_one_worker * jobs[0].entry.plan.experiment.budget.batch_size)
     cost = schedule.describe_cost(request, jobs, [one_worker, *others])
     assert "up to 6 runs" in cost  # four trials and two fresh seeds
     assert f"about {duration(6 * (4 * 3 + 0.5))} for one that is no faster" in cost  # four workers, three steps

@@ -13,7 +13,7 @@ from distopt.launchers.inprocess.vectorized.fleet import Central, Fleet, Served,
 from distopt.launchers.inprocess.vectorized.programs import LocalSteps, Program, Programs
 from distopt.launchers.inprocess.vectorized.turns import Turn
 from distopt.rules import Links
-from distopt.training.plan.experiment import ROWS
+from distopt.training.plan.sizes import ROWS
 from distopt.training.worker.batches import Batches, Itinerary
 
 WINDOWS = 512  # of one call; more would delay signals and progress, and save nothing

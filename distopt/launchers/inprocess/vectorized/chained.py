@@ -7,20 +7,21 @@ this is faster than vectorizing wherever a window costs no more than a few calls
 from typing import Any
 
 from distopt.cluster import Commit, Update
+from distopt.launchers.inprocess.engine import WAITING, Rows, Taking
 from distopt.launchers.inprocess.foreseen import Foreseen
-from distopt.launchers.inprocess.loop import NOTHING, Rows, Taking
 from distopt.launchers.inprocess.vectorized.chain import length
 from distopt.launchers.inprocess.vectorized.pool import Pool
 from distopt.launchers.inprocess.vectorized.run import Batched, unsupported
 from distopt.launchers.inprocess.vectorized.turns import Turn
-from distopt.training.plan.experiment import ROWS, Experiment
+from distopt.training.plan.experiment import Experiment
+from distopt.training.plan.sizes import ROWS
 
 
 def chainable(experiment: Experiment) -> bool:
     """Return whether this engine can do a run: every commit is applied and answered at once, with one exchange."""
-    rules = experiment.optimizer
+    rules = experiment.method.optimizer
     plain = rules.synchrony.direct and not rules.worker.pull and unsupported(experiment) is None
-    return plain and experiment.resident and (experiment.rows <= ROWS or experiment.shares_programs)
+    return plain and experiment.sizes.resident and (experiment.sizes.rows <= ROWS or experiment.sizes.shares_programs)
 
 
 class Chained(Batched):
@@ -28,9 +29,9 @@ class Chained(Batched):
 
     def __init__(self, experiment: Experiment, pool: Pool, run: int) -> None:
         super().__init__(experiment, pool, run)
-        self._quorum, self._length = experiment.quorum, length(experiment.quorum, experiment.rows)
+        self._quorum, self._length = experiment.budget.quorum, length(experiment.budget.quorum, experiment.sizes.rows)
 
-    def steady(self, coming: Foreseen) -> bool:
+    def can_flush(self, coming: Foreseen) -> bool:
         """Return True: where a chain ends changes no bit."""
         return True
 
@@ -59,7 +60,7 @@ class Chained(Batched):
             rows += self._read()
             self._pool.fly(self._run, [(self._itineraries[commit.worker], commit.steps) for commit in commits])
             while self._pool.flying(self._run):
-                yield NOTHING
+                yield WAITING
             yield from super()._apply()
         return rows
 

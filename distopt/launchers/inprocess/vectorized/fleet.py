@@ -9,13 +9,13 @@ from typing import Any, NamedTuple
 import jax
 
 from distopt.rules import Links, Params, State, Window
-from distopt.training.worker.worker import Flight, Position
+from distopt.training.worker.state import FinishedWindow, WorkerState
 
 
 class Fleet(NamedTuple):
     """All workers of all runs; every leaf has a leading axis S·n."""
 
-    position: Position  # where each worker's window opened, and the local state after its last computed window
+    position: WorkerState  # where each worker's window opened, and the local state after its last computed window
     window: Window  # the last computed one, without its start
     message: Any  # None where workers pull the center before they commit
     measured: dict[str, jax.Array]  # the metrics of each worker's last computed window
@@ -27,7 +27,7 @@ class Fleet(NamedTuple):
 class Standing(NamedTuple):
     """What some workers hold between two windows: these fields of their `Fleet`, with a row for each."""
 
-    position: Position
+    position: WorkerState
     pulled: Params
     version: jax.Array
 
@@ -74,7 +74,7 @@ class Sent(NamedTuple):
     steps: jax.Array
     loss: jax.Array
     links: Links | None
-    flights: Flight | None = None  # of workers that pull the center before they commit
+    flights: FinishedWindow | None = None  # of workers that pull the center before they commit
     before: jax.Array | None = None  # see `Pulls`
 
 

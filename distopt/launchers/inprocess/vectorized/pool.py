@@ -30,8 +30,8 @@ from distopt.training.plan.program_cache import family, shared
 from distopt.training.server.messages import FINITE
 from distopt.training.server.nonfinite import all_finite
 from distopt.training.worker.batches import Batches, Itinerary
-from distopt.training.worker.worker import Position, Progress
-from distopt.training.worker.worker_programs import Replica, stepping
+from distopt.training.worker.state import OpenWindow, WorkerState
+from distopt.training.worker.worker_programs import Replica, identify_step_program
 from distopt.trees import tree_bytes
 
 LEAST = 16  # windows of a batch: so many small ones take little longer than one, and a program for one a second
@@ -110,12 +110,12 @@ class Pool:
         self._data = on_devices.place(replicas[0].data)
         self._threads = threads(AT_ONCE) if devices == 1 else threads()[:1]  # devices compute side by side anyway
         fleet = f"fleet of {len(experiments)} on {devices}"
-        self._rules = experiments[0].optimizer
-        self._peered = experiments[0].peering is not None
+        self._rules = experiments[0].method.optimizer
+        self._peered = experiments[0].method.peering is not None
         self._programs: Programs = shared(
             experiments[0], fleet, lambda: Programs(experiments[0], on_devices), on=family(experiments[0])
         )
-        on, names = stepping(experiments[0])
+        on, names = identify_step_program(experiments[0])
         self._steps: LocalSteps = shared(
             experiments[0], f"steps of a {fleet}", lambda: LocalSteps(experiments[0], names, on_devices), on=on
         )
@@ -124,7 +124,7 @@ class Pool:
         self._step_numbers = joined(tuple(numbers.of(experiment.source, names).values for experiment in experiments))
         self._flights: list[Request] = []
         # Whether windows of other lengths are computed together: where every worker has another one.
-        self._varied = isinstance(experiments[0].optimizer.worker.steps.until, WhenFree)
+        self._varied = isinstance(experiments[0].method.optimizer.worker.steps.until, WhenFree)
         self._stretches = Stretches(experiments)
         self._served: dict[int, Recorded] = {}
         self._keys = jnp.stack([replica.step_key for replica in replicas])
@@ -186,7 +186,7 @@ class Pool:
     def chain(self, turns: list[Turn], itineraries: Sequence[Itinerary]) -> Recorded:
         """Take updates of the only run at once, with the windows of their commits; see `Chain`."""
         quorum = len(turns[0].commits)
-        room = length(quorum, self._replicas[0].experiment.rows)
+        room = length(quorum, self._replicas[0].experiment.sizes.rows)
         chain = chain_of(turns, itineraries, self._stretches.links({0: turns}, (room, 1, quorum)), room)
         state = (self._numbers, self._step_numbers), self._fleet, self._central
         given = *state, chain, self._keys, self._data
@@ -203,8 +203,9 @@ class Pool:
 
     def pull(self, run: int, worker: int) -> None:
         """Let a worker of a run start over from the run's center."""
-        first, row = self._replicas[run].begin(), np.int32(run * self._workers + worker)
-        self._fleet = self._call(self._programs.pull, (), self._numbers, self._fleet, self._central, first, row)
+        model = self._replicas[run].model_state
+        row = np.int32(run * self._workers + worker)
+        self._fleet = self._call(self._programs.pull, (), self._numbers, self._fleet, self._central, model, row)
 
     def finish(self, run: int, updates: int) -> None:
         """Apply what the rule of a run still keeps, by `updates` updates without commits."""
@@ -261,7 +262,7 @@ class Pool:
 
     def _take(
         self, thread: ThreadPoolExecutor | None, batch: tuple[list[Request], int]
-    ) -> tuple[np.ndarray, Future[Progress], Batches]:
+    ) -> tuple[np.ndarray, Future[OpenWindow], Batches]:
         """Start to take the steps of a batch of windows; return its rows, and what their commits need."""
         flights, size = batch
         each = [itinerary.next(steps) for _, itinerary, steps in flights]
@@ -278,7 +279,7 @@ class Pool:
         progress = thread.submit(program, *given) if thread else done(program(*given))
         return rows, progress, batches._replace(indices=None, samples=None)
 
-    def _position(self, fleet: Fleet) -> Position:
+    def _position(self, fleet: Fleet) -> WorkerState:
         """Return what local steps read of all workers."""
         return fleet.position if self._ruled else fleet.position._replace(rule=())
 
@@ -293,7 +294,7 @@ class Pool:
     def _prepare(self, experiment: Experiment) -> None:
         """Start to compile, side by side, the programs that most runs need first."""
         runs, data, numbers = len(self._replicas), self._data, self._numbers
-        initial = [[each] * runs for each in experiment.model.initial]
+        initial = [[each] * runs for each in experiment.problem.model.initial]
         fleet, central = jax.eval_shape(self._programs.begin.jitted, numbers, *initial)
         _, w = next(chunks([None] * runs * self._workers, self._most))
         one = Itinerary(experiment, 0).next()
@@ -303,9 +304,9 @@ class Pool:
         _compile(self._steps.take, _sizes(batches), *steps)
         progress = jax.eval_shape(self._steps.take.jitted, *steps)
         ended = batches._replace(indices=None, samples=None)
-        updates = min(self._workers // experiment.quorum, experiment.evaluate_every)
-        size = self._stretches.padded(updates, experiment.quorum)
-        who = jax.ShapeDtypeStruct((size, runs, experiment.quorum), np.int32)
+        updates = min(self._workers // experiment.budget.quorum, experiment.evaluation.every)
+        size = self._stretches.padded(updates, experiment.budget.quorum)
+        who = jax.ShapeDtypeStruct((size, runs, experiment.budget.quorum), np.int32)
         due, landing = jax.ShapeDtypeStruct(who.shape[:2], bool), jax.ShapeDtypeStruct((who.size,), np.int32)
         pulls: Any = Pulls(who, landing, landing) if self._rules.worker.pull else None
         turns: Any = Turns(who, due, landing, landing, pulls=pulls)

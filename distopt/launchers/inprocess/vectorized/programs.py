@@ -11,7 +11,6 @@ import jax.numpy as jnp
 from distopt.launchers.inprocess.vectorized.fleet import Central, Fleet, Pulls, Sent, Served, Standing, Turns
 from distopt.launchers.inprocess.vectorized.sharding import OneDevice
 from distopt.rules import NOBODY, Commits, Links, Meetings, Params, State, Window
-from distopt.rules.alignment import align_state
 from distopt.tasks import ModelState
 from distopt.training.pipeline.numbers import taken
 from distopt.training.pipeline.trial import landing
@@ -22,7 +21,9 @@ from distopt.training.server.messages import FINITE
 from distopt.training.server.nonfinite import all_finite
 from distopt.training.server.update import distances, finish, fold
 from distopt.training.worker.batches import Batches
-from distopt.training.worker.worker import Flight, Position, Progress, Worker
+from distopt.training.worker.restart import restart_worker
+from distopt.training.worker.state import FinishedWindow, OpenWindow, WorkerState
+from distopt.training.worker.worker import Worker
 from distopt.trees import either, repeated
 
 
@@ -40,18 +41,18 @@ class LocalSteps:
     """The program that takes local steps, which all optimizers share that leave these to the local method."""
 
     def __init__(self, experiment: Experiment, names: tuple[str, ...], devices: OneDevice) -> None:
-        self._experiment, self._names, self._devices = experiment.bare, names, devices
+        self._experiment, self._names, self._devices = experiment.without_samples, names, devices
         self.take = Program(devices.by_rows(self._take, 1, 2, 3))
 
     def _take(
         self,
         numbers: jax.Array,
-        position: Position,
+        position: WorkerState,
         rows: jax.Array,
         batches: Batches,
         keys: jax.Array,
         data: Any,
-    ) -> Progress:
+    ) -> OpenWindow:
         """Take the steps of one window of each worker in `rows`, shape (w,).
 
         Args:
@@ -65,24 +66,26 @@ class LocalSteps:
         run = rows // self._experiment.workers
         return self.windows(numbers[run], _rows(position, self._devices.own(rows)), batches, keys[run], data)
 
-    def windows(self, numbers: jax.Array, start: Position, batches: Batches, keys: jax.Array, data: Any) -> Progress:
+    def windows(
+        self, numbers: jax.Array, start: WorkerState, batches: Batches, keys: jax.Array, data: Any
+    ) -> OpenWindow:
         """Take the steps of some windows; every argument but `data` has a row for each."""
         step_window = partial(self._step_window, data)
         return jax.vmap(step_window, in_axes=(0, 0, _axes(batches), 0))(numbers, start, batches, keys)
 
     def step_single(
-        self, numbers: jax.Array, start: Position, batches: Batches, keys: jax.Array, data: Any
-    ) -> Progress:
+        self, numbers: jax.Array, start: WorkerState, batches: Batches, keys: jax.Array, data: Any
+    ) -> OpenWindow:
         """Do as `windows` for a single row, without `vmap`: in a batch of one, a small GPT takes 1.6 times as long."""
         row = jax.tree.map(lambda leaf: leaf[0] if jnp.ndim(leaf) else leaf, (numbers, start, batches, keys))
         return jax.tree.map(lambda leaf: leaf[None], self._step_window(data, *row))
 
     def _step_window(
-        self, data: Any, numbers: jax.Array, start: Position, batches: Batches, key: jax.Array
-    ) -> Progress:
-        worker = Worker(self._experiment.taking(self._names, numbers))
-        opened = worker.depart(start.params, start.local, start.model)
-        return worker.steps(opened, start.params, start.rule, batches, key, data, whole=True)
+        self, data: Any, numbers: jax.Array, start: WorkerState, batches: Batches, key: jax.Array
+    ) -> OpenWindow:
+        worker = Worker(self._experiment.with_numbers(self._names, numbers))
+        opened = worker.open_window(start.params, start.local, start.model)
+        return worker.take_steps(opened, start.params, start.rule, batches, key, data, whole=True)
 
 
 class Programs:
@@ -93,9 +96,9 @@ class Programs:
 
     def __init__(self, experiment: Experiment, devices: OneDevice) -> None:
         self._devices = devices
-        self.experiment = experiment.bare
-        self.worker = Worker(experiment.bare)
-        self.pulls = experiment.optimizer.worker.pull
+        self.experiment = experiment.without_samples
+        self.worker = Worker(experiment.without_samples)
+        self.pulls = experiment.method.optimizer.worker.pull
         self._layout = shapes(experiment)
         self._names = taken(experiment.source) if experiment.source else ()
         self.options = choose_options(experiment, None)  # of the two programs that short runs need
@@ -107,25 +110,24 @@ class Programs:
 
     def _of(self, numbers: jax.Array) -> Experiment:
         """Return the experiment of one run, given its numbers."""
-        return self.experiment.taking(self._names, numbers)
+        return self.experiment.with_numbers(self._names, numbers)
 
     def _begin(self, numbers: jax.Array, params: list[Params], model: list[ModelState]) -> tuple[Fleet, Central]:
         """Return all workers and servers at version 0, from the initial values of each run."""
         n, runs = self.experiment.workers, len(params)
         stacked, state = (jax.tree.map(lambda *leaves: jnp.stack(leaves), *trees) for trees in (params, model))
 
-        def one(numbers: jax.Array, params: Params, state: ModelState) -> tuple[Position, State]:
-            run = self._of(numbers)
-            rule, server = run.optimizer.worker, run.optimizer.server
-            return Position(params, run.local.init(params), state, rule.init(params)), server.init(params, n)
+        def one(numbers: jax.Array, params: Params, state: ModelState) -> tuple[WorkerState, State]:
+            method = self._of(numbers).method
+            return restart_worker(method, params, state), method.optimizer.server.init(params, n)
 
         first, states = jax.vmap(one)(numbers, stacked, state)
-        rows: Position = jax.tree.map(lambda leaf: jnp.repeat(jnp.asarray(leaf), n, axis=0), first)
+        rows: WorkerState = jax.tree.map(lambda leaf: jnp.repeat(jnp.asarray(leaf), n, axis=0), first)
         window, message = Window(None, rows.params, jnp.zeros(runs * n, jnp.int32)), None
-        if self.experiment.optimizer.worker.sends == "periodic":
+        if self.experiment.method.optimizer.worker.sends == "periodic":
             window = window._replace(number=window.steps)
         if self.pulls:  # then commits are made late, of everything that a window leaves
-            gradient = rows.params if self.experiment.optimizer.worker.steps.takes != "local" else None
+            gradient = rows.params if self.experiment.method.optimizer.worker.steps.takes != "local" else None
             keys = jax.random.split(jax.random.key(0), runs * n)
             window = window._replace(gradient=gradient, key=keys, loss=jnp.zeros(runs * n))
         else:
@@ -134,17 +136,19 @@ class Programs:
             position=rows,
             window=window,
             message=message,
-            measured={name: jnp.zeros(runs * n) for name in self.worker.measures},
-            positions={name: jnp.zeros(runs * n) for name in jax.eval_shape(self.worker.positions, *params[:1] * 2)},
+            measured={name: jnp.zeros(runs * n) for name in self.worker.measured_names},
+            positions={
+                name: jnp.zeros(runs * n) for name in jax.eval_shape(self.worker.measure_endpoints, *params[:1] * 2)
+            },
             pulled=rows.params,
             version=jnp.zeros(runs * n, jnp.int32),
         )
-        rules = self.experiment.optimizer
+        rules = self.experiment.method.optimizer
         before = None if rules.peers else jax.vmap(rules.evaluated)(stacked, states)
         return fleet, Central(stacked, states, jnp.zeros(runs, jnp.int32), jnp.ones(runs, bool), before)
 
     def _arrive(
-        self, numbers: jax.Array, fleet: Fleet, rows: jax.Array, progress: Progress, batches: Batches, keys: jax.Array
+        self, numbers: jax.Array, fleet: Fleet, rows: jax.Array, progress: OpenWindow, batches: Batches, keys: jax.Array
     ) -> Fleet:
         """End the windows of the workers in `rows`, shape (w,), whose steps are taken; `keys` are of the runs.
 
@@ -155,7 +159,7 @@ class Programs:
         flights = self._ended(numbers[run], start, progress, batches, keys[run])
         put = partial(_put, rows)
         return fleet._replace(
-            position=Position(
+            position=WorkerState(
                 fleet.position.params,
                 put(fleet.position.local, flights.local),
                 put(fleet.position.model, flights.model),
@@ -164,16 +168,18 @@ class Programs:
             window=put(fleet.window, flights.window._replace(start=None)),
             message=put(fleet.message, flights.message),
             measured=put(fleet.measured, flights.measured),
-            positions=put(fleet.positions, jax.vmap(self.worker.positions)(start.params, flights.window.end)),
+            positions=put(fleet.positions, jax.vmap(self.worker.measure_endpoints)(start.params, flights.window.end)),
         )
 
     def _ended(
-        self, numbers: jax.Array, start: Position, progress: Progress, batches: Batches, keys: jax.Array
-    ) -> Flight:
+        self, numbers: jax.Array, start: WorkerState, progress: OpenWindow, batches: Batches, keys: jax.Array
+    ) -> FinishedWindow:
         """Return the flights of some windows; every argument has a row for each."""
 
-        def one(numbers: jax.Array, start: Position, progress: Progress, batches: Batches, key: jax.Array) -> Flight:
-            return Worker(self._of(numbers)).arrive(progress, start.params, start.rule, batches, key)
+        def one(
+            numbers: jax.Array, start: WorkerState, progress: OpenWindow, batches: Batches, key: jax.Array
+        ) -> FinishedWindow:
+            return Worker(self._of(numbers)).close_window(progress, start.params, start.rule, batches, key)
 
         return jax.vmap(one, in_axes=(0, 0, 0, _axes(batches), 0))(numbers, start, progress, batches, keys)
 
@@ -182,7 +188,7 @@ class Programs:
         numbers: jax.Array,
         own: Standing,
         central: Central,
-        progress: Progress,
+        progress: OpenWindow,
         batches: Batches,
         links: Links | None,
         keys: jax.Array,
@@ -193,7 +199,7 @@ class Programs:
         """
         run = jnp.zeros_like(batches.worker)
         flights = self._ended(numbers[run], own.position, progress, batches, keys[run])
-        positions = jax.vmap(self.worker.positions)(own.position.params, flights.window.end)
+        positions = jax.vmap(self.worker.measure_endpoints)(own.position.params, flights.window.end)
         measured, positions = jax.tree.map(lambda leaf: leaf.astype(float)[None], (flights.measured, positions))
         given = batches.worker, flights.message, own.pulled, own.version, flights.window.steps
         sent = Sent(*jax.tree.map(lambda leaf: leaf[None], given), measured["loss"], links)  # type: ignore[call-arg]
@@ -202,9 +208,9 @@ class Programs:
         staleness, norm, distance, metrics = record
         return Standing(landed, center, now), central, Served(staleness, measured, norm, distance, positions, metrics)
 
-    def _adopted(self, numbers: jax.Array, replies: Any, flights: Flight) -> Position:
+    def _adopted(self, numbers: jax.Array, replies: Any, flights: FinishedWindow) -> WorkerState:
         """Return where some workers are once they have adopted their replies; every argument has a row for each."""
-        return jax.vmap(lambda own, *given: Worker(self._of(own)).adoption(*given))(numbers, replies, flights)
+        return jax.vmap(lambda own, *given: Worker(self._of(own)).adopt_reply(*given))(numbers, replies, flights)
 
     def _serve(self, numbers: jax.Array, fleet: Fleet, central: Central, turns: Turns) -> tuple[Fleet, Central, Served]:
         """Take the next turns of each server, and let the workers that go on adopt their replies."""
@@ -256,7 +262,7 @@ class Programs:
 
     def _update(self, numbers: jax.Array, central: Central, due: jax.Array, sent: Sent) -> tuple[Central, Any]:
         """Apply one update of one run, if it is `due` and finite."""
-        optimizer, staleness, who = self._of(numbers).optimizer, central.version - sent.version, sent.worker
+        optimizer, staleness, who = self._of(numbers).method.optimizer, central.version - sent.version, sent.worker
         pulled = None if optimizer.synchrony.barrier(self.experiment.workers) else sent.pulled
         distance = distances(central.center, pulled, len(who))
         commits = Commits(
@@ -288,11 +294,11 @@ class Programs:
         pulled, version = jax.tree.map(lambda leaf: leaf[pulls.turns, run], (centers, versions))
         return fleet._replace(pulled=put(fleet.pulled, pulled), version=put(fleet.version, version))
 
-    def _flights(self, fleet: Fleet, rows: jax.Array) -> Flight:
+    def _flights(self, fleet: Fleet, rows: jax.Array) -> FinishedWindow:
         """Return the last computed windows of some workers."""
         (start, *state), window = _rows((fleet.position, fleet.window), rows)
         center = _rows(fleet.pulled, rows) if self.pulls else None
-        return Flight(window._replace(start=start, center=center), *state)
+        return FinishedWindow(window._replace(start=start, center=center), *state)
 
     def _land(
         self, numbers: jax.Array, fleet: Fleet, rows: jax.Array, replies: Any, centers: Params, versions: jax.Array
@@ -305,21 +311,22 @@ class Programs:
         position = fleet.position._replace(
             params=put(fleet.position.params, landed.params), rule=put(fleet.position.rule, landed.rule)
         )
-        if self.worker.reset or self.experiment.optimizer.visits or self._layout.replaces_local:
+        if self.worker.resets_on_pull or self.experiment.method.optimizer.visits or self._layout.replaces_local:
             position = position._replace(local=put(position.local, landed.local))
         return fleet._replace(
             position=position, pulled=put(fleet.pulled, centers), version=put(fleet.version, versions)
         )
 
-    def _pull(self, numbers: jax.Array, fleet: Fleet, central: Central, first: Position, row: jax.Array) -> Fleet:
+    def _pull(self, numbers: jax.Array, fleet: Fleet, central: Central, model: ModelState, row: jax.Array) -> Fleet:
         """Let one worker start over from the center; in meetings, from its value."""
         run = row // self.experiment.workers
         own = center = jax.tree.map(lambda leaf: leaf[run], central.center)
-        rules = self._of(numbers[run]).optimizer
+        method = self._of(numbers[run]).method
+        rules = method.optimizer
         if isinstance(rules.peers, Meetings) and rules.result:
             values = rules.result.of(jax.tree.map(lambda leaf: leaf[run], central.state))
             own = jax.tree.map(lambda leaf: leaf[row % self.experiment.workers], values)
-        start = first._replace(params=own, rule=align_state(rules.worker.init(own), central.version[run]))
+        start = restart_worker(method, own, model, version=central.version[run])
         one = jax.tree.map(lambda leaf: jnp.asarray(leaf)[None], (start, center))
         put = partial(_put, row[None])
         return fleet._replace(
@@ -332,7 +339,9 @@ class Programs:
         """Apply what the rule of one run still keeps, by `updates` updates without commits."""
         state, center = jax.tree.map(lambda leaf: leaf[run], (central.state, central.center))
         message = self._layout.message
-        moved, _ = finish(self._of(numbers[run]).optimizer, center, state, message, updates, self.experiment.quorum)
+        moved, _ = finish(
+            self._of(numbers[run]).method.optimizer, center, state, message, updates, self.experiment.budget.quorum
+        )
         return central._replace(center=jax.tree.map(lambda leaf, value: leaf.at[run].set(value), central.center, moved))
 
 

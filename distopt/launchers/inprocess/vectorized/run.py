@@ -11,9 +11,9 @@ from typing import Any
 import numpy as np
 
 from distopt.cluster import Commit, Update
+from distopt.launchers.inprocess.engine import WAITING, Rows, Taking
 from distopt.launchers.inprocess.events import describe_return
 from distopt.launchers.inprocess.foreseen import Foreseen
-from distopt.launchers.inprocess.loop import NOTHING, Rows, Taking
 from distopt.launchers.inprocess.vectorized.pool import Pool, Recorded
 from distopt.launchers.inprocess.vectorized.turns import STRETCH, Turn
 from distopt.launchers.workload import queued, suspends
@@ -36,12 +36,12 @@ def unsupported(experiment: Experiment) -> str | None:
 
     The engine computes windows ahead, many together.
     """
-    rules = experiment.optimizer
+    rules = experiment.method.optimizer
     if debugging.is_on(experiment.config):
         return "debugging (debug=true, JAX_DISABLE_JIT or JAX_DEBUG_NANS)"
-    if experiment.model.eager:
+    if experiment.problem.model.eager:
         return "a PyTorch module that runs eagerly"
-    if experiment.devices > 1:
+    if experiment.sizes.devices > 1:
         return "replicas over several devices (launcher.devices_per_worker)"
     if experiment.guarded:
         return "commits that may be refused: it cannot leave one out of an update"
@@ -66,7 +66,7 @@ def unsupported(experiment: Experiment) -> str | None:
 
 
 class Batched:
-    """One run of a pool; see `distopt.launchers.inprocess.loop.Engine`."""
+    """One run of a pool; see `distopt.launchers.inprocess.engine.Engine`."""
 
     def __init__(self, experiment: Experiment, pool: Pool, run: int) -> None:
         layout = shapes(experiment)
@@ -74,25 +74,27 @@ class Batched:
         self.version = 0
         self.diverged: str | None = None
         self.events: list[Event] = []
-        self._rules = experiment.optimizer
+        self._rules = experiment.method.optimizer
         self._spoiled = False  # whether the last update has made the center non-finite
         self._pool = pool
         self._run = run
-        self._batch_size = experiment.batch_size if experiment.dataset else 0
-        self._period = experiment.optimizer.synchrony.period
+        self._batch_size = experiment.budget.batch_size if experiment.problem.dataset else 0
+        self._period = experiment.method.optimizer.synchrony.period
         self._itineraries = [Itinerary(experiment, worker) for worker in range(experiment.workers)]
-        self._peering = experiment.peering
+        self._peering = experiment.method.peering
         self._idle = set(range(experiment.workers))
-        self._traffic = traffic(layout, experiment.optimizer.synchrony)
+        self._traffic = traffic(layout, experiment.method.optimizer.synchrony)
         self._sequence = [0] * experiment.workers
-        self._cut_off = isinstance(experiment.optimizer.worker.steps.until, WhenFree)
+        self._cut_off = isinstance(experiment.method.optimizer.worker.steps.until, WhenFree)
         self._pulled: dict[int, int] = {}  # who pulled for a next commit, and the turn put off before which
         self._turns: list[Turn] = []  # put off
         self._moving: set[int] = set()  # workers that commit or go on in these turns
-        direct, steps = experiment.optimizer.synchrony.direct, experiment.budget
+        direct, steps = experiment.method.optimizer.synchrony.direct, experiment.budget.steps
         active = [worker for worker in range(experiment.workers) if steps[worker]]
         # Where no commit is dropped and nobody held back, committers go on; that needs no counting.
-        self._admission = None if direct else Admission(experiment.optimizer.synchrony, experiment.workers, active)
+        self._admission = (
+            None if direct else Admission(experiment.method.optimizer.synchrony, experiment.workers, active)
+        )
         self._unread: tuple[list[Turn], Recorded] | None = None
 
     @property
@@ -100,7 +102,7 @@ class Batched:
         """Return what is evaluated after the updates applied so far; see `Engine.result`."""
         return self._pool.result(self._run, before_last=self._spoiled)
 
-    def steady(self, coming: Foreseen) -> bool:
+    def can_flush(self, coming: Foreseen) -> bool:
         """Return whether the next update ends the stretch anyway: to end it early changes what is computed together."""
         if not self._turns or (update := coming.peek()) is None:
             return True
@@ -211,7 +213,7 @@ class Batched:
         self._pool.fly(self._run, [(it, steps) for it, steps in windows if steps])
         self._idle = {it.worker for it, steps in windows if not steps}
         while self._pool.flying(self._run):
-            yield NOTHING
+            yield WAITING
         return []
 
     def _steps(self, itinerary: Itinerary, due: Mapping[int, int], coming: Foreseen) -> int | None:
@@ -226,7 +228,7 @@ class Batched:
             return []
         self._pool.serve(self._run, self._turns, self._pulled)
         while (served := self._pool.served(self._run)) is None:
-            yield NOTHING
+            yield WAITING
         self._unread = self._turns, served
         self._idle.update(*(turn.answered for turn in self._turns))
         self._turns, self._moving, self._pulled = [], set(), {}

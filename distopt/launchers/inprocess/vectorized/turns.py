@@ -30,9 +30,9 @@ class Stretches:
     """The turns that the servers of some runs are to take next."""
 
     def __init__(self, experiments: Sequence[Experiment]) -> None:
-        self._workers, self._quorum = experiments[0].workers, experiments[0].quorum
-        self._peerings = [experiment.peering for experiment in experiments]
-        self._rules = experiments[0].optimizer
+        self._workers, self._quorum = experiments[0].workers, experiments[0].budget.quorum
+        self._peerings = [experiment.method.peering for experiment in experiments]
+        self._rules = experiments[0].method.optimizer
         self._asked: dict[int, tuple[list[Turn], Mapping[int, int]]] = {}
 
     def ask(self, run: int, turns: list[Turn], early: Mapping[int, int]) -> None:

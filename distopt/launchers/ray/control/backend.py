@@ -6,11 +6,11 @@ from typing import Any
 from distopt.launchers.ray.transport.shared_memory import Files
 from distopt.records import Checkpoint, Row
 from distopt.rules import Params
+from distopt.runs.stops import DONE, Stop
+from distopt.training.evaluation.stopping import StopPolicy
 from distopt.training.plan.shapes import Shapes
 from distopt.training.server.messages import Applied, Delivery
 from distopt.training.server.server import Server
-
-Ending = tuple[str, str | None]  # status and reason
 
 
 class Backend:
@@ -20,7 +20,7 @@ class Backend:
 
     def __init__(self, control: Any) -> None:
         self.control = control
-        self.stop: Mapping[str, Any] = control.config["stop"]  # the criteria that this actor checks
+        self.stop_policy = StopPolicy(control.config["stop"])  # with the limits that this actor checks
 
     @property
     def version(self) -> int:
@@ -64,15 +64,15 @@ class Backend:
         """Keep the present version for evaluation, now or once workers have sent it."""
         self.control.keep(self.server.result)
 
-    def over(self) -> Ending | None:
+    def over(self) -> Stop | None:
         """Return how training ends if it is over by itself; workers that are done may still take over work."""
-        return ("done", None) if self.server.admission.over and not self.control.members.orphans else None
+        return DONE if self.server.admission.over and not self.control.members.orphans else None
 
-    def wind_down(self, ending: Ending) -> None:
+    def wind_down(self, ending: Stop) -> None:
         """End training, now or at the next point where that is possible."""
-        self.control.halt(*ending)
+        self.control.halt(ending)
 
-    def halted(self, ending: Ending) -> None:
+    def halted(self, ending: Stop) -> None:
         """Tell other actors that no further commit is applied."""
 
     def lose(self, workers: list[int], lost: list[int]) -> bool:

@@ -4,10 +4,10 @@ import asyncio
 from collections.abc import Callable, Sequence
 from typing import Any, NamedTuple
 
-from distopt.launchers.ray.control.backend import Ending
 from distopt.launchers.ray.transport.pieces import Assembly, Messages, Piece
 from distopt.records import Checkpoint
 from distopt.runs.checkpoints import pack, unpack
+from distopt.runs.stops import Cause, Stop
 from distopt.system.files import scratch
 
 POLL_S = 0.002  # between two looks at whether a cut is reached
@@ -32,7 +32,7 @@ class Checkpointer:
         self._running.set()
         self._task: asyncio.Future[None] | None = None
         self._cut: Cut | None = None  # until the driver has it
-        self._then: Ending | None = None
+        self._then: Stop | None = None
         self._last = 0  # the update of the last checkpoint
         self._received = Assembly()  # of the checkpoint to restore
 
@@ -59,7 +59,7 @@ class Checkpointer:
         while not reached():
             await asyncio.sleep(POLL_S)
 
-    def request(self, then: Ending | None = None) -> None:
+    def request(self, then: Stop | None = None) -> None:
         """Begin a checkpoint unless one is under way; `Controller.news` brings it. With `then` training ends there."""
         self._then = self._then or then
         if self._task is None and self._control.ended is None:
@@ -98,9 +98,9 @@ class Checkpointer:
     def _continue(self, task: asyncio.Future[None]) -> None:
         self._task = None
         if not task.cancelled() and (error := task.exception()):
-            self._control.halt("failed", f"a checkpoint failed: {type(error).__name__}: {error}")
+            self._control.halt(Stop(Cause.FAILURE, f"a checkpoint failed: {type(error).__name__}: {error}"))
         if self._then:
-            self._control.end(*self._then)
+            self._control.end(self._then)
         self.resume()
         self._control.backend.resume()
 

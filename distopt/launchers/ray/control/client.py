@@ -18,7 +18,7 @@ from distopt.rules import Params, Reply
 from distopt.training.plan.experiment import Experiment
 from distopt.training.plan.shapes import shapes
 from distopt.training.server.messages import Delivery
-from distopt.training.worker.worker import Flight, Position
+from distopt.training.worker.state import FinishedWindow, WorkerState
 from distopt.training.worker.worker_programs import Replica
 
 MANY = 1_000_000  # more than there are workers, so that every process has a seed of its own for injected faults
@@ -65,7 +65,7 @@ class Client:
     ) -> None:
         self._team = team
         self._experiment, self._replica, self._workers, self._group = experiment, replica, workers, group
-        self._layout, self._synchrony = shapes(experiment), experiment.optimizer.synchrony
+        self._layout, self._synchrony = shapes(experiment), experiment.method.optimizer.synchrony
         self._params, self.kept = Wire(self._layout.params), Wire(local_state.layout(experiment))
         self.pending: dict[int, PendingReply] = {}  # by worker, with overlap
 
@@ -120,23 +120,23 @@ class Client:
             done += len(piece)
         return start._replace(kept=kept)
 
-    def open(self, worker: int, sequence: int, position: Position) -> Any:
+    def open(self, worker: int, sequence: int, position: WorkerState) -> Any:
         """Note what `exchange` needs of a worker's position before the window of commit number `sequence`."""
 
     def free(self, worker: int) -> bool:
         """Return whether the server has nothing to do, for windows that end then."""
         raise NotImplementedError
 
-    def pull(self, worker: int, sequence: int, flight: Flight) -> Flight:
+    def pull(self, worker: int, sequence: int, finished: FinishedWindow) -> FinishedWindow:
         """Fetch the center and make the commit that waited for it."""
         raise NotImplementedError
 
-    def exchange(self, head: Delivery, flight: Flight, opened: Any) -> tuple[Position, bool]:
+    def exchange(self, head: Delivery, finished: FinishedWindow, opened: Any) -> tuple[WorkerState, bool]:
         """Send a commit until its outcome is known; return the position after it, and whether the worker stops.
 
         Args:
             head: what is told of the window.
-            flight: the window.
+            finished: the window.
             opened: what `open` returned before it.
 
         Raises:

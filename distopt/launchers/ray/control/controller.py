@@ -7,7 +7,7 @@ from typing import Any, NamedTuple
 
 import numpy as np
 
-from distopt.launchers.ray.control.backend import Backend, Ending
+from distopt.launchers.ray.control.backend import Backend
 from distopt.launchers.ray.control.checkpointer import Checkpointer
 from distopt.launchers.ray.control.local_state import LocalStates
 from distopt.launchers.ray.control.membership import Members, Start
@@ -17,6 +17,7 @@ from distopt.launchers.ray.transport.shared_memory import Files
 from distopt.records import Checkpoint, Row
 from distopt.rules import Params
 from distopt.runs.provenance import peak_memory
+from distopt.runs.stops import Cause, Stop
 from distopt.system import process
 from distopt.system.files import scratch
 from distopt.training.pipeline.stages import Source
@@ -32,7 +33,7 @@ class Report(NamedTuple):
     commits: list[Row]
     events: list[Row]
     snapshots: int  # in all
-    ended: Ending | None
+    ended: Stop | None
     checkpoint: Checkpoint | None = None  # of the state after exactly these rows, without its arrays
     messages: int = 0  # in which `checkpoints.message` has those
 
@@ -49,9 +50,9 @@ class Controller:
 
     def __init__(self, backend: Callable[..., Backend], source: Source, budget: Sequence[int], epoch: int = 0) -> None:
         self.source, self.config, self.budget, self.workers = source, source.config, budget, len(budget)
-        _, self.rules, _ = source.rules()
+        self.rules = source.build_rules().optimizer
         self.rows: list[Row] = []
-        self.ended: Ending | None = None
+        self.ended: Stop | None = None
         self.samples = self.exchanges = 0
         self.time_s = 0.0  # of the last update
         self.snapshots = Snapshots()
@@ -89,7 +90,8 @@ class Controller:
         """Take the initial center, or a checkpoint, and start the clock."""
         self.cadence, backend = cadence, self.backend
         backend.start(center)
-        given = (
+        self.members = Members(
+            backend.server,
             self.budget,
             self.config["optimizer"]["window"],
             self.epoch,
@@ -97,7 +99,6 @@ class Controller:
             self.local_states.get,
             backend.waits,
         )
-        self.members = Members(backend.server, *given)
         if saved:
             self.checkpoints.restore(saved)
         process.hand_back_memory()
@@ -137,7 +138,7 @@ class Controller:
             try:
                 applied = backend.take(delivery)
             except Misfit as error:
-                self.halt("failed", str(error))
+                self.halt(Stop(Cause.FAILURE, str(error)))
                 return
             if applied is not None:
                 self.publish(applied, began)
@@ -148,16 +149,14 @@ class Controller:
     def publish(self, applied: Applied, began: float) -> None:
         """Send an update's replies, wake its workers, and end training if it is over; its rows are read later."""
         self.read()
-        recorded, stop = self.backend.reply(applied), self.backend.stop
+        recorded = self.backend.reply(applied)
         now = time.perf_counter()
         if applied.deliveries or applied.dropped:
             self.time_s, self._server_s = now - self._began, (now - began) / max(1, len(applied.deliveries))
         self._unread = recorded
         self.members.applied(applied)
-        if stop["updates"] is not None and applied.version >= stop["updates"]:
-            self.end("stopped", f"stop.updates={stop['updates']} reached")
-        elif stop["seconds"] is not None and self.time_s >= stop["seconds"]:
-            self.end("stopped", f"stop.seconds={stop['seconds']} reached")
+        if stop := self.backend.stop_policy.check_update(applied.version, self.time_s):
+            self.end(stop)
         self.end_if_over()
         self.wake()
         self.backend.published(applied)
@@ -170,7 +169,7 @@ class Controller:
         try:
             rows = self.backend.server.rows(applied, self.time_s)
         except Diverged as error:
-            self.halt("diverged", str(error))
+            self.halt(Stop(Cause.DIVERGENCE, str(error)))
             return
         self.backend.record([row | {"server_s": self._server_s} for row in rows])
         self.samples += applied.samples
@@ -183,7 +182,9 @@ class Controller:
 
     def wake(self, workers: Iterable[int] | None = None) -> None:
         """Answer the open calls of some workers; by default of those that need not wait any longer."""
-        for worker in [k for k in self._waiting if not self.backend.waits(k)] if workers is None else list(workers):
+        if workers is None:
+            workers = [worker for worker in self._waiting if not self.backend.waits(worker)]
+        for worker in list(workers):
             if waiting := self._waiting.pop(worker, None):
                 waiting.set_result(None)
 
@@ -193,12 +194,14 @@ class Controller:
         Of its local state this has the first piece, and `kept_from` the others.
         """
         start = await self.members.go_on(worker, sequence, incarnation, epoch)
-        return start if start is None or start.kept is None else start._replace(kept=_piece(start.kept, 0))
+        if start is None or start.kept is None:
+            return start
+        return start._replace(kept=_read_piece(start.kept, 0))
 
     def kept_from(self, worker: int, sequence: int, first: int) -> np.ndarray | None:
         """Return the next piece of a worker's local state at a commit, from a byte on."""
         kept = self.members.kept(worker, sequence)
-        return None if kept is None else _piece(kept, first)
+        return None if kept is None else _read_piece(kept, first)
 
     def lose(self, workers: list[int], incarnation: int, reason: str) -> bool:
         """Give up an incarnation of lost workers; return whether they leave work undone. A retry changes nothing."""
@@ -212,32 +215,32 @@ class Controller:
         """End training if the backend says that it is over."""
         if self.ended is None and (ending := self.backend.over()):
             self.read()  # else a divergence in the last update would not be reported
-            self.halt(*ending)
+            self.halt(ending)
 
-    def end(self, status: str, reason: str | None) -> None:
+    def end(self, stop: Stop) -> None:
         """End training as soon as the mode can."""
         self.read()
-        self.backend.wind_down((status, reason))
+        self.backend.wind_down(stop)
 
-    def halt(self, status: str, reason: str | None) -> None:
+    def halt(self, stop: Stop) -> None:
         """End training at once: no further commit is applied, and every worker is told to stop."""
         if self.ended is None:
-            self.ended = status, reason
+            self.ended = stop
             self.backend.halted(self.ended)
         self.checkpoints.cancel()
         self.checkpoints.resume()
         self.wake(self._waiting)
         self.members.end()
 
-    def overrule(self, status: str, reason: str) -> None:
+    def overrule(self, stop: Stop) -> None:
         """End training at once because of what another process has found, even if it had ended well here."""
-        self.halt(status, reason)
-        self.ended = status, reason
+        self.halt(stop)
+        self.ended = stop
 
     @property
     def sound(self) -> bool:
         """Whether training has neither diverged nor failed."""
-        return self.ended is None or self.ended[0] not in ("diverged", "failed")
+        return self.ended is None or self.ended.cause not in (Cause.DIVERGENCE, Cause.FAILURE)
 
     def news(self, seen: int, events: int, checkpointed: int = -1) -> Report:
         """Return what follows the rows that the driver has, and again until it confirms them.
@@ -284,5 +287,5 @@ class Controller:
         return self.snapshots.get(index)
 
 
-def _piece(buffer: np.ndarray, first: int) -> np.ndarray:
+def _read_piece(buffer: np.ndarray, first: int) -> np.ndarray:
     return scratch.loaded(buffer[first : first + scratch.PIECE])

@@ -11,24 +11,24 @@ from distopt.rules import Rounds
 from distopt.runs.checkpoints import wanted
 from distopt.system.files.scratch import Scratch
 from distopt.training.plan.experiment import Experiment
-from distopt.training.worker.worker import Kept, Position
+from distopt.training.worker.state import LocalState, WorkerState
 
 
-def layout(experiment: Experiment) -> Kept | Position | tuple[()]:
+def layout(experiment: Experiment) -> LocalState | WorkerState | tuple[()]:
     """Return the shapes of what is kept of a worker; () if no worker would continue with it.
 
     Where workers exchange with neighbours nobody takes over what a lost one has left to do. Of one that does so in
     rounds the parameters are kept as well, as they were before its last window.
     """
     config, on_loss = experiment.config, experiment.config["launcher"]["on_worker_loss"]
-    unused = on_loss == "fail" or (on_loss == "continue" and experiment.peering)
+    unused = on_loss == "fail" or (on_loss == "continue" and experiment.method.peering)
     if unused and not (wanted(config) or config["resume"]):
         return ()
 
-    def initial() -> Kept | Position:
-        params, model = experiment.model.init(jax.random.key(0))
-        kept = Kept(experiment.local.init(params), model, experiment.optimizer.worker.init(params))
-        return Position(params, *kept) if isinstance(experiment.optimizer.peers, Rounds) else kept
+    def initial() -> LocalState | WorkerState:
+        params, model = experiment.problem.model.init(jax.random.key(0))
+        kept = LocalState(experiment.method.local.init(params), model, experiment.method.optimizer.worker.init(params))
+        return WorkerState(params, *kept) if isinstance(experiment.method.optimizer.peers, Rounds) else kept
 
     return jax.eval_shape(initial)
 
@@ -39,7 +39,7 @@ class LocalStates:
     Two are kept of each worker, because its last commit may never be applied.
     """
 
-    def __init__(self, like: Kept | tuple[()], workers: int) -> None:
+    def __init__(self, like: LocalState | tuple[()], workers: int) -> None:
         self._like = like
         self._wire = Wire(like)
         self._held: list[dict[int, np.ndarray]] = [{} for _ in range(workers)]
@@ -57,7 +57,7 @@ class LocalStates:
         """Return what came with a worker's commit number `sequence`, if it was kept."""
         return self._held[worker].get(sequence) if self._wire.payload_bytes else None
 
-    def save(self, applied: Sequence[int]) -> dict[str, Kept]:
+    def save(self, applied: Sequence[int]) -> dict[str, LocalState]:
         """Return by worker, as trees, what came with the commits whose sequence numbers are `applied`."""
         found = {str(worker): self.get(worker, sequence) for worker, sequence in enumerate(applied)}
         return {worker: self._wire.read(buffer) for worker, buffer in found.items() if buffer is not None}
@@ -66,7 +66,7 @@ class LocalStates:
         """Return the shapes of what `save` returned."""
         return dict.fromkeys(workers, self._like)
 
-    def load(self, kept: Mapping[str, Kept], applied: Sequence[int]) -> None:
+    def load(self, kept: Mapping[str, LocalState], applied: Sequence[int]) -> None:
         """Restore what `save` returned."""
         scratch = Scratch()
         for worker, tree in kept.items():

@@ -48,11 +48,11 @@ def layout(experiment: Experiment, cpus: float, gpus: float | None, lacking: Seq
     Raises:
         ConfigError: the actors need more cores or GPUs than are available, or their settings contradict each other.
     """
-    settings, n, devices = experiment.config["launcher"], experiment.workers, experiment.devices
+    settings, n, devices = experiment.config["launcher"], experiment.workers, experiment.sizes.devices
     team_size = count_team(experiment.config)
-    if alone := devices > 1 or experiment.together:
+    if alone := devices > 1 or experiment.all_reduces:
         _check_alone(experiment)
-    without = without_gpus(lacking, select_framework(experiment.config, experiment.model))
+    without = without_gpus(lacking, select_framework(experiment.config, experiment.problem.model))
     per_actor = settings["gpus_per_actor"]
     if per_actor and per_actor > 1 and per_actor % 1:
         raise ConfigError(f"launcher.gpus_per_actor={per_actor} must be a whole number, or a share of one GPU")
@@ -158,7 +158,7 @@ def unlike(hosted: Sequence[Sequence[int]], kinds: Sequence[str]) -> list[str]:
 
 def _check_alone(experiment: Experiment) -> None:
     """Raise ConfigError if workers with collectives would not have a process and whole GPUs each."""
-    settings, devices = experiment.config["launcher"], experiment.devices
+    settings, devices = experiment.config["launcher"], experiment.sizes.devices
     given = f"launcher.devices_per_worker={devices}" if devices > 1 else spelled(experiment.config, "allreduce")[0]
     if (each := settings["workers_per_actor"]) not in (None, 1):
         why = "workers that share devices could deadlock" if devices > 1 else "all-reduce needs a process per worker"

@@ -12,10 +12,11 @@ import jax
 import jax.numpy as jnp
 import numpy as np
 
-from distopt.launchers.ray.control.backend import Backend, Ending
+from distopt.launchers.ray.control.backend import Backend
 from distopt.launchers.ray.control.controller import Controller
 from distopt.records import Checkpoint, Row
 from distopt.rules import Evaluated, Params, ServerRule, Update
+from distopt.runs.stops import DONE, Cause, Stop
 from distopt.training.plan.shapes import Shapes
 from distopt.training.server.messages import Applied, Delivery, diverged_at_server
 from distopt.training.server.server import Server
@@ -48,7 +49,7 @@ class Permit(NamedTuple):
     due: Due | None = None
 
 
-def _count(center: Params, state: Any, norms: list[float], *whence: Any) -> Folded:
+def _count(center: Params, state: Any, norms: list[float], *origins: Any) -> Folded:
     """Return an update that changes nothing, of commits of which only the norms are known."""
     told: Any = np.array(norms)
     return Folded(Update(center, state), told)
@@ -115,7 +116,7 @@ class Coordinator(Backend):
     def _next(self, made: Made) -> Permit:
         """Return the update after the last one that a worker has made, if all may enter it."""
         ended = self.control.ended
-        due = self._due.update > made.update and not (ended and ended[0] == "failed")
+        due = self._due.update > made.update and not (ended and ended.cause is Cause.FAILURE)
         return Permit(ended is not None, self._due if due else None)
 
     def _note(self, made: Made) -> None:
@@ -132,7 +133,7 @@ class Coordinator(Backend):
         """Let all workers make an update, unless a commit is not finite."""
         control, version = self.control, applied.version
         control.read()
-        if control.ended is None or control.ended[0] != "diverged":
+        if control.ended is None or control.ended.cause is not Cause.DIVERGENCE:
             kept = [d for d in applied.deliveries if d.worker not in applied.refused]
             if saved := self._saving and control.ended is None:
                 self._saving, self._awaited = False, {0, *(d.worker for d in applied.deliveries)}
@@ -143,11 +144,11 @@ class Coordinator(Backend):
             self._reached = {**last, version: (control.time_s, control.samples)}
         self._changed.set()
 
-    def over(self) -> Ending | None:
+    def over(self) -> Stop | None:
         """Return `done` once every budget is used up, or the first one if updates need all workers."""
-        return None if self.server.active and not self.server.admission.over else ("done", None)
+        return None if self.server.active and not self.server.admission.over else DONE
 
-    def halted(self, ending: Ending) -> None:
+    def halted(self, ending: Stop) -> None:
         """Wake the workers that attend."""
         self._changed.set()
 
@@ -163,17 +164,17 @@ class Coordinator(Backend):
 
     def break_off(self, update: int, reason: str) -> None:
         """End training because a worker could not make an update with the others."""
-        self.control.overrule("failed", f"update {update}: all-reduce failed: {reason}")
+        self.control.overrule(Stop(Cause.FAILURE, f"update {update}: all-reduce failed: {reason}"))
 
     def take_back(self, update: int) -> None:
         """End training before an update whose center is not finite, as every worker finds."""
         self._due, self.server.admission.version = Due(update - 1, (), ()), update - 1
-        self.control.overrule("diverged", diverged_at_server(update))
+        self.control.overrule(Stop(Cause.DIVERGENCE, diverged_at_server(update)))
 
     def lose(self, workers: list[int], lost: list[int]) -> bool:
         """Return whether the others needed the lost workers; they may have noticed the loss before."""
         ended = self.control.ended
-        return ended is None or ended[0] == "failed" or self._made < self._due.update
+        return ended is None or ended.cause is Cause.FAILURE or self._made < self._due.update
 
     async def quiesce(self) -> Sequence[Checkpoint]:
         """Pause after the next update, and wait for the workers' states."""

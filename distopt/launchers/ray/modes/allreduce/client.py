@@ -38,7 +38,7 @@ from distopt.training.server.messages import Delivery
 from distopt.training.server.nonfinite import is_finite
 from distopt.training.server.update import fold_program
 from distopt.training.worker.batches import Itinerary
-from distopt.training.worker.worker import Flight, Position
+from distopt.training.worker.state import FinishedWindow, WorkerState
 
 LATER = 10  # times `launcher.timeout` until JAX ends processes because one is silent: the driver notices before
 
@@ -67,7 +67,9 @@ class AllReduceClient(Client):
     def connect(self, servers: Sequence[Any], incarnation: int, epoch: int) -> None:
         """Connect to the coordinator, and compile what updates need."""
         super().connect(servers, incarnation, epoch)
-        (self._worker,), self._rules, self._link = self._workers, self._experiment.optimizer, self._channels[0].link
+        (self._worker,) = self._workers
+        self._rules = self._experiment.method.optimizer
+        self._link = self._channels[0].link
         message, every = self._layout.message, gathers(self._experiment)
         self._gathers = every
         gathered = gathered_leaves(message, every=every)
@@ -81,18 +83,18 @@ class AllReduceClient(Client):
             self._update = partial(apply_gathered, fold_program(self._experiment))
         self._pool = ThreadPoolExecutor(1, thread_name_prefix="sending")
         self._begin()
-        flight = self._replica.fly(self._replica.begin(), Itinerary(self._experiment, self._worker).next())
-        jax.block_until_ready(self._own(self._center, self._state, flight.message))
+        finished = self._replica.compute_window(self._replica.start(), Itinerary(self._experiment, self._worker).next())
+        jax.block_until_ready(self._own(self._center, self._state, finished.message))
         everyone = tuple(range(self._experiment.workers))
-        reply = self._make(Due(0, everyone, tuple(1 for _ in everyone)), flight.message)
-        self._compile_rounds(flight.message)
-        jax.block_until_ready(self._replica.land(reply, flight))
+        reply = self._make(Due(0, everyone, tuple(1 for _ in everyone)), finished.message)
+        self._compile_rounds(finished.message)
+        jax.block_until_ready(self._replica.adopt_reply(reply, finished))
         self._begin()
 
     def _compile_rounds(self, message: Message) -> None:
         """Compile the collective for each combination of periodic parts that a round can have."""
         parts = self._layout.periodic[0]
-        rounds = min(math.lcm(*(period for period, _ in parts)), max(self._experiment.windows)) if parts else 0
+        rounds = min(math.lcm(*(period for period, _ in parts)), max(self._experiment.budget.windows)) if parts else 0
         for number in {list_due(parts, number): number for number in range(1, rounds + 1)}.values():
             self._sum(message, number, counts=True)
 
@@ -112,18 +114,18 @@ class AllReduceClient(Client):
         self._begin(*self._link("backend.restored"))
         return start._replace(center=self._center)
 
-    def exchange(self, head: Delivery, flight: Flight, opened: Any) -> tuple[Position, bool]:
+    def exchange(self, head: Delivery, finished: FinishedWindow, opened: Any) -> tuple[WorkerState, bool]:
         """Tell the coordinator of a commit; once all have one, make the update with them."""
         if self._synchrony.overlap:
-            kept = self.kept.pack(flight.kept) if self.kept.payload_bytes else None  # the next steps overwrite it
+            kept = self.kept.pack(finished.kept) if self.kept.payload_bytes else None  # the next steps overwrite it
             self.pending[head.worker] = PendingReply(
-                self._pool.submit(self._commit, head, flight.message, lambda: kept)
+                self._pool.submit(self._commit, head, finished.message, lambda: kept)
             )
-            return self._replica.stay(flight), False
-        permit, reply = self._commit(head, flight.message, lambda: self.kept.pack(flight.kept))
+            return self._replica.continue_without_reply(finished), False
+        permit, reply = self._commit(head, finished.message, lambda: self.kept.pack(finished.kept))
         if permit.due and head.worker in permit.due.refused:
-            return self._replica.start_over(self._center, flight), permit.stop
-        return self._replica.land(reply, flight), permit.stop
+            return self._replica.restart_after_refusal(self._center, finished), permit.stop
+        return self._replica.adopt_reply(reply, finished), permit.stop
 
     def _commit(self, head: Delivery, message: Message, kept: Callable[[], Any]) -> tuple[Permit, Reply]:
         """Take part in the update of a commit; raises Ended if there is none."""

@@ -18,4 +18,4 @@ class Gossip(Mode):
 
     def __init__(self, experiment: Experiment, ask: Callable[..., Any]) -> None:
         super().__init__(experiment, ask)
-        self.backend = Meetings if experiment.peering and experiment.peering.meetings else Rounds
+        self.backend = Meetings if experiment.method.peering and experiment.method.peering.meetings else Rounds

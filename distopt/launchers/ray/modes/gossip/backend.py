@@ -7,13 +7,14 @@ from typing import Any, NamedTuple
 import jax
 import numpy as np
 
-from distopt.launchers.ray.control.backend import Backend, Ending
+from distopt.launchers.ray.control.backend import Backend
 from distopt.launchers.ray.control.controller import Controller
 from distopt.launchers.ray.control.membership import Place, Start
 from distopt.launchers.ray.modes.gossip.peers import Home, Places
 from distopt.launchers.ray.transport.shared_memory import KEPT, UP, Files, Slots, Wire
 from distopt.rules import Params
 from distopt.rules.windows import count
+from distopt.runs.stops import Cause, Stop
 from distopt.training.building import peered
 from distopt.training.evaluation.replicas import mean_replica
 from distopt.training.plan.shapes import Shapes
@@ -115,7 +116,7 @@ class Registry(Backend):
         """Return whether a worker is done."""
         return self.server.applied[worker] >= self._ledger.ends[worker]
 
-    def over(self) -> Ending | None:
+    def over(self) -> Stop | None:
         """Return None: training is over when all workers have stopped."""
         return None
 
@@ -138,7 +139,7 @@ class Registry(Backend):
         if self._loss == "continue" and left and not graph.connected(left):
             which = f"worker {gone[0]}" if len(gone) == 1 else f"workers {', '.join(map(str, gone))}"
             why = f"{which} left: without it topology={graph.name} is disconnected"
-            self.control.end("failed", f"{why}; launcher.on_worker_loss=replace keeps it connected")
+            self.control.end(Stop(Cause.FAILURE, f"{why}; launcher.on_worker_loss=replace keeps it connected"))
 
     def _orphan(self, gone: list[int]) -> None:
         """Note the loss of workers for good."""

@@ -19,7 +19,7 @@ from distopt.training.plan.experiment import Experiment
 from distopt.training.plan.shapes import Shapes
 from distopt.training.server.ledger import Turn
 from distopt.training.server.messages import Delivery
-from distopt.training.worker.worker import Flight, Position
+from distopt.training.worker.state import FinishedWindow, WorkerState
 from distopt.trees import norms
 
 
@@ -35,10 +35,10 @@ class GossipClient(Client):
 
     def __init__(self, experiment: Experiment, *others: Any) -> None:
         super().__init__(experiment, *others)
-        rules, layout = experiment.optimizer.peers, self._layout
+        rules, layout = experiment.method.optimizer.peers, self._layout
         assert rules, "else there is a server"
-        assert experiment.peering
-        self._peering, self._places = experiment.peering, Places(experiment.peering, layout)
+        assert experiment.method.peering
+        self._peering, self._places = experiment.method.peering, Places(experiment.method.peering, layout)
         self._outlives = outlives(experiment.config, self._peering)
         self._mail: dict[tuple[int, int], np.ndarray] = {}  # by worker and place, what need not outlive this process
         self._reply = _mixing(rules, layout) if isinstance(rules, Rounds) else jax.jit(rules.meet)
@@ -92,30 +92,30 @@ class GossipClient(Client):
         """Ask the registry where a worker continues."""
         return self._link("backend.go_on", worker, sequence, *self._sender)
 
-    def open(self, worker: int, sequence: int, position: Position) -> Opened:
+    def open(self, worker: int, sequence: int, position: WorkerState) -> Opened:
         """Note where a worker is before a window; in rounds all of it is handed on, for whoever replaces the worker."""
         kept = None if self._peering.meetings else self._channel.lay(KEPT, self.kept, position, worker, sequence)
         return Opened(position.params, kept)
 
-    def exchange(self, head: Delivery, flight: Flight, opened: Opened) -> tuple[Position, bool]:
+    def exchange(self, head: Delivery, finished: FinishedWindow, opened: Opened) -> tuple[WorkerState, bool]:
         """Exchange with neighbours; return the position after it, and whether the worker stops."""
         worker, sequence, kept = head.worker, head.sequence, opened.kept
-        columns = {**head.columns, "commit_norm": float(self._norm(flight.message))}
+        columns = {**head.columns, "commit_norm": float(self._norm(finished.message))}
         head = head._replace(columns=columns, bytes_up=self._places.wire.payload_bytes)
         if self._peering.meetings:
-            kept = self._channel.lay(KEPT, self.kept, flight.kept, worker, sequence)
+            kept = self._channel.lay(KEPT, self.kept, finished.kept, worker, sequence)
         else:
-            self._lay(head, [(worker, sequence % self._places.count, flight.message)])
+            self._lay(head, [(worker, sequence % self._places.count, finished.message)])
         ack = self._link("backend.exchange", head, kept)
         if ack.turn is None:
             self.finish(worker, sequence - 1, opened.params)
             raise Ended
         if self._peering.meetings:
-            reply = self._meet(head, ack.turn, flight)
+            reply = self._meet(head, ack.turn, finished)
             ack = self._link("backend.met", worker, sequence, *self._sender)
         else:
-            reply = self._hear(ack.turn, ack.where, flight)
-        position = self._replica.land(reply, flight)
+            reply = self._hear(ack.turn, ack.where, finished)
+        position = self._replica.adopt_reply(reply, finished)
         jax.block_until_ready(position)  # what it was made of may then be overwritten
         if ack.evaluated:
             self.finish(worker, sequence, position.params)
@@ -126,21 +126,21 @@ class GossipClient(Client):
         if not self._peering.meetings:
             self._link("backend.hand_in", worker, sequence, self._params.pack(params))
 
-    def _hear(self, turn: Turn, where: Mapping[int, Any], flight: Flight) -> Reply:
+    def _hear(self, turn: Turn, where: Mapping[int, Any], finished: FinishedWindow) -> Reply:
         """Return the reply that a round's messages make; it may take the place of the worker's own."""
         place = (turn.sequence - self._peering.lag) % self._places.count
         actors = {k: self._link.server if actor is None else actor for k, actor in where.items()}
         others = [self._read(k, place, actors) for k in turn.workers[1:]]
-        needed = {id(leaf) for leaf in jax.tree.leaves(flight.window)}  # such as the start, if that is what was sent
-        own = jax.tree.map(lambda leaf: jnp.copy(leaf) if id(leaf) in needed else leaf, flight.message)
+        needed = {id(leaf) for leaf in jax.tree.leaves(finished.window)}  # such as the start, if that is what was sent
+        own = jax.tree.map(lambda leaf: jnp.copy(leaf) if id(leaf) in needed else leaf, finished.message)
         return self._reply(own, others, np.array(turn.weights, np.float32))
 
-    def _meet(self, head: Delivery, turn: Turn, flight: Flight) -> Reply:
+    def _meet(self, head: Delivery, turn: Turn, finished: FinishedWindow) -> Reply:
         """Carry out a meeting: read both values, and write both anew; return the worker's own."""
         pairs = list(zip(turn.workers, turn.places, strict=True))
         actors = {} if self._channel.slots else dict.fromkeys(turn.workers, self._link.server)
         values = [self._read(worker, place, actors) for worker, place in pairs]
-        changed = self._reply(values[0], values[-1], flight.message, np.float32(turn.weights[-1]))
+        changed = self._reply(values[0], values[-1], finished.message, np.float32(turn.weights[-1]))
         jax.block_until_ready(changed)
         self._lay(head, [(worker, 1 - place, value) for (worker, place), value in zip(pairs, changed, strict=False)])
         return changed[0]

@@ -7,22 +7,22 @@ import jax
 import jax.numpy as jnp
 import numpy as np
 
-from distopt.launchers.ray.control.backend import Ending
 from distopt.launchers.ray.control.membership import Start
 from distopt.launchers.ray.modes.gossip.backend import Permit, Registry
 from distopt.launchers.ray.modes.gossip.peers import outlives, whereabouts
 from distopt.records import Checkpoint
 from distopt.rules import Params
+from distopt.runs.stops import Cause, Stop
 from distopt.training.server.ledger import Turn
 from distopt.training.server.messages import Delivery
-from distopt.training.worker.worker import Position
+from distopt.training.worker.state import WorkerState
 
 
 class Rounds(Registry):
     """Workers keep their parameters, and hand them in after the rounds that are evaluated."""
 
     def _windows(self) -> list[int]:
-        updates = self.stop["updates"]
+        updates = self.stop_policy.max_updates
         return [each if updates is None else min(each, updates) for each in super()._windows()]
 
     def start(self, center: Params) -> None:
@@ -30,7 +30,7 @@ class Rounds(Registry):
         super().start(center)
         self._replicas: list[dict[int, Params]] = [{0: center} for _ in range(self.control.workers)]  # by round
         self._due: dict[int, tuple[float, int]] = {}  # rounds to be evaluated: their time and samples
-        self._stopping: Ending | None = None  # how training ends, once all have got to one round
+        self._stopping: Stop | None = None  # how training ends, once all have got to one round
         self._vanished: set[int] = set()  # those that left before they handed in what they had after their last commit
         self._resumed: dict[int, Start] = {}  # by worker, where it is at the checkpoint that was restored
 
@@ -43,7 +43,7 @@ class Rounds(Registry):
     @property
     def _broken_off(self) -> bool:
         ended = self.control.ended
-        return ended is not None and ended[0] == "diverged"
+        return ended is not None and ended.cause is Cause.DIVERGENCE
 
     def hand_in(self, worker: int, number: int, payload: np.ndarray) -> None:
         """Take a worker's parameters after a round."""
@@ -84,15 +84,15 @@ class Rounds(Registry):
         self._due[self.version] = self.control.time_s, self.control.samples
         self._look()
 
-    def over(self) -> Ending | None:
+    def over(self) -> Stop | None:
         """Return how training ends, once every worker has done what it may do."""
         return None if self.server.active else self._stopping
 
-    def wind_down(self, ending: Ending) -> None:
+    def wind_down(self, ending: Stop) -> None:
         """End training after the round that the furthest worker is in, so that all get there."""
         if self.control.ended is None:
             first, self._stopping = self._stopping is None, self._stopping or ending
-            if ending[0] == "failed":  # nobody comes back
+            if ending.cause is Cause.FAILURE:  # nobody comes back
                 self._part_with(self._away)
             if first:
                 self._ledger.stop_after()
@@ -155,6 +155,6 @@ class Rounds(Registry):
         """Let workers continue from their saved positions."""
         states, number = self.control.local_states, self.version
         for name, position in states.save(self.kept_with()).items():
-            worker, saved = int(name), cast(Position, position)
+            worker, saved = int(name), cast(WorkerState, position)
             self._replicas[worker] = {number: saved.params}
             self._resumed[worker] = self._at(worker, number, None, states.get(worker, number + 1))

@@ -16,7 +16,9 @@ def routes(experiment: Experiment, workers: Sequence[int]) -> dict[int, list[int
     """Return some workers by the number of their region's actor; actor 0 is the global server."""
     found: dict[int, list[int]] = {}
     for worker in workers:
-        found.setdefault(1 + experiment.optimizer.synchrony.group_of(worker, experiment.workers), []).append(worker)
+        found.setdefault(1 + experiment.method.optimizer.synchrony.group_of(worker, experiment.workers), []).append(
+            worker
+        )
     return found
 
 

@@ -14,11 +14,12 @@ import jax
 import jax.numpy as jnp
 import numpy as np
 
-from distopt.launchers.ray.control.backend import Backend, Ending
+from distopt.launchers.ray.control.backend import Backend
 from distopt.launchers.ray.control.controller import Controller
 from distopt.launchers.ray.transport.link import ask
 from distopt.records import FINISHED, Checkpoint, Event, Row
 from distopt.rules import Params
+from distopt.runs.stops import Stop
 from distopt.training.pipeline.trial import trial_commit
 from distopt.training.plan.shapes import Shapes
 from distopt.training.server.messages import Delivery
@@ -83,10 +84,11 @@ class GlobalServer(Backend):
                 if not between:
                     self._count(list(told))
         if ended is not None:
-            status, reason = ended
-            self.control.halt(status, reason if status in FINISHED else f"region {region}: {reason}")
-        elif (most := self.stop["updates"]) is not None and self._version >= most:
-            self.control.halt("stopped", f"stop.updates={most} reached")
+            if ended.status not in FINISHED:
+                ended = ended._replace(reason=f"region {region}: {ended.reason}")
+            self.control.halt(ended)
+        elif stop := self.stop_policy.check_update(self._version, time_s=0.0):  # the regions watch the time
+            self.control.halt(stop)
 
     def _note(self, event: Row) -> None:
         """Take an event as the next thing that happened."""
@@ -109,9 +111,9 @@ class GlobalServer(Backend):
             if task.done():
                 task.result()
 
-    def halted(self, ending: Ending) -> None:
+    def halted(self, ending: Stop) -> None:
         """End training in all regions."""
-        self._tasks["end"] = asyncio.ensure_future(self._all("end", *ending))
+        self._tasks["end"] = asyncio.ensure_future(self._all("end", ending))
 
     async def settle(self) -> None:
         """Wait until no message between servers is under way."""

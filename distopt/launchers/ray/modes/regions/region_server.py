@@ -13,6 +13,7 @@ from distopt.launchers.ray.modes.server.backend import ParameterServer
 from distopt.launchers.ray.transport.link import ask
 from distopt.records import Event
 from distopt.rules import Params, Reply
+from distopt.runs.stops import Cause
 from distopt.training.server.messages import Applied, Delivery
 from distopt.training.server.regions import SAVED, Programs, Region, members_of
 from distopt.training.server.trips import Trips
@@ -24,8 +25,8 @@ class RegionServer(ParameterServer):
     def __init__(self, number: int, control: Controller) -> None:
         super().__init__(control)
         self._number, self.members = number, members_of(control.rules, control.workers)[number]
-        self._counts = self.stop["updates"] is not None  # the global server does, so it has to know soon
-        self.stop = {**self.stop, "updates": None}
+        self._counts = self.stop_policy.max_updates is not None  # the global server does, so it has to know soon
+        self.stop_policy.max_updates = None
         self._counting: asyncio.Task[None] | None = None
         self._sending: asyncio.Task[None] | None = None
         self._merged = 0  # the number of the last commit whose reply was adopted
@@ -67,7 +68,7 @@ class RegionServer(ParameterServer):
     async def _send(self, commit: Delivery) -> None:
         """Send a commit to the global server, unless it is of an update that diverged."""
         self.control.read()
-        if self.control.ended is None or self.control.ended[0] != "diverged":
+        if self.control.ended is None or self.control.ended.cause is not Cause.DIVERGENCE:
             await ask(self._global, "backend.exchange", _on_host(commit))
 
     def merge(self, sequence: int, reply: Reply) -> None:

@@ -13,7 +13,7 @@ from distopt.launchers.ray.transport.channel import Channel
 from distopt.launchers.ray.transport.shared_memory import CENTER, DOWN, KEPT, UP, Wire
 from distopt.rules import Message, Params, Reply
 from distopt.training.server.messages import Delivery
-from distopt.training.worker.worker import Flight, Position
+from distopt.training.worker.state import FinishedWindow, WorkerState
 
 
 class ServerClient(Client):
@@ -46,10 +46,10 @@ class ServerClient(Client):
         except ActorUnavailableError:
             return False
 
-    def pull(self, worker: int, sequence: int, flight: Flight) -> Flight:
+    def pull(self, worker: int, sequence: int, finished: FinishedWindow) -> FinishedWindow:
         """Fetch the center and make the commit that waited for it."""
         center = self._fetch_center(worker, sequence) if self._team.leads else None
-        return self._replica.commit(flight, self._team.scatter(DECISIONS, center, self._layout.center))
+        return self._replica.commit(finished, self._team.scatter(DECISIONS, center, self._layout.center))
 
     def _fetch_center(self, worker: int, sequence: int) -> Params:
         channel = self._home[worker]
@@ -60,18 +60,20 @@ class ServerClient(Client):
         assert buffer is not None, "by value a pull is answered by value"
         return self._wires[CENTER].read(buffer)
 
-    def exchange(self, head: Delivery, flight: Flight, opened: Any) -> tuple[Position, bool]:
+    def exchange(self, head: Delivery, finished: FinishedWindow, opened: Any) -> tuple[WorkerState, bool]:
         """Send a commit until its outcome is known, and return the position after it; the server says when to stop."""
-        state = self._team.gather(flight.kept) if self.kept.payload_bytes else ()
+        state = self._team.gather(finished.kept) if self.kept.payload_bytes else ()
         channel = self._home[head.worker]
         kept = channel.lay(KEPT, self.kept, state, head.worker, head.sequence) if self._team.leads else None
         if self._synchrony.overlap:
-            self.pending[head.worker] = PendingReply(self._pool.submit(self._settle, head, flight.message, kept))
-            return self._replica.stay(flight), False
-        refused, reply = self._settle(head, flight.message, kept)
+            self.pending[head.worker] = PendingReply(self._pool.submit(self._settle, head, finished.message, kept))
+            return self._replica.continue_without_reply(finished), False
+        refused, reply = self._settle(head, finished.message, kept)
         if refused:
-            return self._replica.start_over(reply, flight), False
-        return self._replica.stay(flight) if reply is None else self._replica.land(reply, flight), False
+            return self._replica.restart_after_refusal(reply, finished), False
+        return self._replica.continue_without_reply(finished) if reply is None else self._replica.adopt_reply(
+            reply, finished
+        ), False
 
     def _settle(self, head: Delivery, message: Message, kept: np.ndarray | None) -> tuple[bool, Reply]:
         """Let the team's leader send a commit, and return the outcome of `_commit` in all its actors."""

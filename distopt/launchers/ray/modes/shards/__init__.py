@@ -13,6 +13,7 @@ from distopt.launchers.ray.modes.shards.client import ShardClient
 from distopt.optimizers.parts import probes
 from distopt.records import Row
 from distopt.rules import modes
+from distopt.runs.stops import Cause
 from distopt.training.plan.shapes import shapes
 from distopt.training.server.parts import join
 
@@ -54,8 +55,11 @@ class Sharded(Mode):
             for seen, each in zip(self._seen, followers, strict=True)
             if each.ended and _diverged(each)
         ]
-        if endings and (self._rows or not _diverged(leader)) and (ending := min(endings)[1]) != leader.ended:
-            self.ask(self.actors[0], "overrule", *ending)
+        if not endings or (_diverged(leader) and not self._rows):
+            return
+        _, ending = min(endings, key=lambda pair: (pair[0], pair[1].reason or ""))
+        if ending != leader.ended:
+            self.ask(self.actors[0], "overrule", ending)
             self._settled = False
 
     def _joined(self, first: Row, others: Sequence[Row]) -> Row:
@@ -87,7 +91,7 @@ class Sharded(Mode):
 
 
 def _diverged(report: Report) -> bool:
-    return report.ended is not None and report.ended[0] == "diverged"
+    return report.ended is not None and report.ended.cause is Cause.DIVERGENCE
 
 
 def _key(row: Row) -> tuple[int, int]:

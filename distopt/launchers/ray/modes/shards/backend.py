@@ -15,7 +15,6 @@ from typing import Any
 
 import numpy as np
 
-from distopt.launchers.ray.control.backend import Ending
 from distopt.launchers.ray.control.controller import Controller
 from distopt.launchers.ray.control.local_state import LocalStates
 from distopt.launchers.ray.modes.server.backend import Ack, ParameterServer
@@ -24,6 +23,8 @@ from distopt.launchers.ray.transport.link import Link, ask
 from distopt.launchers.ray.transport.shared_memory import Files
 from distopt.records import Checkpoint
 from distopt.rules import Params, modes
+from distopt.runs.stops import Cause, Stop
+from distopt.training.evaluation.stopping import StopPolicy
 from distopt.training.plan.cadence import Cadence
 from distopt.training.plan.shapes import Shapes
 from distopt.training.server.messages import Applied, Delivery
@@ -105,9 +106,9 @@ class LeaderShard(Shard):
         """End training if a follower is gone: it would miss commits."""
         self._calls.discard(call)
         if not call.cancelled() and (error := call.exception()):
-            self.control.halt("failed", f"a server is gone: {type(error).__name__}")
+            self.control.halt(Stop(Cause.FAILURE, f"a server is gone: {type(error).__name__}"))
 
-    def halted(self, ending: Ending) -> None:
+    def halted(self, ending: Stop) -> None:
         """Tell the followers after which commit training ends."""
         self._tell("finish_after", self._taken if self.control.sound else None, ending)
 
@@ -123,7 +124,8 @@ class FollowerShard(Shard):
     def start(self, center: Params) -> None:
         """Start without stop criteria and evaluations of its own."""
         super().start(center)
-        self.stop, self.control.cadence = dict.fromkeys(self.stop), Cadence(None)
+        self.stop_policy = StopPolicy({})
+        self.control.cadence = Cadence(None)
         self._order = Order(strict=self.control.config["launcher"]["consistency"] == "snapshot")
 
     async def tell(self, number: int, worker: int, sequence: int, evaluated: Sequence[int]) -> None:
@@ -142,7 +144,7 @@ class FollowerShard(Shard):
         await self.control.checkpoints.until(lambda: self._order.taken >= number or self._order.complete)
         return self.control.checkpoints.state()
 
-    async def finish_after(self, last: int | None, ending: Ending) -> None:
+    async def finish_after(self, last: int | None, ending: Stop) -> None:
         """End training after a commit of the leader's order; None: at once."""
         self._ending = ending
         await self._order.end(last)
@@ -155,6 +157,6 @@ class FollowerShard(Shard):
             return Ack(stop=True)
         return await super().exchange(head, payload, kept)
 
-    def over(self) -> Ending | None:
+    def over(self) -> Stop | None:
         """Return how training ends, once the leader's last commit is applied."""
         return super().over() or (self._ending if self._order.complete else None)

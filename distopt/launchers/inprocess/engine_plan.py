@@ -1,0 +1,181 @@
+"""The choice of a simulation's engine. It changes speed and rounding, never the method."""
+
+import math
+from collections.abc import Sequence
+from typing import NamedTuple
+
+import jax
+
+from distopt.compat import corrections
+from distopt.launchers.inprocess.vectorized.chained import chainable
+from distopt.launchers.inprocess.vectorized.pool import LEAST, power_of_four, width_for
+from distopt.launchers.inprocess.vectorized.run import unsupported
+from distopt.launchers.inprocess.vectorized.turns import STRETCH
+from distopt.launchers.saved_state import EngineKind, EngineState
+from distopt.runs import checkpoints
+from distopt.training.checks import capacity
+from distopt.training.plan.budget import Budget
+from distopt.training.plan.experiment import Experiment
+from distopt.training.plan.flops import step_bytes, step_flops
+from distopt.training.plan.shapes import shapes
+from distopt.trees import tree_bytes
+
+WORTHWHILE = 4  # windows in a batch; narrower ones cost more in copies of rows than they gain
+CACHE_BYTES = 2**20  # replicas of one batch should fit in a core's cache: beyond it a batch is slower than a loop
+GPU_BYTES = 2**32  # of one batch on a GPU, activations included; a larger one would fill it no better
+MOST = 32  # runs that train together: more would only make everybody wait for the last one
+ROOM_BYTES = 2**28  # parameters and local state of all replicas that train together
+CHEAP_FLOPS = 10**7  # of a window up to which calls from Python and copies of rows cost more than its steps
+FEW_STEPS = 4  # of a window up to which its own calls from Python cost as much as it does
+FEW_FLOPS = 10**8  # the same in operations
+CHAIN_BYTES = 2**23  # of the replicas of an update with such windows, up to which a chain is no slower
+MANY = 2000  # windows of a run from which a program of its own repays its compilation
+
+
+class EnginePlan(NamedTuple):
+    """How some runs are simulated."""
+
+    kind: EngineKind
+    reason: str  # for the kind, in words that follow `because of`
+    width: int = 1  # windows in a batch on each device
+    devices: int = 1  # over which the workers are divided
+    group_size: int = 1  # the most runs like these that the launcher should get at once
+    is_short: bool = False  # whether they take less time window by window than vectorized programs take to compile
+
+
+def plan_engine(experiments: Sequence[Experiment]) -> EnginePlan:
+    """Return the engine for runs that train together, and differ only in seed and hyperparameters."""
+    first = experiments[0]
+    runs = len(experiments)
+    if obstacle := _find_obstacle(first):
+        return EnginePlan(EngineKind.SINGLE, obstacle)
+    devices = count_devices(first)
+    replica_bytes = count_replica_bytes(first)
+    is_short = devices == 1 and _is_short(first, runs)
+    chains = devices == 1 and _gains_from_chains(first, replica_bytes)
+    asked_width = first.config["launcher"]["width"]
+    width = 1 if is_short and not asked_width else _fit_width(first, runs, devices, replica_bytes)
+
+    if devices > 1:
+        plan = EnginePlan(EngineKind.BATCHED, "launcher.devices", width, devices)
+    elif first.start:  # another release or device might choose an engine that cannot read the checkpoint
+        plan = EnginePlan(EngineState.read(first.start).kind, "the checkpoint", max(width, WORTHWHILE))
+    elif chains:
+        plan = EnginePlan(EngineKind.CHAINED, "many cheap windows", max(width, WORTHWHILE))
+    elif width >= WORTHWHILE:
+        plan = EnginePlan(EngineKind.BATCHED, "launcher.width" if asked_width else "small replicas", width)
+    else:
+        plan = EnginePlan(EngineKind.SINGLE, f"batches of fewer than {WORTHWHILE} windows, which gain nothing")
+    return plan._replace(group_size=_count_group(first, devices, replica_bytes, chains=chains), is_short=is_short)
+
+
+def count_devices(experiment: Experiment) -> int:
+    """Return a plan's `devices` alone, which the memory check needs before anything is compiled."""
+    asked = experiment.config["launcher"].get("devices", 1)
+    if asked == 1 or _find_obstacle(experiment):
+        return 1
+    workers_per_device = math.ceil(experiment.workers / asked)
+    return math.ceil(experiment.workers / workers_per_device)  # without devices that would stay empty
+
+
+def count_replica_bytes(experiment: Experiment) -> int:
+    """Return the size of one replica's parameters and local state, and of a window's samples if made on demand."""
+    params = shapes(experiment).params
+    local_state = jax.eval_shape(experiment.method.local.init, params)
+    return tree_bytes((params, local_state)) + experiment.sizes.window_bytes
+
+
+def _find_obstacle(experiment: Experiment) -> str | None:
+    """Return what rules out the vectorized engines; None if nothing does."""
+    if feature := unsupported(experiment):
+        return feature
+    if experiment.start and not EngineState.read(experiment.start).kind.is_vectorized:
+        return "the checkpoint, which was written that way"
+    return None
+
+
+def _count_group(experiment: Experiment, devices: int, replica_bytes: int, *, chains: bool) -> int:
+    if checkpoints.wanted(experiment.config):
+        return 1  # a run resumes from its checkpoint alone, so it must train alone from the start
+    run_bytes = replica_bytes * experiment.workers + capacity.client_bytes(experiment)
+    runs = min(MOST, max(1, ROOM_BYTES // run_bytes))
+    is_small = chains or _fit_width(experiment, runs, devices, replica_bytes) >= WORTHWHILE
+    return runs if is_small else 1
+
+
+def _count_windows(budget: Budget) -> int:
+    """Return the windows of all workers; at least `MANY` if only a time or a target ends the run."""
+    return sum(budget.windows) if budget.limited else _count_allowed_windows(budget)
+
+
+def _count_allowed_windows(budget: Budget) -> int:
+    """Return the windows that `stop.updates` allows; at least `MANY` without it."""
+    return (budget.max_updates or MANY) * budget.quorum
+
+
+def _count_window_flops(experiment: Experiment) -> int:
+    return experiment.budget.window * step_flops(experiment)
+
+
+def _is_short(experiment: Experiment, runs: int) -> bool:
+    if jax.default_backend() != "cpu" or not corrections.SHORT_RUNS.is_in(experiment.config["release"]):
+        return False
+    windows = runs * _count_windows(experiment.budget)
+    return windows < MANY and windows * _count_window_flops(experiment) < MANY * CHEAP_FLOPS
+
+
+def _gains_from_chains(experiment: Experiment, replica_bytes: int) -> bool:
+    """Return whether a run has many cheap windows, of small replicas.
+
+    A chain's program serves every window, so a run that shares programs takes it however few and long its windows are.
+    """
+    budget = experiment.budget
+    shares_programs = experiment.sizes.shares_programs
+    if experiment.config["launcher"]["width"] or jax.default_backend() != "cpu" or budget.workers < WORTHWHILE:
+        return False
+    if _count_windows(budget) < MANY and not shares_programs:
+        return False
+    if not chainable(experiment):
+        return False
+    if replica_bytes * LEAST <= CACHE_BYTES < replica_bytes * budget.quorum:
+        return False  # a batch fits in the cache, and an update does not
+    is_small = replica_bytes * max(WORTHWHILE, budget.quorum) <= WORTHWHILE * CACHE_BYTES
+    steps = 1 if shares_programs else budget.window
+    if is_small and step_flops(experiment) * steps <= CHEAP_FLOPS:
+        return True
+    return not shares_programs and _is_bound_by_calls(experiment, replica_bytes)
+
+
+def _is_bound_by_calls(experiment: Experiment, replica_bytes: int) -> bool:
+    """Return whether replicas are too large for batches, and many short windows would each need their own calls."""
+    budget = experiment.budget
+    if not corrections.UNBATCHED_CHAINS.is_in(experiment.config["release"]) or _count_allowed_windows(budget) < MANY:
+        return False
+    exceeds_batch = replica_bytes * WORTHWHILE > CACHE_BYTES
+    fits_chain = replica_bytes * max(WORTHWHILE, budget.quorum) <= CHAIN_BYTES
+    return exceeds_batch and fits_chain and budget.window <= FEW_STEPS and _count_window_flops(experiment) <= FEW_FLOPS
+
+
+def _fit_width(experiment: Experiment, runs: int, devices: int, replica_bytes: int) -> int:
+    """Return how many windows a batch should hold on each device."""
+    if asked := experiment.config["launcher"]["width"]:
+        return int(asked)
+    if experiment.sizes.shares_programs:  # batches need programs for each number of windows and of runs
+        return 1
+    fitting = min(STRETCH, max(1, _count_fitting_replicas(experiment, replica_bytes)))
+    rows = math.ceil(experiment.workers * runs / devices)
+    width = min(power_of_four(fitting), width_for(rows))
+    has_barrier = experiment.budget.quorum == experiment.workers
+    if LEAST <= width < rows and has_barrier and _count_window_flops(experiment) <= CHEAP_FLOPS:
+        # All windows begin together, so one program of any size serves: few equal batches save calls and padding.
+        batches = max(2, math.ceil(rows / fitting))
+        return max(width, math.ceil(rows / batches))
+    return width
+
+
+def _count_fitting_replicas(experiment: Experiment, replica_bytes: int) -> int:
+    """Return how many replicas fit in a core's cache, or with their activations in a batch on a GPU."""
+    if jax.default_backend() == "cpu":
+        return CACHE_BYTES // max(1, replica_bytes)
+    device_bytes = capacity.read_device_limit() or 2 * GPU_BYTES
+    return min(GPU_BYTES, device_bytes // 2) // max(1, replica_bytes + step_bytes(experiment))

@@ -1,0 +1,38 @@
+"""What a sweep reads from the engine's plan, before it starts any run."""
+
+from collections.abc import Mapping
+from typing import Any
+
+import jax
+
+from distopt import config as configuration
+from distopt.errors import DistoptError
+from distopt.launchers.inprocess.engine_plan import EnginePlan, plan_engine
+from distopt.launchers.interface import load_launcher
+from distopt.runner.preparation import ensure_validated
+from distopt.runs import checkpoints
+from distopt.training import building
+
+
+def preview_engine(config: Mapping[str, Any]) -> EnginePlan | None:
+    """Return the plan for a run by itself; None unless it is simulated and can be built."""
+    if not load_launcher(config).PLANS_ENGINE:
+        return None
+    try:
+        return plan_engine([building.build(configuration.located(ensure_validated(config)))])
+    except DistoptError:  # the run itself says what is wrong
+        return None
+
+
+def may_train_together(config: Mapping[str, Any]) -> bool:
+    """Return whether a run's `group_size` can exceed 1, without building the run."""
+    return load_launcher(config).PLANS_ENGINE and not checkpoints.wanted(config)
+
+
+def preview_small_run(config: Mapping[str, Any]) -> EnginePlan | None:
+    """Return the plan of a run that is so small that it leaves cores idle; None for any other run."""
+    if not load_launcher(config).PLANS_ENGINE or jax.default_backend() != "cpu":
+        return None
+    without_checkpoints = {**ensure_validated(config), "checkpoint": {"every": None, "seconds": None}}
+    plan = preview_engine(without_checkpoints)
+    return plan if plan and plan.group_size > 1 else None

@@ -1,0 +1,96 @@
+"""Why training ended. Code branches on the `Cause`; `run.json` stores the status and the reason in words."""
+
+from enum import Enum, auto
+from typing import Any, NamedTuple
+
+import numpy as np
+
+from distopt.records import Outcome
+
+
+class Cause(Enum):
+    """What ends training."""
+
+    BUDGET = auto()  # every worker has taken its local steps
+    UPDATES = auto()
+    SECONDS = auto()
+    TARGET = auto()
+    DEADLINE = auto()
+    STALL = auto()  # nobody can train any more, although steps are left
+    SIGNAL = auto()  # the user or a scheduler asked for an orderly end
+    ABORT = auto()  # a KeyboardInterrupt, which waits for nothing
+    DIVERGENCE = auto()
+    FAILURE = auto()
+
+
+STATUSES = {
+    Cause.BUDGET: "done",
+    Cause.STALL: "stopped",
+    Cause.UPDATES: "stopped",
+    Cause.SECONDS: "stopped",
+    Cause.TARGET: "stopped",
+    Cause.DEADLINE: "stopped",
+    Cause.SIGNAL: "interrupted",
+    Cause.ABORT: "interrupted",
+    Cause.DIVERGENCE: "diverged",
+    Cause.FAILURE: "failed",
+}
+#: the settings that stop a run; its stored reason then begins with `KEY=VALUE`
+CAUSES_BY_SETTING = {
+    "stop.updates": Cause.UPDATES,
+    "stop.seconds": Cause.SECONDS,
+    "stop.accuracy": Cause.TARGET,
+    "stop.loss": Cause.TARGET,
+    "stop.target": Cause.TARGET,
+    "stop.deadline": Cause.DEADLINE,
+}
+
+
+class Stop(NamedTuple):
+    """The end of training."""
+
+    cause: Cause
+    reason: str | None = None  # for people
+    setting: str | None = None  # that ended it, with its value, such as `stop.updates=50`
+
+    @classmethod
+    def at_setting(cls, key: str, value: float, event: str) -> "Stop":
+        """Return the stop by one of `CAUSES_BY_SETTING`, with a reason such as `stop.updates=50 reached`."""
+        setting = f"{key}={value}"
+        return cls(CAUSES_BY_SETTING[key], f"{setting} {event}", setting)
+
+    @property
+    def status(self) -> str:
+        """The status that `run.json` gets."""
+        return STATUSES[self.cause]
+
+    @property
+    def is_by_budget(self) -> bool:
+        """Whether a larger budget would have let training continue."""
+        return self.cause in (Cause.BUDGET, Cause.UPDATES, Cause.SECONDS)
+
+    def make_outcome(
+        self, center: dict[str, np.ndarray] | None = None, details: dict[str, Any] | None = None
+    ) -> Outcome:
+        """Return the outcome of a run that ended this way."""
+        return Outcome(self.status, self.reason, center, details or {})
+
+
+DONE = Stop(Cause.BUDGET)
+SIGNALLED = Stop(Cause.SIGNAL, "stopped by a signal")
+SIGNALLED_EARLY = Stop(Cause.SIGNAL, "before training began")
+ABORTED = Stop(Cause.ABORT, "aborted")
+
+
+def read_stop(status: str, reason: str | None) -> Stop | None:
+    """Return the stop that a stored status and reason record; None while the run is running."""
+    setting = (reason or "").partition(" ")[0]
+    key = setting.partition("=")[0]
+    if status == "stopped" and key in CAUSES_BY_SETTING:
+        return Stop(CAUSES_BY_SETTING[key], reason, setting)
+    if (status, reason) == (ABORTED.status, ABORTED.reason):
+        return ABORTED
+    for cause in (Cause.BUDGET, Cause.STALL, Cause.SIGNAL, Cause.DIVERGENCE, Cause.FAILURE):
+        if STATUSES[cause] == status:
+            return Stop(cause, reason)
+    return None

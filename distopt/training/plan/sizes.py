@@ -1,0 +1,122 @@
+"""The sizes on which a run's compiled programs depend, and the keys by which runs share them."""
+
+from collections.abc import Hashable, Mapping
+from typing import Any, NamedTuple
+
+import jax
+import numpy as np
+
+from distopt.datasets.dataset import leaves
+from distopt.training.plan.budget import Budget
+from distopt.training.plan.method import Method
+from distopt.training.plan.problem import Problem
+
+RESIDENT = 256 << 20  # bytes of samples in files up to which `dataset.resident=auto` keeps them on the device
+UNLOOPED = 2**18  # parameters from which a single gradient repays a program of its own, without a loop and a sum
+ROWS = 16  # batches that programs are given for short windows
+SHARED_ROWS = 256  # the same with `launcher.share_programs`
+SHARED_INDICES = 2**15  # samples in those batches at most
+
+
+class ProgramSizes(NamedTuple):
+    """The shapes and devices of a run's programs, which follow from its other parts."""
+
+    config: Mapping[str, Any]
+    problem: Problem
+    method: Method
+    budget: Budget
+
+    @property
+    def key(self) -> tuple[Hashable, ...]:
+        """The sizes on which compiled programs depend."""
+        dataset = self.problem.dataset
+        arrays = jax.tree.leaves((dataset.train, dataset.validation)) if dataset else ()
+        return (
+            self.budget.workers,
+            self.budget.batch_size,
+            self.devices,
+            self.sharding,
+            tuple((array.shape, array.dtype) for array in arrays),
+            self.shares_programs,
+            self.config.get("matmul_precision"),
+            self.config.get("micro_batch_size"),
+            self.config.get("legacy_kernels"),
+        )
+
+    @property
+    def program_key(self) -> Hashable:
+        """The key of programs that have the run's hyperparameters compiled in: runs with equal keys share them."""
+        rules = self.method.local, self.method.optimizer, self.method.schedule
+        return self.problem.model, *rules, self.method.resets_on_pull, *self.key
+
+    @property
+    def rows(self) -> int:
+        """The number of batches that programs are given for a window; those beyond its steps are not read.
+
+        It is one of a few sizes, so that runs with other windows share most programs. Where a window brings its
+        samples, or is a portion of the data, it is λ.
+        """
+        dataset = self.problem.dataset
+        longest = min(self.budget.window, int(self.budget.steps.max()))
+        if self.method.portions or not self.resident:
+            return longest if dataset and dataset.on_demand else self.budget.window
+        is_single_gradient = longest == 1 and self.method.optimizer.worker.steps.takes == "gradients"
+        is_batch = self.budget.batch_size > 1  # the gradient of one sample is smaller in a loop
+        if is_single_gradient and is_batch and self.problem.parameters >= UNLOOPED:
+            return 1
+        power_of_four = 4 ** (((longest - 1).bit_length() + 1) // 2)
+        return int(max(self._count_least_rows(), power_of_four))
+
+    def _count_least_rows(self) -> int:
+        if not self.shares_programs:
+            return ROWS
+        return max(ROWS, min(SHARED_ROWS, SHARED_INDICES // max(1, self.budget.batch_size)))
+
+    @property
+    def shares_programs(self) -> bool:
+        """Whether few programs matter more than fast ones. A GPU would compute the unread batches too."""
+        return bool(self.config["launcher"].get("share_programs")) and jax.default_backend() == "cpu"
+
+    @property
+    def resident(self) -> bool:
+        """Whether the device keeps all training samples; else each window brings its own."""
+        dataset = self.problem.dataset
+        if dataset is None or self.method.portions:
+            return True
+        if dataset.augmented:
+            return False
+        setting = self.config["dataset"].get("resident", "auto")
+        if setting != "auto":
+            return bool(setting)
+        arrays = leaves(dataset.train)
+        is_small = not dataset.on_demand and sum(array.nbytes for array in arrays) <= RESIDENT
+        return is_small or all(isinstance(array, np.ndarray) for array in arrays)
+
+    @property
+    def window_bytes(self) -> int:
+        """The size of the samples that are made on demand for one window."""
+        dataset = self.problem.dataset
+        if dataset is None or self.resident or not dataset.on_demand:
+            return 0
+        sample_bytes = sum(array.nbytes // len(array) for array in leaves(dataset.train))
+        return int(self.rows * self.budget.batch_size * sample_bytes)
+
+    @property
+    def devices(self) -> int:
+        """The number of devices over which each worker's replica lies."""
+        return int(self.config["launcher"].get("devices_per_worker", 1))
+
+    @property
+    def sharding(self) -> str:
+        """How parameters lie on these devices; see `training.worker.devices`."""
+        return str(self.config["model"].get("sharding", "none"))
+
+    @property
+    def stages(self) -> int:
+        """The number of stages of a worker's pipeline; 1 without one."""
+        return self.devices if self.sharding == "pipeline" else 1
+
+    @property
+    def precision(self) -> str:
+        """What the model computes in: `float32` or `bf16`; see `distopt.tasks.precision`."""
+        return str(self.config["model"].get("precision", "float32"))

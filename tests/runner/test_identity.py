@@ -23,7 +23,7 @@ from distopt.config.identity import compute_former_fingerprint
 from distopt.errors import ResultsError
 from distopt.report.comparison.grouping import group
 from distopt.report.comparison.sources import gather
-from distopt.runner.kept import Records
+from distopt.runner.kept import ActiveRun
 from distopt.runner.sweep import Sweep
 from distopt.runs.moved import relocate
 from distopt.runs.results import load, load_all
@@ -121,7 +121,7 @@ def move(monkeypatch):
 @contextmanager
 def watch_training(interrupt=False):
     """Yield the commits that are trained within a block; perhaps interrupt the first run at its first checkpoint."""
-    commits, write = [], Records.write
+    commits, write = [], ActiveRun.write
 
     def write_and_count(self, news):
         write(self, news)
@@ -130,7 +130,7 @@ def watch_training(interrupt=False):
             raise KeyboardInterrupt
 
     with pytest.MonkeyPatch.context() as patch, suppress(KeyboardInterrupt):
-        patch.setattr(Records, "write", write_and_count)
+        patch.setattr(ActiveRun, "write", write_and_count)
         yield commits
 
 

@@ -46,4 +46,4 @@ def test_the_progress_line_says_what_its_number_is_of() -> None:
     row = {"update": 5, "time_s": 1.0, "samples": 32, "loss": 2.0, "staleness": 0}
     display = Display(Console(file=StringIO()), "title", None, None, evaluated="workers' mean")
     display.update(News([row], [{"update": 4, "loss": 0.5}]))
-    assert display._figures()["loss of the workers' mean"] == "0.5000"
+    assert display._figures()["loss of the workers' mean"] == "0.5000 at update 4"

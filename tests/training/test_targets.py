@@ -47,5 +47,6 @@ def test_holding_needs_a_target(tmp_path):
 )
 def test_a_run_that_ends_while_it_improves_fast_names_its_budget(budget, named, tmp_path):
     run = distopt.run(f"{BOOTH} {budget} output={tmp_path}")
-    assert [f"raise {named}," in each for each in distopt.load(run.folder).info["warnings"]] == [True] * bool(named)
+    warnings = distopt.load(run.folder).info["warnings"]
+    assert [f"train for longer than {named}," in warning for warning in warnings] == [True] * bool(named)
     assert ("still falling" in summary(run)) == bool(named)

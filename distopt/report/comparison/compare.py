@@ -28,7 +28,7 @@ from distopt.report.comparison.rows import (
 )
 from distopt.report.comparison.samples import LeftOut
 from distopt.report.comparison.sources import Source, Sources, gather
-from distopt.report.comparison.target import choose_default_target
+from distopt.report.comparison.target import default_target
 from distopt.report.comparison.tuned import tuned_groups, tuned_rows
 from distopt.report.comparison.varied import tabulate_settings
 from distopt.runs.results import Run
@@ -239,7 +239,7 @@ def efficiencies(configurations: Sequence[Configuration], metric: Metric, split:
 def _rows(group: Group, reference: str | None, target: float | None, metric: Metric, split: str) -> pd.DataFrame:
     measured = [measure(configuration, metric, split) for configuration in group.configurations]
     target = group.tuning.goal.target if group.tuning else target
-    goal = choose_default_target(measured) if target is None else target
+    goal = default_target(measured) if target is None else target
     found, by_label = [], {one.configuration.label: one for one in measured}
     for one, base in zip(measured, references.bases(group, reference), strict=True):
         mine: dict[str, Any] = {"group": group.name, **row(one, goal)}

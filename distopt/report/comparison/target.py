@@ -25,7 +25,7 @@ class Attainment(NamedTuple):
     has_failed: bool
 
 
-def choose_default_target(measured: Sequence[Measured]) -> float:
+def default_target(measured: Sequence[Measured]) -> float:
     """Return the best value that each optimizer's best configuration holds on every workload; NaN if no run finished.
 
     Workloads on which optimizers meet decide. If there is none, the configurations near the best also hold the target.

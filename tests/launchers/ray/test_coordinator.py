@@ -70,9 +70,9 @@ def test_a_commit_that_is_not_finite_ends_training_before_anybody_enters_its_upd
         run = coordinator()
         acks = await asyncio.gather(*[commit(run, worker, 1, norm=math.nan if worker else 1.0) for worker in range(3)])
         assert acks == [Permit(stop=True)] * 3
-        status, reason = run.news(0, 0)[3] or ("", "")
-        assert status == "diverged"
-        assert "worker 1" in str(reason)
+        stop = run.news(0, 0)[3]
+        assert stop.status == "diverged"
+        assert "worker 1" in stop.reason
         assert not run.backend.lacks(0)
 
     asyncio.run(scene())

@@ -113,7 +113,7 @@ def test_training_ends_with_the_last_whole_quorum_and_says_how(value: float, sta
         assert all(ack.stop for ack in await asyncio.gather(*commits))
         assert (await served.commit(3, 1)).stop
         assert served.ended is not None
-        assert served.ended[0] == status
+        assert served.ended.status == status
 
     asyncio.run(scene())
 

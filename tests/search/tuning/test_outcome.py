@@ -11,6 +11,7 @@ from distopt.records import ACCURACY, LOSS
 from distopt.report.tuning.goal import Goal
 from distopt.report.tuning.outcome import table, verdict_of
 from distopt.report.tuning.tuned import Trial, Tuned, ranked
+from distopt.runs.stops import read_stop
 from distopt.schema.overrides import Overrides
 from tests.search.tuning.made_up import FINAL, TIME, score, search, searches
 
@@ -23,7 +24,8 @@ def run(*accuracies, finished=True, reason=None):
     return SimpleNamespace(
         columns=columns | {"accuracy": np.array(accuracies, float), "update": np.arange(len(accuracies))},
         finished=finished,
-        info={"reason": reason, "workers": 2},
+        stop=read_stop("stopped" if finished else "failed", reason),
+        info={"workers": 2},
         summary={"samples": 100, "time_s": 2.0, "commits": 6},
         folder="run",
     )

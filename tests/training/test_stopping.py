@@ -4,9 +4,9 @@ import pytest
 
 import distopt
 from distopt.launchers.saved_state import LoopState
+from distopt.records import Metric
 from distopt.runner.kept import ActiveRun
 from distopt.runs.stops import ABORTED, CAUSES_BY_SETTING, DONE, SIGNALLED, Cause, Stop, read_stop
-from distopt.tasks import Metric
 from distopt.training.evaluation.stopping import StopPolicy
 from distopt.training.plan.evaluations import Goal
 from tests.marks import threads

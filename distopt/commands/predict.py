@@ -53,7 +53,7 @@ def main(args: argparse.Namespace) -> int:
         say("stop.accuracy, stop.loss and stop.target need training and are left out", file=sys.stderr)
     if isinstance(load.until, Judged):
         say("training decides when windows end: predicted with full ones, of optimizer.window steps", file=sys.stderr)
-    if args.parameters and (which := statistics.chosen(config)) != "recompute":
+    if args.parameters and (which := statistics.read_mode(config)) != "recompute":
         say(f"model.statistics={which}: predicted without the statistics that commits carry", file=sys.stderr)
     for key in filter(config.get, ("teacher", "init_from")):
         say(f"{key}={config[key]}: a prediction reads no weights, so only a run checks them", file=sys.stderr)
@@ -74,7 +74,7 @@ def main(args: argparse.Namespace) -> int:
         found["memory_sim"] = footprint.simulated(experiment, data, activations)
         found |= {"memory": needed.parts} if args.memory else {}
     if args.arrays:
-        found |= devices.held(experiment)
+        found |= devices.describe_placement(experiment)
     say(json.dumps(found) if args.format == "json" else "\n".join(_table(found)))
     return 0
 

@@ -70,7 +70,7 @@ def main(args: argparse.Namespace) -> int:
         trust.require(recorded.folder, config, "--trust-code")
     simulated_again = _is_vectorized(recorded) and recorded.status in ("done", "stopped", "diverged")
     if simulated_again:
-        devices.ask(config)  # before the first repetition starts JAX
+        devices.request_cpu_devices(config)  # before the first repetition starts JAX
     verdict = _repeat(recorded, config | _follow_trace(recorded), args.tolerance)
     if simulated_again and not verdict.accepted:
         in_own_engine = _repeat(recorded, config, args.tolerance)
@@ -123,7 +123,7 @@ def _repeat(recorded: "Run", config: dict[str, Any], tolerance: float | None) ->
             raise ResultsError(f"{recorded.folder}: the replay ended as {replayed.status}: {replayed.info['reason']}")
         old, new = (_center(folder) for folder in (recorded.folder, replayed.folder))
         # State that no commit carried follows from the parameters, and earlier releases did not save it.
-        carried = set() if statistics.chosen(recorded.config) == "recompute" else set(old)
+        carried = set() if statistics.read_mode(recorded.config) == "recompute" else set(old)
         old, new = ({k: a for k, a in c.items() if k in carried or not k.startswith(STATE)} for c in (old, new))
         shapes, replayed_shapes = ({name: array.shape for name, array in sorted(c.items())} for c in (old, new))
         if shapes != replayed_shapes:

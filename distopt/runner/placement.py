@@ -20,7 +20,7 @@ Configs = Sequence[Mapping[str, Any]]
 
 def count_devices(configs: Configs) -> int:
     """Return the devices that a process needs to make any of some runs."""
-    return max(map(devices.wanted, configs), default=1)
+    return max(map(devices.count_needed_devices, configs), default=1)
 
 
 def find_framework(configs: Configs) -> gpus.Framework | None:

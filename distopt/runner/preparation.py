@@ -44,7 +44,7 @@ def take_devices(config: Config) -> None:
     """Get the GPUs if a run trains in this process, and as many parts of the CPU as it has devices."""
     if is_virtual(config):
         gpus.take()
-    devices.ask(config)
+    devices.request_cpu_devices(config)
 
 
 def build_runs(configs: Sequence[Config], resources: ExitStack) -> list[BuiltRun]:

@@ -89,7 +89,7 @@ def run_together(
 
     validated = [validate_run(config) for config in configs]
     take_devices(validated[0])
-    with devices.multiplying(validated[0]), devices.defaulting(validated[0]), ExitStack() as resources:
+    with devices.use_matmul_precision(validated[0]), devices.use_default_device(validated[0]), ExitStack() as resources:
         built = build_runs(validated, resources)
         runs = _check_runs(built, console, said)
         with interrupt:

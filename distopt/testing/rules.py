@@ -24,7 +24,7 @@ from distopt.rules import (
 from distopt.rules.peering import Peering
 from distopt.system.files.untrusted import reason
 from distopt.training.checks.verification import refutes_elementwise, refutes_mean_only
-from distopt.training.pipeline.trial import landing, trial_commit, trial_window
+from distopt.training.pipeline.trial import strip_for_adopt, trial_commit, trial_window
 from distopt.training.server.update import idle
 from distopt.trees import is_key
 
@@ -167,7 +167,7 @@ class _Rules:
         replies = self._fold(commits)
         for i, worker in enumerate(workers):
             reply = self.center if replies is None else jax.tree.map(lambda leaf, i=i: leaf[i], replies)
-            params, state = self.adopt(reply, landing(windows[i])._replace(local=windows[i].local), states[i])
+            params, state = self.adopt(reply, strip_for_adopt(windows[i])._replace(local=windows[i].local), states[i])
             if isinstance(params, Adopted):
                 _keeps("adopt: the inner optimizer's state", windows[i].local, params.local)
                 params = params.params

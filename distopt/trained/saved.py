@@ -60,10 +60,10 @@ class Saved:
     def state_at(self, params: Mapping[str, np.ndarray]) -> dict[str, np.ndarray]:
         """Return the model state that an evaluation uses at some parameters; recomputing statistics loads the data."""
         task, state = self.task, self._initial_state
-        if carried := self._below(STATE) if statistics.chosen(self.run.config) != "recompute" else {}:
+        if carried := self._below(STATE) if statistics.read_mode(self.run.config) != "recompute" else {}:
             state = statistics.put(state, carried)
         elif state and task.refresh:
-            fresh = statistics.of_one if self.members is None else statistics.of_each
+            fresh = statistics.compute_model_state if self.members is None else statistics.compute_member_states
             batches = statistics.batches(self._data, self.run.config["batch_size"])
             names = statistics.list_carried(self.run.config, task, batch_shapes(self._data, 2))
             learnt = {name: self._arrays[f"{STATE}{name}"] for name in names}

@@ -170,11 +170,11 @@ def _complete(draft: Experiment) -> Experiment:
     )
     batch = teacher.batch_shapes(draft.problem.dataset, draft.budget.batch_size)
     names = statistics.list_carried(config, model, batch)
-    if names and statistics.chosen(config) == "recompute" and (obstacle := _find_obstacle_to_carrying(draft)):
+    if names and statistics.read_mode(config) == "recompute" and (obstacle := _find_obstacle_to_carrying(draft)):
         lost = f"each worker updates its own {listed(names, 4)}, but evaluations and the saved model have the initial"
         model = model.noting(f"model={plugins.short(config['model']['name'])}: {lost} values, because {obstacle}")
         names = []
-    carried = statistics.initial(config, draft.method.optimizer, model, names, draft.problem.weights)
+    carried = statistics.read_initial_values(config, draft.method.optimizer, model, names, draft.problem.weights)
     reach = draft.budget.reach if config["schedule"]["name"] != "constant" else {}
     rules = Source(config, reach, carried, draft.problem.layout).build_rules()
     whole = draft.with_problem(model=model).with_method(**rules._asdict(), configured=rules)

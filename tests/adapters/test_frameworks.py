@@ -129,7 +129,7 @@ def test_equinox_workers_with_other_numbers_of_steps_have_a_mean_of_their_statis
     task, params, state = build("own_equinox")
     assert task.refresh is not None
     step = jax.jit(lambda state: task.forward(params, state, (X, Y), jax.random.key(1))[1])
-    names, first = statistics.running(task, (X, Y)), step(state)
+    names, first = statistics.list_running(task, (X, Y)), step(state)
     workers = [statistics.pick(each, names) for each in (first, step(step(first)))]
     evaluated = statistics.put(state, jax.tree.map(lambda *each: sum(each) / 2, *workers))
     fresh = task.refresh(params, state, (X, Y))
@@ -232,6 +232,6 @@ def spectral_nnx(rngs):
 def test_the_vector_of_a_spectral_norm_is_learnt_state() -> None:
     batch = jax.ShapeDtypeStruct((2, 6), jnp.float32), jax.ShapeDtypeStruct((2,), jnp.int32)
     for task in (linen_task(Spectral(), (6,)), nnx_task(spectral_nnx, (6,))):
-        assert statistics.running(task, batch) == []
+        assert statistics.list_running(task, batch) == []
         (name,) = statistics.list_learnt(task, batch)
         assert statistics.pick(task.initial[1], [name])[name].shape == (1, 3)

@@ -79,7 +79,7 @@ def test_statistics_of_a_batch_are_those_of_numpy(dropout: float) -> None:
     np.testing.assert_allclose(found["var"], inputs.var(axis=0), rtol=1e-3)
     batches = (X.reshape(4, 16, 6), Y.reshape(4, 16))
     means = [inputs[16 * i : 16 * i + 16].mean(axis=0) for i in range(4)]
-    averaged = statistics.of_one(task, params, state, batches)["batch_stats"]["BatchNorm_0"]
+    averaged = statistics.compute_model_state(task, params, state, batches)["batch_stats"]["BatchNorm_0"]
     np.testing.assert_allclose(averaged["mean"], np.mean(means, axis=0), rtol=1e-4, atol=1e-4)
 
 
@@ -152,7 +152,7 @@ def test_statistics_of_whitening_are_those_of_the_batches() -> None:
         task.refresh(params, state, (x, y))["batch_stats"]["Whitening_0"]["matrix"]
         for x, y in zip(*batches, strict=True)
     ]
-    averaged = statistics.of_one(task, params, state, batches)["batch_stats"]["Whitening_0"]["matrix"]
+    averaged = statistics.compute_model_state(task, params, state, batches)["batch_stats"]["Whitening_0"]["matrix"]
     np.testing.assert_allclose(averaged, np.mean(each, axis=0), rtol=1e-3, atol=1e-4)
 
 

@@ -85,6 +85,11 @@ def test_an_optimizer_whose_best_run_is_unstable_does_not_fall_back_on_a_bad_one
     assert set(distopt.compare(race)["target"]) == {0.9}
 
 
+def test_an_optimizer_that_learnt_nothing_does_not_set_the_target(race):
+    write_run(race, "downpour", 0.1)
+    assert set(distopt.compare(race)["target"]) == {0.9}
+
+
 def test_configurations_near_the_best_set_the_target_only_without_a_rival(tmp_path):
     for rate, final in enumerate([0.3, 0.9, 0.94, 0.95]):
         write_run(tmp_path, "adag", final, rate=rate)

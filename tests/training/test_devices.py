@@ -59,7 +59,7 @@ def test_bytes_of_the_parts_of_an_array_are_those_of_the_array() -> None:
 def test_moments_lie_as_the_parameters_do() -> None:
     made = over(4, "fsdp")
     params, _ = jax.eval_shape(made.problem.model.init, jax.random.key(0))
-    found = devices.held(made)
+    found = devices.describe_placement(made)
     moments = jax.tree.leaves(jax.eval_shape(made.method.local.init, params))
     assert found["parameter_bytes"] == sum(part["bytes"] for part in found["arrays"])
     assert found["local_bytes"] == sum(part.bytes for part in partition(moments, 4, "fsdp"))

@@ -133,16 +133,16 @@ def test_running_statistics_are_what_refresh_computes_anew() -> None:
         refresh=refresh,
     )
     batch = jax.ShapeDtypeStruct((4,), jnp.float32)
-    assert statistics.running(task, batch) == ["mean/a", "seen"]
-    assert statistics.running(task._replace(refresh=None), batch) == []
-    assert statistics.running(task._replace(refresh=lambda params, state, batch: state), batch) == []
+    assert statistics.list_running(task, batch) == ["mean/a", "seen"]
+    assert statistics.list_running(task._replace(refresh=None), batch) == []
+    assert statistics.list_running(task._replace(refresh=lambda params, state, batch: state), batch) == []
 
 
 @pytest.mark.parametrize(("norm", "count"), [("batch", 2), ("whitening", 2), ("layer", 0)])
 def test_norms_of_the_perceptron_have_them(norm: str, count: int) -> None:
     settings = dict(config.compose(["model=mlp", f"model.norm={norm}"])["model"])
     task = models.build(settings, (6,), 2)
-    assert len(statistics.running(task, (jnp.zeros((4, 6)), jnp.zeros(4, jnp.int32)))) == count
+    assert len(statistics.list_running(task, (jnp.zeros((4, 6)), jnp.zeros(4, jnp.int32)))) == count
 
 
 @pytest.fixture(scope="module")

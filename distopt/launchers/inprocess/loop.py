@@ -6,7 +6,7 @@ from distopt.cluster import Update
 from distopt.launchers.inprocess.engine import Engine, Rows
 from distopt.launchers.inprocess.events import PendingEvents, list_losses
 from distopt.launchers.inprocess.foreseen import Foreseen
-from distopt.launchers.inprocess.remainder import remainder
+from distopt.launchers.inprocess.remainder import skip_saved_updates
 from distopt.launchers.saved_state import EngineState, LoopState
 from distopt.records import Checkpoint, Interrupted, News, Training, Watch
 from distopt.runs.checkpoints import Due, pack
@@ -14,7 +14,7 @@ from distopt.runs.stops import DONE, SIGNALLED, Cause, Stop
 from distopt.training.evaluation.evaluator import Evaluator
 from distopt.training.evaluation.replicas import merged
 from distopt.training.evaluation.stopping import StopPolicy
-from distopt.training.pipeline.statistics import kept
+from distopt.training.pipeline.statistics import collect_saved_arrays
 from distopt.training.plan.experiment import Experiment
 from distopt.training.plan.flops import product_rate
 from distopt.training.worker import devices
@@ -39,7 +39,7 @@ def train(
     loop = TrainingLoop(experiment, engine, replica, watch, interrupted)
     if experiment.start:
         loop.restore(experiment.start)
-        order = remainder(order, experiment.start, experiment.budget.synchrony)
+        order = skip_saved_updates(order, experiment.start, experiment.budget.synchrony)
     else:
         yield News(evals=loop.evaluate_center())
     watch.enter("train")
@@ -150,7 +150,7 @@ class TrainingLoop:
     def conclude(self) -> Training:
         """Hand over the result of a run that has ended, evaluate it, and return the outcome."""
         engine = self._engine
-        center = kept(merged(self._experiment.method.optimizer, engine.result))
+        center = collect_saved_arrays(merged(self._experiment.method.optimizer, engine.result))
         yield News(center=center)
         if engine.diverged:
             self._stop = Stop(Cause.DIVERGENCE, engine.diverged)
@@ -160,7 +160,7 @@ class TrainingLoop:
         if stop.status == "stopped" and not engine.version:  # the workers never came
             stop = Stop(Cause.FAILURE, stop.reason)
         phase = self._watch.enter("evaluate")  # other runs may go on training
-        details = devices.told()  # first, as the matrices of the next line are no peak of the run's memory
+        details = devices.describe_device()  # first, as the matrices of the next line are no peak of the run's memory
         details["product_flops_per_s"] = product_rate(self._experiment.sizes.precision)
         details["stall"] = self._stall
         self._watch.enter(phase)

@@ -11,7 +11,7 @@ from distopt.records import Checkpoint
 from distopt.rules.synchrony import Synchrony
 
 
-def remainder(order: Iterable[Update], start: Checkpoint, synchrony: Synchrony) -> Iterator[Update]:
+def skip_saved_updates(order: Iterable[Update], start: Checkpoint, synchrony: Synchrony) -> Iterator[Update]:
     """Yield the updates with the commits that a checkpoint does not hold, on a clock that continues its own.
 
     Raises:

@@ -9,7 +9,7 @@ from typing import Any
 import jax
 
 from distopt.cluster import Commit
-from distopt.launchers.inprocess.cores import done, threads
+from distopt.launchers.inprocess.cores import get_thread_pool, make_finished_future
 from distopt.rules import Reply
 from distopt.rules.windows import Judged
 from distopt.training.plan.experiment import Experiment
@@ -40,7 +40,7 @@ class Windows:
         self._find_state = find_state
         self._ahead: dict[int, Future[FinishedWindow]] = {}  # windows computed before their commit is due
         self._threads = deque(
-            threads()[:AT_ONCE] if foreseen and _gains_from_threads(replica) else []
+            get_thread_pool()[:AT_ONCE] if foreseen and _gains_from_threads(replica) else []
         )  # the next one first
         self._lengths: list[int] = []  # steps of windows that end early, in the order asked for
         self._known: deque[int] = deque()  # lengths from before the checkpoint, which the order asks for again
@@ -52,7 +52,7 @@ class Windows:
 
     def load(self, ahead: Mapping[int, FinishedWindow], numbers: Mapping[str, Any]) -> None:
         """Restore what `save` returned."""
-        self._ahead = {worker: done(finished) for worker, finished in ahead.items()}
+        self._ahead = {worker: make_finished_future(finished) for worker, finished in ahead.items()}
         self._lengths = list(numbers["lengths"])
         self._known = deque(numbers["lengths"])
         for itinerary, saved in zip(self.itineraries, numbers["itineraries"], strict=True):
@@ -68,7 +68,7 @@ class Windows:
         if self._known:
             return self._known.popleft()
         finished = self._compute_next(worker, self.itineraries[worker])
-        self._ahead[worker] = done(finished)
+        self._ahead[worker] = make_finished_future(finished)
         self._lengths.append(int(finished.window.steps))
         return self._lengths[-1]
 
@@ -121,4 +121,4 @@ def _gains_from_threads(replica: Replica) -> bool:
     rules = replica.experiment.method.optimizer
     work = run.budget.window * run.budget.batch_size * run.problem.parameters
     able = not (isinstance(rules.worker.steps.until, Judged) or rules.synchrony.overlap or run.sizes.devices > 1)
-    return able and work >= WORTHWHILE and len(threads()) > 1
+    return able and work >= WORTHWHILE and len(get_thread_pool()) > 1

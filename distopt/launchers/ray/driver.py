@@ -26,7 +26,7 @@ from distopt.runs.checkpoints import Due, wanted
 from distopt.runs.stops import DONE, SIGNALLED, Cause, Stop
 from distopt.system import preload
 from distopt.training.evaluation.stopping import StopPolicy
-from distopt.training.pipeline.statistics import kept
+from distopt.training.pipeline.statistics import collect_saved_arrays
 from distopt.training.plan.experiment import Experiment
 from distopt.training.plan.module_device import select_framework
 from distopt.training.plan.shapes import shapes
@@ -302,7 +302,7 @@ class Driver:
     def center(self) -> dict[str, Any] | None:
         """Return the final center by name; None if it was lost with the server."""
         with suppress(Lost):
-            return None if self.lost else kept(self._mode.final())
+            return None if self.lost else collect_saved_arrays(self._mode.final())
         return None
 
     def details(self) -> dict[str, Any]:

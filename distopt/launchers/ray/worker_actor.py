@@ -325,7 +325,7 @@ class WorkerGroup:
             "workers": self._workers,
             "node": ray.get_runtime_context().get_node_id(),
             "pid": os.getpid(),
-            **devices.told(),
+            **devices.describe_device(),
             "devices": self._experiment.sizes.devices // self.team.size,
             **self.team.describe([(state.params, state.local) for state in self._states.values()]),
             "threads": int(os.environ.get("PJRT_NPROC", "0")),

@@ -57,7 +57,7 @@ def goal_of(contenders: Sequence[Contender], settings: Settings) -> Goal:
     configs = [configuration.validate(contender.config({"held_out": None})) for contender in contenders]
     place_driver(settings.resources, configs)
     for config in configs:
-        devices.ask(config)
+        devices.request_cpu_devices(config)
         built = building.build(config, data)
         check([built])
         data = built.problem.dataset

@@ -14,7 +14,7 @@ import numpy as np
 from distopt.adapters import HASTY
 from distopt.optimizers.compression import Compressor
 from distopt.rules import Commits, DistributedOptimizer, Message, Params, State, Update
-from distopt.training.pipeline.trial import adopt_reply, landing, trial_commit, trial_window
+from distopt.training.pipeline.trial import adopt_reply, strip_for_adopt, trial_commit, trial_window
 from distopt.training.plan.program_cache import quick
 from distopt.trees import repeated
 
@@ -155,7 +155,7 @@ def adopt_randomly(rules: DistributedOptimizer, like: Params, workers: int, scal
     """Return a center with a worker's state, and what `adopt` makes of them; counts become floats, to be compared."""
     start, end, center = (_drawn(seed, like, scale) for seed in range(3))
     window, state = trial_window(rules, start)._replace(end=end), _drawn(3, rules.worker.init(start), scale)
-    adopted, after = adopt_reply(rules, center, landing(window), window.local, state)
+    adopted, after = adopt_reply(rules, center, strip_for_adopt(window), window.local, state)
     return jax.tree.map(jnp.float32, ((center, state), (adopted.params, after)))
 
 

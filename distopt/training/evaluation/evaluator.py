@@ -62,7 +62,7 @@ class Evaluator:
         self._each = bool(self._carried and self._carried.each) and not self._ensemble
         refreshes = bool(model_state) and statistics.are_recomputed(experiment.config, task)
         what = "member statistics" if self._ensemble else "statistics"
-        fresh = statistics.of_each if self._ensemble else statistics.of_one
+        fresh = statistics.compute_member_states if self._ensemble else statistics.compute_model_state
         self._refresh = shared(experiment, what, lambda: task.jit(fresh), on=task) if refreshes else None
         name = "ensemble" if self._ensemble else "sums of each" if self._each else "sums"
         measures = {"ensemble": _ensemble, "sums of each": _each, "sums": _single}[name]

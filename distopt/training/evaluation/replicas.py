@@ -46,7 +46,7 @@ class Replicas:
     """
 
     def __init__(self, experiment: Experiment, model_state: ModelState, batches: Any) -> None:
-        task, each = experiment.problem.model, statistics.of_each
+        task, each = experiment.problem.model, statistics.compute_member_states
         self._metrics, self._state, self._batches = task.metrics, model_state, batches
         self.sums = shared(experiment, "replicas", lambda: task.jit(_sums), on=task)
         self._refresh: Callable[..., ModelState] | None = None

@@ -19,7 +19,11 @@ def with_state(experiment: Experiment, center: dict[str, np.ndarray]) -> dict[st
     like, state, _ = draw_initial_values(experiment)
     if data and statistics.are_recomputed(experiment.config, task):
         members = bool(result and result.members)
-        name, fresh = ("member statistics", statistics.of_each) if members else ("statistics", statistics.of_one)
+        name, fresh = (
+            ("member statistics", statistics.compute_member_states)
+            if members
+            else ("statistics", statistics.compute_model_state)
+        )
         refresh = shared(experiment, name, lambda: task.jit(fresh), on=task)
         learnt = {key.removeprefix(STATE): array for key, array in center.items() if key.startswith(STATE)}
         state = refresh(

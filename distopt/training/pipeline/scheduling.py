@@ -19,7 +19,7 @@ from distopt.training.pipeline.factories import Build, once, rules_of
 Followed = tuple[optax.GradientTransformation, DistributedOptimizer, Schedule | None]
 
 
-def follow(
+def apply_schedule(
     config: Mapping[str, Any],
     method: optax.GradientTransformation,
     optimizer: DistributedOptimizer,
@@ -54,7 +54,12 @@ def follow(
     clock = schedule.clock or ("updates" if at_server else "steps")
     if at_server and clock != "updates":
         raise ConfigError(f"schedule.clock={clock}: {named} takes its steps at the server; set schedule.clock=updates")
-    if clock == "updates" and not schedule.length and reach["steps"] < math.inf and _by_speed(config, optimizer):
+    if (
+        clock == "updates"
+        and not schedule.length
+        and reach["steps"] < math.inf
+        and _depends_on_speed(config, optimizer)
+    ):
         raise ConfigError(
             f"schedule.clock=updates: {named} gives slower workers shorter windows, so that the number of updates is "
             "not known beforehand; set schedule.clock=steps, or schedule.length"
@@ -81,7 +86,7 @@ def _server_rate(config: Mapping[str, Any]) -> Any:
     return (server if isinstance(server, Mapping) else config["local"]).get("learning_rate", 1.0)
 
 
-def _by_speed(config: Mapping[str, Any], optimizer: DistributedOptimizer) -> bool:
+def _depends_on_speed(config: Mapping[str, Any], optimizer: DistributedOptimizer) -> bool:
     """Return whether the length of windows depends on how fast a worker is."""
     plan = plan_of(optimizer.worker.steps.until)
     window = config["optimizer"]["window"]

@@ -22,7 +22,7 @@ from distopt.training.pipeline import debugging, statistics
 from distopt.training.pipeline.averaging import with_average
 from distopt.training.pipeline.factories import Build, once, rules_of
 from distopt.training.pipeline.rates import with_rates
-from distopt.training.pipeline.scheduling import follow
+from distopt.training.pipeline.scheduling import apply_schedule
 from distopt.training.pipeline.visits import with_clients
 
 
@@ -92,7 +92,7 @@ class Source(NamedTuple):
 
 
 def _follow_schedule(source: Source, rules: Rules, build: Build) -> Rules:
-    return Rules(*follow(source.config, rules.local, rules.optimizer, source.reach, build, source.layout))
+    return Rules(*apply_schedule(source.config, rules.local, rules.optimizer, source.reach, build, source.layout))
 
 
 def _size_windows_by_rate(source: Source, rules: Rules, build: Build) -> Rules:
@@ -104,7 +104,9 @@ def _average_center(source: Source, rules: Rules, build: Build) -> Rules:
 
 
 def _carry_statistics(source: Source, rules: Rules, build: Build) -> Rules:
-    return rules._replace(optimizer=statistics.carried(source.config, rules.optimizer, source.statistics, build))
+    return rules._replace(
+        optimizer=statistics.with_statistics(source.config, rules.optimizer, source.statistics, build)
+    )
 
 
 def _serve_clients(source: Source, rules: Rules, build: Build) -> Rules:

@@ -44,7 +44,7 @@ def batches(data: Dataset, batch_size: int) -> Any:
     return jax.tree.map(lambda array: array[rows], data.train)
 
 
-def of_one(
+def compute_model_state(
     task: Task, params: Params, state: ModelState, batches: Any, learnt: Mapping[str, Any] | None = None
 ) -> ModelState:
     """Return the model state with its `learnt` part, and statistics that are means over batches along a leading axis.
@@ -61,24 +61,24 @@ def of_one(
     return put(means, learnt or {})  # which a mean of equal values may round
 
 
-def of_each(
+def compute_member_states(
     task: Task, members: Params, state: ModelState, batches: Any, learnt: Mapping[str, Any] | None = None
 ) -> ModelState:
     """Return the model state of each member, which are the leading axis of the parameters and of `learnt`."""
-    return jax.lax.map(lambda one: of_one(task, one[0], state, batches, one[1]), (members, learnt))
+    return jax.lax.map(lambda one: compute_model_state(task, one[0], state, batches, one[1]), (members, learnt))
 
 
-def chosen(config: Mapping[str, Any]) -> str:
+def read_mode(config: Mapping[str, Any]) -> str:
     """Return `model.statistics`; models without this setting are evaluated with statistics computed anew."""
     return str(config["model"].get("statistics", "recompute"))
 
 
 def are_recomputed(config: Mapping[str, Any], task: Task) -> bool:
     """Return whether evaluations compute running statistics anew."""
-    return task.refresh is not None and chosen(config) == "recompute"
+    return task.refresh is not None and read_mode(config) == "recompute"
 
 
-def running(task: Task, batch: Any) -> list[str]:
+def list_running(task: Task, batch: Any) -> list[str]:
     """Return the names of a model's running statistics: the numbers of its state that `refresh` computes anew.
 
     Args:
@@ -102,7 +102,7 @@ def list_learnt(task: Task, batch: Any) -> list[str]:
     leaves = dict(zip(paths(state), jax.tree.leaves(state), strict=True))
     names = {name for name, leaf in leaves.items() if not is_key(leaf)}
     if names:
-        names -= set(running(task, batch))
+        names -= set(list_running(task, batch))
     if names:
         evaluation = jax.make_jaxpr(lambda state, params, batch: task.forward(params, state, batch, None)[0])
         traced = evaluation(state, params, batch).jaxpr
@@ -131,11 +131,11 @@ def _select_numbers(task: Task, names: Iterable[str]) -> list[str]:
 
 def list_carried(config: Mapping[str, Any], task: Task, batch: Any) -> list[str]:
     """Return the names of the state that the commits of a run carry, where a server can keep it; raises ConfigError."""
-    which = chosen(config)
+    which = read_mode(config)
     name = config["model"]["name"]
     release = config.get("release", RELEASE)
     try:
-        names = [] if which == "recompute" else running(task, batch)
+        names = [] if which == "recompute" else list_running(task, batch)
         if corrections.OWN_EVALUATION.is_in(release):
             names += [] if name in models.TRAINABLE else list_learnt(task, batch)  # packaged models have none
         elif which != "recompute" and task.converted and corrections.OWN_MODELS.is_in(release):
@@ -145,7 +145,7 @@ def list_carried(config: Mapping[str, Any], task: Task, batch: Any) -> list[str]
     return sorted(names, key=paths(task.initial[1]).index) if names else []
 
 
-def initial(
+def read_initial_values(
     config: Mapping[str, Any],
     optimizer: DistributedOptimizer,
     task: Task,
@@ -164,7 +164,7 @@ def initial(
     Raises:
         ConfigError: the model has none, or the optimizer evaluates an ensemble and the mean is asked for.
     """
-    if (which := chosen(config)) == "recompute" and not names:
+    if (which := read_mode(config)) == "recompute" and not names:
         return ()
     asked = f"model.statistics={which}"
     if not names:
@@ -181,7 +181,7 @@ def initial(
     return tuple(Statistic(name, str(a.dtype), a.shape, a.tobytes()) for name, a in found.items())
 
 
-def carried(
+def with_statistics(
     config: Mapping[str, Any],
     optimizer: DistributedOptimizer,
     initial: tuple[Statistic, ...],
@@ -189,7 +189,7 @@ def carried(
 ) -> DistributedOptimizer:
     """Return the optimizer whose commits carry statistics with these initial values; without any, the optimizer."""
     by_samples = weighted(config) and config["fold"]["name"] == "mean" and not config["clients"]["legacy"]
-    each = chosen(config) == "local" or bool(optimizer.result and optimizer.result.members)
+    each = read_mode(config) == "local" or bool(optimizer.result and optimizer.result.members)
     return build(carrying, optimizer, initial, each, by_samples) if initial else optimizer
 
 
@@ -211,7 +211,7 @@ def put(state: ModelState, statistics: Mapping[str, Any], copies: int | None = N
     return jax.tree.unflatten(structure, map(value, paths(state), leaves))
 
 
-def kept(result: Params | Evaluated) -> dict[str, np.ndarray]:
+def collect_saved_arrays(result: Params | Evaluated) -> dict[str, np.ndarray]:
     """Return the arrays of `model.npz`: parameters by their names, statistics, and the average of the parameters."""
     if not isinstance(result, Evaluated):
         return named(result)

@@ -55,7 +55,7 @@ def trial_window(optimizer: DistributedOptimizer, params: Params) -> Window:
     return window._replace(rate=rate, number=steps if optimizer.worker.sends == "periodic" else None)
 
 
-def landing(window: Window) -> Window:
+def strip_for_adopt(window: Window) -> Window:
     """Return a window with only the fields that `adopt` may read."""
     return window._replace(gradient=None, local=None, key=None, loss=None, statistics=None, client=None, rate=None)
 
@@ -134,7 +134,7 @@ def exchange(optimizer: DistributedOptimizer, params: Params, workers: int) -> E
     told = None if update.replies is None else jax.tree.map(lambda leaf: leaf[0], update.replies)
     window = trial_window(optimizer, params)
     reply = params if told is None else told
-    (adopted, local), landed = adopt_reply(optimizer, reply, landing(window), window.local, committed)
+    (adopted, local), landed = adopt_reply(optimizer, reply, strip_for_adopt(window), window.local, committed)
     names = "the center", "the server's state", "the parameters", "the worker's state"
     before = (params, state, params, worker.init(params))
     after = (update.center, update.state, adopted, landed)

@@ -93,7 +93,7 @@ def hear(data: Dataset, temperature: float) -> Dataset:
     kept = {name: jnp.asarray(teacher.arrays[f"{statistics.STATE}{name}"]) for name in _statistics(teacher, task, data)}
     if state and statistics.are_recomputed(teacher.config, task):
         batches = statistics.batches(data, teacher.config["batch_size"])
-        states = task.jit(statistics.of_each)(params, state, batches, kept)
+        states = task.jit(statistics.compute_member_states)(params, state, batches, kept)
     else:
         states = statistics.put(state, kept, members)
     says = task.jit(lambda task, *given: _says(task, data.kind, temperature, *given))

@@ -98,12 +98,12 @@ class Applied(NamedTuple):
         return sum(d.samples for d in self.deliveries) + (self.dropped.delivery.samples if self.dropped else 0)
 
 
-def diverged(update: int, worker: int, loss: float, norm: float) -> str:
+def describe_divergence(update: int, worker: int, loss: float, norm: float) -> str:
     """Say which commit ended training, and what was not finite."""
     what = f"loss {loss}" if math.isfinite(norm) else f"norm of the commit {norm}"
     return f"update {update}: {what} from worker {worker}"
 
 
-def diverged_at_server(update: int) -> str:
+def describe_server_divergence(update: int) -> str:
     """Say that an update ended training, although its commits were sound."""
     return f"update {update}: the server rule made a non-finite center from finite commits; debug=true shows where"

@@ -5,7 +5,13 @@ from collections.abc import Mapping
 from typing import Any
 
 from distopt.records import Row, commit_row
-from distopt.training.server.messages import Applied, Delivery, Diverged, diverged, diverged_at_server
+from distopt.training.server.messages import (
+    Applied,
+    Delivery,
+    Diverged,
+    describe_divergence,
+    describe_server_divergence,
+)
 from distopt.trees import fetched
 
 UNMEASURED = {"commit_norm": math.nan, "distance": math.nan}  # of a commit that was dropped
@@ -33,10 +39,10 @@ def tabulate_commits(applied: Applied, time_s: float, *, requires_finite: bool) 
         for name, column in measured.items():
             values[name] = column[i] if column.ndim else column
         if requires_finite and not (math.isfinite(values["loss"]) and math.isfinite(values["commit_norm"])):
-            raise Diverged(diverged(applied.version, delivery.worker, values["loss"], values["commit_norm"]))
+            raise Diverged(describe_divergence(applied.version, delivery.worker, values["loss"], values["commit_norm"]))
         rows.append(_make_row(delivery, applied.version, applied.staleness[i], time_s, values))
     if requires_finite and is_center_finite is not None and not is_center_finite:
-        raise Diverged(diverged_at_server(applied.version))
+        raise Diverged(describe_server_divergence(applied.version))
     return rows
 
 

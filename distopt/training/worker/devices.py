@@ -85,7 +85,7 @@ def partition(tree: Any, devices: int, sharding: str, layout: Layout = NO_LAYOUT
     return parts
 
 
-def held(experiment: Experiment) -> dict[str, Any]:
+def describe_placement(experiment: Experiment) -> dict[str, Any]:
     """Return what each device holds of a replica, by name: bytes in all and of each array, for tables and JSON."""
     params, _ = experiment.problem.model.initial
     local = jax.eval_shape(experiment.method.local.init, params)
@@ -107,7 +107,7 @@ def warnings(experiment: Experiment) -> list[str]:
     sharding = experiment.sizes.sharding
     if k == 1:
         return [f"model.sharding={sharding}: set launcher.devices_per_worker=2 or more"] if sharding != "none" else []
-    words = _of_pipeline(experiment) if sharding == "pipeline" else []
+    words = _warn_of_pipeline(experiment) if sharding == "pipeline" else []
     params, _ = experiment.problem.model.initial
     parts = partition(params, k, sharding, experiment.problem.layout)
     if whole := [f"{part.name} {list(part.shape)}" for part in parts if part.why.startswith("no axis")]:
@@ -122,7 +122,7 @@ def warnings(experiment: Experiment) -> list[str]:
     return words
 
 
-def _of_pipeline(experiment: Experiment) -> list[str]:
+def _warn_of_pipeline(experiment: Experiment) -> list[str]:
     """Return what keeps the stages of a pipeline from working all the time."""
     config = experiment.config
     stages = experiment.sizes.stages
@@ -142,7 +142,7 @@ def _of_pipeline(experiment: Experiment) -> list[str]:
     return words
 
 
-def differentiated(task: Task, micro: int | None, stages: int) -> Callable[..., Any]:
+def make_value_and_grad(task: Task, micro: int | None, stages: int) -> Callable[..., Any]:
     """Return `accumulation.value_and_grad` of a task; with several stages its micro-batches pass through a pipeline."""
     if stages == 1:
         return value_and_grad(task, micro)
@@ -169,21 +169,21 @@ def along(mesh: Mesh, axis: int | None) -> NamedSharding:
     return NamedSharding(mesh, PartitionSpec() if axis is None else PartitionSpec(*[None] * axis, AXIS))
 
 
-def wanted(config: Mapping[str, Any]) -> int:
+def count_needed_devices(config: Mapping[str, Any]) -> int:
     """Return the number of devices that a process needs to train."""
     return int(max(config["launcher"].get(key, 1) for key in COUNTS))
 
 
-def ask(config: Mapping[str, Any]) -> None:
+def request_cpu_devices(config: Mapping[str, Any]) -> None:
     """Ask JAX for as many parts of the CPU as a run has devices; it no longer hears that once it has computed."""
     gpus.allocate_on_demand()
     with suppress(RuntimeError):
-        if wanted(config) > max(1, jax.config.jax_num_cpu_devices):  # type: ignore[attr-defined]
-            jax.config.update("jax_num_cpu_devices", wanted(config))
+        if count_needed_devices(config) > max(1, jax.config.jax_num_cpu_devices):  # type: ignore[attr-defined]
+            jax.config.update("jax_num_cpu_devices", count_needed_devices(config))
 
 
 @contextmanager
-def multiplying(config: Mapping[str, Any]) -> Iterator[None]:
+def use_matmul_precision(config: Mapping[str, Any]) -> Iterator[None]:
     """Let all threads of this process use `matmul_precision`, if it is set; JAX's own context holds for one thread."""
     before = jax.config.jax_default_matmul_precision  # type: ignore[attr-defined]
     jax.config.update("jax_default_matmul_precision", config["matmul_precision"] or before)
@@ -204,7 +204,7 @@ def choose_default(config: Mapping[str, Any]) -> None:
 
 
 @contextmanager
-def defaulting(config: Mapping[str, Any]) -> Iterator[None]:
+def use_default_device(config: Mapping[str, Any]) -> Iterator[None]:
     """Apply `choose_default` during a block."""
     before = jax.config.values["jax_default_device"]
     if is_sharded(config):
@@ -218,7 +218,7 @@ def defaulting(config: Mapping[str, Any]) -> Iterator[None]:
 _reported = 0  # the peak of this process's device when its last run ended
 
 
-def told() -> dict[str, Any]:
+def describe_device() -> dict[str, Any]:
     """Return what `run.json` says of this process's device when a run ends: its kind, and its peak memory, if it tells.
 
     A device keeps one peak for the life of the process. It is this run's only if it has risen since the run before.

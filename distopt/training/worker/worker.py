@@ -18,11 +18,11 @@ from distopt.rules.periodic import withhold_undue
 from distopt.rules.windows import Judged
 from distopt.tasks import ModelState
 from distopt.training.pipeline import debugging, statistics
-from distopt.training.pipeline.trial import adopt_reply, landing, take_gradient
+from distopt.training.pipeline.trial import adopt_reply, strip_for_adopt, take_gradient
 from distopt.training.plan.experiment import Experiment
 from distopt.training.plan.kernels import rewritten
 from distopt.training.worker.batches import Batches, portion_indices
-from distopt.training.worker.devices import differentiated
+from distopt.training.worker.devices import make_value_and_grad
 from distopt.training.worker.mislabeling import mislabeled
 from distopt.training.worker.state import FinishedWindow, OpenWindow, WorkerState
 
@@ -122,7 +122,7 @@ class Worker:
         owner = batches.worker if batches.client is None else batches.client.number
         if passes and data.samples:
             indices = portion_indices(passes.portion(rule, batches.worker), length(data.samples), indices.shape)
-        differentiate = differentiated(self._model.holding(data.frozen), self._micro_batch_size, self._stages)
+        differentiate = make_value_and_grad(self._model.holding(data.frozen), self._micro_batch_size, self._stages)
         if not self._eager:  # rewriting traces the model
             differentiate = rewritten(differentiate, self._legacy)
         clock = self._read_clock(batches, rule)
@@ -203,7 +203,7 @@ class Worker:
         message = None
         if not self._rules.worker.pull:
             message, rule = self.commit(window._replace(rate=self._read_rate(clock, 0)), local, model, rule)
-            window = landing(window)
+            window = strip_for_adopt(window)
             if self._brief:
                 window = window._replace(start=None, end=None)
         measured = {

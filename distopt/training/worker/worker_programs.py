@@ -15,7 +15,7 @@ from distopt.rules.windows import WhenFree
 from distopt.system import process
 from distopt.tasks import ModelState, Task
 from distopt.training.pipeline import debugging, numbers
-from distopt.training.pipeline.trial import adopt_reply, landing, trial_window
+from distopt.training.pipeline.trial import adopt_reply, strip_for_adopt, trial_window
 from distopt.training.plan.experiment import Experiment
 from distopt.training.plan.program_cache import family, program, quick, shared, without_copies
 from distopt.training.plan.shapes import shapes
@@ -161,7 +161,7 @@ class Replica:
         """Make the commit of a window whose worker has pulled the center."""
         window = finished.window._replace(center=self.devices.place(center))
         message, rule = self._commit(window, *finished.kept)
-        return finished._replace(window=landing(window), rule=rule, message=message)
+        return finished._replace(window=strip_for_adopt(window), rule=rule, message=message)
 
     def adopt_reply(self, reply: Reply, finished: FinishedWindow) -> WorkerState:
         """Adopt the server's reply to a window's commit; the window's state is donated."""
@@ -208,7 +208,7 @@ class Replica:
         def probe(reply: Reply, p: Params) -> None:
             state = rule.init(p)
             window = trial_window(self.experiment.method.optimizer, p)
-            adopted = adopt_reply(self.experiment.method.optimizer, reply, landing(window), window.local, state)
+            adopted = adopt_reply(self.experiment.method.optimizer, reply, strip_for_adopt(window), window.local, state)
             given = Adopted(reply, None), state
             structure: Any = jax.tree.structure(given)
             alike = structure == jax.tree.structure(adopted)

@@ -118,4 +118,4 @@ def test_the_peak_of_an_earlier_run_is_not_recorded_again(monkeypatch):
     peaks = iter([{"peak_bytes_in_use": each} for each in (5, 5, 8)])
     monkeypatch.setattr("jax.local_devices", lambda: [SimpleNamespace(device_kind="H100", memory_stats=peaks.__next__)])
     monkeypatch.setattr(devices, "_reported", 0)
-    assert [devices.told()["peak_device_bytes"] for _ in range(3)] == [5, None, 8]
+    assert [devices.describe_device()["peak_device_bytes"] for _ in range(3)] == [5, None, 8]

@@ -14,7 +14,7 @@ import jax.numpy as jnp
 import numpy as np
 
 from distopt.errors import out_of_memory
-from distopt.launchers.inprocess.cores import done, threads
+from distopt.launchers.inprocess.cores import get_thread_pool, make_finished_future
 from distopt.launchers.inprocess.vectorized.chain import chain_of, chain_program, length
 from distopt.launchers.inprocess.vectorized.fleet import Central, Fleet, Pulls, Served, Turns
 from distopt.launchers.inprocess.vectorized.programs import LocalSteps, Program, Programs
@@ -108,7 +108,9 @@ class Pool:
         rows = len(experiments) * self._workers
         self._devices = on_devices = Sharded(rows, devices) if devices > 1 else OneDevice(rows)
         self._data = on_devices.place(replicas[0].data)
-        self._threads = threads(AT_ONCE) if devices == 1 else threads()[:1]  # devices compute side by side anyway
+        self._threads = (
+            get_thread_pool(AT_ONCE) if devices == 1 else get_thread_pool()[:1]
+        )  # devices compute side by side anyway
         fleet = f"fleet of {len(experiments)} on {devices}"
         self._rules = experiments[0].method.optimizer
         self._peered = experiments[0].method.peering is not None
@@ -276,7 +278,7 @@ class Pool:
             batches = batches._replace(steps=each[0].steps)
         given = self._step_numbers, self._position(self._fleet), rows, batches, self._keys, self._data
         program = self._ready(self._steps.take, _sizes(batches), *given)
-        progress = thread.submit(program, *given) if thread else done(program(*given))
+        progress = thread.submit(program, *given) if thread else make_finished_future(program(*given))
         return rows, progress, batches._replace(indices=None, samples=None)
 
     def _position(self, fleet: Fleet) -> WorkerState:

@@ -13,7 +13,7 @@ from distopt.launchers.inprocess.vectorized.sharding import OneDevice
 from distopt.rules import NOBODY, Commits, Links, Meetings, Params, State, Window
 from distopt.tasks import ModelState
 from distopt.training.pipeline.numbers import taken
-from distopt.training.pipeline.trial import landing
+from distopt.training.pipeline.trial import strip_for_adopt
 from distopt.training.plan.experiment import Experiment
 from distopt.training.plan.program_cache import choose_options, quick
 from distopt.training.plan.shapes import shapes
@@ -305,7 +305,7 @@ class Programs:
     ) -> Fleet:
         """Let the workers in `rows` adopt their replies."""
         flights = self._flights(fleet, rows)
-        flights = flights._replace(window=landing(flights.window))
+        flights = flights._replace(window=strip_for_adopt(flights.window))
         landed = self._adopted(numbers.at[rows // self.experiment.workers].get(mode="clip"), replies, flights)
         put = partial(_put, rows)
         position = fleet.position._replace(

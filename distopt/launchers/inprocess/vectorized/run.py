@@ -24,7 +24,7 @@ from distopt.training.pipeline import debugging
 from distopt.training.plan.experiment import Experiment
 from distopt.training.plan.shapes import replies, shapes, traffic
 from distopt.training.server.admission import Admission
-from distopt.training.server.messages import FINITE, diverged, diverged_at_server
+from distopt.training.server.messages import FINITE, describe_divergence, describe_server_divergence
 from distopt.training.worker.batches import Itinerary
 
 UNKNOWN = dict.fromkeys(("commit_norm", "distance"), math.nan)  # of a commit that was dropped
@@ -249,9 +249,11 @@ class Batched:
             i = np.argwhere(bad)[0, 0]
             if bad_commits[i].any():
                 j = bad_commits[i].argmax()
-                self.diverged = diverged(turns[i].version, turns[i].commits[j].worker, losses[i, j], norms[i, j])
+                self.diverged = describe_divergence(
+                    turns[i].version, turns[i].commits[j].worker, losses[i, j], norms[i, j]
+                )
             else:
-                self.diverged, self._spoiled = diverged_at_server(turns[i].version), True
+                self.diverged, self._spoiled = describe_server_divergence(turns[i].version), True
             turns = turns[:i]
         return self._rows(turns, _lists(windows), _lists(applied))
 

@@ -18,7 +18,7 @@ from distopt.records import Checkpoint, Row
 from distopt.rules import Evaluated, Params, ServerRule, Update
 from distopt.runs.stops import DONE, Cause, Stop
 from distopt.training.plan.shapes import Shapes
-from distopt.training.server.messages import Applied, Delivery, diverged_at_server
+from distopt.training.server.messages import Applied, Delivery, describe_server_divergence
 from distopt.training.server.server import Server
 from distopt.training.server.update import Folded
 
@@ -169,7 +169,7 @@ class Coordinator(Backend):
     def take_back(self, update: int) -> None:
         """End training before an update whose center is not finite, as every worker finds."""
         self._due, self.server.admission.version = Due(update - 1, (), ()), update - 1
-        self.control.overrule(Stop(Cause.DIVERGENCE, diverged_at_server(update)))
+        self.control.overrule(Stop(Cause.DIVERGENCE, describe_server_divergence(update)))
 
     def lose(self, workers: list[int], lost: list[int]) -> bool:
         """Return whether the others needed the lost workers; they may have noticed the loss before."""

@@ -90,6 +90,13 @@ def test_an_optimizer_that_learnt_nothing_does_not_set_the_target(race):
     assert set(distopt.compare(race)["target"]) == {0.9}
 
 
+@pytest.mark.parametrize(("finals", "target"), [([0.95, 0.85, 0.8], 0.85), ([0.95, 0.7], 0.95)])
+def test_the_runner_up_of_a_single_optimizer_holds_the_target_unless_it_is_much_worse(tmp_path, finals, target):
+    for rate, final in enumerate(finals):
+        write_run(tmp_path, "adag", final, rate=rate)
+    assert set(distopt.compare(tmp_path)["target"]) == {target}
+
+
 def test_configurations_near_the_best_set_the_target_only_without_a_rival(tmp_path):
     for rate, final in enumerate([0.3, 0.9, 0.94, 0.95]):
         write_run(tmp_path, "adag", final, rate=rate)

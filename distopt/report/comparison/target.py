@@ -15,6 +15,9 @@ from distopt.schema import BUDGETS
 #: a configuration is near the best one if it is within both shares: of the best one's progress, and of its value
 NEAR_PROGRESS = 0.03
 NEAR_VALUE = 0.25
+#: the same shares for the second-best configuration of a single optimizer
+RUNNER_UP_PROGRESS = 0.2
+RUNNER_UP_VALUE = 1.0
 
 
 class Attainment(NamedTuple):
@@ -28,7 +31,8 @@ class Attainment(NamedTuple):
 def default_target(measured: Sequence[Measured]) -> float:
     """Return the best value that each optimizer's best configuration holds on every workload; NaN if no run finished.
 
-    Workloads on which optimizers meet decide. If there is none, the configurations near the best also hold the target.
+    Workloads on which optimizers meet decide. If there is none, the configurations near the best also hold the target,
+    and so does a good runner-up, since a target that one configuration alone reaches compares nothing.
     An optimizer whose best configurations are unstable or learnt nothing counts only if that is true of all.
     """
     workloads = _collect_attainments(measured)
@@ -39,12 +43,14 @@ def default_target(measured: Sequence[Measured]) -> float:
     failed_costs = []
     for optimizers in contested or workloads:
         for attainments in optimizers.values():
-            near_best = _select_near_best(attainments)
+            near_best = _select_near_best(attainments, NEAR_PROGRESS, NEAR_VALUE)
             costs = [attainment.cost for attainment in near_best if not attainment.has_failed]
-            if costs:
-                healthy_costs.append(min(costs) if contested else max(costs))
-            else:
+            if not costs:
                 failed_costs.append(min(attainment.cost for attainment in near_best))
+            elif contested:
+                healthy_costs.append(min(costs))
+            else:
+                healthy_costs += costs + _list_leading_costs(attainments)
     return measured[0].metric.sign * max(healthy_costs or failed_costs)
 
 
@@ -72,8 +78,15 @@ def _measure_attainment(measured: Measured) -> Attainment | None:
     return max(healthy or attainments, key=lambda attainment: attainment.cost, default=None)
 
 
-def _select_near_best(attainments: Sequence[Attainment]) -> list[Attainment]:
+def _list_leading_costs(attainments: Sequence[Attainment]) -> list[float]:
+    """Return the cost of the best healthy configuration, and of the runner-up unless that is much worse."""
+    ranking = sorted(attainment for attainment in attainments if not attainment.has_failed)
+    leaders = _select_near_best(ranking[:2], RUNNER_UP_PROGRESS, RUNNER_UP_VALUE)
+    return [attainment.cost for attainment in leaders]
+
+
+def _select_near_best(attainments: Sequence[Attainment], progress_share: float, value_share: float) -> list[Attainment]:
     best = min(attainments, key=lambda attainment: attainment.cost)
     progress = abs(best.initial_cost - best.cost)
-    tolerance = min(NEAR_PROGRESS * progress, NEAR_VALUE * abs(best.cost))
+    tolerance = min(progress_share * progress, value_share * abs(best.cost))
     return [attainment for attainment in attainments if attainment.cost <= best.cost + tolerance]

@@ -204,12 +204,12 @@ def test_other_code_resumes_only_on_request_and_is_recorded(tmp_path, whole):
     assert any("other code" in warning for warning in resumed.info["warnings"])
 
 
-@pytest.mark.parametrize("where", ["building.build", "Display"])
+@pytest.mark.parametrize("where", ["preparation.building.build", "run.Display"])
 @pytest.mark.filterwarnings("ignore::ResourceWarning", "ignore::pytest.PytestUnraisableExceptionWarning")
 def test_no_failure_leaves_a_lock(tmp_path, whole, monkeypatch, where):
     folder = cut(run(tmp_path))
     with monkeypatch.context() as patch:
-        patch.setattr(f"distopt.runner.run.{where}", lambda *_, **__: 1 / 0)
+        patch.setattr(f"distopt.runner.{where}", lambda *_, **__: 1 / 0)
         with pytest.raises(ZeroDivisionError) as caught:  # holds the frames, as a notebook does
             distopt.run([f"resume={folder}"])
     assert not (folder / ".lock").exists()

@@ -39,7 +39,7 @@ def test_windows_ahead_change_no_bit(
             return super().submit(*args, **kwargs)
 
     three = [Core(1, name) for name in "abc"]
-    monkeypatch.setattr(cores, "every", lambda: three)
+    monkeypatch.setattr(cores, "get_core_pool", lambda: three)
     task = [f"optimizer={optimizer}", "launcher=sim", "launcher.width=1", "workers=5", "stop.updates=60", *cluster]
     runs = []
     for least in (math.inf, 0):

@@ -11,6 +11,8 @@ from weakref import WeakKeyDictionary
 
 import numpy as np
 
+from distopt.metrics.convergence import curve, reached
+from distopt.records import Metric
 from distopt.runs.losses import LossCurve, read_loss_curves
 from distopt.runs.results import Run
 
@@ -103,6 +105,17 @@ def is_improving(run: Run) -> bool:
 def is_unstable(run: Run) -> bool:
     """Return whether a run diverged, or its training loss relapsed."""
     return read_health(run) is Health.UNSTABLE
+
+
+def has_lost_target(run: Run, metric: Metric, split: str, target: float) -> bool:
+    """Return whether a run diverged, or is unstable and ends on the wrong side of a target.
+
+    Such a run has not held the target, however long it was there before.
+    """
+    if run.status == "diverged":
+        return True
+    final_value = curve(run.columns, metric.name, split).y[-1:]
+    return not reached(final_value, target, metric.better).any() and is_unstable(run)
 
 
 def _read_constant_loss(run: Run) -> float | None:

@@ -8,6 +8,7 @@ import numpy as np
 from distopt.metrics.convergence import Curve, best, curve, to_hold
 from distopt.metrics.statistics import Interval, mean_interval, median_interval
 from distopt.records import Metric
+from distopt.runs.health import has_lost_target
 from distopt.runs.results import Run
 from distopt.runs.stops import Cause
 from distopt.schema.overrides import NO_OVERRIDES, Overrides
@@ -128,8 +129,7 @@ class Goal(NamedTuple):
         if run is None or found is None or not found.y.size:
             return Score(self.worst, folder=str(run.folder) if run else None)
         sound = run.finished and bool(np.isfinite(found.y[-1]))
-        pruned = run.stop is not None and run.stop.cause is Cause.DEADLINE
-        value, ending = self._value(found, sound, pruned=pruned)
+        value, ending = self._value(run, found, sound)
         numbers, last = run.summary, float(found.y[-1]) if sound else float("nan")
         values = last, best(found.y, self.metric.better), float(found.y[0])
         rounds = numbers["commits"] / run.info["workers"]
@@ -139,12 +139,23 @@ class Goal(NamedTuple):
         updates = curve(run.columns, self.metric.name, self.split, "updates").x
         return score._replace(updates=float(updates[np.searchsorted(found.x, value)]))
 
-    def _value(self, found: Curve, sound: bool, *, pruned: bool) -> tuple[float, Ending]:
+    def _value(self, run: Run, found: Curve, sound: bool) -> tuple[float, Ending]:
         if self.target is None:
             return (float(found.y[-1]), "scored") if sound else (self.worst, "failed")
-        if np.isfinite(time_s := self.time_holding(found, sound)):
+        if np.isfinite(time_s := self.measure_time_to_hold(run)):
             return time_s, "scored"
+        pruned = run.stop is not None and run.stop.cause is Cause.DEADLINE
         return self.worst, "failed" if not sound else "pruned" if pruned else "missed"
+
+    def measure_time_to_hold(self, run: Run) -> float:
+        """Return the time from which a run holds the target; infinite if it never does, or `has_lost_target`."""
+        assert self.target is not None
+        timed = self._counted(run)
+        is_sound = run.finished and bool(np.isfinite(timed.y[-1:]).all())
+        time_s = self.time_holding(timed, is_sound)
+        if np.isfinite(time_s) and has_lost_target(run, self.metric, self.split, self.target):
+            return float("inf")
+        return time_s
 
     def time_holding(self, timed: Curve, finished: bool) -> float:
         """Return the time from which the target holds; infinite if it never does, or the run broke off meanwhile."""

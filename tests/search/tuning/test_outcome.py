@@ -18,13 +18,19 @@ from tests.search.tuning.made_up import FINAL, TIME, score, search, searches
 INF = math.inf
 
 
+class MadeUpRun(SimpleNamespace):
+    __hash__ = object.__hash__
+
+
 def run(*accuracies, finished=True, reason=None):
     """Evaluated after 1, 2, ... seconds."""
     columns = {"time_s": np.arange(1.0, len(accuracies) + 1), "split": np.array(["validation"] * len(accuracies))}
-    return SimpleNamespace(
+    return MadeUpRun(
         columns=columns | {"accuracy": np.array(accuracies, float), "update": np.arange(len(accuracies))},
         finished=finished,
+        status="stopped" if finished else "failed",
         stop=read_stop("stopped" if finished else "failed", reason),
+        config={},
         info={"workers": 2},
         summary={"samples": 100, "time_s": 2.0, "commits": 6},
         folder="run",

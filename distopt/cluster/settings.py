@@ -87,8 +87,8 @@ class Cluster(NamedTuple):
         given = OPTIONAL | flat(settings)
         links = WorkerLinks(*(tuple(given[f"network.workers.{key}"] or ()) for key in Link._fields))
         return cls(
-            step=_trace_law(trace) if trace else Law(step["seconds"], step["law"], step["cv"]),
-            server=Law(server["seconds"], server["law"], server["cv"]),
+            step=_trace_law(trace) if trace else _read_law(step),
+            server=_read_law(server),
             up=up,
             down=down,
             shared=network["shared"],
@@ -178,6 +178,15 @@ def _parse_step_times(table: NumericTable) -> Trace:
     return dict(zip(distinct.tolist(), np.split(seconds[order], firsts[1:]), strict=True))
 
 
+def _read_law(settings: Mapping[str, Any]) -> Law:
+    law = "deterministic" if _lacks_variation(settings) else settings["law"]
+    return Law(settings["seconds"], law, settings["cv"])
+
+
+def _lacks_variation(settings: Mapping[str, Any]) -> bool:
+    return settings["law"] in ("gamma", "lognormal", "pareto") and settings["cv"] == 0
+
+
 def _trace_law(trace: Trace) -> Law:
     times = np.concatenate(list(trace.values()))
     return Law(float(times.mean()), "trace", float(times.std() / times.mean()))
@@ -216,17 +225,8 @@ def check_settings(settings: Mapping[str, Any]) -> list[str]:
         f"cluster.{key} is not a cluster setting; there are {', '.join(RULES)}" for key in given.keys() - RULES
     ]
     problems += filter(None, (problem(f"cluster.{key}", given[key], RULES[key]) for key in given.keys() & RULES))
-    for group in ("step", "server"):
-        law, cv = given.get(f"{group}.law"), given.get(f"{group}.cv")
-        if law in ("gamma", "lognormal", "pareto") and cv == 0:
-            problems.append(f"cluster.{group}.law={law} needs cluster.{group}.cv > 0; deterministic has none")
     if given.get("server.law") == "deterministic" and given.get("server.cv"):
         problems.append("cluster.server.cv needs a random distribution; set cluster.server.law=gamma")
-    some = given.get("stragglers.chance") or given.get("stragglers.workers")
-    if not problems and some and given.get("stragglers.factor") == 1:
-        problems.append("cluster.stragglers.factor=1 makes nobody slower; set it above 1")
-    if given["stragglers.per"] == "step" and given.get("stragglers.chance") == 0:
-        problems.append("cluster.stragglers.per=step needs cluster.stragglers.chance > 0, as in cluster=stragglers")
     if given.get("step.law") == "trace" and given.get("step.trace") is None:
         problems.append("cluster.step.law=trace needs cluster.step.trace=FILE.csv with the columns worker,step_s")
     if given.get("step.law") != "trace" and given.get("step.trace") is not None:
@@ -240,3 +240,18 @@ def check_settings(settings: Mapping[str, Any]) -> list[str]:
     if given.get("network.collective") == "hierarchical" and given.get("network.group_size") is None:
         problems.append("cluster.network.collective=hierarchical needs cluster.network.group_size=M workers of a group")
     return sorted(problems)
+
+
+def warn_of_neutral_values(settings: Mapping[str, Any]) -> list[str]:
+    """Return a warning for each value that switches another setting off. It is valid, as the control of a sweep."""
+    warnings = []
+    for group in ("step", "server"):
+        if _lacks_variation(settings[group]):
+            law = settings[group]["law"]
+            warnings.append(f"cluster.{group}.cv=0 makes the times of cluster.{group}.law={law} constant")
+    stragglers = settings["stragglers"]
+    if stragglers["factor"] == 1 and (stragglers["chance"] or stragglers["workers"]):
+        warnings.append("cluster.stragglers.factor=1 makes nobody slower; unless this is a control, set it above 1")
+    if stragglers.get("per") == "step" and stragglers["chance"] == 0:
+        warnings.append("cluster.stragglers.per=step has no effect with cluster.stragglers.chance=0")
+    return warnings

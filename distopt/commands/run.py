@@ -200,10 +200,11 @@ def _run_several(
 
     _warn_of_presets(runs)
     configs = [*zip(labels(runs), (run.config for run in runs), strict=True)]
+    compares = len(runs) > len({run.config.seed for run in runs})  # the table of one configuration has no such count
     if plugin:
-        carried_out = Sweep(Terminal(), show, plugin=plugin.launch).run(configs)
+        carried_out = Sweep(Terminal(), show, plugin=plugin.launch, counts_improving=compares).run(configs)
     else:
-        carried_out = sweep(configs, resources, Terminal(), show)
+        carried_out = sweep(configs, resources, Terminal(), show, counts_improving=compares)
     for first, *others in hints.values():
         say(f"note: {f'in {len(others) + 1} runs, such as ' * bool(others)}{first}", file=sys.stderr)
     code = max(EXIT_CODES.get(end.status, 1) for end in carried_out)

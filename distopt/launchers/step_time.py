@@ -1,5 +1,6 @@
 """What a cluster model assumes about steps and messages, in words, for runs, predictions and advice."""
 
+from distopt.cluster.settings import warn_of_neutral_values
 from distopt.launchers.workload import requantizes
 from distopt.rules import modes
 from distopt.schema.choices import packaged
@@ -50,7 +51,8 @@ def describe_spread(experiment: Experiment, overrides: Overrides) -> list[str]:
 
 def assumptions(experiment: Experiment) -> list[str]:
     """Return where simulated times are estimated, or are those of something else than what is trained."""
-    settings, found = experiment.config["cluster"], []
+    settings = experiment.config["cluster"]
+    found = warn_of_neutral_values(settings)
     if name := settings["step"]["accelerator"]:
         found.append(f"cluster.step.accelerator={name}: {_derived(experiment)}")
     if large := settings["proxy_for"]:

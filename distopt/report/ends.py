@@ -68,12 +68,17 @@ def summary(run: Run, arguments: Sequence[str] | None = None, width: int | None 
 
 
 def list_failures(ends: Sequence["End"]) -> list[str]:
-    """Return a line with the reason for each run of a sweep that failed or diverged."""
-    lines = []
+    """Return a line for each reason why runs of a sweep failed or diverged, with those runs."""
+    by_reason: dict[tuple[str, str], list[End]] = {}
     for end in ends:
         if end.status in ("failed", "diverged"):
             reason = (end.reason or "").partition("\n")[0]
-            lines.append(f"{end.status}: {end.label}: {reason}" + (f"; see {end.folder.name}" if end.folder else ""))
+            by_reason.setdefault((end.status, reason), []).append(end)
+    lines = []
+    for (status, reason), failed in by_reason.items():
+        folder = failed[0].folder
+        line = f"{status}: {listed([end.label for end in failed], 3)}: {reason}"
+        lines.append(f"{line}; see {folder.name}" if folder else line)
     return lines
 
 

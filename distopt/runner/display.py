@@ -1,17 +1,18 @@
-"""Shows the progress of a run: a live line in a terminal, elsewhere a plain line every `LOG_EVERY_S` seconds."""
+"""Shows the progress of runs in one line: live in a terminal, elsewhere anew every `LOG_EVERY_S` seconds."""
 
 import sys
 import time
 from collections import deque
 from collections.abc import Sequence
+from dataclasses import dataclass, field
 from typing import Any
 
+from rich.cells import cell_len
 from rich.console import Console
 from rich.live import Live
-from rich.table import Table
 from rich.text import Text
 
-from distopt.records import LOSS, Metric, News
+from distopt.records import LOSS, Metric, News, Row
 from distopt.system import process
 from distopt.system.terminal import printable, say
 
@@ -48,39 +49,53 @@ class WarningsOnly(Console):
             say(*objects, file=sys.stderr)
 
 
+@dataclass
+class RunProgress:
+    """What is shown of one run."""
+
+    expected_updates: int | None
+    samples: int = 0  # a resumed run has some already
+    commits: deque[Row] = field(default_factory=lambda: deque(maxlen=RECENT))
+    evaluation: Row | None = None
+
+    @property
+    def updates(self) -> int:
+        """The updates so far."""
+        return int(self.commits[-1]["update"]) if self.commits else 0
+
+
 class Display:
-    """Shows the progress of one run; a context manager."""
+    """Shows the progress of runs that train together, at once or in turn; a context manager.
+
+    It counts the updates of all runs. The other numbers are those of the run that reported last.
+    """
 
     def __init__(
         self,
         console: Console,
-        title: str,
+        title: str | None,
+        runs: Sequence[RunProgress],
         train_samples: int | None,
-        updates: int | None,
         metrics: Sequence[Metric] = (LOSS,),
         evaluated: str = "center",
         *,
-        titled: bool = True,
-        samples: int = 0,
         live: bool = True,
     ) -> None:
-        self._console, self._titled = console, titled
+        self._console = console
         self._redraws = live and console.is_terminal
-        self._title = Text(printable(title))
+        self._title = title
+        self._runs = runs
+        self._latest = 0  # the position of the run that reported last
         self._train_samples = train_samples
-        self._updates = updates
         self._metrics = metrics
         self._evaluated = evaluated
-        self._commits: deque[dict[str, Any]] = deque(maxlen=RECENT)
-        self._samples = samples  # a resumed run has some already
-        self._evaluation: dict[str, Any] | None = None
         self._logged = time.monotonic()
         self._live = Live(console=console, refresh_per_second=4, transient=True, get_renderable=self._render)
 
     def __enter__(self) -> "Display":
         """Start showing."""
-        if self._titled:  # a sweep has its own line for each run
-            self._console.print(self._title, soft_wrap=True, highlight=False)
+        if self._title:
+            self._console.print(Text(printable(self._title)), soft_wrap=True, highlight=False)
         if self._redraws:
             self._live.start()
         return self
@@ -92,47 +107,53 @@ class Display:
 
     def update(self, news: News) -> None:
         """Take in what happened."""
-        self._commits.extend(news.commits)
-        self._samples += sum(row["samples"] for row in news.commits)
+        run = self._runs[news.run]
+        run.commits.extend(news.commits)
+        run.samples += sum(row["samples"] for row in news.commits)
         if news.evals:
-            self._evaluation = news.evals[-1]
-        if not self._redraws and time.monotonic() - self._logged > LOG_EVERY_S and self._commits:
+            run.evaluation = news.evals[-1]
+        if news.commits:
+            self._latest = news.run
+        if not self._redraws and time.monotonic() - self._logged > LOG_EVERY_S and run.commits:
             self._logged = time.monotonic()
-            line = "  ".join(f"{name} {value}" for name, value in self._figures().items())
-            self._console.print(line, markup=False, soft_wrap=True, highlight=False)
+            self._console.print(self._render())
 
-    def _figures(self) -> dict[str, str]:
-        """Return the current numbers; metrics are of the workers' own batches."""
-        last = self._commits[-1]
-        recent = [row for row in list(self._commits) if row["update"] >= (1 - RECENT_SHARE) * last["update"]]
+    def _render(self) -> Text:
+        """Return the line, with as many of the numbers as fit."""
+        line, *others = self._list_numbers() if self._runs[self._latest].commits else ["starting"]
+        for number in others:
+            longer = f"{line}  {number}"
+            if cell_len(longer) > self._console.width:
+                break
+            line = longer
+        return Text(printable(line), no_wrap=True, overflow="ellipsis")
+
+    def _list_numbers(self) -> list[str]:
+        """Return the current numbers with their names, the most useful first."""
+        run = self._runs[self._latest]
+        commits = list(run.commits)  # a copy, as the live line is drawn in another thread
+        last = commits[-1]
+        recent = [row for row in commits if row["update"] >= (1 - RECENT_SHARE) * last["update"]]
         seconds = last["time_s"] or float("inf")
-        trained = [metric for metric in self._metrics if metric.name in last]
-        figures = {
-            "time": f"{last['time_s']:.1f} s",
-            "update": f"{last['update']:,}" + (f"/{self._updates:,}" if self._updates else ""),
-            "updates/s": f"{last['update'] / seconds:,.1f}",
-            **{each.name: f"{_mean(recent, each.name):{each.format}}" for each in reversed(trained)},
-            "staleness": f"{_mean(recent, 'staleness'):.1f}",
-        }
+        numbers = [self._count_updates(), f"time {last['time_s']:.1f} s"]
+        if run.evaluation and run.evaluation["update"] > 0:
+            primary = self._metrics[0]
+            numbers.append(f"{primary.name} of the {self._evaluated} {run.evaluation[primary.name]:{primary.format}}")
+        for metric in sorted(self._metrics, key=lambda metric: metric.name != LOSS.name):
+            if metric.name in last:  # of the workers' own batches
+                numbers.append(f"{metric.name} {_mean(recent, metric.name):{metric.format}}")
+        numbers.append(f"staleness {_mean(recent, 'staleness'):.1f}")
         if self._train_samples:
-            figures |= {
-                "epochs": f"{self._samples / self._train_samples:.2f}",
-                "samples/s": f"{self._samples / seconds:,.0f}",
-            }
-        if self._evaluation and self._evaluation["update"] > 0:
-            first = self._metrics[0]
-            value = format(self._evaluation[first.name], first.format)
-            figures[f"{first.name} of the {self._evaluated}"] = f"{value} at update {self._evaluation['update']:,}"
-        return figures
+            numbers.append(f"epochs {run.samples / self._train_samples:.2f}")
+            numbers.append(f"samples/s {run.samples / seconds:,.0f}")
+        return [*numbers, f"updates/s {last['update'] / seconds:,.1f}"]
 
-    def _render(self) -> Table:
-        figures = self._figures() if self._commits else {"": "starting"}
-        table = Table(title=None if self._titled else self._title, title_justify="left", show_edge=False, expand=False)
-        for name in figures:
-            table.add_column(name, justify="right")
-        table.add_row(*figures.values())
-        return table
+    def _count_updates(self) -> str:
+        count = f"{sum(run.updates for run in self._runs):,}"
+        if all(run.expected_updates for run in self._runs):
+            count += f"/{sum(run.expected_updates or 0 for run in self._runs):,}"
+        return f"update {count}" if len(self._runs) == 1 else f"{len(self._runs)} runs: update {count}"
 
 
-def _mean(rows: Sequence[dict[str, Any]], name: str) -> float:
-    return sum(row[name] for row in rows) / len(rows)
+def _mean(rows: Sequence[Row], name: str) -> float:
+    return float(sum(row[name] for row in rows) / len(rows))

@@ -14,7 +14,7 @@ from distopt.errors import ConfigError, DistoptError, out_of_memory, unwritten
 from distopt.launchers.interface import is_virtual, load_launcher
 from distopt.launchers.saved_state import LoopState
 from distopt.records import Watch
-from distopt.runner.display import Display
+from distopt.runner.display import Display, RunProgress
 from distopt.runner.kept import ActiveRun
 from distopt.runner.preparation import BuiltRun, build_runs, check, take_devices, validate_run
 from distopt.runner.resume import earlier_attempt, kept_code
@@ -140,17 +140,14 @@ def _open_folders(runs: Sequence[ActiveRun], watch: Watch, resources: ExitStack)
 
 
 def _make_display(runs: Sequence[ActiveRun], console: Console, *, shows_title: bool) -> Display:
-    """Return the display of the first run; the others progress much like it."""
     experiment = runs[0].experiment
     return Display(
         console,
-        describe_runs([active.experiment for active in runs]),
+        describe_runs([active.experiment for active in runs]) if shows_title else None,
+        [RunProgress(active.experiment.budget.expected_updates, active.resumed_samples) for active in runs],
         experiment.problem.train_samples,
-        experiment.budget.expected_updates,
         experiment.problem.model.metrics,
         experiment.method.optimizer.evaluated_words,
-        titled=shows_title,
-        samples=runs[0].resumed_samples,
         live=not debugging.is_eager(experiment.config),  # it would overwrite the debugger's prompt
     )
 
@@ -163,8 +160,7 @@ def _train_runs(runs: Sequence[ActiveRun], watch: Watch, display: Display, inter
     try:
         for news in training:
             runs[news.run].write(news)
-            if news.run == 0:
-                display.update(news)
+            display.update(news)
     except DistoptError as error:
         return Stop(Cause.FAILURE, str(error))
     except OSError as error:  # of the run's folder, or of folders that libraries use

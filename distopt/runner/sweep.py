@@ -75,6 +75,7 @@ class Sweep:
         together: int | None = None,
         plugin: Callable[[Sequence[Job]], list[Made]] | None = None,
         executor: Executor | None = None,
+        counts_improving: bool = False,
     ) -> None:
         """Prepare a sweep.
 
@@ -87,11 +88,13 @@ class Sweep:
             together: most runs that train together; None: as many as can.
             plugin: makes runs elsewhere, one job each, in place of this machine's processes.
             executor: makes the runs in virtual time; `processes` is then the number among which they are divided.
+            counts_improving: the caller will say how many runs were still improving, so no single run warns of it.
         """
         self._console = console or Console(quiet=True)
         self._on_end = ended
         self._plugin = plugin
         self._executor = executor
+        self._counts_improving = counts_improving
         self._asked_processes = processes
         self._processes = processes or 1
         self._max_group_size = together
@@ -312,10 +315,13 @@ class Sweep:
 
     def _print_warnings(self, label: str, run: "Run") -> None:
         """Print the new warnings of a run: those about its result, and all of a run in another process."""
-        from distopt.runs.unconverged import list_result_warnings  # imports pandas
+        from distopt.runs.health import Health  # imports pandas
+        from distopt.runs.unconverged import list_result_warnings
 
         of_result = list_result_warnings(run)  # these have other numbers in every run
         for warning in run.info["warnings"]:
+            if self._counts_improving and warning.startswith(Health.IMPROVING):
+                continue
             if (key := kind_of(warning) if warning in of_result else warning) not in self._said:
                 self._said.add(key)
                 self._say(f"warning: {f'{label}, and perhaps others: ' * (warning in of_result)}{warning}", "yellow")
@@ -340,12 +346,15 @@ def sweep(
     resources: Resources,
     console: Console,
     ended: Callable[[End, "Run | None"], None] | None = None,
+    *,
+    counts_improving: bool = False,
 ) -> list[End]:
     """Carry out a `Sweep` on this machine or on a cluster; raises DistoptError if that cannot make the runs."""
+    make_sweep = partial(Sweep, console, ended, counts_improving=counts_improving)
     if resources.address is None:
-        return Sweep(console, ended, processes=resources.processes).run(configs)
+        return make_sweep(processes=resources.processes).run(configs)
     with Executor(resources, console, [config for _, config in configs]) as executor:
-        return Sweep(console, ended, processes=executor.slots, executor=executor).run(configs)
+        return make_sweep(processes=executor.slots, executor=executor).run(configs)
 
 
 def _count_processes(pending: Sequence[Job]) -> int:

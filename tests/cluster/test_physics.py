@@ -9,7 +9,6 @@ from distopt.cluster import Cluster, Workload, schedule
 from distopt.cluster.laws import Law
 from distopt.compat.corrections import GOSSIP_LINKS, list_missing
 from distopt.config import choices, compose, validate
-from distopt.errors import ConfigError
 from distopt.launchers.workload import cluster
 from distopt.rules import BARRIER
 from distopt.schema.overrides import Overrides
@@ -95,5 +94,3 @@ def test_the_preset_keeps_stalls_of_windows():
         validate(compose(["cluster=stragglers", *more]))["cluster"] for more in ([], ["cluster.stragglers.per=step"])
     ]
     assert [Cluster.from_settings(each).straggles_per_step for each in settings] == [False, True]
-    with pytest.raises(ConfigError, match=r"per=step needs cluster\.stragglers\.chance > 0"):
-        outline(validate(compose([*TASK.split(), "cluster.stragglers.per=step"])))

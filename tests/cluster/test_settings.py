@@ -3,6 +3,7 @@ from copy import deepcopy
 import pytest
 from omegaconf import OmegaConf
 
+import distopt
 from distopt.cluster import Cluster, Collective, Link, check_settings
 from distopt.config import choices, compose
 from distopt.errors import ConfigError
@@ -54,7 +55,7 @@ def test_presets_say_how_fast_their_links_are(presets):
         ("step.seconds", True),
         ("step.seconds", "fast"),
         ("step.law", "normal"),
-        ("step.cv", 0.0),
+        ("step.cv", -0.1),
         ("step.spread", -0.1),
         ("stragglers.chance", 1.5),
         ("stragglers.factor", 0.5),
@@ -70,7 +71,6 @@ def test_presets_say_how_fast_their_links_are(presets):
         ("network.local.bytes_per_s", 0),
         ("server.seconds", float("inf")),
         ("server.law", "trace"),
-        ("server.law", "pareto"),
         ("failures.mean_time_s", 0),
         ("failures.downtime_s", None),
         ("start_s", -1),
@@ -79,7 +79,7 @@ def test_presets_say_how_fast_their_links_are(presets):
 def test_impossible_values_are_named(settings, key, value):
     problems = check_settings(change(settings, key, value))
     assert len(problems) == 1
-    assert f"cluster.{key.replace('server.law', 'server') if value == 'pareto' else key}" in problems[0]
+    assert f"cluster.{key}" in problems[0]
 
 
 def test_all_problems_are_reported_together(settings):
@@ -149,6 +149,24 @@ def test_a_trace_needs_a_file(settings):
     with pytest.raises(ConfigError, match="no such file"):
         Cluster.from_settings(change(change(settings, "step.law", "trace"), "step.trace", "nowhere.csv"))
     assert "needs cluster.step.trace" in check_settings(change(settings, "step.law", "trace"))[0]
-    assert "makes nobody slower" in check_settings(change(settings, "stragglers.chance", 0.5))[0]
     assert "needs a random distribution" in check_settings(change(settings, "server.cv", 0.5))[0]
     assert "needs cluster.step.law=trace" in check_settings(change(settings, "step.trace", "times.csv"))[0]
+
+
+@pytest.mark.parametrize(
+    ("control", "same", "warning"),
+    [
+        ("cluster.stragglers.workers=[0] cluster.stragglers.factor=1", "", "factor=1 makes nobody slower"),
+        ("cluster.stragglers.chance=0.5 cluster.stragglers.factor=1", "", "factor=1 makes nobody slower"),
+        ("cluster.stragglers.per=step cluster.stragglers.factor=4", "", "per=step has no effect"),
+        ("cluster.step.cv=0", "cluster.step.law=deterministic", "law=gamma constant"),
+        ("cluster.server.law=pareto", "", "law=pareto constant"),
+    ],
+)
+def test_a_neutral_value_is_a_control_with_a_warning(tmp_path, control, same, warning):
+    problem = f"launcher=sim model=booth dataset=none local=sgd workers=2 stop.updates=4 output={tmp_path}"
+    neutral = distopt.run(f"{problem} {control}")
+    plain = distopt.run(f"{problem} {same}")
+    assert neutral.commits["time_s"].tolist() == plain.commits["time_s"].tolist()
+    (added,) = set(neutral.info["warnings"]) - set(plain.info["warnings"])
+    assert warning in added

@@ -91,7 +91,9 @@ def test_a_sweep_saves_its_table_and_its_suggestion_trains_on(tmp_path, monkeypa
     monkeypatch.chdir(tmp_path)
     problem = "model=booth dataset=none workers=2 local=sgd local.learning_rate=0.003 optimizer.window=1 steps=6"
     assert main(["run", "-m", "launcher=sim", "optimizer=agn,averaging", *problem.split(), "output=my runs"]) == 0
-    lines = [line for line in capsys.readouterr().out.splitlines() if not line.startswith("results: ")]
+    printed = capsys.readouterr()
+    assert "still improving" not in printed.err
+    lines = [line for line in printed.out.splitlines() if not line.startswith("results: ")]
     assert lines[0].startswith("2 of 2 runs were still improving")
     (command,) = [line for line in lines if len(line) > 80]
     assert main(shlex.split(command)[1:]) == 0

@@ -23,7 +23,7 @@ from distopt.cli import main
 from distopt.report import figures, markdown
 from distopt.report.figures.literal import Figure
 from distopt.report.table import render
-from distopt.runner.display import Display, Terminal
+from distopt.runner.display import Display, RunProgress, Terminal
 from distopt.system.files.spreadsheet import read_csv
 from distopt.system.terminal import say
 from scripts.tools import folders
@@ -90,7 +90,7 @@ def test_progress_has_no_markup(capsys: pytest.CaptureFixture[str]) -> None:
     name, console = "[/x] [red]:smile: \x1b[2J", Terminal()
     console.print(name)
     console.rule(name)
-    with Display(console, name, None, None):
+    with Display(console, name, [RunProgress(None)], None):
         pass
     assert capsys.readouterr().err.count(r"[/x] [red]:smile: \x1b[2J") == 3
 

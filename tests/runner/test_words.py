@@ -8,9 +8,11 @@ import pytest
 from rich.console import Console
 
 import distopt
+from distopt.config import compose
 from distopt.records import Event, News
 from distopt.report.ends import summary
-from distopt.runner.display import Display
+from distopt.runner.display import Display, RunProgress
+from distopt.runner.run import run_together
 from scripts.tools import folders
 
 SMALL = ["launcher=sim", "model=rosenbrock", "dataset=none", "epochs=null", "stop.updates=4", "workers=3"]
@@ -42,8 +44,24 @@ def test_the_end_of_a_run_names_the_workers_that_were_lost(tmp_path: Path) -> No
     assert "lost        worker 2 at update 1,437, worker 3 at update 1,437" in summary(distopt.load(folder))
 
 
-def test_the_progress_line_says_what_its_number_is_of() -> None:
+def test_the_progress_line_says_what_its_number_is_of(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("distopt.runner.display.LOG_EVERY_S", -1)
     row = {"update": 5, "time_s": 1.0, "samples": 32, "loss": 2.0, "staleness": 0}
-    display = Display(Console(file=StringIO()), "title", None, None, evaluated="workers' mean")
+    printed = StringIO()
+    display = Display(Console(file=printed, width=80), "title", [RunProgress(None)], None, evaluated="workers' mean")
     display.update(News([row], [{"update": 4, "loss": 0.5}]))
-    assert display._figures()["loss of the workers' mean"] == "0.5000 at update 4"
+    assert printed.getvalue() == "update 5  time 1.0 s  loss of the workers' mean 0.5000  loss 2.0000\n"
+
+
+def test_progress_counts_all_seeds_within_80_columns(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("distopt.runner.display.LOG_EVERY_S", -1)
+    printed = StringIO()
+    overrides = ["launcher=sim", "model=logistic", "optimizer=averaging", "workers=2", "steps=40", "evaluate.points=2"]
+    configs = [compose([*overrides, f"seed={seed}", f"output={tmp_path}"]) for seed in range(3)]
+    run_together(configs, Console(file=printed, width=80), said=set())
+    lines = [line for line in printed.getvalue().splitlines() if line.startswith("3 runs: update ")]
+    counts = [int(line.split()[3].removesuffix("/12")) for line in lines]
+    assert counts == sorted(counts)
+    assert counts[-1] == 12
+    assert "accuracy of the center" in lines[-1]
+    assert not any("…" in line or len(line) > 80 for line in lines)

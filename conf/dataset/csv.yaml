@@ -13,7 +13,7 @@ decimal: auto  # "." or ","
 na_values: null  # list of further texts that mean a missing value
 keep_default_na: true  # also NA, null, nan, ? and the like mean a missing value
 clean: true  # impute missing values, one-hot encode categories, read formatted numbers, merge spellings; false: numeric columns only
-standardize: true  # shift and scale each feature to mean 0 and standard deviation 1 over the training part
+standardize: true  # shift and scale each feature to mean 0 and standard deviation 1 over the training part; one-hot and other features of 0 and 1 stay as they are
 text: null  # column of documents, whose bytes are the tokens of a language model; for model=hf, of its texts
 context: 64  # of texts: most tokens of a sample
 validation_file: null  # table to validate on; null: part of the training table is held out

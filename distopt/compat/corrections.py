@@ -71,6 +71,11 @@ def _has_own_images(settings: Settings) -> bool:
     return _has_own_model(settings) or (convolutional and settings.get("dataset.name") in ("npz", "object"))
 
 
+def _standardizes_table(settings: Settings) -> bool:
+    has_features = settings.get("dataset.text") is None and not _has_pretrained_model(settings)
+    return has_features and bool(settings.get("dataset.standardize"))
+
+
 def _has_unequal_clients(settings: Settings) -> bool:
     carried = settings.get("model.statistics", "recompute") != "recompute"
     return settings.get("clients.epochs") is not None or (carried and settings.get("clients.weighting") == "samples")
@@ -183,6 +188,9 @@ RECORDS = Correction(
 IMAGES = Correction(
     "0.5", lambda settings: settings.get("dataset.name") == "images", "16-bit images keep only their upper byte"
 )
+INDICATORS = Correction(
+    "0.8", _standardizes_table, "one-hot and other features of 0 and 1 are standardized, which makes rare ones large"
+)
 ACCELERATOR_STEP = Correction(
     "0.5",
     lambda settings: settings.get("cluster.step.accelerator") is not None,
@@ -229,6 +237,7 @@ CORRECTIONS = (
     OWN_LOSSES,
     RECORDS,
     IMAGES,
+    INDICATORS,
     ACCELERATOR_STEP,
     HONEST_SHARDS,
     RANDOM_MASKS,

@@ -5,15 +5,16 @@ from typing import Any, NamedTuple
 
 import numpy as np
 
+from distopt.compat import corrections
 from distopt.datasets.dataset import Dataset
 from distopt.datasets.inherited import FAR, SOURCE, source_in
 from distopt.datasets.language import documents
-from distopt.datasets.mapped import Rows, extent, moments, scaled
+from distopt.datasets.mapped import Rowed, Rows, extent, moments, scaled
 from distopt.datasets.own import assemble
 from distopt.datasets.reading import reading
 from distopt.datasets.tabular import conversion, doubts, leaks, table_labels
 from distopt.datasets.tabular.conversion import Columns
-from distopt.datasets.tabular.features import Coder, Expanded, Fitted, fit, imputed, unseen
+from distopt.datasets.tabular.features import Coder, Expanded, Fitted, find_indicators, fit, imputed, unseen
 from distopt.datasets.tabular.frames import Frame, head, pieces, read
 from distopt.datasets.tabular.roles import NUMBERS, Roles, documents_in, gaps_of, is_labelled, roles_of
 from distopt.errors import DataError, listed
@@ -34,7 +35,8 @@ def load(settings: Mapping[str, Any]) -> Dataset:
     """Load a table: one row per sample, features of shape (d,); or, without labels, its column of documents.
 
     With `standardize` each feature is shifted and scaled to mean 0 and standard deviation 1 over the training part; a
-    constant feature becomes 0. Numbers have double precision until then.
+    constant feature becomes 0. Numbers have double precision until then. Indicators, such as one-hot features, stay 0
+    and 1: divided by its standard deviation, a category of one row in 4,000 would be 63, and make SGD diverge.
 
     Raises:
         DataError: a file is missing, damaged or empty or lacks a column, or a column has a wrong type or value.
@@ -62,12 +64,13 @@ def load(settings: Mapping[str, Any]) -> Dataset:
         warnings += merged
     train, *other = zip((each.x for each in values), labels, strict=True)
     dataset = assemble(settings, train, (*other, None)[0], None, roles.labels, *(each.key for each in values))
-    dataset, filled = _encoded(dataset, roles, [each.notes["levels"] for each in taken.values()], settings)
+    raw = dataset.train[0]
+    dataset, fitted, filled = _encoded(dataset, roles, [each.notes["levels"] for each in taken.values()], settings)
     told = [
         f"{settings[key]}: {len(taken[key].values.y):,} rows ({frame.described()})" for key, frame in frames.items()
     ]
     told[0] += filled
-    dataset = _standardized(dataset, settings) if settings.get("standardize", True) else _single(dataset)
+    dataset = _standardized(dataset, raw, fitted, settings) if settings.get("standardize", True) else _single(dataset)
     if settings.get("clean", True):
         words = {*_strays(settings), *(word for each in taken.values() for word in each.notes["words"])}
         encoding = dataset.encoding.with_cells(settings, {"decimal": frames["file"].decimal})
@@ -137,8 +140,10 @@ def _check(values: np.ndarray, where: str, *, imputed: bool) -> None:
         raise DataError(f"{where} has missing values; set dataset.clean=true to impute them")
 
 
-def _encoded(dataset: Dataset, roles: Roles, levels: list[Any], settings: Mapping[str, Any]) -> tuple[Dataset, str]:
-    """Return a data set with features in place of raw values, and in words which they are."""
+def _encoded(
+    dataset: Dataset, roles: Roles, levels: list[Any], settings: Mapping[str, Any]
+) -> tuple[Dataset, Fitted, str]:
+    """Return a data set with features in place of raw values, how they were made, and in words which they are."""
     fitted, missing = fit(dataset.train[0], [*roles.features], levels[0])
     trained = Fitted.of(source_in(settings).encoding)
     fitted, parts, warnings = trained or fitted, [], [*dataset.warnings]
@@ -166,7 +171,7 @@ def _encoded(dataset: Dataset, roles: Roles, levels: list[Any], settings: Mappin
     words += "".join(f"; {what}: {listed(each, NAMED)}" for what, each in said.items() if each)
     found = dataset._replace(train=parts[0], validation=parts[1], shape=(len(names),), warnings=tuple(warnings))
     found = found.encoded(**fitted.parts if trained or settings.get("clean", True) else {"columns": fitted.columns})
-    return found._replace(relative=found.relative or bool(counts.any() or missing.any())), words
+    return found._replace(relative=found.relative or bool(counts.any() or missing.any())), fitted, words
 
 
 def _doubts(
@@ -192,13 +197,18 @@ def _single(dataset: Dataset) -> Dataset:
     return dataset._replace(train=train, validation=validation)
 
 
-def _standardized(dataset: Dataset, settings: Mapping[str, Any]) -> Dataset:
+def _standardized(dataset: Dataset, raw: Rowed, fitted: Fitted, settings: Mapping[str, Any]) -> Dataset:
     mean, spread = moments(dataset.train[0])
     least, most = extent(dataset.train[0])
+    if corrections.INDICATORS.is_in(settings["release"]):
+        indicators = find_indicators(raw, fitted)
+        mean[indicators] = 0
+        spread[indicators] = 1
     constant = least == most  # rounding may leave a spread of 1e-15
     mean[constant], spread[constant] = least[constant], np.inf  # also where others are not: nothing was learnt of it
-    source, fitted, warnings = source_in(settings), Fitted.of(dataset.encoding), [*dataset.warnings]
-    names = np.array(fitted.features if fitted else dataset.encoding.columns)
+    source = source_in(settings)
+    warnings = [*dataset.warnings]
+    names = np.array(fitted.features)
     means = {"validation_file": moments(dataset.validation[0])[0]} if settings.get("validation_file") else {}
     if source.encoding.mean is not None and source.encoding.std is not None:
         means["file"], mean, spread = mean, source.encoding.mean, source.encoding.std

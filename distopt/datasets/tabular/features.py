@@ -152,6 +152,16 @@ def fit(raw: Rowed, columns: Sequence[str], levels: Levels) -> tuple[Fitted, np.
     return Fitted(columns, fill, categories, owners, baselines), missing
 
 
+def find_indicators(raw: Rowed, fitted: Fitted) -> np.ndarray:
+    """Return for each feature whether it is an indicator: a category's, or a column with no numbers but 0 and 1."""
+    is_binary = np.ones(len(fitted.columns), bool)
+    for _, rows in chunks(raw):
+        is_binary &= ((rows == 0) | (rows == 1) | np.isnan(rows)).all(axis=0)
+    is_categorical = np.isnan(fitted.fill)
+    categories = np.bincount(np.array(fitted.owners, int), minlength=len(fitted.columns))
+    return np.repeat(is_binary | is_categorical, np.where(is_categorical, categories, 1))
+
+
 def unseen(raw: Rowed, fitted: Fitted, levels: Levels, share: float = 0) -> list[str]:
     """Return in words the columns in which more than a share of the rows have a category that was not fitted."""
     known, found = fitted.levels, []

@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import Any, TypeVar
 
 from distopt import datasets
+from distopt.compat import corrections
 from distopt.datasets import Dataset
 from distopt.datasets.encoding import Encoding
 from distopt.datasets.inherited import Source, differences
@@ -15,6 +16,7 @@ from distopt.datasets.pretrained import Preprocessor, preprocessor
 from distopt.errors import ConfigError
 from distopt.models import hf
 from distopt.models.adapter import Adapter
+from distopt.settings import flat
 from distopt.system.files import digest
 from distopt.system.files.untrusted import BROKEN, reason
 from distopt.training.plan import preprocessing, weights
@@ -121,7 +123,7 @@ def _as_recorded(config: Mapping[str, Any]) -> Mapping[str, Any]:
 
 
 def _source(config: Mapping[str, Any]) -> Source | None:
-    """Return the preprocessing of `init_from`, or else that of a teacher which has not fitted its own."""
+    """Return the preprocessing of `init_from`, or else that of a teacher, if fitting it again would give another."""
     if (given := config.get("init_from")) and not config.get("refit_preprocessing"):
         with weights.reading(given):
             file = weights.file_of(given)
@@ -133,7 +135,17 @@ def _source(config: Mapping[str, Any]) -> Source | None:
             inherits = its.get("teacher") or (its.get("init_from") and not its.get("refit_preprocessing"))
             if inherits and (found := preprocessing.of_run(folder)):
                 return Source(f"teacher={given}", found)
+            if _scales_differently(its, config) and (found := _encoding(folder / "model.npz")):
+                return Source(f"teacher={given}", found)
     return None
+
+
+def _scales_differently(teacher: Mapping[str, Any], student: Mapping[str, Any]) -> bool:
+    """Return whether only one of two runs standardizes the indicators of a table."""
+    correction = corrections.INDICATORS
+    if not (correction.concerns(flat(teacher)) and correction.concerns(flat(student))):
+        return False
+    return correction.is_in(teacher["release"]) != correction.is_in(student["release"])
 
 
 def _encoding(file: Path) -> Encoding | None:

@@ -263,3 +263,12 @@ def test_a_parquet_without_numbers_or_text_is_not_empty(tmp_path: Path) -> None:
     pq.write_table(pa.table({"many": [[1.0]] * ROWS}), tmp_path / "t.parquet")
     with pytest.raises(DataError, match=r"has its data in many \(list"):
         load("parquet", file=str(tmp_path / "t.parquet"))
+
+
+@pytest.mark.parametrize("label", [None, "prise"])
+def test_the_columns_that_an_error_offers_include_the_last(label, tmp_path):
+    frame = pd.DataFrame(
+        np.random.default_rng(0).normal(size=(9, 81)), columns=[*(f"c{i}" for i in range(80)), "price"]
+    )
+    with pytest.raises(DataError, match=r"c0, c1, .* c14, \.\.\. 61 more \.\.\., c76, c77, c78, c79, price$"):
+        load("csv", file=save(frame, tmp_path / "wide.csv"), label=label)

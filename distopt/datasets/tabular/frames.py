@@ -12,7 +12,7 @@ from distopt.datasets.reading import reading
 from distopt.datasets.tabular import delimited, formats, jsonl
 from distopt.datasets.tabular.columns import ROOM, Parquet, kind, opened
 from distopt.datasets.tabular.dialect import detect
-from distopt.errors import DataError, listed
+from distopt.errors import DataError
 from distopt.system.files import text
 
 if TYPE_CHECKING:
@@ -23,6 +23,8 @@ UNNAMED = re.compile(r"Unnamed: \d+|__index_level_\d+__")  # what pandas calls c
 PIECE = 64 << 20  # bytes of memory for a piece of a table, by estimate
 SAMPLED = 1000  # rows whose texts tell the decimal sign
 NAMELESS, EMPTY = "row numbers without a name", "no name, no values"  # why columns are no features by themselves
+FIRST_NAMED = 15  # columns that an error lists from the beginning
+LAST_NAMED = 5  # and from the end
 
 
 class Frame(NamedTuple):
@@ -68,9 +70,8 @@ class Frame(NamedTuple):
         """Return the same; raise DataError if there is none, or it holds neither numbers nor text."""
         if (found := self.find(name)) is None:
             unnamed = "; it has no header, so give a position from 0" * (self.detected.get("header") is False)
-            raise DataError(
-                f"dataset.{setting}={name}: no such column in {file}, it has {listed(self.table.columns)}{unnamed}"
-            )
+            columns = list_columns(self.table.columns.tolist())
+            raise DataError(f"dataset.{setting}={name}: no such column in {file}, it has {columns}{unnamed}")
         if found in self.unread:
             told = f"dataset.{setting}={name} ({self.unread[found]})"
             raise DataError(f"{told}: neither numbers nor text in {file}; convert it")
@@ -90,6 +91,14 @@ class Frame(NamedTuple):
                 f"after {how['skip_rows']} other lines" * bool(how["skip_rows"]),
             ]
         return ", ".join(filter(None, words))
+
+
+def list_columns(names: Sequence[str]) -> str:
+    """Return the names of the first and the last columns, since a label is usually at one end of a table."""
+    omitted = len(names) - FIRST_NAMED - LAST_NAMED
+    if omitted > 1:
+        names = [*names[:FIRST_NAMED], f"... {omitted} more ...", *names[-LAST_NAMED:]]
+    return ", ".join(names)
 
 
 def read(settings: Mapping[str, Any], keys: Sequence[str]) -> list[Frame]:

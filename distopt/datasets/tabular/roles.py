@@ -9,7 +9,7 @@ import numpy as np
 from distopt.datasets.cells import GAPS, distinct, folded, numbers
 from distopt.datasets.inherited import source_in
 from distopt.datasets.tabular.dialect import LABELS
-from distopt.datasets.tabular.frames import Frame
+from distopt.datasets.tabular.frames import Frame, list_columns
 from distopt.errors import DataError, listed
 
 if TYPE_CHECKING:
@@ -118,7 +118,7 @@ def labels_in(frame: Frame, settings: Mapping[str, Any]) -> list[str]:
         fitting = ends = [name for name in ends if name in frame.texts] or ends
     if len(fitting) == len(ends) == 1 and settings.get("kind", "classes") == "classes":
         return ends
-    remedy = f"choose one of {listed(names)}" if names else "add one"
+    remedy = f"choose one of {list_columns(names)}" if names else "add one"
     raise DataError(f"dataset.label: {settings['file']} has no column called label; {remedy}")
 
 

@@ -7,6 +7,7 @@ from collections.abc import Callable
 from typing import Any, TypeVar
 
 from distopt import plugins
+from distopt.plugins.process_group import refuse_process_group
 from distopt.system.files.untrusted import reason
 
 Fitted = TypeVar("Fitted")
@@ -86,6 +87,7 @@ def chosen(
         try:
             model, convolved = attempt(name)
         except Exception as error:  # code of others may fail in any way
+            refuse_process_group(error)
             problems.setdefault(reason(error) + plugins.line_of(error), name)
             continue
         warnings = doubts(shape, channels, convolved)

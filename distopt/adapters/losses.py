@@ -17,6 +17,7 @@ from distopt import plugins
 from distopt.adapters import binding, collated, layouts
 from distopt.compat import corrections
 from distopt.errors import listed
+from distopt.plugins.process_group import refuse_process_group
 from distopt.records import ACCURACY, COLUMNS, LOSS, RECORDED
 from distopt.schema.run import RELEASE
 from distopt.system.files.untrusted import reason
@@ -192,6 +193,7 @@ class Loss:
             except (NoLossError, UnbuiltError):
                 raise
             except Exception as error:  # code of others may fail in any way
+                refuse_process_group(error)
                 errors.append(error)
                 continue
             self.notes |= {} if fixed else {"input": self.layout}

@@ -19,6 +19,7 @@ from distopt.compat.models import as_task
 from distopt.errors import ConfigError, listed
 from distopt.models import foreign, hf, outputs
 from distopt.models.adapter import DEFAULT, Adapter
+from distopt.plugins.process_group import ProcessGroupError, explaining_process_group
 from distopt.records import ANALYTIC, Kind
 from distopt.system.files.untrusted import reason
 from distopt.system.torch_devices import keep_on_cpu
@@ -208,13 +209,13 @@ def _made(make: Any, settings: Mapping[str, Any], given: Mapping[str, Any], use:
     arguments = _own(settings) | dict(given)
     try:
         inspect.signature(make).bind(**arguments)
-        with keep_on_cpu():
+        with keep_on_cpu(), explaining_process_group():
             made = make(**arguments)
         if use and (which := foreign.framework(type(made))):
             again = (lambda: make(**arguments)) if which == "torch" else made  # whose weights are drawn as it is made
             made = foreign.task_of(again, {}, use)
         return made if isinstance(made, Converted) else as_task(made)
-    except (TypeError, ValueError) as error:
+    except (TypeError, ValueError, ProcessGroupError) as error:
         raise ConfigError(f"model={name}: {error}") from None
     except Exception as error:  # code of others may fail in any way
         if not is_foreign(name):

@@ -15,6 +15,7 @@ from distopt.adapters import layouts
 from distopt.adapters.losses import UnbuiltError
 from distopt.errors import listed
 from distopt.models.adapter import Adapter
+from distopt.plugins.process_group import refuse_process_group
 from distopt.records import Kind
 from distopt.system.files.untrusted import reason
 from distopt.system.torch_devices import keep_on_cpu
@@ -110,6 +111,7 @@ def builder(
             with keep_on_cpu():
                 return make(**copy.deepcopy(given), **streams)  # a constructor may change its configuration
         except Exception as error:  # code of others may fail in any way
+            refuse_process_group(error)
             raise UnbuiltError(
                 f"it fails with {type(error).__name__}: {reason(error)}{plugins.line_of(error)}"
             ) from error

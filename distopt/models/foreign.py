@@ -23,6 +23,7 @@ from distopt.compat import corrections
 from distopt.models import arguments
 from distopt.models.adapter import Adapter
 from distopt.models.arguments import RANDOM, takes_all
+from distopt.plugins.process_group import ProcessGroupError
 from distopt.records import Kind
 from distopt.system.randomness import UNSEEDED
 from distopt.system.torch_devices import keep_on_cpu
@@ -114,12 +115,14 @@ def task_of(make: Any, settings: Mapping[str, Any], use: Use) -> Any:
         raise ValueError(NEEDS_PYTORCH)
     passes_on = not inspect.isclass(make) and takes_all(make) and "num_classes" not in settings
     problems = []
+    needs_process_group = False
     for way in _ways(made, sizes, use, passes_on):
         build, inferred = arguments.builder(make, {**settings, **way.more}, sizes, way.replaced)
         inferred = ", ".join(filter(None, [inferred, *(f"{key}={value}" for key, value in way.more.items())]))
         try:
             found = _trained(made, build, use, way)
-        except (ValueError, TypeError) as error:
+        except (ValueError, TypeError, ProcessGroupError) as error:
+            needs_process_group |= isinstance(error, ProcessGroupError) and not problems
             problems.append(f"{error}{f' (it was built with {inferred})' * bool(inferred)}")
             suits = bool(way.loss.names) if way.loss else not (way.more or isinstance(error, layouts.UnsuitedError))
             unbuilt = isinstance(error, UnbuiltError) and not problems[1:]
@@ -133,7 +136,8 @@ def task_of(make: Any, settings: Mapping[str, Any], use: Use) -> Any:
                     f"{made.__name__}: evaluations use training_step; with validation_step {problems[0]}"
                 )
             return found.noting(arguments=inferred) if inferred else found
-    raise ValueError(problems[0] + _other_remedies(problems[0], use))
+    remedies = "" if needs_process_group else _other_remedies(problems[0], use)
+    raise ValueError(problems[0] + remedies)
 
 
 def _ways(made: type, sizes: Mapping[str, Any], use: Use, passes_on: bool) -> list[_Way]:
@@ -216,11 +220,11 @@ def _trained(made: type, build: Callable[[Any], Any], use: Use, way: _Way) -> Ta
     if which != "torch":
         dtype = jax.dtypes.canonicalize_dtype(way.dtype).name
         adapt = partial(_adapted, which, build, kind=kind, loss=way.loss, dtype=dtype)
-        return (
-            adapt(shape)
-            if way.loss
-            else _laid_out(adapt, shape, classes, kind, adapter.channels, dtype).noting(**notes)
-        )
+        if way.loss:
+            task = adapt(shape)
+        else:
+            task = _laid_out(adapt, shape, classes, kind, adapter.channels, dtype).noting(**notes)
+        return task._replace(from_module=True)
     from distopt.adapters.pytorch import convert, with_loss
 
     if way.loss:

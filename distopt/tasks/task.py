@@ -77,6 +77,7 @@ class Task(NamedTuple):
       `distopt.rules.layout`.
     - `evaluation_only` are the names of the metrics that training steps do not measure.
     - `place(placement)` moves an eager module to a device, or with None back to the CPU; see `plan.module_device`.
+    - `from_module` says that distopt made the task of a user's JAX module, which `model.loss` could train instead.
     """
 
     init: Callable[[jax.Array], tuple[Params, ModelState]]
@@ -102,6 +103,7 @@ class Task(NamedTuple):
     roles: tuple[tuple[str, Role], ...] = ()
     evaluation_only: tuple[str, ...] = ()
     place: Callable[[Placement | None], list[str]] | None = None
+    from_module: bool = False
 
     def noting(self, *warnings: str, **notes: str) -> "Task":
         """Return the task with more warnings and notes."""

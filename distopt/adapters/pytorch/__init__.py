@@ -24,6 +24,7 @@ from distopt.adapters.pytorch.progress import report_progress
 from distopt.adapters.pytorch.variables import list_variables
 from distopt.compat import corrections
 from distopt.errors import listed
+from distopt.plugins.process_group import refuse_process_group
 from distopt.records import Kind
 from distopt.schema.run import RELEASE
 from distopt.system import randomness
@@ -99,6 +100,7 @@ def convert(
     converted, _ = _prepare(Source(make, wrapped.call, (), x, release), wrapped, told, execution)
     if strict and (differences := converted.differences(LARGEST)):
         raise ValueError(differences[0])
+    converted = converted.noting(*_warn_of_sync_batch_norm(wrapped.module))
     return converted if call else converted.noting(*warnings, input=layout)
 
 
@@ -136,6 +138,7 @@ def with_loss(
     draws = told["draws"] if converted.is_eager else aten.draws(told["eval"])
     terms = reductions.terms(evaluate, given, loss.names, draws, loss.release)
     warnings, notes = reductions.described(terms, loss.structure)
+    warnings = [*warnings, *_warn_of_sync_batch_norm(wrapped.module)]
     if wrapped.eval_layers:
         notes["kept in eval mode"] = listed(wrapped.eval_layers, 4)
     if given.collate:  # only the loss sees the fields, so it counts their items and returns the numbers
@@ -145,6 +148,17 @@ def with_loss(
         told["outputs"] = [len(loss.names) + len(loss.counted), 1]
     told |= {"structure": json.dumps(given.structure), "terms": terms, "evaluation_only": loss.evaluation_only or []}
     return replace(converted, description=told).noting(*sorted(loss.warnings), *warnings, **loss.notes, **notes)
+
+
+def _warn_of_sync_batch_norm(module: torch.nn.Module) -> list[str]:
+    """Return a warning if a module has layers that would synchronize their statistics under DDP."""
+    names = [name for name, layer in module.named_modules() if isinstance(layer, torch.nn.SyncBatchNorm)]
+    if not names:
+        return []
+    return [
+        f"{type(module).__name__}: SyncBatchNorm ({listed(names, 3)}) is not synchronized, so each worker normalizes "
+        "with its own batch, unlike under DDP; use BatchNorm to accept that, or GroupNorm, which needs no batch"
+    ]
 
 
 def _choose_evaluated_loss(loss: Loss, steps: lightning.Steps, wrapped: Wrapped) -> None:
@@ -208,6 +222,7 @@ def _prepare(
         except ValueError as error:
             obstacle = str(error)
         except Exception as error:  # the exporter and the operators may fail in any way
+            refuse_process_group(error)
             obstacle = f"its conversion fails with {type(error).__name__}: {reason(error)}"
     if execution == "converted":
         raise ConversionError(str(obstacle))

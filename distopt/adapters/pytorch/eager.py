@@ -12,6 +12,7 @@ from torch.utils._python_dispatch import TorchDispatchMode
 from distopt import plugins
 from distopt.adapters.aten.evaluation import Point, Result
 from distopt.adapters.pytorch.modules import Wrapped, to_numpy
+from distopt.plugins.process_group import refuse_process_group
 from distopt.system.files.untrusted import reason
 from distopt.system.torch_devices import keep_on_cpu
 from distopt.tasks.converted import Arrays
@@ -123,6 +124,7 @@ def _running(wrapped: Wrapped, params: Arrays, training: bool) -> Iterator[None]
         with torch.random.fork_rng(devices=[]):
             yield
     except Exception as error:  # code of others may fail in any way
+        refuse_process_group(error)
         mode = "training" if training else "evaluation"
         raise ValueError(f"it fails in {mode} mode ({reason(error)}){plugins.line_of(error)}") from None
     finally:

@@ -21,6 +21,7 @@ from distopt.adapters.pytorch.modules import Wrapped, to_numpy
 from distopt.adapters.pytorch.sketch import sketch_layout
 from distopt.adapters.pytorch.survey import Survey
 from distopt.adapters.pytorch.variables import Variable, is_variable, list_assigned, list_variables
+from distopt.plugins.process_group import refuse_process_group
 from distopt.system import randomness
 from distopt.system.files.untrusted import reason
 from distopt.system.torch_devices import keep_on_cpu
@@ -97,6 +98,7 @@ class Trial:
                 with without_compiler():
                     yield
         except Exception as error:  # code of others may fail in any way
+            refuse_process_group(error)
             mode = "training" if training else "evaluation"
             raise ValueError(f"it fails in {mode} mode ({reason(error)}){plugins.line_of(error)}") from None
 

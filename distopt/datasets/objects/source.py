@@ -7,6 +7,7 @@ from typing import Any
 
 from distopt import plugins
 from distopt.errors import DataError, listed
+from distopt.plugins.process_group import ProcessGroupError, explaining_process_group
 from distopt.system import randomness
 from distopt.system.files.untrusted import reason
 from distopt.system.torch_devices import keep_on_cpu
@@ -190,12 +191,14 @@ def _is_data_set(it: Any) -> bool:
 def asked(told: str, function: Any, /, *arguments: Any, **more: Any) -> Any:
     """Call what somebody else wrote, which may fail in any way."""
     try:
-        with keep_on_cpu():
+        with keep_on_cpu(), explaining_process_group():
             return function(*arguments, **more)
     except Exception as error:
         raise DataError(f"{told} ({_told(error)})") from error
 
 
 def _told(error: Exception) -> str:
+    if isinstance(error, ProcessGroupError):
+        return str(error)
     file = getattr(error, "filename", None)
     return f"{type(error).__name__}: {reason(error)}{f': {file}' if file else ''}"

@@ -85,7 +85,9 @@ def _idle(experiment: Experiment) -> list[str]:
 def _unused(experiment: Experiment) -> list[str]:
     """Return warnings of a loss, labels or augmentation that are not used as their author may expect."""
     config, data, found = experiment.config, experiment.problem.dataset, []
-    if (file := plugins.file_of(config["model"]["name"])) and not experiment.problem.model.reduction:
+    model = experiment.problem.model
+    is_module = model.from_module or model.converted  # a factory that returns a task has chosen its loss
+    if (file := plugins.file_of(config["model"]["name"])) and is_module and not model.reduction:
         for name, it in vars(plugins.module_of(file[0], _named(experiment))).items():
             if "loss" in name and inspect.isfunction(it) and [*inspect.signature(it).parameters][1:2] == ["batch"]:
                 found.append(f"{_named(experiment)}: its file's {name} is not used; add model.loss={file[0]}:{name}")

@@ -17,7 +17,7 @@ from distopt.rules.modes import ModeName
 from distopt.schema.choices import aliases, descriptions
 from distopt.schema.dataset import SCHEMES
 from distopt.settings import flat
-from distopt.training.checks.support import CONFLICTS, FEATURES, REFUSED
+from distopt.training.checks.support import CONFLICTS, FEATURES, REFUSED, Refusal
 from scripts import evidence
 
 ROOT = Path(__file__).parents[1]
@@ -68,6 +68,14 @@ def pages() -> dict[Path, str]:
     }
 
 
+def _describe_refusal(refusal: Refusal | None) -> str:
+    if refusal is None:
+        return "yes"
+    if refusal.in_lockstep:
+        return "in rounds"
+    return "simulated" if refusal.simulated else "on Ray" if refusal.real else "no"
+
+
 def _support() -> Iterator[str]:
     yield "# Supported combinations"
     yield (
@@ -80,10 +88,7 @@ def _support() -> Iterator[str]:
     lines = [f"| setting | {' | '.join(TITLES.values())} |", "|---" * (1 + len(TITLES)) + "|"]
     for name, feature in FEATURES.items():
         found = [REFUSED[mode].get(name) for mode in TITLES]
-        cells = [
-            "yes" if each is None else "simulated" if each.simulated else "on Ray" if each.real else "no"
-            for each in found
-        ]
+        cells = [_describe_refusal(refusal) for refusal in found]
         lines.append(f"| `{feature.example}` | {' | '.join(cells)} |")
     yield "\n".join(lines)
     for mode, title in TITLES.items():

@@ -14,6 +14,7 @@ from distopt.rules.message_sizes import PeriodicBytes, count_bytes_due
 from distopt.rules.peering import Peering
 from distopt.rules.synchrony import ASYNCHRONOUS, Synchrony
 from distopt.rules.windows import Until, lengths, plan_of
+from distopt.training.plan.attendance import Attendance
 from distopt.training.plan.cohorts import BLOCK, Cohorts
 
 #: draws made at a time: enough to hide the cost of a call, few enough for 100,000 workers
@@ -56,6 +57,7 @@ class Workload(NamedTuple):
     periodic: tuple[PeriodicBytes, PeriodicBytes] = ((), ())  # what of a commit and of a reply is not always sent
     has_client_state: bool = False  # the server keeps a state for each sampled client
     shared_steps: int | None = None  # of all workers together, which end the run; None: each has its own `steps`
+    attendance: Attendance | None = None  # of a barrier whose windows follow the round; None: each worker's own count
 
     def count_bytes(self, sequence: int) -> tuple[int, int]:
         """Return the size of a worker's commit number `sequence`, and of its reply."""
@@ -126,16 +128,27 @@ class Draws:
         """
         first = 0
         for chunk, counts in enumerate(self._counts(worker, clients)):
-            if self.cluster.trace is not None:
-                part = self.cluster.trace[worker].take(first + np.arange(counts.sum()), mode="wrap")
-                seconds = np.add.reduceat(part, np.cumsum(counts) - counts)
-            else:
-                seconds = totals(self.cluster.step, counts, self.streams.at(STEP, worker, chunk))
-            if self.cluster.straggles_per_step:
-                stalls = self.streams.at(STRAGGLER, worker, chunk).binomial(counts, self.cluster.straggler_chance)
-                seconds = seconds * (1 + (self.cluster.straggler_factor - 1) * stalls / counts)
+            seconds = self._time_chunk(worker, chunk, first, counts)
             first += counts.sum()
             yield from zip(counts.tolist(), seconds.tolist(), strict=True)
+
+    def time_window(self, worker: int, sequence: int, steps: int) -> float:
+        """Return the compute seconds of a window with other steps than in `windows`, as if it followed full ones."""
+        chunk, place = divmod(sequence - 1, CHUNK)
+        counts = np.array([self.load.window] * place + [steps], np.int64)
+        return float(self._time_chunk(worker, chunk, chunk * CHUNK * self.load.window, counts)[-1])
+
+    def _time_chunk(self, worker: int, chunk: int, first_step: int, counts: NDArray[np.int64]) -> NDArray[np.floating]:
+        """Return the compute seconds of some consecutive windows with these steps."""
+        if self.cluster.trace is not None:
+            part = self.cluster.trace[worker].take(first_step + np.arange(counts.sum()), mode="wrap")
+            seconds = np.add.reduceat(part, np.cumsum(counts) - counts)
+        else:
+            seconds = totals(self.cluster.step, counts, self.streams.at(STEP, worker, chunk))
+        if self.cluster.straggles_per_step:
+            stalls = self.streams.at(STRAGGLER, worker, chunk).binomial(counts, self.cluster.straggler_chance)
+            seconds = seconds * (1 + (self.cluster.straggler_factor - 1) * stalls / counts)
+        return seconds
 
     def _counts(self, worker: int, clients: Iterator[int] | None) -> Iterator[NDArray[np.int64]]:
         """Yield the local steps of a worker's windows, `CHUNK` windows at a time."""

@@ -31,6 +31,12 @@ class _Pull:
     """A queued pull, which reaches the server."""
 
 
+class _Start(NamedTuple):
+    """A worker opens its window, after all else that happens at that time: then the members of its round are known."""
+
+    worker: int
+
+
 class _Answer(NamedTuple):
     """What a server sends: `reply`, `center` or `nothing`; the commit that waits for it, and whether nobody does."""
 
@@ -97,7 +103,7 @@ class Simulation:
         self._queues_pulls = queues_pulls(cluster, load)
         self._fetched: set[int] = set()  # workers that have the center, and whose commit is on its way
         self._answered = [0] * load.workers  # commits since a worker's last reply
-        self._queue: list[tuple[float, int, Commit | _Answer | _Close | _Pull | str | None]] = []
+        self._queue: list[tuple[float, int, Commit | _Answer | _Close | _Pull | _Start | str | None]] = []
         self._grace_s, self._closing = load.synchrony.grace, -1  # the last version with an end of its grace time
 
     def updates(self) -> Iterator[Update]:
@@ -108,7 +114,14 @@ class Simulation:
     def _begin(self, workers: Sequence[int]) -> None:
         """Let workers open their first windows."""
         for worker in workers:
-            heappush(self._queue, self.workers.start(worker, self._cluster.start_s))
+            self._start(self._cluster.start_s, worker)
+
+    def _start(self, now: float, worker: int) -> None:
+        """Let a worker open a window."""
+        workers = self.workers
+        if workers.rounds and workers.rounds.needs_members:
+            workers.rounds.begin_round(self._admission.active.difference(workers.failures), workers.clients)
+        heappush(self._queue, workers.start(worker, now))
 
     def _handle_events(self) -> Iterator[Update]:
         """Yield the updates until nothing is under way."""
@@ -120,6 +133,8 @@ class Simulation:
                 yield from self._hear_of(now, worker)
             elif isinstance(what, _Pull):
                 self._pull(now, worker, _Answer("reply"))
+            elif isinstance(what, _Start):
+                self._start(now, what.worker)
             elif isinstance(what, _Close):
                 if what.version == self._admission.version:
                     self._server.serve(now)
@@ -204,6 +219,9 @@ class Simulation:
         ages = zip(verdict.committers, verdict.staleness, strict=True)
         commits = tuple([self._pending.pop(worker)._replace(staleness=age) for worker, age in ages])
         commits = self._server.add_up(commits)
+        if self.workers.rounds:
+            steps_by_worker = {commit.worker: commit.steps for commit in commits}
+            self.workers.rounds.count_commits(steps_by_worker, sum(commit.steps for commit in dropped))
         returned, pulled = tuple(sorted(self._returned)), tuple(sorted(self._pulled))
         update = Update(self._server.served, commits, returned, pulled, dropped)
         self._returned.clear()
@@ -246,5 +264,7 @@ class Simulation:
         if answer.commit:
             up_s = self.workers.delay(worker, self._cluster.up, self._load.bytes_up)
             heappush(self._queue, (now + delay_s + up_s, worker, answer.commit))
+        elif not answer.last and self.workers.rounds and self.workers.rounds.needs_members:
+            heappush(self._queue, (now + delay_s, 2 * (self._load.workers + 1) + worker, _Start(worker)))
         elif not answer.last:
             heappush(self._queue, self.workers.start(worker, now + delay_s))

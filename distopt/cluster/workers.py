@@ -8,6 +8,7 @@ from typing import NamedTuple
 from distopt.cluster.draws import Draws, Workload, draws_clients, suspends_workers
 from distopt.cluster.links import Link
 from distopt.cluster.ports import NEVER
+from distopt.cluster.rounds import RoundWindows
 from distopt.cluster.settings import Cluster
 from distopt.errors import listed
 from distopt.rules.windows import WhenFree, length
@@ -140,6 +141,9 @@ class Workers:
         draws = Draws(cluster, load._replace(window=1, until=None) if single else load)
         self.until, self.sequence = load.until, [1] * load.workers  # the number of the window under way
         self.speeds = Draws(cluster, load).speeds if self.when_free else draws.speeds
+        self.rounds = RoundWindows(load, load.attendance, self.speeds) if load.attendance else None
+        self._draws = draws
+        self._resizes_draws = bool(self.rounds) and not single
         self.compute = [draws.windows(k, self._follow_clients(k)) for k in ids]
         self.factors = [draws.factors(k, self._follow_clients(k)) for k in ids]
         self.factor = [1.0] * load.workers  # on the seconds of the window under way
@@ -173,7 +177,10 @@ class Workers:
         redo, taken = self.redo[worker], self.taken[worker]
         seconds = 0.0
         for _ in range(draws):
-            taken.append(redo.popleft() if redo else next(self.compute[worker]))
+            if self._resizes_draws:
+                taken.append(self._draw_for_round(worker))
+            else:
+                taken.append(redo.popleft() if redo else next(self.compute[worker]))
             seconds += self.factor[worker] * taken[-1][1]
         if self.overlap:
             hidden = 0.0 if self.returned[worker] else min(now - self.ended[worker], self.overlap * seconds)
@@ -191,6 +198,22 @@ class Workers:
             return self.fail(worker, failed_s, failed_s + self._cluster.detection_s, back_s)
         self.uptime[worker] = uptime - seconds
         return (now + seconds, worker, STEP) if self.when_free else self.commit(worker, now + seconds)
+
+    def _draw_for_round(self, worker: int) -> tuple[int, float]:
+        """Return the steps and the seconds of a window whose length may differ from that of the worker's own count."""
+        redo = self.redo[worker]
+        drawn_steps, seconds = redo.popleft() if redo else next(self.compute[worker], (0, 0.0))
+        steps = self._count_most_steps(worker)
+        if steps != drawn_steps:
+            seconds = self._draws.time_window(worker, self.sequence[worker], steps)
+        return steps, seconds
+
+    def _count_most_steps(self, worker: int) -> int:
+        """Return the steps of the window under way, unless it ends early."""
+        if self.rounds is None:
+            return length(self.until, self.window, self.sequence[worker], self.speeds[worker], self.left[worker])
+        steps = self.rounds.count_steps(worker, self.clients)
+        return steps if self._counts_rounds else min(steps, self.left[worker])
 
     def _leave(self, worker: int, now: float, start_s: float, end_s: float) -> Event:
         """Let an absence cut off the window that is under way at time `now`. Nobody expects a late joiner."""
@@ -239,8 +262,7 @@ class Workers:
 
     def full(self, worker: int) -> bool:
         """Return whether the window under way has all its steps, each drawn by itself."""
-        most = length(self.until, self.window, self.sequence[worker], self.speeds[worker], self.left[worker])
-        return len(self.taken[worker]) >= most
+        return len(self.taken[worker]) >= self._count_most_steps(worker)
 
     def commit(self, worker: int, now: float) -> Event:
         """End the window at time `now`, and send the commit."""

@@ -145,6 +145,32 @@ def _has_returning_workers(settings: Settings) -> bool:
     return bool(settings.get("cluster.failures.mean_time_s")) and (has_state or has_clock)
 
 
+def _has_own_optimizer(settings: Settings) -> bool:
+    return str(settings.get("optimizer.name")) not in descriptions("optimizer")
+
+
+def _depends_on_attendance(settings: Settings) -> bool:
+    """Return whether a shared budget, a schedule or planned windows may meet rounds that lack workers or steps."""
+    is_real = settings.get("launcher.name") == "ray"
+    has_outages = not is_real and any(settings.get(f"cluster.failures.{key}") for key in ("trace", "mean_time_s"))
+    name = settings.get("optimizer.name")
+    if settings.get("budget") == "shared":
+        may_shrink = has_outages or (is_real and settings.get("launcher.on_worker_loss") == "continue")
+        may_differ = _has_own_optimizer(settings) or (name == "fednova" and bool(settings.get("optimizer.dynamic")))
+        return may_shrink or may_differ
+    may_plan_windows = name == "post_local" or _has_own_optimizer(settings)
+    return has_outages and (may_plan_windows or settings.get("schedule.name", "constant") != "constant")
+
+
+def _tracks_gradients_over_absences(settings: Settings) -> bool:
+    is_traced = settings.get("launcher.name") != "ray" and bool(settings.get("cluster.failures.trace"))
+    return is_traced and str(settings.get("compression.name")).startswith("ef21")
+
+
+def _samples_for_own_optimizer(settings: Settings) -> bool:
+    return _has_own_optimizer(settings) and settings.get("clients.share", 1) != 1
+
+
 SWITCHES = {
     "legacy_kernels": Switch(_has_large_kernels, True),
     "clients.legacy": Switch(_has_unequal_clients, True),
@@ -222,6 +248,15 @@ LIGHTNING_SEMANTICS = Correction(
     _has_own_model,
     "all layers of a Lightning module train in training mode, and whatever its validation_step returns is a loss",
 )
+ABSENT_WORKERS = Correction(
+    "0.8",
+    _depends_on_attendance,
+    "with absent workers, a schedule may end before the run, a worker follows its own plan of windows, and a shared "
+    "budget is exceeded",
+)
+KEPT_ESTIMATES = Correction(
+    "0.8", _tracks_gradients_over_absences, "EF21 clears its estimate of the gradient after every missed round"
+)
 #: these change at most the rounding of sound runs, so they are not among the `CORRECTIONS` that warn and set rows apart
 SHORT_RUNS = Correction("0.6", lambda settings: False, "short simulations are vectorized")
 UNBATCHED_CHAINS = Correction("0.6", lambda settings: False, "short windows of large replicas are computed one by one")
@@ -247,6 +282,8 @@ CORRECTIONS = (
     OWN_EVALUATION,
     RETURNING_WORKERS,
     LIGHTNING_SEMANTICS,
+    ABSENT_WORKERS,
+    KEPT_ESTIMATES,
 )
 
 

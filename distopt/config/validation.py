@@ -158,7 +158,6 @@ def _refused(plain: Mapping[str, Any], *, sound: bool) -> list[str]:
     from distopt.models import hf
     from distopt.optimizers import local, schedules
     from distopt.optimizers.parts.fragments import check_overlap
-    from distopt.rules import modes
     from distopt.training.checks import support
 
     def rules() -> None:
@@ -170,7 +169,7 @@ def _refused(plain: Mapping[str, Any], *, sound: bool) -> list[str]:
             overlap = check_overlap(bare.worker, bare.synchrony.overlap, plain["optimizer"]["window"])
             if overlap and WRAPPED_RULES.is_in(plain["release"]) and not plain["fragments"]["overlap"]:
                 raise ConfigError(f"optimizer={name}: Synchrony.{overlap}")
-            support.require(plain, modes.select(plain, peers=bool(bare.peers), regions=bool(bare.above)))
+            support.require(plain, bare)
         if plain["dataset"].get("partition") != "key":  # else the data tell how many workers there are
             checked = plain if sound else {**plain, **_select_known_keys(plain), "clients": None}
             optimizers.topology_of(plain, optimizers.from_config(checked, optax.identity()))

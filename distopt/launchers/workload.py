@@ -52,6 +52,7 @@ def workload(experiment: Experiment) -> Workload:
         window=experiment.budget.window,
         steps=experiment.budget.own_limits.steps,
         shared_steps=experiment.budget.shared_steps,
+        attendance=experiment.budget.attendance,
         synchrony=rules.synchrony,
         until=rules.worker.steps.until,
         bytes_up=sent.up,

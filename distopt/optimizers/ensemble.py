@@ -9,8 +9,9 @@ for the mean of their logits and the best single member (see `training.evaluatio
 array with a leading axis of n. The center stays at the initial parameters. Members start from the same parameters and
 differ by their batches: each has its own shard, or with `dataset.partition=shared` its own order of all samples.
 
-A member that fails starts over from the initial parameters with the rest of its budget. A commit that is not finite is
-not stored: the server keeps the member's last finite parameters.
+In simulation, a member that fails continues from its last commit. On Ray, a replaced member starts over from the
+initial parameters with the rest of its budget. A commit that is not finite is not stored: the server keeps the member's
+last finite parameters.
 
 Source: J. Hermans, dist-keras, class `EnsembleTrainer`.
 Differences: dist-keras's trainer reads settings that it never sets, and cannot run. Its members also start from common

@@ -151,6 +151,15 @@ def _span(duration: float, clock: Clock) -> Any:
 ENDLESS = ("warmup", "inverse_sqrt", "inverse_time", "step")  # whose `_factor` needs the length only for shares
 
 
+def is_stretched(settings: Mapping[str, Any]) -> bool:
+    """Return whether the learning rates of the configuration group `schedule` depend on the size of the budget."""
+    if settings["name"] == "constant":
+        return False
+    durations = [*(settings.get(key, 0) for key in DURATIONS), *settings.get("milestones", ())]
+    is_absolute = settings["name"] in ENDLESS and not any(0 < duration < 1 for duration in durations)
+    return settings["clock"] == "share" or not (settings["length"] or is_absolute)
+
+
 def _factor(name: str, given: Mapping[str, Any]) -> Callable[[Clock], jax.Array]:
     """Return f of a schedule."""
     warmup, final = float(given["warmup"]), given.get("final", 1.0)

@@ -19,7 +19,7 @@ from distopt.rules.periodic import Periodic
 from distopt.rules.pytrees import Message, Params, Reply, State
 from distopt.rules.server import NOBODY, Commits, Links, ServerRule, Update
 from distopt.rules.synchrony import ALL, ASYNCHRONOUS, BARRIER, Synchrony
-from distopt.rules.windows import Judged, Planned, Until, WhenFree
+from distopt.rules.windows import Judged, Planned, Until, WhenFree, are_equal
 from distopt.rules.worker import (  # noqa: F401 - pickled rules of stored runs name them here
     Adopted,
     Client,
@@ -154,6 +154,18 @@ class DistributedOptimizer(NamedTuple):
     def keeps_more(self) -> bool:
         """Whether what is evaluated and kept depends on the state of the server rule."""
         return any(part is not None for part in (self.result, self.carried, self.average))
+
+    def is_lockstep(self, workers: int, window: int) -> bool:
+        """Return whether all workers take part in every round, with windows of one length."""
+        if not are_equal(self.worker.steps.until, window):
+            return False
+        if self.peers is not None:
+            return isinstance(self.peers, Rounds)
+        if self.above is None:
+            return self.synchrony.barrier(workers)
+        regions = self.synchrony.groups or 1
+        has_regional_barriers = self.synchrony.quorum >= -(-workers // regions)
+        return has_regional_barriers and self.above.waits and self.above.rules.synchrony.barrier(regions)
 
     def wrapped(self, server: ServerRule, **others: Any) -> "DistributedOptimizer":
         """Return the optimizer with a server rule whose state has the former one in its field `rule`."""

@@ -13,6 +13,7 @@ class Planned(NamedTuple):
     The speed is in local steps per second relative to the fastest worker, in (0, 1].
     """
     of_rate: Callable[[int, int, Callable[[int], float]], int] | None = None  # see `by_rate`
+    at_step: Callable[[int, int], int] | None = None  # set by a run: `of_rate` with the run's learning rates
 
     @staticmethod
     def by_rate(length: Callable[[int, int, Callable[[int], float]], int]) -> "Planned":
@@ -75,6 +76,11 @@ def count(until: Until, window: int, speed: float, budget: int) -> int:
     if plan_of(until):
         return sum(1 for _ in lengths(until, window, speed, budget))
     return -(-budget // window)
+
+
+def are_equal(until: Until, window: int) -> bool:
+    """Return whether the windows of one number have the same length on every worker."""
+    return not isinstance(until, Judged | WhenFree) and not depends_on_speed(until, window)
 
 
 def depends_on_speed(until: Until, window: int) -> bool:

@@ -14,7 +14,7 @@ import numpy as np
 from distopt.errors import ResultsError
 from distopt.launchers.inprocess.engine_plan import plan_engine
 from distopt.launchers.interface import load_launcher
-from distopt.optimizers.schedules import DURATIONS, ENDLESS
+from distopt.optimizers.schedules import is_stretched
 from distopt.records import ANSWERED, COLUMNS, Checkpoint
 from distopt.runs import checkpoints
 from distopt.schema import BUDGETS, SAMPLE_BUDGETS
@@ -50,10 +50,14 @@ def count_shared_commits(longer: Experiment, run: "Run") -> int:
     new_limits = longer.budget.own_limits.steps
     room = np.minimum(old_limits, new_limits) - count_margin(longer.budget)
     room = np.where(old_limits == new_limits, np.inf, room)
-    if (room < 0).any() or _changes_engine(shorter, longer):
+    shared_room = min(shorter.budget.uncut_steps, longer.budget.uncut_steps)
+    if shorter.budget.shared_steps == longer.budget.shared_steps:
+        shared_room = np.inf
+    if (room < 0).any() or shared_room < 0 or _changes_engine(shorter, longer):
         return -1
     taken_by_then = run.commits.groupby("worker")["steps"].cumsum().to_numpy()
-    return int(next(iter(np.flatnonzero(taken_by_then > room[workers])), len(workers)))
+    is_too_late = (taken_by_then > room[workers]) | (steps.cumsum() > shared_room)
+    return int(next(iter(np.flatnonzero(is_too_late)), len(workers)))
 
 
 def count_margin(budget: Budget) -> int:
@@ -92,11 +96,7 @@ def _find_obstacle(longer: Experiment, run: "Run", taken: np.ndarray) -> str | N
 def _find_changed_schedule(shorter: Experiment, longer: Experiment) -> str | None:
     """Return why the longer run would have had other learning rates so far; None if it would have had the same."""
     schedule = longer.config["schedule"]
-    if schedule["name"] == "constant" or shorter.budget.reach == longer.budget.reach:
-        return None
-    durations = [*(schedule.get(key, 0) for key in DURATIONS), *schedule.get("milestones", ())]
-    is_absolute = schedule["name"] in ENDLESS and not any(0 < duration < 1 for duration in durations)
-    if (schedule["length"] or is_absolute) and schedule["clock"] != "share":
+    if not is_stretched(schedule) or shorter.budget.reach == longer.budget.reach:
         return None
     return (
         f"schedule={schedule['name']} is stretched over the budget, so a longer run has other learning rates from its "

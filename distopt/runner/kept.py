@@ -125,8 +125,10 @@ class ActiveRun:
     def _note_progress(self, news: News) -> None:
         """Keep the last checkpoint before a worker's last window, from which a longer run can continue."""
         budget, window = self.experiment.budget.own_limits.steps, self.experiment.budget.window
+        uncut_updates = self.experiment.budget.uncut_steps / (len(budget) * window)
         self._nears_end = self._nears_end or any(
-            row["sequence"] * window + self._margin > budget[row["worker"]] for row in news.commits
+            row["sequence"] * window + self._margin > budget[row["worker"]] or row["update"] > uncut_updates
+            for row in news.commits
         )
         if news.checkpoint and not self._nears_end:
             self._recorder.spared = news.checkpoint.update
@@ -215,7 +217,7 @@ def _info(experiment: Experiment, clock: str) -> dict[str, Any]:
         "shard_sizes": [len(shard) for shard in experiment.problem.shards] if data else None,
         "local_steps": int(experiment.budget.steps.sum()) if experiment.budget.limited else None,
         "worker_steps": experiment.budget.steps.tolist() if _can_finish_early(experiment) else None,
-        "can_share_budget": "sharing" not in support.REFUSED[experiment.mode],
+        "can_share_budget": "sharing" not in support.list_refused(experiment.config, experiment.method.optimizer),
         "after_loss": experiment.method.optimizer.after_loss,
         **_describe_trace(experiment.config),
         "warnings": [],

@@ -30,12 +30,13 @@ from distopt.training.pipeline.outages import list_outages
 from distopt.training.pipeline.stages import build_exchange
 from distopt.training.plan import origin, rounds, teacher
 from distopt.training.plan.budget import UNLIMITED, Budget
-from distopt.training.plan.division import by_key, divide, share_budget, whole_portions
+from distopt.training.plan.division import by_key, divide, whole_portions
 from distopt.training.plan.experiment import Experiment
 from distopt.training.plan.layout import read_layout
 from distopt.training.plan.loading import loaded, tokenizer
 from distopt.training.plan.method import Method
 from distopt.training.plan.problem import Problem
+from distopt.training.plan.sharing import expect_absences, share_budget
 from distopt.training.plan.weights import Weights
 
 SPARSE = 2**20  # padded values of the sparse samples that are evaluated together
@@ -158,7 +159,8 @@ def _draft(
         may_miss_rounds=barrier and not (optimizer.peers or optimizer.above) and bool(list_outages(config)),
     )
     if config["budget"] == "shared":
-        budget = share_budget(budget)
+        budget = share_budget(config, budget, optimizer)
+    budget = expect_absences(config, budget, optimizer)
     peering = peered(config, optimizer, workers)
     method = Method(local, optimizer, peering=peering, resets_on_pull=config["local"]["on_pull"] == "reset")
     return Experiment(config, Problem(data, model, shards, layout), method, budget)

@@ -92,6 +92,7 @@ class Single:
             guarded=experiment.guarded,
             peering=experiment.method.peering,
             keeps_reply=self._returns.needs_reply,
+            departing=experiment.budget.departing,
         )
 
     def _warm_up_servers(self, layout: Shapes) -> None:

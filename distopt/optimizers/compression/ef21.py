@@ -7,8 +7,8 @@ settle, differences vanish, and with them what compression leaves out: workers w
 minimum, where error feedback stops at a distance that grows with the learning rate.
 
 The server keeps eᵏ for every worker, n copies of the parameters, so that any rule can fold them. The first commit of a
-worker, or of one that has started over from the center, says in one byte that eᵏ begins at 0. Each side adds up by
-itself, so the two eᵏ agree to rounding.
+worker, or of one that has crashed or was refused, says in one byte that eᵏ begins at 0. Each side adds up by itself,
+so the two eᵏ agree to rounding.
 
 Sources: P. Richtárik, I. Sokolov, I. Fatkhullin, "EF21", 2021 (arXiv:2106.05203). I. Fatkhullin, A. Tyurin, P.
 Richtárik, "Momentum Provably Improves Error Feedback!", 2023 (arXiv:2305.15155).
@@ -43,6 +43,10 @@ class Sender(NamedTuple):
     estimate: Params  # e
     momentum: Params  # v; () if μ = 0
     first: jax.Array
+
+    def restore_intact(self, before: "Sender") -> "Sender":
+        """Return the state with its former estimate, which the server still has; see `restore_intact_state`."""
+        return before._replace(rule=self.rule)
 
 
 class Receiver(NamedTuple):

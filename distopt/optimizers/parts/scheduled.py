@@ -17,6 +17,7 @@ from distopt.rules import (
     Update,
     Window,
 )
+from distopt.rules.pacing import Pacing
 from distopt.trees import repeated
 
 
@@ -28,7 +29,12 @@ class Counted(NamedTuple):
 
 
 def moved(
-    optimizer: DistributedOptimizer, schedule: Schedule, length: float, rate: float, steps_per_update: int | None = None
+    optimizer: DistributedOptimizer,
+    schedule: Schedule,
+    length: float,
+    rate: float,
+    steps_per_update: int | None = None,
+    commit_pacing: Pacing | None = None,
 ) -> DistributedOptimizer:
     """Return the optimizer with f(s) times the moves of its center: θ̃ ← θ̃ + f(s) (θ̃' − θ̃), s the updates so far.
 
@@ -41,6 +47,7 @@ def moved(
         length: T, in updates.
         rate: η, for the record alone: the metric `rate` is η f(s).
         steps_per_update: s counts the local steps of all commits, in this unit; None: it counts every update as one.
+        commit_pacing: s follows from the number of commits instead.
 
     Raises:
         ValueError: as the rules are traced, if replies are anything but the center.
@@ -59,12 +66,24 @@ def moved(
         if steps_per_update:
             now /= steps_per_update
             advance = _sum_steps(commits)
+        elif commit_pacing:
+            now = _locate_total(commit_pacing, state.total)
+            is_ignored = jnp.isin(commits.worker, jnp.array([NOBODY, *commit_pacing.ignored], jnp.int32))
+            advance = jnp.sum(~is_ignored).astype(jnp.int32)
         f = schedule.factor(Clock(now, 1.0, float(length)))
         scaled = jax.tree.map(lambda new, old: old + (f * (new - old)).astype(old.dtype), result.center, center)
         told = {**result.metrics, "clock": now, "rate": rate * f}
         return result._replace(center=scaled, state=Counted(result.state, state.total + advance), metrics=told)
 
     return optimizer.wrapped(server.around(init, update))
+
+
+def _locate_total(pacing: Pacing, total: jax.Array) -> jax.Array:
+    """Return the position of `Pacing.locate` for a traced total; a whole position is exact."""
+    totals, positions, workers = (jnp.array(field, jnp.int32) for field in pacing[:3])
+    stretch = jnp.sum(totals <= total) - 1
+    whole, rest = jnp.divmod(total - totals[stretch], workers[stretch])
+    return (positions[stretch] + whole + rest / workers[stretch]).astype(jnp.float32)
 
 
 def _sum_steps(commits: Commits) -> jax.Array:

@@ -66,7 +66,7 @@ def _list_problems(bare: Experiment) -> Iterator[str]:
         config = changed(bare.config, {OVERLAP: overlap})
         problems = support.conflicts(config, rules.synchrony)
         try:
-            support.require(config, bare.mode)
+            support.require(config, rules)
         except ConfigError as error:
             problems += error.problems
         yield from (problem.replace(OVERLAP, "Synchrony.overlap") for problem in problems)

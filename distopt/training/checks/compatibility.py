@@ -32,7 +32,7 @@ from distopt.trees import paths
 def require_compatible(draft: Experiment, *, model: bool = True) -> None:
     """Raise ConfigError with all that does not fit together; without `model`, that is only a number of parameters."""
     config, task, optimizer = draft.config, draft.problem.model, draft.method.optimizer
-    require(config, draft.mode)  # for programs that have changed a configuration since `validate`
+    require(config, optimizer)  # for programs that have changed a configuration since `validate`
     problems = _of_model(config, task, optimizer) + _odd_norms(config, task, draft.problem.layout) if model else []
     if problems := problems + _of_settings(config, draft.problem.dataset, task, optimizer):
         raise ConfigError(problems)

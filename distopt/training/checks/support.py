@@ -4,7 +4,7 @@ from collections.abc import Callable, Mapping
 from typing import Any, NamedTuple
 
 from distopt.errors import ConfigError
-from distopt.rules import modes
+from distopt.rules import DistributedOptimizer, modes
 from distopt.rules.modes import ModeName
 from distopt.rules.synchrony import Synchrony
 from distopt.settings import flat
@@ -24,6 +24,7 @@ class Refusal(NamedTuple):
     reason: str
     simulated: bool = False  # whether simulation has it all the same
     real: bool = False  # whether Ray has it all the same
+    in_lockstep: bool = False  # whether optimizers have it whose workers all take part in every round
 
 
 class Conflict(NamedTuple):
@@ -90,7 +91,7 @@ REFUSED: dict[ModeName, dict[str, Refusal]] = {
         "average": Refusal("only a simulation averages the global center", simulated=True),
         "statistics": Refusal("it has a server in each region, and none has the statistics of all"),
         "clock": Refusal("it has regional servers and no global step count"),
-        "sharing": Refusal("it has regional servers and no global step count"),
+        "sharing": Refusal("its regions have no common rounds, and no global step count", in_lockstep=True),
         "sampling": Refusal("its regions have no common rounds to sample for"),
         "weighting": Refusal("its global server gives all regions the same weight"),
     },
@@ -108,7 +109,7 @@ REFUSED: dict[ModeName, dict[str, Refusal]] = {
         ),
         "statistics": Refusal("it is decentralized, and no server keeps them"),
         "clock": Refusal("it is decentralized and has no global step count"),
-        "sharing": Refusal("it is decentralized and has no global step count"),
+        "sharing": Refusal("its workers have no common rounds, and no global step count", in_lockstep=True),
         "sampling": Refusal("it is decentralized, and has no server to sample clients for its rounds"),
         "weighting": Refusal("it is decentralized, and its topology sets the weights"),
         "epochs": Refusal("it is decentralized, and neighbours take equally long windows"),
@@ -166,13 +167,28 @@ CONFLICTS = (
 )
 
 
-def require(config: Mapping[str, Any], mode: ModeName) -> None:
+def list_refused(config: Mapping[str, Any], optimizer: DistributedOptimizer) -> dict[str, Refusal]:
+    """Return the features that an optimizer lacks in its mode and with the configured launcher."""
+    is_real = config["launcher"]["name"] == "ray"
+    return {
+        name: refusal
+        for name, refusal in REFUSED[_select_mode(config, optimizer)].items()
+        if not (refusal.real if is_real else refusal.simulated)
+        and not (refusal.in_lockstep and optimizer.is_lockstep(config["workers"], config["optimizer"]["window"]))
+    }
+
+
+def _select_mode(config: Mapping[str, Any], optimizer: DistributedOptimizer) -> ModeName:
+    return modes.select(config, peers=bool(optimizer.peers), regions=bool(optimizer.above))
+
+
+def require(config: Mapping[str, Any], optimizer: DistributedOptimizer) -> None:
     """Raise ConfigError for everything that a mode lacks, each with the nearest combinations that work."""
     given, real, problems = flat(config), config["launcher"]["name"] == "ray", []
+    mode = _select_mode(config, optimizer)
     asked, leave = spelled(config, mode)
-    for name, refusal in REFUSED[mode].items():
-        feature = FEATURES[name]
-        if not (refusal.real if real else refusal.simulated) and (off := _find_remedy(given, feature)):
+    for name, refusal in list_refused(config, optimizer).items():
+        if off := _find_remedy(given, FEATURES[name]):
             ways = [_words(off), *filter(None, [leave, "launcher=sim" * refusal.simulated])]
             problems.append(f"{_words(off, given)} {asked}: {refusal.reason}; set {', or '.join(ways)}")
     reason, others = EXCLUDED.get(mode, ("", {}))

@@ -117,6 +117,15 @@ def _warn_on_ray(experiment: Experiment) -> list[str]:
         return []
     if trace := config["cluster"]["failures"].get("trace"):
         warnings.append(f"cluster.failures.trace={trace}: real workers ignore it; add launcher=sim")
+    if (
+        experiment.mode == "gossip"
+        and config["budget"] == "shared"
+        and config["launcher"]["on_worker_loss"] == "continue"
+    ):
+        warnings.append(
+            "launcher.on_worker_loss=continue budget=shared: in gossip nobody takes the steps of a lost worker; set "
+            "launcher.on_worker_loss=replace if these matter"
+        )
     if cohorts and cohorts.apart and cohorts.clients % cohorts.size and cohorts.clients < EVEN_POOL * cohorts.size:
         pool = cohorts.clients // cohorts.size
         warnings.append(

@@ -110,4 +110,4 @@ def _unroll(length_at: Callable[[int, int, Rates], int], rates: Rates, named: st
             ends[window, number] = first_step + choose_length(window, first_step)
         return ends[window, sequence] - ends.get((window, sequence - 1), 0)
 
-    return Planned(count_steps)
+    return Planned(count_steps, at_step=choose_length)

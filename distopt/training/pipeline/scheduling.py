@@ -13,6 +13,7 @@ from distopt.optimizers.parts import scheduled
 from distopt.optimizers.schedules import Schedule
 from distopt.rules import DistributedOptimizer
 from distopt.rules.layout import NO_LAYOUT, Layout
+from distopt.rules.pacing import Pacing
 from distopt.rules.windows import depends_on_speed
 from distopt.training.pipeline.factories import Build, once, rules_of
 
@@ -27,6 +28,7 @@ def apply_schedule(
     build: Build = once,
     layout: Layout = NO_LAYOUT,
     steps_per_update: int | None = None,
+    commit_pacing: Pacing | None = None,
 ) -> Followed:
     """Return what workers run, the rules, and the schedule where workers follow one.
 
@@ -38,6 +40,7 @@ def apply_schedule(
         build: how parts are made.
         layout: of the model's parameters.
         steps_per_update: see `Budget.steps_per_update`.
+        commit_pacing: see `Budget.commit_pacing`.
 
     Raises:
         ConfigError: a schedule that does not suit the optimizer, or is longer than the budget.
@@ -71,7 +74,7 @@ def apply_schedule(
     try:
         if clock == "updates":
             rate = _server_rate(config) if at_server else 1.0
-            moved = build(scheduled.moved, optimizer, schedule, length, rate, steps_per_update)
+            moved = build(scheduled.moved, optimizer, schedule, length, rate, steps_per_update, commit_pacing)
             return optimizer.local or method, moved, None
         method = build(local.build, config["local"], True, layout, config["release"])
         rules = build(optimizers.from_config, rules_of(config), method, layout)

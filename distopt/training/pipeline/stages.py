@@ -17,6 +17,7 @@ from distopt.optimizers.parts.federated import unweighable
 from distopt.optimizers.schedules import Schedule
 from distopt.rules import DistributedOptimizer, Statistic
 from distopt.rules.layout import NO_LAYOUT, Layout
+from distopt.rules.pacing import Pacing
 from distopt.settings import ARGUMENTS, changed
 from distopt.training.pipeline import debugging, statistics
 from distopt.training.pipeline.averaging import with_average
@@ -61,6 +62,7 @@ class Source(NamedTuple):
     statistics: tuple[Statistic, ...] = ()  # that commits carry
     layout: Layout = NO_LAYOUT  # of the parameters, if anything reads it
     steps_per_update: int | None = None  # see `Budget.steps_per_update`; unused without a schedule
+    commit_pacing: Pacing | None = None  # see `Budget.commit_pacing`; the same
 
     def build_rules(self, build: Build = once) -> Rules:
         """Return the rules with all their wrappers."""
@@ -84,7 +86,7 @@ class Source(NamedTuple):
         code = plugins.version({group: config[group] for group in ARGUMENTS})
         return (
             code,
-            json.dumps([*rules, reach, self.steps_per_update], sort_keys=True),
+            json.dumps([*rules, reach, self.steps_per_update, self.commit_pacing], sort_keys=True),
             tuple(names),
             self.statistics,
             self.layout,
@@ -100,7 +102,14 @@ class Source(NamedTuple):
 
 def _follow_schedule(source: Source, rules: Rules, build: Build) -> Rules:
     scheduled = apply_schedule(
-        source.config, rules.local, rules.optimizer, source.reach, build, source.layout, source.steps_per_update
+        source.config,
+        rules.local,
+        rules.optimizer,
+        source.reach,
+        build,
+        source.layout,
+        source.steps_per_update,
+        source.commit_pacing,
     )
     return Rules(*scheduled)
 

@@ -7,10 +7,13 @@ import numpy as np
 
 from distopt.optimizers.schedules import CLOCKS
 from distopt.rules import windows
+from distopt.rules.pacing import Pacing
 from distopt.rules.synchrony import Synchrony
 from distopt.rules.windows import Judged, Until, WhenFree
 from distopt.settings import MOST
+from distopt.training.plan.attendance import Attendance, cut_window
 from distopt.training.plan.cohorts import Cohorts
+from distopt.training.plan.progress import Progress
 
 UNLIMITED = 2**31 - 1  # local steps of a worker that no budget limits
 
@@ -29,6 +32,8 @@ class Budget(NamedTuple):
     speeds: tuple[float, ...] = ()  # of each worker relative to the fastest, in (0, 1]; (): not known, taken as 1
     is_shared: bool = False  # workers have no limits of their own, and the server counts the steps of all
     may_miss_rounds: bool = False  # a barrier's workers may be absent, so that their own steps differ from the rounds'
+    attendance: Attendance | None = None  # None: the windows and the schedule of a worker follow its own count
+    commit_pacing: Pacing | None = None  # of a schedule that counts updates or rounds; None: each counts as one
 
     @property
     def workers(self) -> int:
@@ -61,7 +66,19 @@ class Budget(NamedTuple):
     @property
     def steps_per_update(self) -> int | None:
         """The local steps that count as one update in the schedule of a shared budget: a quorum of full windows."""
-        return self.window * self.quorum if self.is_shared else None
+        return self.window * self.quorum if self.is_shared and not self.commit_pacing else None
+
+    @property
+    def departing(self) -> tuple[int, ...]:
+        """The workers that `Progress` counts apart; see `Attendance.departing`."""
+        return self.attendance.departing if self.attendance else ()
+
+    @property
+    def uncut_steps(self) -> float:
+        """The steps of all workers up to which the next round is not cut short by a shared budget."""
+        if not (self.shared_steps and self.attendance and self.attendance.cuts_last_round):
+            return math.inf
+        return self.shared_steps - self.workers * self.window
 
     @property
     def has_local_epochs(self) -> bool:
@@ -91,6 +108,16 @@ class Budget(NamedTuple):
             return min(int(self.cohorts.windows[client]), remaining)
         return windows.length(self.until, self.window, sequence, self.read_speed(worker), remaining)
 
+    def count_next_steps(self, worker: int, sequence: int, remaining: int, progress: Progress) -> int:
+        """Return the same for a worker that knows this progress. A simulation has the last word on a cut window."""
+        attendance = self.attendance
+        if attendance is None or self.has_local_epochs:
+            return self.count_window_steps(worker, sequence, remaining)
+        steps = attendance.plan_window(self.until, self.window, self.read_speed(worker), progress)
+        if attendance.cuts_last_round and (total := self.shared_steps):
+            steps = cut_window(steps, steps * attendance.expect_round_size(progress), total - progress.used_steps)
+        return min(steps, remaining)
+
     def read_speed(self, worker: int) -> float:
         """Return a worker's local steps per second relative to the fastest worker's, in (0, 1]."""
         return self.speeds[worker] if self.speeds else 1.0
@@ -119,8 +146,9 @@ class Budget(NamedTuple):
             "samples": int(self.steps.sum()) * self.batch_size,
             "updates": self._count_updates(),
         }
-        if self.shared_steps and self.steps_per_update:
+        if self.shared_steps:
             reach["steps"] = math.ceil(self.shared_steps / self.workers)
+        if self.shared_steps and self.steps_per_update:
             reach["updates"] = math.ceil(self.shared_steps / self.steps_per_update)
         return reach
 

@@ -35,16 +35,21 @@ class ScheduleClock:
         if budget.has_local_epochs and self._follows_rounds:
             return self._read_by_rounds(worker, number, progress)
         position: float = step
+        pace = 1.0
         end = budget.steps[worker]
-        if budget.is_shared:
+        if budget.attendance and (pacing := budget.attendance.step_pacing):
+            position, workers = pacing.locate(progress.staying_steps)
+            pace = self._expect_present_share(progress, workers)
+            end = self._reach["steps"]
+        elif budget.is_shared:
             position = progress.steps / budget.workers
             end = self._reach["steps"]
         elif budget.may_miss_rounds:
             position = progress.round_steps
             end = self._reach["steps"]
         if self._schedule.clock == "share":
-            return self._make_clock(position / end, 1 / end)
-        return self._make_clock(position, 1)
+            return self._make_clock(position / end, pace / end)
+        return self._make_clock(position, pace)
 
     def _read_by_rounds(self, worker: int, number: int, progress: Progress) -> Clock:
         """Return the clock of local epochs, on which small and large clients pass through the same learning rates."""
@@ -55,9 +60,18 @@ class ScheduleClock:
         pace = round_length / budget.count_window_steps(worker, number + 1, UNLIMITED)
         if budget.is_shared:
             steps_per_unit = budget.shared_steps / end if budget.shared_steps else budget.workers
+            pace *= self._expect_present_share(progress, budget.workers)
             return self._make_clock(progress.steps / steps_per_unit, pace)
-        rounds = progress.updates if budget.may_miss_rounds else number
+        rounds: float = progress.updates if budget.may_miss_rounds else number
+        if budget.attendance and budget.commit_pacing:
+            rounds, workers = budget.commit_pacing.locate(progress.commits)
+            pace *= self._expect_present_share(progress, workers)
         return self._make_clock(rounds * round_length, pace)
+
+    def _expect_present_share(self, progress: Progress, workers: int) -> float:
+        """Return the share of so many workers that the next round is taken to have; the clock runs that much slower."""
+        attendance = self._budget.attendance
+        return min(1.0, attendance.expect_round_size(progress) / workers) if attendance else 1.0
 
     def _make_clock(self, now: float, pace: float) -> Clock:
         length = self._schedule.length or self._reach[str(self._schedule.clock)]

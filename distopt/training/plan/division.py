@@ -12,10 +12,9 @@ from distopt.datasets.sampler import steps_for
 from distopt.errors import ConfigError
 from distopt.optimizers.robust import attackers
 from distopt.rules import DistributedOptimizer
-from distopt.rules.windows import Judged, WhenFree, depends_on_speed
 from distopt.schema.choices import packaged
 from distopt.settings import flat
-from distopt.training.plan.budget import UNLIMITED, Budget
+from distopt.training.plan.budget import UNLIMITED
 
 
 def by_key(config: Mapping[str, Any], data: Dataset | None) -> tuple[Mapping[str, Any], Dataset | None]:
@@ -110,23 +109,6 @@ def steps_of(config: Mapping[str, Any], tokens: int | None, sizes: list[int]) ->
     if config["epochs"] is None or not any(sizes):
         return np.full(workers, UNLIMITED, np.int64)
     return np.array([steps_for(size, config["epochs"], batch) for size in sizes], np.int64)
-
-
-def share_budget(budget: Budget) -> Budget:
-    """Return the budget of `budget=shared`.
-
-    Workers that take equal windows in every round need no counting. They get equal limits, so that their last window is
-    cut short and the total is met.
-    """
-    has_equal_windows = not isinstance(budget.until, Judged | WhenFree) and not depends_on_speed(
-        budget.until, budget.window
-    )
-    is_lockstep = budget.synchrony.barrier(budget.workers) and has_equal_windows and not budget.may_miss_rounds
-    if not is_lockstep:
-        return budget._replace(is_shared=True)
-    if budget.has_local_epochs:  # its workers have equally many rounds already
-        return budget
-    return budget._replace(steps=np.full(budget.workers, -(-budget.steps.sum() // budget.workers), np.int64))
 
 
 def whole_portions(budget: np.ndarray, optimizer: DistributedOptimizer, window: int) -> np.ndarray:

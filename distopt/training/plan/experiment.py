@@ -77,7 +77,10 @@ class Experiment(NamedTuple):
         source = Source(self.config, {}, statistics, self.problem.layout)
         if self.config["schedule"]["name"] == "constant":
             return source
-        return source._replace(reach=self.budget.reach, steps_per_update=self.budget.steps_per_update)
+        budget = self.budget
+        return source._replace(
+            reach=budget.reach, steps_per_update=budget.steps_per_update, commit_pacing=budget.commit_pacing
+        )
 
     @property
     def without_samples(self) -> "Experiment":

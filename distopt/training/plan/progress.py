@@ -1,6 +1,6 @@
 """How far all workers together have trained, as their server counts it."""
 
-from collections.abc import Sequence
+from collections.abc import Collection, Mapping
 from typing import NamedTuple
 
 
@@ -11,15 +11,32 @@ class Progress(NamedTuple):
     steps: int = 0  # local steps of all commits up to the last update, dropped ones included
     round_steps: int = 0  # the longest window of each update, summed
     dropped_steps: int = 0  # since the last update; kept apart, since a replay knows only the version of a pull
+    departing_steps: int = 0  # of `steps`, those of workers that leave for good; the next two leave these workers out
+    commits: int = 0  # of all updates
+    round_size: int = 0  # the commits of the last update
 
     @property
     def used_steps(self) -> int:
         """The local steps that count against a shared budget."""
         return self.steps + self.dropped_steps
 
-    def add_update(self, window_steps: Sequence[int]) -> "Progress":
+    @property
+    def staying_steps(self) -> int:
+        """The local steps of the workers that do not leave for good."""
+        return self.steps - self.departing_steps
+
+    def add_update(self, steps_by_worker: Mapping[int, int], departing: Collection[int] = ()) -> "Progress":
         """Return the progress after an update whose commits have these numbers of local steps."""
-        return Progress(self.updates + 1, self.used_steps + sum(window_steps), self.round_steps + max(window_steps))
+        departing_windows = [steps_by_worker[worker] for worker in departing if worker in steps_by_worker]
+        round_size = len(steps_by_worker) - len(departing_windows)
+        return Progress(
+            updates=self.updates + 1,
+            steps=self.used_steps + sum(steps_by_worker.values()),
+            round_steps=self.round_steps + max(steps_by_worker.values()),
+            departing_steps=self.departing_steps + sum(departing_windows),
+            commits=self.commits + round_size,
+            round_size=round_size,
+        )
 
     def add_dropped(self, steps: int) -> "Progress":
         """Return the progress after a commit that came too late."""

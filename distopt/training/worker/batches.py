@@ -77,7 +77,7 @@ class Itinerary:
     @property
     def ahead(self) -> int:
         """Return the number of steps of the next window."""
-        return self._experiment.budget.count_window_steps(self.worker, self._windows + 1, self.remaining)
+        return self._experiment.budget.count_next_steps(self.worker, self._windows + 1, self.remaining, self.progress)
 
     def next(self, steps: int = 0) -> Batches:
         """Return the next window's batches and advance; `steps`, if not 0, overrides its length."""

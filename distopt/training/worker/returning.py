@@ -5,8 +5,9 @@ from typing import Any, NamedTuple
 import jax
 import jax.numpy as jnp
 
+from distopt.compat.corrections import KEPT_ESTIMATES
 from distopt.rules import Params, Reply, Seat, State
-from distopt.rules.alignment import align_state
+from distopt.rules.alignment import align_state, restore_intact_state
 from distopt.training.pipeline import statistics
 from distopt.training.pipeline.outages import Outage, list_outages
 from distopt.training.pipeline.stages import unwrapped
@@ -47,6 +48,7 @@ class Returns:
         result = experiment.method.optimizer.result
         self._is_member = bool(result and result.members)  # the server then has the parameters of its last commit
         self._keeps_replica = False
+        self._restores_intact_state = KEPT_ESTIMATES.is_in(experiment.config["release"])
         if Outage.MISSED_ROUNDS in outages and budget.clients == budget.workers:
             rules = unwrapped(experiment.config, experiment.problem.layout)
             self._keeps_replica = rules.worker.conserves or self._is_member
@@ -68,7 +70,8 @@ class Returns:
             return before
         kept = _adopt_last_reply(method, before.kept, server) if self.needs_reply else before.kept
         state = restart_worker(method, server.pulled, model, kept)
-        return state._replace(rule=align_state(state.rule, server.version))
+        rule = restore_intact_state(state.rule, kept.rule) if self._restores_intact_state else state.rule
+        return state._replace(rule=align_state(rule, server.version))
 
 
 def _adopt_last_reply(method: Method, kept: LocalState, server: ServerView) -> LocalState:

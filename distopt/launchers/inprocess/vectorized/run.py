@@ -81,6 +81,7 @@ class Batched:
         self._spoiled = False  # whether the last update has made the center non-finite
         self._has_outages = bool(list_outages(experiment.config))
         self._has_barrier = experiment.budget.synchrony.barrier(experiment.workers)
+        self._departing = experiment.budget.departing
         self._returning: tuple[int, ...] = ()  # workers that the update being taken has yet to restart
         self._pool = pool
         self._run = run
@@ -198,10 +199,13 @@ class Batched:
         return rows
 
     def _count_turn(self, commits: tuple[Commit, ...], *, applied: bool) -> None:
-        window_steps = [commit.steps for commit in commits]
+        steps_by_worker = {commit.worker: commit.steps for commit in commits}
         self.version += applied
-        self.samples += sum(window_steps) * self._batch_size
-        self.progress = self.progress.add_update(window_steps) if applied else self.progress.add_dropped(*window_steps)
+        self.samples += sum(steps_by_worker.values()) * self._batch_size
+        if applied:
+            self.progress = self.progress.add_update(steps_by_worker, self._departing)
+        else:
+            self.progress = self.progress.add_dropped(*steps_by_worker.values())
 
     def _share_progress(self, workers: Iterable[int]) -> None:
         """Tell the progress to workers that have just committed or returned."""
@@ -245,12 +249,11 @@ class Batched:
         A window that may be lost is not computed ahead, since it would overwrite the state that its worker keeps.
         """
         worker = itinerary.worker
-        may_be_lost = self._has_outages and worker not in due
-        if may_be_lost and (self._has_barrier or worker in self._returning or not coming.commits_next(worker)):
+        if worker in due:
+            return due[worker]
+        if self._has_outages and (self._has_barrier or worker in self._returning or not coming.commits_next(worker)):
             return None
-        if not self._cut_off:
-            return itinerary.ahead
-        return due.get(worker) or coming.steps(worker)
+        return coming.steps(worker) if self._cut_off else itinerary.ahead
 
     def _apply(self) -> Taking:
         """Take the turns put off; their rows are read later."""

@@ -14,6 +14,7 @@ class Declared:
     update: Callable[..., Any]
     mean_only: bool | None = None
     elementwise: bool | None = None
+    per_client: bool | None = None
 
     def __call__(self, *given: Any, **named: Any) -> Any:
         """Call the update."""

@@ -102,11 +102,7 @@ def _follow_trace(recorded: "Run") -> dict[str, Any]:
     if "region" not in recorded.commits:
         stop["updates"] = (recorded.config.get("stop") or {}).get("updates")
     evaluate = {**recorded.config.get("evaluate", {}), "points": 1, "every": None}
-    settings = {"launcher": launcher, "stop": stop, "evaluate": evaluate}
-    if recorded.config["launcher"]["name"] == "ray":  # whose workers have ignored simulated failures
-        cluster = recorded.config["cluster"]
-        settings["cluster"] = cluster | {"failures": cluster["failures"] | {"mean_time_s": None, "trace": None}}
-    return settings
+    return {"launcher": launcher, "stop": stop, "evaluate": evaluate}
 
 
 def _repeat(recorded: "Run", config: dict[str, Any], tolerance: float | None) -> Verdict:

@@ -31,6 +31,10 @@ class Correction(NamedTuple):
         """Return whether the runs of a release have the corrected behaviour."""
         return release not in RELEASES[: RELEASES.index(self.release)]
 
+    def is_missing_from(self, config: Mapping[str, Any]) -> bool:
+        """Return whether the correction concerns a run, and its release lacks it."""
+        return not self.is_in(read_release(config)) and self.concerns(flat(config))
+
 
 class Switch(NamedTuple):
     """A setting that 0.4 added for one of its corrections."""
@@ -167,8 +171,13 @@ def _tracks_gradients_over_absences(settings: Settings) -> bool:
     return is_traced and str(settings.get("compression.name")).startswith("ef21")
 
 
-def _samples_for_own_optimizer(settings: Settings) -> bool:
-    return _has_own_optimizer(settings) and settings.get("clients.share", 1) != 1
+def _has_own_optimizer_with_absent_clients(settings: Settings) -> bool:
+    has_absent_clients = settings.get("clients.share", 1) != 1 or bool(settings.get("cluster.failures.trace"))
+    return has_absent_clients and _has_own_optimizer(settings)
+
+
+def _may_inherit_per_client(settings: Settings) -> bool:
+    return settings.get("release") == "0.7" and settings.get("clients.share", 1) != 1 and _has_own_optimizer(settings)
 
 
 SWITCHES = {
@@ -257,6 +266,14 @@ ABSENT_WORKERS = Correction(
 KEPT_ESTIMATES = Correction(
     "0.8", _tracks_gradients_over_absences, "EF21 clears its estimate of the gradient after every missed round"
 )
+PRESENT_CENTER = Correction(
+    "0.8",
+    _has_own_optimizer_with_absent_clients,
+    "if a rule's adopt reads the window, a sampled client starts from the center of its previous visit",
+)
+DERIVED_RULES = Correction(
+    "0.8", _may_inherit_per_client, "a rule that replaces the server of a packaged optimizer inherits its per_client"
+)
 #: these change at most the rounding of sound runs, so they are not among the `CORRECTIONS` that warn and set rows apart
 SHORT_RUNS = Correction("0.6", lambda settings: False, "short simulations are vectorized")
 UNBATCHED_CHAINS = Correction("0.6", lambda settings: False, "short windows of large replicas are computed one by one")
@@ -284,6 +301,8 @@ CORRECTIONS = (
     LIGHTNING_SEMANTICS,
     ABSENT_WORKERS,
     KEPT_ESTIMATES,
+    PRESENT_CENTER,
+    DERIVED_RULES,
 )
 
 

@@ -9,7 +9,7 @@ from typing import Any
 
 from omegaconf import DictConfig, OmegaConf
 
-from distopt.compat.corrections import read_release
+from distopt.compat.corrections import RETURNING_WORKERS, read_release
 from distopt.compat.settings import completed, uncorrected
 from distopt.config.identity import IRRELEVANT, list_adjustable
 from distopt.config.overrides import GROUPS, parse
@@ -19,11 +19,13 @@ from distopt.runs import trust
 from distopt.runs.identity import list_paths
 from distopt.runs.moved import relocate
 from distopt.schema import BUDGETS, SAMPLE_BUDGETS
-from distopt.settings import flat, shown
+from distopt.settings import changed, flat, shown
 from distopt.system.files import formats
 from distopt.system.files.untrusted import BROKEN, read_mapping, reason
 
 PLACE = {"output", "name", "seeds", "resume"}  # the run's folder stays where it is
+ABSENCES = "cluster.failures.trace"
+MEAN_TIME = "cluster.failures.mean_time_s"
 
 
 def recorded(overrides: Sequence[str]) -> DictConfig | None:
@@ -111,12 +113,29 @@ def find_stored_run(config: Mapping[str, Any]) -> Path | None:
 
 
 def adopt_stored_run(config: Mapping[str, Any]) -> dict[str, Any]:
-    """Return a located configuration with the release of `find_stored_run`, and with its files where they lie now."""
+    """Return a located configuration with the release of `find_stored_run`, and with its files where they lie now.
+
+    A replay also gets that run's simulated failures.
+    """
     adopted = dict(config)
     if folder := find_stored_run(config):
         with suppress(*BROKEN):  # a damaged folder is reported when it is opened
             stored = read_mapping(folder / "config.yaml")
             adopted["release"] = read_release(stored)
-            as_stored = dict(list_paths(config).items() & list_paths(stored).items())  # others are the user's choice
+            if not config["resume"] and RETURNING_WORKERS.is_in(adopted["release"]):
+                adopted = _adopt_failures(adopted, stored)
+            as_stored = dict(list_paths(adopted).items() & list_paths(stored).items())  # others are the user's choice
             return relocate(adopted, folder, read_mapping(folder / "run.json").get("contents") or {}, as_stored)
     return adopted
+
+
+def _adopt_failures(config: Mapping[str, Any], stored: Mapping[str, Any]) -> dict[str, Any]:
+    """Return a replay's configuration with the failures of its run, which decide how workers return.
+
+    Real workers have ignored them. A trace of absences that the replay names itself is the same one at a new path.
+    """
+    settings = {} if stored["launcher"]["name"] == "ray" else flat(stored)
+    trace = settings.get(ABSENCES)
+    if trace:
+        trace = flat(config).get(ABSENCES) or str(trace)
+    return changed(config, {MEAN_TIME: settings.get(MEAN_TIME), ABSENCES: trace})

@@ -5,8 +5,6 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
-import jax
-
 from distopt.compat.settings import completed
 from distopt.errors import ResultsError
 from distopt.launchers import trace
@@ -22,7 +20,6 @@ from distopt.runs.moved import relocate
 from distopt.schema import Affects, affects
 from distopt.settings import flat
 from distopt.training.building import add_teacher_outputs
-from distopt.training.pipeline.outages import Outage, list_outages
 from distopt.training.plan.experiment import Experiment
 from distopt.training.worker import devices
 from distopt.training.worker.worker_programs import Replica
@@ -47,7 +44,6 @@ def check(experiment: Experiment) -> list[str]:
     stored = relocate(run.config, path, run.info.get("contents") or {})
     if unlike := differences(stored, completed(experiment.config)):
         raise ResultsError(f"launcher.trace={path}: is of another configuration: {'; '.join(unlike)}")
-    _require_same_outages(experiment, stored, path)
     pulls, fetch = pulls_apart(experiment), experiment.method.optimizer.synchrony.fetch
     if staleness.contradictions(recorded.commits, recorded.events, pulls=pulls, fetch=fetch):
         raise ResultsError(
@@ -56,21 +52,6 @@ def check(experiment: Experiment) -> list[str]:
         )
     use_threads_of(run)
     return _spread(experiment)
-
-
-def _require_same_outages(experiment: Experiment, stored: Mapping[str, Any], path: Path) -> None:
-    """Raise ResultsError if workers would return with another state or learning rate than in the recorded run."""
-    recorded = list_outages(completed(stored))
-    configured = list_outages(experiment.config)
-    has_model_state = bool(jax.tree.leaves(experiment.problem.model.initial[1]))
-    has_global_clock = experiment.method.schedule is not None or experiment.config["budget"] == "shared"
-    matters = has_model_state or has_global_clock or Outage.MISSED_ROUNDS in (*recorded, *configured)
-    if recorded != configured and matters:
-        kinds = " and ".join(outage.value for outage in recorded) or "no outages"
-        raise ResultsError(
-            f"launcher.trace={path}: that run simulated {kinds}, which decides how workers return; set "
-            f"cluster.failures as it did, or use `distopt replay {path}`"
-        )
 
 
 def use_threads_of(run: results.Run) -> None:

@@ -91,6 +91,8 @@ def build(
         if not isinstance(part := getattr(optimizer, field), kind):
             told = f"DistributedOptimizer.{field} must be a {kind.__name__}, not {type(part).__name__}"
             raise ConfigError(f"{named}: {told}{plugins.line_of(make)}")
+    if optimizer.per_client is None and optimizer.server.per_client is not None:
+        return optimizer._replace(per_client=optimizer.server.per_client)  # so that it outlasts the run's wrappers
     return optimizer
 
 

@@ -43,5 +43,4 @@ def ace(*, learning_rate: float, forget_after: int | None) -> DistributedOptimiz
         DELTA,
         ServerRule(Table.empty, update).declare(mean_only=False, elementwise=True),
         after_loss=None if forget_after else LASTING + UNLESS,
-        per_client=True,
-    )
+    ).declare_per_client(True)

@@ -77,9 +77,8 @@ def async_diloco(
         return Update(center, DelayedNesterov(velocity, rest, jnp.where(due, 0, since), n))
 
     worker = DELTA._replace(steps=Steps(until=Planned(proportional))) if dynamic else DELTA
-    return DistributedOptimizer(
-        worker, ServerRule(init, update).declare(mean_only=True, elementwise=True), per_client=False
-    )
+    server = ServerRule(init, update).declare(mean_only=True, elementwise=True)
+    return DistributedOptimizer(worker, server).declare_per_client(False)
 
 
 def proportional(window: int, sequence: int, speed: float) -> int:

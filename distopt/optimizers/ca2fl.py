@@ -70,5 +70,4 @@ def ca2fl(*, buffer: int, learning_rate: float) -> DistributedOptimizer:
         ServerRule(init, update).declare(mean_only=False, elementwise=True),
         Synchrony(period=buffer),
         after_loss=LASTING,
-        per_client=True,
-    )
+    ).declare_per_client(True)

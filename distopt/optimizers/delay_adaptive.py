@@ -21,4 +21,4 @@ from distopt.rules import DistributedOptimizer
 def delay_adaptive() -> DistributedOptimizer:
     """Build delay-adaptive asynchronous SGD."""
     server = staleness_weighted(lambda staleness, workers: workers / jnp.maximum(workers, staleness))
-    return DistributedOptimizer(DELTA, server, per_client=False)
+    return DistributedOptimizer(DELTA, server).declare_per_client(False)

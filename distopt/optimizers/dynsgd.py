@@ -37,4 +37,4 @@ def dynsgd(*, weighting: str = "delay_plus_one") -> DistributedOptimizer:
         weighting: the weight w(τ) of a commit, a name from the table above.
     """
     weight = require_choice("weighting", weighting, WEIGHTS)
-    return DistributedOptimizer(DELTA, staleness_weighted(weight), per_client=False)
+    return DistributedOptimizer(DELTA, staleness_weighted(weight)).declare_per_client(False)

@@ -57,8 +57,7 @@ def ensemble() -> DistributedOptimizer:
         ServerRule(init, update).declare(mean_only=False, elementwise=True),
         result=Result(lambda members: members, members=True),
         after_loss="its unfinished member stays in the ensemble",
-        per_client=True,
-    )
+    ).declare_per_client(True)
 
 
 def _go_on(reply: Reply, window: Window, state: State) -> tuple[Params, State]:

@@ -48,5 +48,4 @@ def iag(*, local: optax.GradientTransformation, forget_after: int | None) -> Dis
         GRADIENT,
         ServerRule(init, update).declare(mean_only=False, elementwise=is_elementwise(local)),
         after_loss=None if forget_after else LASTING + UNLESS,
-        per_client=True,
-    )
+    ).declare_per_client(True)

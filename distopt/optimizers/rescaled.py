@@ -57,6 +57,5 @@ def rescaled(*, limit: float | None) -> DistributedOptimizer:
         step = weighted_sum(weight, commits.message)
         return Update(jax.tree.map(jnp.add, center, step), state, metrics={"weight": weight})
 
-    return DistributedOptimizer(
-        DELTA, ServerRule(init, update).declare(mean_only=False, elementwise=True), per_client=True
-    )
+    server = ServerRule(init, update).declare(mean_only=False, elementwise=True)
+    return DistributedOptimizer(DELTA, server).declare_per_client(True)

@@ -115,8 +115,7 @@ def ringleader(*, local: optax.GradientTransformation, forget_after: int | None)
         GRADIENT,
         ServerRule(init, update).declare(mean_only=False, elementwise=is_elementwise(local)),
         after_loss=None if forget_after else f"the center waits for it and stops moving{UNLESS}",
-        per_client=True,
-    )
+    ).declare_per_client(True)
 
 
 def _begin_round(_: Any, tables: tuple[Gathered, Gathered]) -> tuple[Gathered, Gathered]:

@@ -7,12 +7,14 @@ algorithm they belong to. Rules are pure functions; parameters, messages, replie
 """
 
 from collections.abc import Callable
+from dataclasses import replace
 from operator import attrgetter
 from typing import Any, NamedTuple
 
 import optax
 
 from distopt import compat
+from distopt.declarations import declared
 from distopt.rules.evaluated import Carried, Evaluated, Result, Statistic
 from distopt.rules.gossip import Meetings, Needs, Rounds, any_graph
 from distopt.rules.periodic import Periodic
@@ -134,9 +136,11 @@ class DistributedOptimizer(NamedTuple):
     """How a worker that has left still distorts training, in words for a warning; None: the others forget it."""
 
     per_client: bool | None = None
-    """Whether the server rule keeps state for each client; None: guessed from its shapes.
+    """Whether the server rule keeps state for each client; None: as `declare_per_client` says, or else a guess.
 
     With client sampling and no barrier, its `init` then gets the number of all clients, and else the concurrency."""
+
+    inherited_per_client: bool | None = None  # set by `declare_per_client`; only runs of release 0.7 read it
 
     @property
     def pulls_apart(self) -> bool:
@@ -154,6 +158,11 @@ class DistributedOptimizer(NamedTuple):
     def keeps_more(self) -> bool:
         """Whether what is evaluated and kept depends on the state of the server rule."""
         return any(part is not None for part in (self.result, self.carried, self.average))
+
+    def declare_per_client(self, per_client: bool) -> "DistributedOptimizer":
+        """Return the optimizer with `per_client` declared for this very server rule; no other one inherits it."""
+        update = replace(declared(self.server.update), per_client=per_client)
+        return self._replace(server=self.server._replace(update=update), inherited_per_client=per_client)
 
     def is_lockstep(self, workers: int, window: int) -> bool:
         """Return whether all workers take part in every round, with windows of one length."""

@@ -68,7 +68,7 @@ class ServerRule(NamedTuple):
             elementwise: each parameter is updated from its own coordinate of messages and state, whatever array it is
                 in. Then it may be sharded over several servers.
         """
-        return self._replace(update=Declared(self.update, mean_only, elementwise))
+        return self._replace(update=Declared(self.update, mean_only, elementwise, self.per_client))
 
     def around(self, init: Callable[[Params, int], State], update: Callable[..., Update]) -> "ServerRule":
         """Return a rule that wraps this one, and keeps its declarations because it breaks neither."""
@@ -83,3 +83,8 @@ class ServerRule(NamedTuple):
     def elementwise(self) -> bool | None:
         """Whether the update may be sharded; see `declare`."""
         return declared(self.update).elementwise
+
+    @property
+    def per_client(self) -> bool | None:
+        """Whether it keeps state for each client; see `DistributedOptimizer.declare_per_client`."""
+        return declared(self.update).per_client

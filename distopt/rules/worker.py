@@ -66,7 +66,7 @@ class Window(NamedTuple):
     loss: Any = None  # Σ of the window's mini-batch losses, each before its step; shape ()
     statistics: Mapping[str, jax.Array] | None = None  # of θᵏ's model by name, if commits carry them
     client: Client | None = None  # if clients are sampled or weighted
-    rate: Any = None  # η, the learning rate of its first step, with the schedule; shape (); None if the rule pulls
+    rate: Any = None  # η, the learning rate of its first step, with the schedule; shape ()
     number: Any = None  # i = 1, 2, … among the worker's windows, if messages are `periodic`; int32, shape ()
 
 

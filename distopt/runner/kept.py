@@ -30,6 +30,7 @@ from distopt.system.files.atomic import replacing, write_atomically
 from distopt.system.files.lock import Lock
 from distopt.system.files.untrusted import reason
 from distopt.training.checks import support
+from distopt.training.checks.small_rounds import SmallRounds
 from distopt.training.evaluation.constant_loss import compute_constant_loss
 from distopt.training.evaluation.optimum import known
 from distopt.training.evaluation.saving import with_state
@@ -56,6 +57,7 @@ class ActiveRun:
         self._cut = cut
         self.outcome: Outcome | None = None  # once the launcher has reported it
         self._margin, self._nears_end = count_margin(experiment.budget), not checkpoints.wanted(experiment.config)
+        self._small_rounds = SmallRounds(experiment)
         self._info = _info(experiment, clock) | (cut.info if cut else {})
         if together > 1:
             self._info["trained_together"] = together
@@ -113,7 +115,7 @@ class ActiveRun:
 
     def write(self, news: News) -> None:
         """Record news."""
-        for warning in news.warnings:
+        for warning in (*news.warnings, *self._small_rounds.read_commits(news.commits)):
             self.warn(warning)
         self._note_progress(news)
         self._recorder.write(news)
@@ -135,6 +137,8 @@ class ActiveRun:
 
     def finish(self, outcome: Outcome, seconds: Mapping[str, float]) -> "Run":
         """Close everything and return the results."""
+        for warning in self._small_rounds.close_update():
+            self.warn(warning)
         details = {**outcome.details, "peak_memory_bytes": peak_memory()}
         rules = self.experiment.method.optimizer
         try:

@@ -1,6 +1,4 @@
-"""What a worker returns with: a trace in rounds equals sampling, and one brief outage hardly changes the result."""
-
-from contextlib import suppress
+"""What a worker returns with: its state, and the learning rate and the window of its round."""
 
 import numpy as np
 import pytest
@@ -8,24 +6,25 @@ import pytest
 import distopt
 from distopt.cli import main
 from distopt.config import compose, validate
-from distopt.errors import ConfigError, ResultsError
 from distopt.launchers.inprocess import engine_plan
-from distopt.schema.choices import descriptions
 from distopt.training.building import build
 from distopt.training.checks.warnings import warnings_of
-from distopt.training.pipeline.stages import build_exchange
-from tests.absences.tools import CONTINUE, RATE, ROUNDS, WINDOW, build_task, list_overrides, write_trace
-from tests.clients.tools import trained
+from tests.absences.tools import (
+    CONTINUE,
+    COSINE,
+    ENGINES,
+    HALF_ABSENT,
+    RATE,
+    ROUNDS,
+    WINDOW,
+    build_task,
+    list_overrides,
+    write_trace,
+)
+from tests.clients.tools import built, trained
 from tests.marks import mark_repetitions, repetition
 
 pytestmark = pytest.mark.vectorized
-
-COSINE = "schedule=cosine schedule.warmup=0 schedule.final=0"
-PAIRS = [(0, 1), (2, 3), (0, 2), (0, 2), (1, 3), (0, 3), (1, 2)]
-HALF_ABSENT = " ".join(f"{worker},{number},{number + 1}" for number in range(14) for worker in PAIRS[number % 7])
-IN_ROUNDS = ["averaging", "diloco", "easgd", "fedadagrad", "fedadam", "fedavg", "fednova", "fedopt", "fedprox"]
-IN_ROUNDS += ["fedyogi", "post_local", "scaffold", "slowmo", "synchronous"]
-ENGINES = {"single": "launcher.width=1", "batched": "launcher.width=4", "chained": "launcher.width=null"}
 
 
 @pytest.fixture(autouse=True)
@@ -37,59 +36,6 @@ def compute_cosine(position, length):
     return RATE * (1 + np.cos(np.pi * np.asarray(position) / length)) / 2
 
 
-def assert_trace_equals_sampling(tmp_path, overrides, engines):
-    overrides += f" {write_trace(tmp_path, HALF_ABSENT, ROUNDS)}"
-    sampled = trained(build_task(f"{overrides} clients.share=0.5"))
-    for engine in engines:
-        traced = trained(build_task(f"{overrides} {ENGINES[engine]}"))
-        assert traced.vectorized == (engine != "single")
-        assert traced.commits["worker"].tolist() == sampled.commits["client"].tolist()
-        np.testing.assert_allclose(*traced.center.values(), *sampled.center.values(), atol=2e-5, err_msg=engine)
-
-
-def test_the_law_covers_every_optimizer_that_samples_clients_in_rounds():
-    names = set()
-    for name in descriptions("optimizer"):
-        with suppress(ConfigError):
-            _, rules = build_exchange(validate(compose([f"optimizer={name}", "clients.share=0.5"])))
-            names |= {name} if rules.synchrony.barrier(4) else set()
-    assert names == set(IN_ROUNDS)
-
-
-@pytest.mark.parametrize("name", mark_repetitions(IN_ROUNDS, ["scaffold", "easgd"]))
-def test_a_trace_in_rounds_equals_sampling_the_same_clients(tmp_path, name):
-    assert_trace_equals_sampling(tmp_path, f"optimizer={name} local=momentum", ["single", "batched"])
-
-
-@pytest.mark.parametrize(
-    "overrides",
-    [
-        f"optimizer=diloco local=adam compression=topk compression.share=0.5 {COSINE} schedule.length=42",
-        repetition("optimizer=scaffold schedule=wsd schedule.length=42 clients.weighting=samples"),
-        repetition(f"optimizer=fedavg clients.epochs=2 {COSINE} schedule.length=28"),
-        repetition(f"optimizer=synchronous {COSINE}"),
-    ],
-)
-def test_it_does_with_schedules_and_error_feedback_in_every_engine(tmp_path, overrides):
-    assert_trace_equals_sampling(tmp_path, overrides, ENGINES)
-
-
-@pytest.mark.parametrize("name", mark_repetitions(descriptions("optimizer"), ["averaging"]))
-def test_one_brief_outage_hardly_changes_the_result(tmp_path, name):
-    overrides = f"optimizer={name} steps=300 stop.updates=null local.learning_rate=0.02 evaluate.every=10000"
-    try:
-        build_task(annealed := f"{overrides} budget=shared {COSINE}")
-        overrides = f"{annealed} {CONTINUE}"
-    except ConfigError:
-        pass  # it is trained with its own budgets, at a constant rate
-    plain = trained(build_task(overrides))
-    first, last = plain.evals["loss"].iloc[[0, -1]]
-    for engine in ("single", "batched"):
-        disturbed = trained(build_task(f"{overrides} {write_trace(tmp_path, '0,1.5,1.55')} {ENGINES[engine]}"))
-        assert not disturbed.commits["time_s"].equals(plain.commits["time_s"])
-        assert disturbed.evals["loss"].iloc[-1] == pytest.approx(last, abs=0.04 * abs(first - last))
-
-
 @pytest.mark.parametrize("engine", mark_repetitions(ENGINES, ["single"]))
 def test_a_member_of_an_ensemble_continues_from_its_last_commit(tmp_path, engine):
     overrides = f"optimizer=ensemble steps=12 stop.updates=null {ENGINES[engine]}"
@@ -99,12 +45,71 @@ def test_a_member_of_an_ensemble_continues_from_its_last_commit(tmp_path, engine
 
 @pytest.mark.parametrize("engine", mark_repetitions(ENGINES, ["single", "chained"]))
 @pytest.mark.parametrize("clock", mark_repetitions(["null", "share"], ["null"]))
-def test_behind_a_barrier_every_worker_has_the_rate_of_its_round(tmp_path, engine, clock):
+def test_behind_a_barrier_a_schedule_follows_the_steps_of_all_workers(tmp_path, engine, clock):
     trace = write_trace(tmp_path, "1,0.05,0.2 3,0,0.3")
     overrides = f"optimizer=averaging steps=42 {COSINE} schedule.clock={clock} {trace} {CONTINUE} {ENGINES[engine]}"
     commits = trained(build_task(overrides)).commits
     assert commits.groupby("update").size().nunique() == 3
+    mean_steps = WINDOW * np.searchsorted(commits["update"], commits["update"]) / 4
+    np.testing.assert_allclose(commits["rate"], compute_cosine(mean_steps, 42), atol=1e-7)
+
+
+def test_a_schedule_with_a_length_counts_the_rounds(tmp_path):
+    trace = write_trace(tmp_path, HALF_ABSENT, ROUNDS)
+    commits = trained(build_task(f"optimizer=averaging steps=99 {COSINE} schedule.length=42 {trace}")).commits
     np.testing.assert_allclose(commits["rate"], compute_cosine(WINDOW * (commits["update"] - 1), 42), atol=1e-7)
+
+
+@pytest.mark.parametrize(
+    ("overrides", "rows"),
+    [
+        ("optimizer=averaging", "1,2,30 2,0,9"),
+        ("optimizer=averaging", "1,2, 2,3,6"),
+        ("optimizer=averaging launcher.width=4", "1,2, 2,3,6"),
+        ("optimizer=synchronous", "1,2,30 2,0,9"),
+        ("optimizer=synchronous", "1,2, 2,3,6"),
+        ("optimizer=fedavg clients.epochs=3", "1,2, 2,3,16"),
+        ("optimizer=omnivore optimizer.groups=2", "0,0,12 2,0,12"),
+    ],
+)
+def test_a_schedule_ends_with_the_run_whoever_is_absent(tmp_path, overrides, rows):
+    overrides += f" steps=60 stop.updates=null {COSINE} {write_trace(tmp_path, rows, ROUNDS)}"
+    rates = trained(build_task(overrides)).commits.groupby("update")["rate"].first()
+    assert (rates.diff().dropna() < 0).all()
+    assert 0 < rates.iloc[-1] < 0.01 * RATE
+
+
+def test_unequal_budgets_keep_their_learning_rates_through_an_outage_that_is_waited_for(tmp_path):
+    overrides = f"optimizer=averaging local=sgd optimizer.window=2 epochs=3 stop.updates=null {COSINE} launcher.width=1"
+    plain = trained(built(overrides)).commits
+    disturbed = trained(built(f"{overrides} {write_trace(tmp_path, '1,0.05,0.2')}")).commits
+    assert plain.groupby("update").size().nunique() > 4
+    assert disturbed[["rate", "loss"]].equals(plain[["rate", "loss"]])
+
+
+@pytest.mark.parametrize("engine", mark_repetitions(ENGINES, ["single", "batched"]))
+def test_a_late_joiner_takes_the_planned_window_of_the_round_in_its_time(tmp_path, engine):
+    overrides = f"optimizer=post_local optimizer.warmup=4 {write_trace(tmp_path, '3,0,6 1,1,3', ROUNDS)}"
+    commits = trained(build_task(f"{overrides} {ENGINES[engine]} cluster.step.law=deterministic")).commits
+    assert commits["steps"].tolist() == np.where(commits["update"] <= 4, 1, WINDOW).tolist()
+    np.testing.assert_allclose(commits["compute_s"], 0.01 * commits["steps"])
+
+
+BY_RATE = """
+from distopt.optimizers.averaging import averaging
+from distopt.rules import Planned, Steps
+def by_rate():
+    plan = Planned.by_rate(lambda window, step, rate: 1 if rate(step) > 0.05 else window)
+    return averaging()._replace(worker=averaging().worker._replace(steps=Steps(until=plan)))
+"""
+
+
+def test_windows_that_are_planned_by_the_rate_follow_the_rate_that_they_get(tmp_path):
+    (path := tmp_path / "by_rate.py").write_text(BY_RATE)
+    overrides = f"optimizer={path}:by_rate steps=21 {COSINE} {write_trace(tmp_path, '0,0,28 1,0,28', ROUNDS)}"
+    commits = trained(build_task(f"{overrides} stop.updates=24")).commits
+    assert commits["steps"].tolist() == np.where(commits["clock"] < 11, 1, WINDOW).tolist()
+    assert set(commits["steps"]) == {1, WINDOW}
 
 
 @pytest.mark.parametrize("engine", mark_repetitions(ENGINES, ["single", "batched"]))
@@ -209,7 +214,7 @@ def test_batch_statistics_survive_alike_in_both_engines(tmp_path, statistics):
     ],
 )
 def test_a_run_with_missed_rounds_continues_and_replays(tmp_path, capsys, overrides):
-    overrides += f" local=momentum {COSINE} schedule.length=60 {write_trace(tmp_path, HALF_ABSENT, ROUNDS)}"
+    overrides += f" local=momentum {COSINE} schedule.length=60 {write_trace(tmp_path, f'{HALF_ABSENT} 0,1,2', ROUNDS)}"
     whole = distopt.run(list_overrides(f"{overrides} output={tmp_path}"))
     first = distopt.run(list_overrides(f"{overrides} stop.updates=8 checkpoint.every=3 output={tmp_path}"))
     longer = distopt.run([f"resume={first.folder}", "stop.updates=14"])
@@ -222,12 +227,17 @@ def test_a_run_with_missed_rounds_continues_and_replays(tmp_path, capsys, overri
     assert "width=4" in overrides or capsys.readouterr().out.startswith("identical")
 
 
-def test_a_replay_that_does_not_know_of_the_missed_rounds_is_refused(tmp_path):
-    overrides = list_overrides(f"optimizer=scaffold output={tmp_path}")
-    run = distopt.run([*overrides, write_trace(tmp_path, HALF_ABSENT, ROUNDS)])
+@pytest.mark.parametrize(
+    "failures", ["rounds", repetition("cluster.failures.mean_time_s=0.1 cluster.failures.downtime_s=0.1")]
+)
+def test_a_replay_takes_the_failures_from_its_run(tmp_path, failures):
+    overrides = list_overrides(f"optimizer=scaffold {COSINE} steps=42 output={tmp_path}")
+    failures = write_trace(tmp_path, HALF_ABSENT, ROUNDS) if failures == "rounds" else failures
+    run = distopt.run([*overrides, *failures.split(), CONTINUE])
     without_launcher = [override for override in overrides if not override.startswith("launcher")]
-    with pytest.raises(ResultsError, match="that run simulated missed rounds"):
-        distopt.run([*without_launcher, "launcher=replay", f"launcher.trace={run.folder}"])
+    replayed = distopt.run([*without_launcher, "launcher=replay", f"launcher.trace={run.folder}"])
+    assert run.commits.groupby("update").size().min() < 4
+    assert replayed.commits[["loss", "rate"]].equals(run.commits[["loss", "rate"]])
 
 
 def test_scaffold_says_when_it_cannot_use_its_rules_for_partial_participation(tmp_path):

@@ -35,3 +35,25 @@ def test_every_packaged_rule_that_reads_the_number_declares_its_state():
         can_sample = not (rules.peers or rules.above or rules.worker.steps.passes)
         if can_sample and reads_worker_count(rules.server, PARAMS):
             assert rules.per_client is guess_per_client(rules.server, PARAMS), name
+
+
+DERIVED = """
+import jax.numpy as jnp
+from distopt.optimizers.dynsgd import dynsgd
+from distopt.rules import ServerRule, Update
+def rule():
+    server = ServerRule(lambda center, n: jnp.zeros(n), lambda _, state, center: Update(center, state))
+    return dynsgd()._replace(server=server)
+"""
+
+
+@pytest.mark.parametrize(("release", "rows"), [("0.6", 8), ("0.7", 2), ("0.8", 8)])
+def test_a_replaced_server_inherits_no_declaration_except_in_the_release_that_did(tmp_path, release, rows):
+    (path := tmp_path / "derived.py").write_text(DERIVED)
+    experiment = build_task(f"optimizer={path}:rule workers=8 clients.share=0.25 release='{release}'")
+    assert experiment.method.optimizer.server.init(PARAMS, 2).rule.shape == (rows,)
+
+
+def test_a_packaged_declaration_outlasts_the_wrappers_of_a_run():
+    experiment = build_task("optimizer=dynsgd workers=8 clients.share=0.25 evaluate.average=ema")
+    assert experiment.method.optimizer.visits.rules.per_client is False

@@ -14,19 +14,23 @@ from distopt.runs.early_finishers import describe_early_finishers
 from distopt.runs.unconverged import describe_health
 from distopt.schema.choices import descriptions
 from distopt.training.server.server import Server
-from tests.absences.tools import ROUNDS, WINDOW, build_task, list_overrides, write_trace
-from tests.clients.tools import trained
+from tests.absences.tools import CONTINUE, ENGINES, HALF_ABSENT, ROUNDS, WINDOW, build_task, list_overrides, write_trace
+from tests.clients.tools import built, trained
 from tests.marks import mark_repetitions, repetition, threads
 
 SLOW = "cluster.stragglers.workers=[0] cluster.stragglers.factor=3"
 SHARED = f"budget=shared steps=40 stop.updates=null local.learning_rate=0.01 {SLOW}"
+EVEN = "cluster.step.law=deterministic cluster.stragglers.workers=[3]"
 TOTAL = 4 * 40
+WITHOUT_ROUNDS = ("adpsgd", "halos")
 COSINE = "schedule=cosine schedule.warmup=0"
 
 
-@pytest.mark.parametrize("name", mark_repetitions(descriptions("optimizer"), ["adag", "backup", "dpsgd", "halos"]))
+@pytest.mark.parametrize(
+    "name", mark_repetitions(descriptions("optimizer"), ["adag", "backup", "dpsgd", "halos", "hierarchical"])
+)
 def test_a_run_ends_with_the_update_that_uses_up_the_total_or_is_refused(name):
-    if build_task(f"optimizer={name}").mode in ("gossip", "regions"):
+    if name in WITHOUT_ROUNDS:
         with pytest.raises(ConfigError, match="no global step count; set budget=per_worker"):
             build_task(f"optimizer={name} {SHARED}")
         return
@@ -41,6 +45,69 @@ def test_a_run_ends_with_the_update_that_uses_up_the_total_or_is_refused(name):
 def test_equal_workers_behind_a_barrier_train_as_with_their_own_budgets():
     shared = trained(build_task(f"optimizer=diloco {SHARED} {COSINE}"))
     assert shared.commits.equals(trained(build_task(f"optimizer=diloco {SHARED} {COSINE} budget=per_worker")).commits)
+
+
+@pytest.mark.parametrize("name", ["dpsgd", repetition("hierarchical optimizer.regions=2")])
+def test_gossip_and_regions_in_rounds_divide_unequal_budgets_evenly(name):
+    overrides = f"optimizer={name} local=sgd optimizer.window=2 epochs=4 stop.updates=null"
+    own_limits = built(overrides).budget.steps
+    steps = trained(built(f"{overrides} budget=shared")).commits.groupby("worker")["steps"].sum()
+    assert own_limits.min() < own_limits.max()
+    assert set(steps) == {np.ceil(own_limits.mean())}
+
+
+@pytest.mark.vectorized
+@pytest.mark.parametrize(
+    ("overrides", "rows"),
+    [
+        ("optimizer=averaging cluster.failures.mean_time_s=3", ""),
+        (f"optimizer=averaging cluster.failures.mean_time_s=1 cluster.failures.downtime_s=1 {CONTINUE}", ""),
+        (f"optimizer=averaging {ENGINES['batched']}", HALF_ABSENT),
+        ("optimizer=synchronous", "0,0,3 1,0,3 2,0,3"),
+        ("optimizer=fednova optimizer.dynamic=true", "1,1,3"),
+        ("optimizer=fedavg clients.epochs=33", "1,1,2"),
+        repetition("optimizer=diloco fragments.count=2 fragments.overlap=1", "1,1,2"),
+        repetition("optimizer=fedavg clients.share=0.75", "1,1,3 2,1,3"),
+    ],
+)
+def test_behind_a_barrier_the_total_is_kept_whoever_is_absent(tmp_path, overrides, rows):
+    trace = write_trace(tmp_path, rows, ROUNDS) if rows else ""
+    experiment = build_task(f"{SHARED} {EVEN} steps=60 optimizer.window=50 {overrides} {trace}")
+    commits = trained(experiment).commits
+    assert 0 <= commits["steps"].sum() - experiment.budget.steps.sum() < 4
+    assert predict(cluster(experiment), workload(experiment))["steps"] == commits["steps"].sum()
+    slowness = np.where(commits.get("client", commits["worker"]) == 3, 3, 1)
+    np.testing.assert_allclose(commits["compute_s"], 0.01 * slowness * commits["steps"])
+
+
+def test_workers_that_return_together_share_the_last_round(tmp_path):
+    trace = write_trace(tmp_path, " ".join(f"{worker},1.6,3" for worker in range(4)))
+    commits = trained(
+        build_task(f"optimizer=averaging {SHARED} steps=60 optimizer.window=50 {trace} {CONTINUE}")
+    ).commits
+    assert commits["steps"].tolist() == [50] * 4 + [10] * 4
+
+
+def test_a_run_with_a_cut_round_trains_for_longer_from_before_it(tmp_path):
+    overrides = f"optimizer=averaging {SHARED} {write_trace(tmp_path, '1,1,2', ROUNDS)} output={tmp_path}"
+    first = distopt.run(list_overrides(f"{overrides} checkpoint.every=1 cluster.failures.mean_time_s=0.2 {CONTINUE}"))
+    longer = distopt.run([f"resume={first.folder}", "steps=60"])
+    whole = distopt.run(list_overrides(f"{overrides} steps=60 cluster.failures.mean_time_s=0.2 {CONTINUE}"))
+    assert first.commits.loc[first.commits["steps"] < WINDOW, "update"].nunique() > 0
+    assert longer.info["resumed"][0]["update"] > 0
+    assert longer.commits.equals(whole.commits)
+
+
+@pytest.mark.threads
+@pytest.mark.parametrize("name", ["averaging", repetition("synchronous")])
+def test_real_workers_behind_a_barrier_count_their_steps_and_get_the_bits_of_equal_limits(tmp_path, name):
+    settings = list_overrides(f"optimizer={name} {SHARED} {COSINE} output={tmp_path}")
+    simulated = distopt.run(settings)
+    real = distopt.run([*(setting for setting in settings if not setting.startswith("launcher")), CONTINUE])
+    columns = ["update", "worker", "steps", "rate", "loss"]
+    assert real.commits[columns].equals(simulated.commits[columns])
+    assert any("but not its data" in warning for warning in real.info["warnings"])
+    assert main(["replay", str(simulated.folder)]) == 0
 
 
 @pytest.mark.vectorized

@@ -51,13 +51,19 @@ def trial_window(optimizer: DistributedOptimizer, params: Params) -> Window:
     gradient = params if optimizer.worker.steps.takes != "local" else None
     client = Client(steps - 1, jnp.ones((), jnp.float32), steps - 1) if optimizer.visits else None
     window = Window(params, params, steps, gradient, local, jax.random.key(0), center, loss, statistics, client)
-    rate = None if optimizer.worker.pull else jnp.ones(())
-    return window._replace(rate=rate, number=steps if optimizer.worker.sends == "periodic" else None)
+    return window._replace(
+        rate=jnp.ones((), jnp.float32), number=steps if optimizer.worker.sends == "periodic" else None
+    )
 
 
 def strip_for_adopt(window: Window) -> Window:
     """Return a window with only the fields that `adopt` may read."""
-    return window._replace(gradient=None, local=None, key=None, loss=None, statistics=None, client=None, rate=None)
+    return window._replace(gradient=None, local=None, key=None, statistics=None, client=None)
+
+
+def drop_scalars(window: Window) -> Window:
+    """Return a window without its loss and its rate, as checkpoints before `PRESENT_CENTER` have it."""
+    return window._replace(loss=None, rate=None)
 
 
 def adopt_reply(

@@ -5,10 +5,14 @@ A commit tells its client and that client's weight, so the rules within see clie
 Where clients are sampled and have a state, the commit also brings that. The server keeps a row for each client, and
 answers with the `Seat` of the worker's next one. So a client's state is where any worker can get it, and in every
 checkpoint. Nobody declares what that state is. It is what `adopt` reads of the rule's state, the state of the inner
-optimizer unless that is reset, and the parameters if `adopt` reads those, as in elastic averaging.
+optimizer unless that is reset, and the parameters if those that `adopt` returns depend on the window, as in elastic
+averaging.
+
+Such an elastic client adopts the reply to its own commit. Every other one starts from the present reply. What of its
+state depends on its window, such as a dual variable, is updated as it leaves, and the rest as it comes.
 """
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from functools import partial
 from itertools import compress
 from typing import Any, NamedTuple
@@ -17,6 +21,7 @@ import jax
 import jax.numpy as jnp
 import optax
 
+from distopt.compat.corrections import DERIVED_RULES, PRESENT_CENTER
 from distopt.optimizers.parts.federated import sampled, weighted
 from distopt.rules import (
     NOBODY,
@@ -33,8 +38,9 @@ from distopt.rules import (
     Visits,
     Window,
 )
+from distopt.training.pipeline.adoption import choose_leaves, trace_adoption
 from distopt.training.pipeline.factories import Build, once
-from distopt.training.pipeline.trial import adopt_reply, exchange, trial_window
+from distopt.training.pipeline.trial import adopt_reply, drop_scalars, strip_for_adopt
 from distopt.trees import InPlace, norms, repeated
 
 
@@ -60,6 +66,9 @@ class Needs(NamedTuple):
     params: bool
     local: bool
     rule: list[bool]  # for each leaf of the rule's state
+    ends: bool = False  # whether its commit brings the start and the end of its window, for `adopt`
+    local_on_leaving: bool = False  # whether the inner optimizer's state adopts the reply to the client's own commit
+    rule_on_leaving: Sequence[bool] = ()  # the same for each leaf of the rule's state
 
     @property
     def any(self) -> bool:
@@ -89,11 +98,18 @@ def with_clients(
     if not (sampled(config) or weighted(config)):
         return optimizer
     lasts = config["local"]["on_pull"] == "keep" and optimizer.worker.steps.takes != "gradients"
-    return build(visited, optimizer, config["workers"], sampled(config), method if lasts and sampled(config) else None)
+    if optimizer.per_client is None and DERIVED_RULES.is_missing_from(config):
+        optimizer = optimizer._replace(per_client=optimizer.inherited_per_client)
+    local = method if lasts and sampled(config) else None
+    return build(visited, optimizer, config["workers"], sampled(config), local, PRESENT_CENTER.is_in(config["release"]))
 
 
 def visited(
-    optimizer: DistributedOptimizer, clients: int, absent: bool, local: optax.GradientTransformation | None
+    optimizer: DistributedOptimizer,
+    clients: int,
+    absent: bool,
+    local: optax.GradientTransformation | None,
+    is_corrected: bool = True,
 ) -> DistributedOptimizer:
     """Return the optimizer whose commits are those of clients; each has the column `client`.
 
@@ -102,18 +118,21 @@ def visited(
         clients: n.
         absent: whether workers change their clients from round to round.
         local: the inner optimizer, if its state is kept for absent clients.
+        is_corrected: whether the run has `PRESENT_CENTER`.
     """
     worker = optimizer.worker
     server = optimizer.server
 
     def needs(params: Params) -> Needs:
-        return _needs(optimizer, local, params) if absent else Needs(False, False, [])
+        return _find_needs(optimizer, local, params, is_corrected=is_corrected) if absent else Needs(False, False, [])
 
     def commit(window: Window, state: State) -> tuple[Message, State]:
         message, state = worker.commit(window, state)
         kept = needs(window.end)
-        start, end = (window.start, window.end) if kept.params else (None, None)
-        left = Window(start, end, window.steps, number=window.number), window.local if kept.local else None, state
+        brought = strip_for_adopt(window if is_corrected else drop_scalars(window))._replace(center=None)
+        if not kept.ends:
+            brought = brought._replace(start=None, end=None)
+        left = brought, window.local if kept.local else None, state
         assert window.client is not None, "launchers tell it"
         return Visit(message, window.client, left if kept.any else None), state
 
@@ -147,12 +166,18 @@ def visited(
         params = None
         if kept.params:  # the reply is for the client that leaves; else for the one that comes
             params, own, rule = hand_over(replies, window, own, rule)
+        elif kept.local_on_leaving or any(kept.rule_on_leaving):
+            _, adopted_local, adopted_rule = hand_over(replies, window, own, rule)
+            own = adopted_local if kept.local_on_leaving else own
+            rule = choose_leaves(kept.rule_on_leaving, adopted_rule, rule)
         rows = jnp.where(commits.worker == NOBODY, NOBODY, client.number)
         table = _put(state.table.rows, rows, kept.of(params, own, rule))
         seat = jax.tree.map(lambda leaf: leaf[client.following], table)
         seat = seat._replace(rule=kept.into(rule, seat.rule))
         if not kept.params:
-            seat = Seat(*hand_over(replies, window, seat.local, seat.rule))
+            present = Seat(*hand_over(replies, window, seat.local, seat.rule))
+            coming_local = seat.local if kept.local_on_leaving else present.local
+            seat = Seat(present.params, coming_local, choose_leaves(kept.rule_on_leaving, seat.rule, present.rule))
         return result._replace(
             state=Roster(inner.state, InPlace(table), _put(state.seats, commits.worker, seat)), replies=seat
         )
@@ -187,21 +212,18 @@ def _adopt_for_client(
     return adopted.params, local if local is None or adopted.local is None else adopted.local, rule
 
 
-def _needs(optimizer: DistributedOptimizer, local: optax.GradientTransformation | None, params: Params) -> Needs:
-    """Return what has to be kept of an absent client, by tracing what `adopt` reads."""
-    rule = optimizer.worker
-
-    def adopted(ends: tuple[Params, Params], state: State) -> tuple[Params, State]:
-        reply = exchange(optimizer, params, optimizer.workers or 1).reply
-        trial = trial_window(optimizer, params)
-        return adopt_reply(optimizer, reply, Window(*ends, trial.steps, number=trial.number), trial.local, state)
-
-    traced = jax.make_jaxpr(adopted)((params, params), jax.eval_shape(rule.init, params)).jaxpr
-    used = {id(each) for each in (*traced.outvars, *(var for step in traced.eqns for var in step.invars))}
-    read = [id(each) in used for each in traced.invars]
-    ends = 2 * len(jax.tree.leaves(params))
+def _find_needs(
+    optimizer: DistributedOptimizer, local: optax.GradientTransformation | None, params: Params, *, is_corrected: bool
+) -> Needs:
+    """Return what has to be kept of an absent client, and when it adopts a reply."""
+    adoption = trace_adoption(optimizer, params)
     remembers = local is not None and bool(jax.tree.leaves(jax.eval_shape(local.init, params)))
-    return Needs(any(read[:ends]), remembers, read[ends:])
+    if adoption.params_follow_ends or not is_corrected:
+        never = [False] * len(adoption.reads_state)
+        return Needs(adoption.reads_ends, remembers, adoption.reads_state, adoption.reads_ends, False, never)
+    on_leaving = adoption.state_follows_window
+    is_kept = [is_read or follows for is_read, follows in zip(adoption.reads_state, on_leaving, strict=True)]
+    return Needs(False, remembers, is_kept, adoption.reads_ends, adoption.local_follows_window, on_leaving)
 
 
 def _put(tree: Any, rows: jax.Array, values: Any) -> Any:

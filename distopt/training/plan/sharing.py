@@ -84,8 +84,8 @@ def _expect_in_shared_budget(config: Mapping[str, Any], budget: Budget, optimize
 def _pace_quorums(config: Mapping[str, Any], budget: Budget) -> Pacing | None:
     """Return the pacing of a quorum that shrinks while too few workers are present; None if there is no such quorum."""
     synchrony = budget.synchrony
-    takes_every_commit = synchrony.max_staleness is None and not (synchrony.grace or synchrony.groups)
-    if budget.quorum == 1 or budget.is_shared or not (takes_every_commit and list_outages(config)):
+    has_equal_updates = synchrony.max_staleness is None and synchrony.quorums(budget.workers) == [budget.quorum]
+    if budget.quorum == 1 or budget.is_shared or not (has_equal_updates and list_outages(config)):
         return None
     if not (budget.limited and is_stretched(config["schedule"])):
         return None

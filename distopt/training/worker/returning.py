@@ -5,10 +5,11 @@ from typing import Any, NamedTuple
 import jax
 import jax.numpy as jnp
 
-from distopt.compat.corrections import KEPT_ESTIMATES
+from distopt.compat.corrections import KEPT_ESTIMATES, PRESENT_CENTER
 from distopt.rules import Params, Reply, Seat, State
 from distopt.rules.alignment import align_state, restore_intact_state
 from distopt.training.pipeline import statistics
+from distopt.training.pipeline.adoption import choose_leaves, trace_adoption
 from distopt.training.pipeline.outages import Outage, list_outages
 from distopt.training.pipeline.stages import unwrapped
 from distopt.training.pipeline.trial import adopt_reply, strip_for_adopt, trial_window
@@ -49,6 +50,7 @@ class Returns:
         self._is_member = bool(result and result.members)  # the server then has the parameters of its last commit
         self._keeps_replica = False
         self._restores_intact_state = KEPT_ESTIMATES.is_in(experiment.config["release"])
+        self._updates_window_state_once = PRESENT_CENTER.is_in(experiment.config["release"])
         if Outage.MISSED_ROUNDS in outages and budget.clients == budget.workers:
             rules = unwrapped(experiment.config, experiment.problem.layout)
             self._keeps_replica = rules.worker.conserves or self._is_member
@@ -68,18 +70,25 @@ class Returns:
         before = before._replace(model=model)
         if self._keeps_replica:
             return before
-        kept = _adopt_last_reply(method, before.kept, server) if self.needs_reply else before.kept
+        kept = self._adopt_last_reply(method, before.kept, server) if self.needs_reply else before.kept
         state = restart_worker(method, server.pulled, model, kept)
         rule = restore_intact_state(state.rule, kept.rule) if self._restores_intact_state else state.rule
         return state._replace(rule=align_state(rule, server.version))
 
+    def _adopt_last_reply(self, method: Method, kept: LocalState, server: ServerView) -> LocalState:
+        """Return a state with what a reply has besides the center, such as SCAFFOLD's mean control variate.
 
-def _adopt_last_reply(method: Method, kept: LocalState, server: ServerView) -> LocalState:
-    """Return a state with what a reply has besides the center, such as SCAFFOLD's mean control variate."""
-    if server.reply is None:
-        return kept
-    window = strip_for_adopt(trial_window(method.optimizer, server.pulled))
-    adopted, rule = adopt_reply(method.optimizer, server.reply, window, kept.local, kept.rule)
-    current = kept._replace(rule=rule, local=kept.local if adopted.local is None else adopted.local)
-    chosen: LocalState = either(jnp.asarray(server.version > 0), current, kept)  # before any update it is a placeholder
-    return chosen
+        What depends on a window stays, since the worker has taken none.
+        """
+        if server.reply is None:
+            return kept
+        window = strip_for_adopt(trial_window(method.optimizer, server.pulled))
+        adopted, rule = adopt_reply(method.optimizer, server.reply, window, kept.local, kept.rule)
+        local = kept.local if adopted.local is None else adopted.local
+        if self._updates_window_state_once:
+            adoption = trace_adoption(method.optimizer, server.pulled, server.reply)
+            rule = choose_leaves(adoption.state_follows_window, kept.rule, rule)
+            local = kept.local if adoption.local_follows_window else local
+        has_reply = jnp.asarray(server.version > 0)  # before any update it is a placeholder
+        chosen: LocalState = either(has_reply, kept._replace(rule=rule, local=local), kept)
+        return chosen

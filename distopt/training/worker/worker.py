@@ -10,7 +10,7 @@ import jax
 import jax.numpy as jnp
 import optax
 
-from distopt.compat.corrections import RETURNING_WORKERS
+from distopt.compat.corrections import PRESENT_CENTER, RETURNING_WORKERS
 from distopt.datasets.dataset import length
 from distopt.optimizers.parts import probes
 from distopt.optimizers.schedules import Clock
@@ -19,7 +19,7 @@ from distopt.rules.periodic import withhold_undue
 from distopt.rules.windows import Judged
 from distopt.tasks import ModelState
 from distopt.training.pipeline import debugging, statistics
-from distopt.training.pipeline.trial import adopt_reply, strip_for_adopt, take_gradient
+from distopt.training.pipeline.trial import adopt_reply, drop_scalars, strip_for_adopt, take_gradient
 from distopt.training.plan.experiment import Experiment
 from distopt.training.plan.kernels import rewritten
 from distopt.training.worker.batches import Batches, portion_indices
@@ -62,6 +62,7 @@ class Worker:
         self._legacy = experiment.config.get("legacy_kernels", False) or experiment.sizes.devices > 1
         self._eager = debugging.is_eager(experiment.config)
         self._is_told_progress = RETURNING_WORKERS.is_in(experiment.config["release"])
+        self.keeps_scalars = PRESENT_CENTER.is_in(experiment.config["release"])  # a window's loss and rate
         self._mislabel = mislabeled(experiment)
         self.resets_on_pull = experiment.method.resets_on_pull
 
@@ -156,7 +157,8 @@ class Worker:
                 updates, local = method.update(corrected, progress.local, progress.params, **scheduled)
                 progress = progress._replace(params=optax.apply_updates(progress.params, updates), local=local)
             if isinstance(until, Judged):
-                window = Window(start, progress.params, i + 1, progress.gradient)
+                window = Window(start, progress.params, i + 1, progress.gradient, number=batches.number)
+                window = window._replace(loss=progress.loss + loss, rate=self._read_rate(clock, 0))
                 progress = progress._replace(ended=until.ends(window, gradient, rule))
             sums = jax.tree.map(jnp.add, progress.sums, sums)
             return progress._replace(steps=i + 1, model=model, loss=progress.loss + loss, sums=sums)
@@ -175,7 +177,7 @@ class Worker:
         return jax.lax.while_loop(has_steps_left, take_step, progress)
 
     def adopt_in_window(
-        self, params: Params, rule: State, progress: OpenWindow, reply: Reply
+        self, params: Params, rule: State, progress: OpenWindow, reply: Reply, batches: Batches
     ) -> tuple[Params, State, OpenWindow]:
         """Adopt the reply to the last commit in the middle of a window; return where it now counts as opened; pure.
 
@@ -184,8 +186,10 @@ class Worker:
             rule: the state of the worker rule.
             progress: the window so far.
             reply: the server's.
+            batches: of the window; its samples are not read.
         """
-        window = Window(params, progress.params, progress.steps)
+        rate = self._read_rate(self._read_clock(batches, rule), 0)
+        window = Window(params, progress.params, progress.steps, loss=progress.loss, rate=rate)
         params, local, rule = self._adopt(reply, window, progress.local, rule)
         return params, rule, progress._replace(params=params, local=local, before=progress.steps)
 
@@ -202,10 +206,12 @@ class Worker:
             start, end, steps, total, key=commit_key, loss=loss, client=batches.client, number=batches.number
         )
         clock = self._read_clock(batches, rule)
+        if self.keeps_scalars or not self._rules.worker.pull:
+            window = window._replace(rate=self._read_rate(clock, 0))
         message = None
         if not self._rules.worker.pull:
-            message, rule = self.commit(window._replace(rate=self._read_rate(clock, 0)), local, model, rule)
-            window = strip_for_adopt(window)
+            message, rule = self.commit(window, local, model, rule)
+            window = self.strip_window(window)
             if self._brief:
                 window = window._replace(start=None, end=None)
         measured = {
@@ -214,6 +220,10 @@ class Worker:
         if clock is not None:
             measured |= {"clock": clock.now, "rate": self._read_rate(clock, 0)}
         return FinishedWindow(window, local, model, rule, message, measured, ended)
+
+    def strip_window(self, window: Window) -> Window:
+        """Return what a worker keeps of a window once its commit is made."""
+        return strip_for_adopt(window if self.keeps_scalars else drop_scalars(window))
 
     @property
     def measured_names(self) -> tuple[str, ...]:

@@ -144,7 +144,8 @@ class Replica:
         progress = self.take_steps(state, self.open_window(state), batches._replace(steps=overlap))
         jax.block_until_ready(progress)  # the steps are taken while the reply travels, not after it
         reply = self.devices.place(wait_for_reply())
-        params, rule, progress = self._adopt_in_window(state.params, state.rule, progress, reply)
+        without_samples = batches._replace(indices=None, samples=None)
+        params, rule, progress = self._adopt_in_window(state.params, state.rule, progress, reply, without_samples)
         del reply  # the remaining steps need its memory
         state = state._replace(params=params, rule=rule)
         return self.close_window(state, self.take_steps(state, progress, batches), batches)
@@ -165,7 +166,7 @@ class Replica:
         """Make the commit of a window whose worker has pulled the center."""
         window = finished.window._replace(center=self.devices.place(center))
         message, rule = self._commit(window, *finished.kept)
-        return finished._replace(window=strip_for_adopt(window), rule=rule, message=message)
+        return finished._replace(window=self.worker.strip_window(window), rule=rule, message=message)
 
     def adopt_reply(self, reply: Reply, finished: FinishedWindow) -> WorkerState:
         """Adopt the server's reply to a window's commit; the window's state is donated."""

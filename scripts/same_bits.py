@@ -11,6 +11,7 @@ not count as a difference.
 
 import argparse
 import json
+import re
 import shutil
 import subprocess
 import sys
@@ -18,6 +19,7 @@ import tempfile
 import time
 from collections.abc import Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
+from itertools import product
 from pathlib import Path
 from typing import Any, NamedTuple
 
@@ -54,6 +56,50 @@ RESTARTS = {
     "fragments": "optimizer=diloco fragments.count=2 launcher.on_worker_loss=continue",
     "refused": "optimizer=downpour local=momentum local.learning_rate=1e12 on_bad_commit=restart",
     "gossip": "optimizer=adpsgd",
+}
+#: workers that miss rounds, or are away for some seconds; `produce` writes both tables
+TRACES = {
+    "rounds.csv": "worker,start_round,end_round\n3,0,2\n1,1,3\n0,2,3\n1,4,5\n4,5,\n",
+    "seconds.csv": "worker,start_s,end_s\n3,0,0.05\n1,0.04,0.12\n0,0.15,0.17\n",
+}
+CONTINUE = "launcher.on_worker_loss=continue"
+IN_ROUNDS, IN_SECONDS = (f"cluster.failures.trace=../{name}" for name in TRACES)
+#: by feature and name; each is simulated one by one, and vectorized where that is possible
+FEATURES = {
+    "absent": {
+        "scaffold": f"optimizer=scaffold local=sgd {IN_ROUNDS}",
+        "downpour": f"optimizer=downpour {IN_ROUNDS}",
+        "sampled": f"optimizer=fedavg local=sgd workers=10 clients.share=0.5 {IN_ROUNDS}",
+        "waiting": f"optimizer=diloco {IN_SECONDS}",
+        "continuing": f"optimizer=diloco {IN_SECONDS} {CONTINUE}",
+        "schedule": f"optimizer=averaging schedule=wsd {IN_ROUNDS}",
+        "planned": f"optimizer=post_local optimizer.warmup=3 {IN_ROUNDS}",
+        "ef21": f"optimizer=diloco compression=ef21 {IN_ROUNDS}",
+    },
+    "shared": {
+        "asynchronous": "optimizer=downpour budget=shared schedule=cosine",
+        "barrier": "optimizer=synchronous budget=shared schedule=cosine dataset.partition=dirichlet",
+        "absences": f"optimizer=averaging budget=shared schedule=cosine {IN_SECONDS} {CONTINUE}",
+    },
+    "quorum": {
+        "plain": "optimizer=averaging quorum.size=3",
+        "grace": "optimizer=diloco fragments.count=2 fragments.overlap=1 quorum.size=3 quorum.grace=0.005",
+    },
+    "fold": {
+        "median": "optimizer=synchronous fold=median attack=sign_flip attack.attackers=[0]",
+        "krum": "optimizer=diloco fold=krum",
+    },
+    "shards": {"downpour": "optimizer=downpour cluster=ethernet_1g launcher.servers=2"},
+    "allreduce": {"diloco": "optimizer=diloco cluster=ethernet_1g launcher.exchange=allreduce"},
+}
+#: runs on real processes, by name
+REAL_FEATURES = {
+    "compressed": "optimizer=downpour compression=topk",
+    "shared": "optimizer=synchronous budget=shared schedule=cosine",
+    "quorum": "optimizer=averaging quorum.size=3",
+    "fold": "optimizer=synchronous fold=median",
+    "shards": "optimizer=downpour launcher.servers=2",
+    "allreduce": "optimizer=diloco workers=2 launcher.exchange=allreduce",
 }
 COMPRESSED = ("bf16", "int8", "topk", "sign", "qsgd", "powersgd")
 REPLAYED = ("adag", "ssp", "gem", "sandblaster", "rennala", "easgd", "backup")
@@ -95,6 +141,9 @@ def cases(optimizers: Sequence[str]) -> Iterator[Case]:
     for name, overrides in RESTARTS.items():
         for width in (1, 16):
             yield Case(f"restart-{name}-{width}", [*SIM, *failing, *overrides.split(), f"launcher.width={width}"])
+    for feature, overrides_by_name in FEATURES.items():
+        for (name, overrides), width in product(overrides_by_name.items(), (1, 16)):
+            yield Case(f"{feature}-{name}-{width}", [*SIM, *overrides.split(), f"launcher.width={width}"])
     yield Case("chained", [*SIM, "optimizer=adag", "epochs=80"])
     network = ["cluster=ethernet_1g", "cluster.network.shared=true", "cluster.server.seconds=0.004"]
     yield Case("network", [*SIM, *network, "optimizer=agn", "cluster.server.law=exponential"])
@@ -118,7 +167,8 @@ def real() -> Iterator[Case]:
     """Yield the runs on real processes, recorded once and then replayed."""
     for name in REPLAYED:
         yield Case(f"real-{name}", [*RAY, f"optimizer={name}"])
-    yield Case("real-compressed", [*RAY, "optimizer=downpour", "compression=topk"])
+    for name, overrides in REAL_FEATURES.items():
+        yield Case(f"real-{name}", [*RAY, *overrides.split()])
 
 
 def resumed() -> Case:
@@ -152,13 +202,15 @@ def make_resumed(checkout: Path, output: Path) -> None:
     subprocess.run([*command, f"resume={output / case.name}"], cwd=output, stdout=subprocess.DEVNULL)
 
 
-def produce(some: Sequence[Case], checkout: Path, output: Path, processes: int) -> None:
+def produce(some: Sequence[Case], checkout: Path, output: Path, only: str, processes: int) -> None:
     """Carry out the runs in virtual time that do not exist yet."""
     output.mkdir(parents=True, exist_ok=True)
+    for name, table in TRACES.items():
+        (output.parent / name).write_text(table)
     some = [case for case in some if not (output / case.name).exists()]
     with ThreadPoolExecutor(processes) as pool:
         tasks = [pool.submit(make, some[i : i + CHUNK], checkout, output) for i in range(0, len(some), CHUNK)]
-        if not (output / resumed().name).exists():
+        if re.search(only, resumed().name) and not (output / resumed().name).exists():
             tasks.append(pool.submit(make_resumed, checkout, output))
         for task in tasks:
             task.result()
@@ -167,33 +219,39 @@ def produce(some: Sequence[Case], checkout: Path, output: Path, processes: int) 
 def record(folder: Path, checkout: Path, only: str, processes: int) -> int:
     """Carry out and keep all runs of a checkout; return the exit code."""
     optimizers = sorted(path.stem for path in (checkout / "conf" / "optimizer").glob("*.yaml"))
-    some = [case for case in cases(optimizers) if only in case.name]
-    produce(some, checkout, folder / VIRTUAL, processes)
+    some = [case for case in cases(optimizers) if re.search(only, case.name)]
+    produce(some, checkout, folder / VIRTUAL, only, processes)
     (folder / REAL).mkdir(exist_ok=True)
-    on_ray = [case for case in real() if only in case.name and not (folder / REAL / case.name).exists()]
+    on_ray = [case for case in real() if re.search(only, case.name) and not (folder / REAL / case.name).exists()]
     make(on_ray, checkout, folder / REAL)
     before = json.loads((folder / CASES).read_text()) if (folder / CASES).exists() else []
     every = {told["name"]: told for told in [*before, *(case._asdict() for case in some)]}
     (folder / CASES).write_text(json.dumps([*every.values()]))
     made = {path.parent.name for path in folder.glob("*/*/model.npz")}
-    missing = [case.name for case in (*some, *real(), resumed()) if only in case.name and case.name not in made]
+    missing = [
+        case.name for case in (*some, *real(), resumed()) if re.search(only, case.name) and case.name not in made
+    ]
     print(f"{len(made)} runs recorded in {folder}" + (f"; no center: {', '.join(missing)}" if missing else ""))
     return 1 if missing else 0
 
 
 def compare(folder: Path, checkout: Path, only: str, processes: int) -> int:
     """Repeat the recorded runs with another checkout and print differences; return the exit code."""
-    some = [case for case in (Case(**told) for told in json.loads((folder / CASES).read_text())) if only in case.name]
+    some = [
+        case
+        for case in (Case(**told) for told in json.loads((folder / CASES).read_text()))
+        if re.search(only, case.name)
+    ]
     different = 0
     with tempfile.TemporaryDirectory() as scratch:
         again = Path(scratch) / VIRTUAL
-        produce(some, checkout, again, processes)
-        for case in (*some, resumed()):
+        produce(some, checkout, again, only, processes)
+        for case in (case for case in (*some, resumed()) if re.search(only, case.name)):
             problems, added = differences(folder / VIRTUAL / case.name, again / case.name)
             different += bool(problems)
             told = "; ".join(problems) or "same" + (f" (new: {', '.join(added)})" if added else "")
             print(f"{case.name}: {told}", flush=True)
-        for old in sorted(path for path in (folder / REAL).iterdir() if path.is_dir() and only in path.name):
+        for old in sorted(path for path in (folder / REAL).iterdir() if path.is_dir() and re.search(only, path.name)):
             copy = shutil.copytree(old, Path(scratch) / REAL / old.name)
             command = [python(checkout), "-m", "distopt", "replay", str(copy)]
             ended = subprocess.run(command, cwd=scratch, capture_output=True, text=True)
@@ -244,7 +302,7 @@ def main() -> int:
     made.add_argument("what", choices=["record", "compare"])
     made.add_argument("folder", type=Path, help="where the recorded runs are")
     made.add_argument("--checkout", type=Path, default=ROOT, help="whose code is run")
-    made.add_argument("--only", default="", help="only runs with this in their name")
+    made.add_argument("--only", default="", help="only runs whose name matches this regular expression")
     made.add_argument("--processes", type=int, default=2, help="runs at the same time")
     given = made.parse_args()
     act = {"record": record, "compare": compare}[given.what]

@@ -3,4 +3,4 @@
 name: synchronous
 window: 1  # batches averaged per update and worker; 1 is the textbook method
 tune:
-  window: tag(log,interval(1,5))
+  window: tag(log,interval(1,100))

@@ -5,7 +5,7 @@ import json
 from collections.abc import Mapping
 from typing import Any
 
-from distopt.compat.spaces import FORMER_RANGES
+from distopt.compat.spaces import FORMER_RANGES, Ranges
 from distopt.config import fingerprint, request, validate
 from distopt.config.identity import compute_former_fingerprint
 from distopt.config.spaces import declared
@@ -39,13 +39,15 @@ def compute_marks(workload: Workload) -> Marks:
     former_fingerprints = [compute_former_fingerprint(config) for config in configs]
 
     whole_spaces = [_describe_space(contender) for contender in contenders]
-    requested_spaces = [_describe_space(_remove_packaged_spaces(contender)) for contender in contenders]
-    former_spaces = [_describe_space(_restore_former_ranges(contender)) for contender in contenders]
     # A value that the user has fixed is not searched, even if it is the default and so changes no fingerprint.
     searched_keys = [sorted(contender.space) for contender in contenders]
 
-    asked: list[str | None] = [hash_value((requested_spaces, searched_keys, fingerprints, workload.settings.identity))]
-    for spaces in (whole_spaces, former_spaces):
+    asked: list[str | None] = []
+    for ranges in ({}, *FORMER_RANGES):
+        restored = [_restore_ranges(contender, ranges) for contender in contenders]
+        requested_spaces = [_describe_space(_remove_packaged_spaces(contender)) for contender in restored]
+        asked.append(hash_value((requested_spaces, searched_keys, fingerprints, workload.settings.identity)))
+        spaces = [_describe_space(contender) for contender in restored]
         for hashes in (fingerprints, former_fingerprints):
             asked.append(hash_value((spaces, hashes, workload.settings.identity)))
     reads = {read for config in configs for read in hash_reads(config).items()}
@@ -89,9 +91,9 @@ def _remove_packaged_spaces(contender: Contender) -> Contender:
     return contender._replace(space=space, includes=())
 
 
-def _restore_former_ranges(contender: Contender) -> Contender:
+def _restore_ranges(contender: Contender, ranges: Ranges) -> Contender:
     optimizer = contender.config().optimizer.name
     space = dict(contender.space)
     for key in space.keys() - contender.given:
-        space[key] = FORMER_RANGES.get((optimizer, key, space[key]), space[key])
+        space[key] = ranges.get((optimizer, key, space[key]), space[key])
     return contender._replace(space=space)

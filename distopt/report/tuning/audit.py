@@ -1,13 +1,14 @@
 """What speaks against the result of a tuning, and whether it has a winner all the same."""
 
 from collections.abc import Iterator, Mapping, Sequence
+from pathlib import PurePath
 from typing import NamedTuple
 
 import numpy as np
 
 from distopt.errors import listed
 from distopt.metrics.statistics import paired_difference
-from distopt.report.tuning.goal import GROWTH, HOLD, NO_TEST, SPAN, Goal
+from distopt.report.tuning.goal import GROWTH, HOLD, NO_TEST, SPAN, Goal, Score
 from distopt.report.tuning.tuned import Tuned, by_label
 
 CLEAR = 1.25  # ratio of times from which a method has lost to its special case
@@ -18,12 +19,13 @@ UNEVEN = 2.0  # ratio of the trials that searches made, from which they cannot h
 HOPELESS = 4.0  # a rival that is so many times slower would not win with a better search either
 #: findings that mean a contender could only do better, so that they do not speak against its own win
 UNDERTUNED = ("edge", "failed", "repeats", "trials")
+RELAPSE = "relapse"  # a finding that only informs, since the runs that it names have a score all the same
 
 
 class Finding(NamedTuple):
     """A reason to doubt a result."""
 
-    kind: str  # edge, special, failed, rounds, repeats, trials; or of all: trivial, unreached, unequal, shift
+    kind: str  # as the reference lists them, such as edge, special or unstable
     optimizer: str | None  # None: it concerns all
     words: str
 
@@ -37,7 +39,7 @@ def audit(searches: Sequence[Tuned], goal: Goal, min_rounds: Mapping[str, int]) 
     found = [Finding(kind, None, words) for kind, words in (*_of_goal(searches, goal), *_shift(searches, goal))]
     for label, own in grouped.items():
         each = (*_of_search(own, goal, min_rounds[label]), *_special(own, grouped, goal), *_repeats(own, goal))
-        found += [Finding(kind, label, words) for kind, words in each]
+        found += [Finding(kind, label, words) for kind, words in (*list_instabilities(own, goal), *each)]
     return found
 
 
@@ -72,11 +74,40 @@ def objections(findings: Sequence[Finding], leader: str, slower: Mapping[str, fl
     """
 
     def counts(finding: Finding) -> bool:
+        if finding.kind == RELAPSE:
+            return False
         if finding.optimizer == leader:
             return finding.kind not in UNDERTUNED
         return not HOPELESS <= slower.get(finding.optimizer or "", 1.0) < np.inf
 
     return [finding for finding in findings if counts(finding)]
+
+
+def list_instabilities(own: Sequence[Tuned], goal: Goal) -> Iterator[tuple[str, str]]:
+    """Yield the kind and words of the findings on a contender's unstable runs."""
+    finals = [score for search in own for score in search.final]
+    remedy = "lower the learning rate, or search with more seeds"
+    if exploded := [score for score in finals if score.has_exploded]:
+        outcome = "diverged" if goal.target is None else "are unstable and miss the target"
+        yield "unstable", f"{len(exploded)} of {len(finals)} final runs {outcome}{_name_runs(exploded)}; {remedy}"
+    if relapsed := [score for score in finals if score.unstable and not score.has_exploded]:
+        outcome = "are unstable" if goal.target is None else "are unstable, although they end at the target"
+        yield RELAPSE, f"{len(relapsed)} of {len(finals)} final runs {outcome}{_name_runs(relapsed)}; {remedy}"
+    if _have_trials_exploded([search for search in own if search.chosen is None], goal):
+        yield "unstable", "trials reach the target and then become unstable; allow lower learning rates, or add trials"
+
+
+def _have_trials_exploded(searches: Sequence[Tuned], goal: Goal) -> bool:
+    """Return whether a trial reached the target, and has no score because it is unstable."""
+    if goal.target is None:
+        return False
+    scores = [score for search in searches for trial in search.trials for score in trial.scores]
+    return any(score.has_exploded and goal.sign * score.best <= goal.sign * goal.target for score in scores)
+
+
+def _name_runs(scores: Sequence[Score]) -> str:
+    names = [PurePath(score.folder).name for score in scores if score.folder]
+    return f" ({listed(names, 3)})" if names else ""
 
 
 def _of_goal(searches: Sequence[Tuned], goal: Goal) -> Iterator[tuple[str, str]]:
@@ -98,6 +129,8 @@ def _of_goal(searches: Sequence[Tuned], goal: Goal) -> Iterator[tuple[str, str]]
         cause = f"nobody reached the target: the best {name} was {best:.4g}"
         if goal.sign * best <= goal.sign * goal.target:
             rule = f"no setting kept the target from a time t until {HOLD} t with enough of its seeds"
+            if _have_trials_exploded(searches, goal):
+                rule = "no setting that reached the target was stable for the whole budget"
             cause = f"the target did not hold: the best {name} was {best:.4g}, but {rule}"
         yield "unreached", f"{cause}; ease it, or raise the budget"
     first = GROWTH * (goal.horizon or 0) / SPAN

@@ -8,13 +8,14 @@ import numpy as np
 from distopt.metrics.convergence import Curve, best, curve, to_hold
 from distopt.metrics.statistics import Interval, mean_interval, median_interval
 from distopt.records import Metric
-from distopt.runs.health import has_lost_target
+from distopt.runs.health import has_lost_target, is_unstable
 from distopt.runs.results import Run
 from distopt.runs.stops import Cause
 from distopt.schema.overrides import NO_OVERRIDES, Overrides
 
 DEADLINE = "stop.deadline"
 NO_TEST = Overrides({"held_out": "validation"})  # with which the final runs use the validation half too
+WHOLE_BUDGET = Overrides({DEADLINE: None, "evaluate.replicas": False})  # in place of `Goal.stop_early`
 HOLD = 1.5  # a target that is reached at time t must hold until HOLD · t
 SPAN = 100  # the first evaluation is at this fraction of the horizon
 GROWTH = 1.07  # ratio of the times of consecutive evaluations
@@ -36,6 +37,12 @@ class Score(NamedTuple):
     rounds: float = float("nan")  # commits of a worker
     folder: str | None = None
     updates: float = float("nan")  # of the center until the target
+    unstable: bool = False  # by its health; formats up to 2 did not record it
+
+    @property
+    def has_exploded(self) -> bool:
+        """Whether the run is unstable, and has no score."""
+        return self.unstable and self.ending != "scored"
 
 
 class Goal(NamedTuple):
@@ -50,6 +57,7 @@ class Goal(NamedTuple):
     trivial: tuple[float, str] | None = None  # the metric of a trivial predictor, and its name
     reported_on: str = "test"  # the half of the held-out samples that evaluates the final runs
     whole: bool = False  # whether all held-out samples evaluate every run, instead of a half
+    lasting: bool = False  # whether a trial that holds the target must also be stable for the whole budget
 
     @property
     def lower(self) -> bool:
@@ -134,6 +142,7 @@ class Goal(NamedTuple):
         values = last, best(found.y, self.metric.better), float(found.y[0])
         rounds = numbers["commits"] / run.info["workers"]
         score = Score(value, ending, *values, numbers["samples"], numbers["time_s"], rounds, str(run.folder))
+        score = score._replace(unstable=is_unstable(run))
         if self.target is None or ending != "scored":
             return score
         updates = curve(run.columns, self.metric.name, self.split, "updates").x

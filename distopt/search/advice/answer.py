@@ -17,7 +17,7 @@ from distopt.report.figures.options import current
 from distopt.report.page.advice import ADVICE_PAGE, advice_page
 from distopt.report.table import records
 from distopt.report.tuning import record
-from distopt.report.tuning.audit import Finding, audit
+from distopt.report.tuning.audit import Finding, audit, list_instabilities
 from distopt.report.tuning.outcome import TIME
 from distopt.report.tuning.tuned import Tuned
 from distopt.runner.contents import hash_inputs
@@ -85,7 +85,10 @@ def findings(found: Measured, rows: pd.DataFrame) -> list[Finding]:
         chosen = next((rung.setting for rung in rungs if rung.scores), None)
         searches.append(Tuned(label, 0, tuple(trial for rung in rungs for trial in rung.trials), chosen=chosen))
     every = audit(searches, plan.goal, dict.fromkeys(found.ladders, 1))
-    told = [each for each in every if each.kind in ("trivial", "unreached")]  # the others compare equal searches
+    kinds = ("trivial", "unreached", "unstable")  # the others compare equal searches
+    told = [each for each in every if each.kind in kinds]
+    for label, tuned in found.finals.items():
+        told += [Finding(kind, label, words) for kind, words in list_instabilities([tuned], plan.goal)]
     short_runs = regime.list_short_runs(found, rows)
     is_short_proxy = bool(short_runs and plan.experiment.config["cluster"]["proxy_for"])
     told += judge_gain(found.baseline, rows, is_short_proxy=is_short_proxy) + short_runs
@@ -106,7 +109,7 @@ def findings(found: Measured, rows: pd.DataFrame) -> list[Finding]:
         if used.exchanges.timings[0].load.peering:
             words = "the mean of its replicas reaches the target; the one all-reduce that forms it is not counted"
             told.append(Finding("consensus", label, words))
-        if misses := sum(each.ending != "scored" for each in tuned.final):
+        if misses := sum(each.ending != "scored" and not each.unstable for each in tuned.final):
             words = f"{misses} of {len(tuned.final)} final runs miss the target; raise the budget, or ease the target"
             told.append(Finding("failed", label, words))
     return told
@@ -123,6 +126,13 @@ def describe_scoring(found: Measured) -> list[str]:
         "Speed-ups hold for a constant learning rate without weight averaging, where one worker suffers most from "
         f"gradient noise{remedy}."
     ]
+
+
+def describe_lasting(found: Measured) -> list[str]:
+    """Return why faster settings were passed over, if the search was repeated for those that last the budget."""
+    if not found.plan.goal.lasting:
+        return []
+    return ["The fastest setting became unstable after the target, so only settings that last the whole budget count."]
 
 
 def confirmation(found: Measured, rows: pd.DataFrame) -> Overrides | None:
@@ -146,7 +156,7 @@ def write(found: Measured, rows: pd.DataFrame, audited: list[Finding], easier: p
     plan, folder, timing = found.plan, found.plan.folder, next(iter(found.plan.timings.values()))
     grid = crossover.grid(plan.question, timing, found.candidates, final_seeds(plan))
     notes = [*assumptions(plan.experiment), *describe_spread(plan.experiment, plan.question.overrides)]
-    notes += [*describe_servers(plan.timings.values()), *describe_scoring(found)]
+    notes += [*describe_servers(plan.timings.values()), *describe_scoring(found), *describe_lasting(found)]
     notes += [*regime.describe_regime(found, rows), *map(str, audited)]
     network, alone_s = crossover.own_network(timing), found.baseline.seconds if found.baseline else np.nan
     searched = [

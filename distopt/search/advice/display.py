@@ -47,7 +47,7 @@ def tabulate_times(found: Measured, rows: pd.DataFrame) -> tuple[list[str], pd.D
     if (rows["basis"] == answer.RETIMED).any():
         lines.append(RETIMED)
     lines += describe_servers(found.plan.timings.values()) + answer.describe_scoring(found)
-    lines += describe_regime(found, rows)
+    lines += answer.describe_lasting(found) + describe_regime(found, rows)
     shown = add_baseline(found, rows).drop(columns="rounds")
     shown = shown.assign(optimizer=[*map(_name_method, shown["optimizer"], shown["special_case"])])
     hidden = ["setting", "special_case", "best_value"] if np.isfinite(rows[TIME]).all() else ["setting", "special_case"]

@@ -9,9 +9,9 @@ import numpy as np
 import pandas as pd
 
 from distopt.errors import ConfigError
-from distopt.metrics.convergence import Curve, curve, to_hold
+from distopt.metrics.convergence import Curve, curve
 from distopt.report.tuning.audit import Finding
-from distopt.report.tuning.goal import HOLD, Goal, Score
+from distopt.report.tuning.goal import Goal, Score
 from distopt.report.tuning.outcome import TIME
 from distopt.runs import results
 from distopt.schema.overrides import Overrides
@@ -33,17 +33,18 @@ class Curves:
 
     def __init__(self, goal: Goal) -> None:
         self._goal = goal
+        self._load_run = cache(results.load)
         self._load = cache(self._read)
 
     def _read(self, folder: str) -> tuple[Curve, Curve]:
         """Return the metric of a run over time, and over updates."""
-        columns, name, split = results.load(folder).columns, self._goal.metric.name, self._goal.split
+        columns, name, split = self._load_run(folder).columns, self._goal.metric.name, self._goal.split
         return curve(columns, name, split), curve(columns, name, split, "updates")
 
     def find_seconds(self, runs: Sequence[Score], target: float) -> list[float]:
         """Return from when each run held a target; infinite if it never did."""
-        better = self._goal.metric.better
-        return [to_hold(self._load(run.folder)[0], target, HOLD, better) if run.folder else np.inf for run in runs]
+        goal = self._goal._replace(target=target)
+        return [goal.measure_time_to_hold(self._load_run(run.folder)) if run.folder else np.inf for run in runs]
 
     def find_updates(self, runs: Sequence[Score], target: float) -> float:
         """Return the median number of the update from which runs held a target."""

@@ -103,7 +103,8 @@ class Scorer:
         value = goal.value(scores)
         told = f"{value:.4g}{'' if goal.target is None else ' s'}"
         if not np.isfinite(value):
-            told = next(each.ending for each in scores if each.ending != "scored")
+            unscored = next(each for each in scores if each.ending != "scored")
+            told = "unstable" if unscored.unstable and unscored.ending == "missed" else unscored.ending
         which = f" (search {search + 1})" if settings.searches > 1 else ""
         self._print(f"{contender.label}{which}, {what}: {setting}: {told}")
 

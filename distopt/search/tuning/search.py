@@ -8,7 +8,7 @@ import numpy as np
 from rich.console import Console
 
 from distopt.config.spaces import Choices, Range, Space
-from distopt.report.tuning.goal import SPAN, Goal, Score
+from distopt.report.tuning.goal import SPAN, WHOLE_BUDGET, Goal, Score
 from distopt.report.tuning.tuned import SEARCHES, Trial, Tuned, ranked
 from distopt.runner.executor.interface import Interrupted
 from distopt.schema.overrides import NO_OVERRIDES, Overrides
@@ -200,12 +200,26 @@ class Search:
         """Run some settings. Under a deadline, one whose first seed has no score cannot lead, and gets no other."""
         stopped = [setting.merge(self._goal.stop_early(deadline)) for setting in asked]
         seeds = self._seeds(0, self._settings.seeds)
-        ahead = len(seeds) if deadline is None else 1
+        ahead = len(seeds) if deadline is None and not self._goal.lasting else 1
         made = self._spend(stopped, seeds[:ahead], self._goal)
         alive = [i for i, scores in enumerate(made) if scores[0].ending == "scored"]
+        if self._goal.lasting:
+            for i, scores in zip(alive, self._spend_whole_budget([asked[i] for i in alive], seeds), strict=True):
+                made[i] = scores
+            return made
         for i, more in zip(alive, self._spend([stopped[i] for i in alive], seeds[ahead:], self._goal), strict=True):
             made[i] += more
         return made
+
+    def _spend_whole_budget(self, asked: Sequence[Overrides], seeds: range) -> list[tuple[Score, ...]]:
+        """Run some settings beyond the target. An unstable run has no score, even if it ends at the target."""
+
+        def judge_score(score: Score) -> Score:
+            is_lucky = score.unstable and score.ending == "scored"
+            return score._replace(value=self._goal.worst, ending="missed") if is_lucky else score
+
+        made = self._spend([setting.merge(WHOLE_BUDGET) for setting in asked], seeds, self._goal)
+        return [tuple(map(judge_score, scores)) for scores in made]
 
     def _deadline(self) -> float | None:
         """Return the time by which a trial must be at the target; None before one has reached it in every seed."""
@@ -227,8 +241,12 @@ class Search:
         finalists = self.finalists(self.trials.values())
         if self._settings.sampler != COORDINATE or len(finalists) < 2:
             return self.choice(finalists)
-        asked = [each.setting.merge(self._goal.stop_early(None)) for each in finalists]
-        more = self._spend(asked, self._seeds(SELECTION, self._settings.seeds), self._goal)
+        asked = [each.setting for each in finalists]
+        seeds = self._seeds(SELECTION, self._settings.seeds)
+        if self._goal.lasting:
+            more = self._spend_whole_budget(asked, seeds)
+        else:
+            more = self._spend([setting.merge(self._goal.stop_early(None)) for setting in asked], seeds, self._goal)
         doubled = [Trial(each.setting, each.scores + scores) for each, scores in zip(finalists, more, strict=True)]
         return ranked(doubled, self._goal)[0].setting
 
@@ -244,12 +262,9 @@ class Search:
 
     def measure(self, asked: Sequence[Overrides], first: int, count: int, part: str) -> list[Trial]:
         """Return some settings with `count` seeds from number `first` on, on a part of the held-out samples."""
-        made = self._scorer.scores(
-            [setting.merge(self._goal.stop_early(None)) for setting in asked],
-            self._seeds(first, count),
-            self._goal,
-            part,
-        )
+        limits = WHOLE_BUDGET if self._goal.lasting else self._goal.stop_early(None)
+        limited = [setting.merge(limits) for setting in asked]
+        made = self._scorer.scores(limited, self._seeds(first, count), self._goal, part)
         return [*map(Trial, asked, made)]
 
     def _find_edges(self, chosen: Overrides) -> Overrides:

@@ -2,6 +2,7 @@
 
 from collections.abc import Mapping
 
+import numpy as np
 from rich.console import Console
 
 from distopt.report.tuning.tuned import Tuned
@@ -34,6 +35,9 @@ def conclude(
 ) -> Tuned:
     """Try special cases, choose among the best trials with more seeds, and make the final runs.
 
+    Trials stop once the target has held, so a search may choose a setting that explodes later. If a final run does,
+    the search is repeated for a `lasting` goal.
+
     Args:
         task: the search.
         found: what `explore` or `extend` returned.
@@ -44,8 +48,32 @@ def conclude(
     search = Search(task, console, found)
     for name, setting in special.items():
         search.attempt([setting], f"as {name}")
-    if earlier is None:
-        return search.report(search.select())
-    unchanged = search.finalists(earlier.trials) == search.finalists(search.trials.values())
-    chosen = earlier.chosen if unchanged else search.select()
-    return search.report(chosen, earlier.final if chosen == earlier.chosen else ())
+    if earlier and search.finalists(earlier.trials) == search.finalists(search.trials.values()):
+        chosen = earlier.chosen
+    else:
+        chosen = search.select()
+    tuned = search.report(chosen, earlier.final if earlier and chosen == earlier.chosen else ())
+    if task.goal.target is None or not any(score.has_exploded for score in tuned.final):
+        return tuned
+    offered = {f"as {name}": setting for name, setting in special.items()}
+    transferred = found.trials[len(earlier.trials) :] if earlier else ()
+    offered |= {f"transfer {number}": trial.setting for number, trial in enumerate(transferred, start=1)}
+    return _search_lasting(task, tuned, offered, console)
+
+
+def _search_lasting(task: Task, first: Tuned, offered: Mapping[str, Overrides], console: Console) -> Tuned:
+    """Repeat a search with trials that must be stable for the whole budget, and try the `offered` settings too.
+
+    If it finds no setting, the first choice stands only if most of its final runs have held the target.
+    """
+    exploded = sum(score.has_exploded for score in first.final)
+    problem = f"{exploded} of {len(first.final)} final runs are unstable and miss the target"
+    line = f"{first.label}: {problem}; searching again for a setting that lasts the budget"
+    console.print(line, style="yellow", markup=False, highlight=False, soft_wrap=True)
+    task = task._replace(goal=task.goal._replace(lasting=True))
+    search = Search(task, console, explore(task, console))
+    for origin, setting in offered.items():
+        search.attempt([setting], origin)
+    second = search.report(search.select())
+    keeps_first = second.chosen is None and np.isfinite(task.goal.value(first.final))
+    return (first if keeps_first else second)._replace(samples=first.samples + second.samples)

@@ -91,7 +91,7 @@ def test_a_time_budget_gives_a_partial_answer_that_resumes(command, tmp_path):
     assert "repeat the command to resume" in err
     made = len([*tmp_path.glob("*/run.json")])
     assert [row["basis"] for row in json.loads(command(*words)[1])] == ["measured"] * 2
-    assert len([*tmp_path.glob("*-n2-*/run.json")]) == 2 * made
+    assert len([*tmp_path.glob("*-n2-*/run.json")]) == 2 * made + 1  # and one for the whole budget
 
 
 def test_a_target_that_nobody_reaches_reports_the_best_value(command, tmp_path):

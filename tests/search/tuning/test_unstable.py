@@ -1,15 +1,25 @@
 """A run that explodes after it has reached the target has not held it."""
 
+import json
 import math
 
 import numpy as np
 import pytest
 
 import distopt
+from distopt.cli import main
 from distopt.records import LOSS
+from distopt.report.tuning.audit import audit, objections
 from distopt.report.tuning.goal import Goal
+from distopt.report.tuning.tuned import Tuned
 from scripts.tools import folders
+from tests.search.tuning.made_up import FINAL, TIME, score, search
 
+#: Gradient descent is stable up to the rate 2 / 10. Above it, the steep coordinate takes some time to grow.
+VALLEY = (
+    "launcher=sim launcher.width=1 dataset=none model=quadratic model.start=[1,1e-12] model.curvatures=[1,10] "
+    "local=sgd workers=2 steps=48 optimizer=synchronous optimizer.window=1 target=0.02 seeds=1 final_seeds=1"
+)
 EARLY = [2.0, 0.4, 0.3, 0.3, 0.3]  # at the target from the second evaluation, and for more than 1.5 times as long
 
 
@@ -35,3 +45,58 @@ def test_an_unstable_run_must_end_at_the_target(tmp_path, train, validation, sta
     goal = Goal(LOSS, "validation", target=0.5)
     assert goal.score(run)[:2] == worth
     assert goal.measure_time_to_hold(run) == worth[0]
+
+
+def tune(folder, rates):
+    return distopt.tune(VALLEY, f"local.learning_rate={rates} trials=3", output=str(folder), progress=False)
+
+
+def test_a_tuning_chooses_the_fastest_rate_that_lasts_the_budget(tmp_path):
+    result = tune(tmp_path, "0.1,0.18,0.5")
+    assert result.table["setting"].item() == "local.learning_rate=0.18"
+    (final,) = map(distopt.load, result.records[0].finals("synchronous"))
+    assert final.evals["loss"].iloc[-1] < 0.02
+    assert not result.findings
+    assert tune(tmp_path, "0.1,0.18,0.5").table.equals(result.table)
+
+
+def test_a_rate_that_ends_at_the_target_by_luck_is_not_chosen_in_the_second_search(tmp_path, monkeypatch):
+    def is_unstable(run):
+        return run.config["local"]["learning_rate"] > 0.15 and not run.config["stop"]["hold"]
+
+    monkeypatch.setattr("distopt.report.tuning.goal.is_unstable", is_unstable)
+    assert tune(tmp_path, "0.1,0.18,0.5").table["setting"].item() == "local.learning_rate=0.1"
+
+
+def test_a_tuning_recommends_nothing_if_every_rate_explodes(tmp_path):
+    result = tune(tmp_path, "0.4,0.5")
+    assert result.table["setting"].item() == "no successful trial"
+    assert "was stable for the whole budget" in str(result.findings[0])
+    assert "unstable" in [finding.kind for finding in result.findings]
+
+
+def test_advice_recommends_a_rate_that_lasts_the_budget(tmp_path, capsys):
+    arguments = [*VALLEY.split(), "local.learning_rate=0.1,0.18,0.5", "processes=1", f"output={tmp_path}"]
+    assert main(["advise", *arguments, "--format", "json"]) == 0
+    (row,) = json.loads(capsys.readouterr().out)
+    assert "local.learning_rate=0.18 " in row["setting"]
+    assert any("last the whole budget" in note for note in json.loads((tmp_path / "advice.json").read_text())["notes"])
+
+
+@pytest.mark.parametrize(
+    ("goal", "value", "kind", "is_objection"),
+    [(TIME, math.inf, "unstable", True), (TIME, 5.0, "relapse", False), (FINAL, 0.9, "relapse", False)],
+)
+def test_the_audit_names_unstable_final_runs(goal, value, kind, is_objection):
+    finals = (score(5.0), score(5.0), score(value, unstable=True, folder="tuning/agn-7"))
+    searches = [search("agn", 5.0)._replace(final=finals)]
+    (finding,) = [finding for finding in audit(searches, goal, {"agn": 1}) if "unstable" in finding.words]
+    assert finding.kind == kind
+    assert "1 of 3 final runs" in finding.words
+    assert "(agn-7)" in finding.words
+    assert objections([finding], "agn", {}) == [finding] * is_objection
+
+
+def test_scores_of_the_former_format_are_read():
+    stored = json.loads(json.dumps(["agn", 0, [], [], [], [score(5.0)[:-1]], 0, [], {}]))
+    assert Tuned.from_json(stored).final == (score(5.0),)

@@ -11,7 +11,8 @@ import numpy as np
 import numpy.typing as npt
 
 from distopt import compat
-from distopt.metrics.convergence import Curve, area
+from distopt.metrics.areas import integrate_pairs
+from distopt.metrics.convergence import Curve
 from distopt.metrics.staleness import is_applied
 from distopt.metrics.statistics import ROUNDING, half_width
 from distopt.metrics.tables import Table
@@ -40,21 +41,24 @@ def temporal_efficiency(
     T is the time of a curve's last evaluation. The integrand f is the metric itself, or with `above_chance`, of an
     accuracy, less 1 / `classes`, which does not press ratios towards 1. Where lower is better, as for the loss,
     numerator and denominator change places. NaN where an area is not positive, as for a run that stays below chance.
+
+    Both integrals use the same times, those of the curve with the coarser evaluations. NaN if that has none in (0, M].
     """
-    return float(_efficiencies([a, b], better, integrand, classes)[0, 1])
+    return float(_efficiencies([a, b], ~np.eye(2, dtype=bool), better, integrand, classes)[0, 1])
 
 
 def _efficiencies(
-    curves: Sequence[Curve], better: Better, integrand: Integrand = "metric", classes: int | None = None
+    curves: Sequence[Curve], needed: npt.NDArray[np.bool_], better: Better, integrand: Integrand, classes: int | None
 ) -> Array:
-    """Return TE of each curve over each other, shape (m, m): one vectorized pass per curve, for sweeps of many runs."""
+    """Return TE of each curve over each other, shape (m, m); NaN where the symmetric mask `needed` is false."""
     offset = 0.0
     if integrand == "above_chance":
         if better != "higher" or not classes:
             raise ValueError("integrand=above_chance: needs an accuracy and the number of classes")
         offset = 1.0 / classes
-    ends = np.array([curve.x[-1] if curve.x.size else 0.0 for curve in curves])
-    areas = np.array([area(c, np.minimum(end, ends), offset) for c, end in zip(curves, ends, strict=True)])
+    rows, columns = pairs = np.array(np.nonzero(np.triu(needed)))
+    areas = np.full(needed.shape, np.nan)
+    areas[rows, columns], areas[columns, rows] = integrate_pairs(curves, pairs, offset)
     areas = np.where((areas > 0) & np.isfinite(areas), areas, np.nan)
     return areas.T / areas if better == "lower" else areas / areas.T
 
@@ -77,7 +81,7 @@ def matrix(
     flat = [curve for repeated in curves for curve in repeated]
     size, first = len(curves), np.cumsum([0, *map(len, curves)])
     with np.errstate(divide="ignore", invalid="ignore"):
-        logs = np.log(_efficiencies(flat, better, integrand, classes)) if flat else np.empty((0, 0))
+        logs = np.log(_efficiencies(flat, _pair_runs(seeds), better, integrand, classes)) if flat else np.empty((0, 0))
     total, squares, count = np.zeros((3, size, size))
     runs: dict[int, list[tuple[int, int]]] = {}
     for i, own in enumerate(seeds):
@@ -99,6 +103,16 @@ def matrix(
             block = logs[first[i] : first[i + 1], first[j] : first[j + 1]]
             mean[i, j] = block.mean() if block.size else np.nan
         return np.exp(np.stack([mean, mean - half, mean + half]))
+
+
+def _pair_runs(seeds: Sequence[Sequence[int]]) -> npt.NDArray[np.bool_]:
+    """Return which runs `matrix` compares: those with equal seeds, and all of configurations that share no seed."""
+    owners = np.repeat(np.arange(len(seeds)), [len(own) for own in seeds])
+    distinct, numbers = np.unique([seed for own in seeds for seed in own], return_inverse=True)
+    has_seed = np.zeros((len(seeds), distinct.size))
+    has_seed[owners, numbers] = 1
+    shares_no_seed = has_seed @ has_seed.T == 0
+    return np.asarray((numbers[:, None] == numbers) | shares_no_seed[np.ix_(owners, owners)])
 
 
 def hardware(

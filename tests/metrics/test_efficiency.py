@@ -40,10 +40,42 @@ def test_only_the_time_that_both_trained_counts():
 
 
 def test_against_the_closed_form_of_saturating_curves():
-    t = np.linspace(0, 5, 20001)
+    t = np.linspace(0, 5, 2001)
     fast, slow = Curve(t, 1 - np.exp(-2 * t)), Curve(t, 1 - np.exp(-t))
     expected = (5 - (1 - np.exp(-10)) / 2) / (5 - (1 - np.exp(-5)))
     assert temporal_efficiency(fast, slow) == pytest.approx(expected, rel=1e-6)
+
+
+@pytest.mark.parametrize(
+    "times",
+    [
+        pytest.param(np.linspace(0, 10, 11), id="a subset"),
+        pytest.param(np.linspace(0, 10, 8), id="other times"),
+        pytest.param(np.append(0, np.geomspace(0.01, 10, 25)), id="fewer, but denser at first"),
+        pytest.param(np.linspace(0, 30, 21), id="longer"),
+    ],
+)
+def test_the_spacing_of_evaluations_does_not_favour_a_curve(times):
+    dense, sparse = (Curve(x, 1 - np.exp(-4 * x)) for x in (np.linspace(0, 10, 41), times))
+    assert temporal_efficiency(sparse, dense) == pytest.approx(1, abs=0.002)
+
+
+def test_both_curves_are_integrated_at_the_times_of_the_coarser_one():
+    fine, coarse = random_curve(0), Curve(np.array([0.0, 9, 20, 31, 100]), np.array([0.1, 0.7, 0.4, 0.9, 0.5]))
+    times = np.append(coarse.x[coarse.x < fine.x[-1]], fine.x[-1])
+    areas = [np.trapezoid(np.interp(times, *curve), times) for curve in (fine, coarse)]
+    assert temporal_efficiency(fine, coarse) == pytest.approx(areas[0] / areas[1], rel=1e-12)
+
+
+def test_a_curve_that_was_not_evaluated_in_the_common_time_has_no_efficiency():
+    assert np.isnan(temporal_efficiency(constant(0.5, end=1), constant(0.5, end=100)))
+    assert np.isnan(temporal_efficiency(constant(0.5), Curve(np.empty(0), np.empty(0))))
+
+
+def test_the_matrix_has_the_efficiencies_of_its_pairs():
+    curves = [random_curve(seed) for seed in range(4)]
+    values = matrix([[curve] for curve in curves], [[0], [0], [1], [0]])[0]
+    np.testing.assert_allclose(values, [[temporal_efficiency(a, b) for b in curves] for a in curves])
 
 
 def test_below_chance_has_no_efficiency():

@@ -23,9 +23,10 @@ LEGEND = (
     "each method at its best window. Times are simulated, and re-timed from learning curves unless marked."
 )
 MARKS = "* trained under that condition, since the setting cannot be re-timed; –: the target is missed."
-GAINS = "Gain by exchange time / step time: the time of the best baseline there over the method's, paired by seed"
+GAINS = "Gain by exchange time / step time: the time of the rival there over the method's, paired by seed"
 #: beginnings of the names of the columns with numbers
 NUMBERS = ("ratio", "target", "step", "rounds", "speedup", "gain", "score", "detectable", "class_")
+BASELINE_COLUMNS = ("best_baseline", "strongest_baseline", "compressing_baseline")
 Table = tuple[str, pd.DataFrame]  # with its title
 ROWS_FILE = GeneratedFile(f"{NAME}.json", r'\[\n \{\n  "optimizer": .*\n  "speedup_low": ')
 
@@ -39,6 +40,8 @@ def read_rows(path: Path) -> pd.DataFrame:
             rows = rows.assign(goal=rows["target"].map("target {:g}".format), gain=np.nan)
         elif "links" not in rows:
             rows = _add_single_class(rows)
+        if "inner" not in rows:  # which releases before 0.8 did not write
+            rows = rows.assign(inner="", missing_windows=None, compressing_baseline=None)
         [*list_verdicts(rows), *list_tables(rows), *describe_regimes(rows)]
     except BROKEN as error:
         raise ResultsError(f"{path}: cannot be read ({reason(error)}); repeat the benchmark command") from None
@@ -64,8 +67,8 @@ def list_verdicts(rows: pd.DataFrame) -> Iterator[tuple[list[str], Table]]:
     for (label, _), duels in judged.groupby(["optimizer", number_of_target], sort=False):
         name = shorten_label(str(label)) + (f", {duels['goal'].iloc[0]}" if number_of_target.any() else "")
         cells = duels.assign(condition=duels["workload"] + ", " + duels["cluster"])
-        strongest = duels["strongest_baseline"].map(shorten_label, na_action="ignore")
-        lines = describe_verdict(name, duels.assign(strongest_baseline=strongest))
+        labels = {column: duels[column].map(shorten_label, na_action="ignore") for column in BASELINE_COLUMNS}
+        lines = describe_verdict(name, duels.assign(**labels))
         yield lines, (f"{GAINS}.", _pivot_cells(cells, "condition", "gain"))
 
 

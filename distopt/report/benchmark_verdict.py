@@ -1,5 +1,6 @@
 """The sentences of a benchmark's verdict on one method, from its rows of `benchmark.json`."""
 
+from collections import Counter
 from collections.abc import Iterator, Mapping
 from typing import Any
 
@@ -41,8 +42,43 @@ def _describe_class(duels: pd.DataFrame) -> str:
         verdict += ", but perhaps not through distribution"
     line = f"{first['links'].capitalize()} links (ratio {ratios}): {verdict}; gain {_spell_gain(first, 'class_score')}"
     if misses := int((duels["gain"] == 0).sum()):
-        return f"{line}; it misses the target in {misses} of {len(duels)} conditions"
-    return line if np.isnan(first["class_detectable"]) else f"{line}; detectable {first['class_detectable']:.2f}"
+        line += f"; it misses the target in {misses} of {len(duels)} conditions"
+    elif not np.isnan(first["class_detectable"]):
+        line += f"; detectable {first['class_detectable']:.2f}"
+    return " ".join([f"{line}.", *_describe_rivals(duels), *_describe_settings(duels)])
+
+
+def _describe_rivals(duels: pd.DataFrame) -> Iterator[str]:
+    """Yield who the rivals in a class of links are, the most frequent first, and what only baselines had."""
+    rivals = _list_by_frequency(duels["best_baseline"])
+    yield f"Rival{'s' * (len(rivals) > 1)}: {listed(rivals)}."
+    if windows := sorted({int(window) for cell in duels["missing_windows"].dropna() for window in cell.split(",")}):
+        missing = f"window{'s' * (len(windows) > 1)} {listed(map(str, windows))}"
+        yield f"Your method lacked a rival's {missing}, so its gain may be understated."
+    if compressing := _list_by_frequency(duels["compressing_baseline"]):
+        yield f"Left out, since your method does not compress: {listed(compressing)}."
+
+
+def _describe_settings(duels: pd.DataFrame) -> Iterator[str]:
+    """Yield for each workload the setting that a method has in most conditions of a class of links."""
+    for workload, rows in duels[duels["setting"] != ""].groupby("workload", sort=False):
+        settings = pd.Series([*map(_spell_setting, rows["setting"], rows["inner"])])
+        setting = _list_by_frequency(settings)[0]
+        where = f" on {workload}" if duels["workload"].nunique() > 1 else ""
+        if (count := int((settings == setting).sum())) < len(rows):
+            where += f" in {count} of {len(rows)} conditions"
+        yield f"Your setting{where}: {setting}."
+
+
+def _spell_setting(setting: str, inner: str) -> str:
+    """Return a setting with its inner optimizer, and without the cluster that a trained one names."""
+    arguments = [f"local={inner}"] if inner else []
+    arguments += [argument for argument in setting.split() if not argument.startswith(("cluster=", "cluster."))]
+    return " ".join(dict.fromkeys(arguments))
+
+
+def _list_by_frequency(values: "pd.Series[str]") -> list[str]:
+    return [value for value, _ in Counter(values.dropna()).most_common()]
 
 
 def _list_details(duels: pd.DataFrame, first: Row) -> Iterator[str]:
@@ -64,9 +100,6 @@ def _list_details(duels: pd.DataFrame, first: Row) -> Iterator[str]:
     yield f"Its score is {_spell_gain(first, 'score')}, the geometric mean of its gains in {conditions}."
     if first["score"] > 0 and np.isnan(first["detectable"]):
         yield "An interval needs at least two runs; raise final_seeds or searches in the benchmark's file."
-    if first["score_uncompressed"] != first["score"]:
-        uncompressed = _spell_gain(first, "score_uncompressed")
-        yield f"Against the best baselines that do not compress, its score is {uncompressed}."
     if not duels["goal"].str.startswith(AVERAGE).all():
         yield NOT_AVERAGED
 

@@ -46,7 +46,8 @@ def compute_answers(
         rows = rows.assign(
             workers=answer.problem.workers, step_saving=rows["target"].map(savings), provisional=provisional
         )
-        answers.append(answer._replace(rows=rows))
+        appended = ["inner", *verdict.INEQUALITIES]  # after the columns of earlier releases
+        answers.append(answer._replace(rows=rows[[*rows.columns.drop(appended), *appended]]))
     return answers
 
 

@@ -24,6 +24,7 @@ class Crossings(NamedTuple):
 
     result: Result
     x: list[float]
+    inner: str = ""  # the name of its inner optimizer, if it reached the benchmark's target
 
 
 ByMethod = dict[str, list[list[Crossings]]]  # by label, those of each search in order
@@ -120,10 +121,12 @@ def stack_times(choices: Sequence[Choice], runs: int) -> Array:
 
 def find_crossings(searched: Searched, target: float) -> list[Crossings]:
     """Return where the curves of each of a search's settings reach a target."""
-    return [
-        Crossings(result, [curve.find_crossing(target, searched.problem.better) for curve in result.curves])
-        for result in searched.results
-    ]
+    inners = {attempt.window: attempt.inner for attempt in searched.attempts}
+    crossings = []
+    for result in searched.results:
+        x = [curve.find_crossing(target, searched.problem.better) for curve in result.curves]
+        crossings.append(Crossings(result, x, inners.get(result.window, "")))
+    return crossings
 
 
 def choose_setting(settings: Sequence[Crossings], cluster: str, index: int) -> Choice:
@@ -148,10 +151,11 @@ def _describe_choices(choices: Sequence[Choice], alone: Sequence[Choice]) -> dic
     columns = {**speedup.columns(SPEEDUP), "steps": steps, "searches": len(choices)}
     typical = sorted(choices, key=lambda choice: choice.steps)[(len(choices) - 1) // 2].crossings
     if typical is None or np.isinf(steps):
-        return columns | {"basis": "missed", "window": np.nan, "rounds": np.nan, "setting": ""}
+        return columns | {"basis": "missed", "window": np.nan, "rounds": np.nan, "setting": "", "inner": ""}
     result = typical.result
     rounds = float(np.median(typical.x)) / result.updates_per_round if result.updates_per_round else np.nan
-    return columns | {"basis": result.basis, "window": result.window, "rounds": rounds, "setting": result.setting}
+    columns |= {"basis": result.basis, "window": result.window, "rounds": rounds}
+    return columns | {"setting": result.setting, "inner": typical.inner}
 
 
 def describe_order(rows: pd.DataFrame, easier: Sequence[pd.DataFrame]) -> str:

@@ -1,18 +1,20 @@
 """A method against the best baseline of each condition, and its verdict for each class of links."""
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from itertools import product
 from typing import Any, NamedTuple
 
 import numpy as np
 import pandas as pd
 
-from distopt.metrics.gains import Gain, estimate_gain
+from distopt.metrics.gains import SLOWER, UNDECIDED, Gain, estimate_gain
 from distopt.metrics.statistics import UNKNOWN, Array
-from distopt.search.benchmark.speedups import choose_settings, collect_crossings, stack_times
+from distopt.report.benchmark import ONE_WORKER_LABEL
+from distopt.search.benchmark.speedups import Choice, choose_settings, collect_crossings, stack_times
 from distopt.search.benchmark.stored import SYNCHRONOUS, Searched
 
 KEYS = ["optimizer", "workload", "cluster", "ratio", "target"]  # of a row
+INEQUALITIES = ["missing_windows", "compressing_baseline"]  # the columns that say what only baselines had
 PENALTY = 2  # a run that misses counts as this many times the slowest run of both methods
 NO_GAIN = Gain(UNKNOWN)
 LINK_CLASSES = FAST, MEDIUM, SLOW = "fast", "medium", "slow"
@@ -22,7 +24,7 @@ NEARLY_FREE = 0.1
 
 
 class Duel(NamedTuple):
-    """A method under one condition, against the baseline with the least median time there."""
+    """A method under one condition, against its rival: the comparable baseline with the least median time there."""
 
     workload: str
     cluster: str
@@ -30,6 +32,8 @@ class Duel(NamedTuple):
     target: float
     baseline: str
     logarithms: Array  # of the baseline's time over the method's, shape (searches, seeds)
+    missing_windows: Collection[int] = ()  # that the rival uses, and the method was not given
+    compressing_baseline: str | None = None  # that is faster than the rival, and is left out because it compresses
 
 
 class Grid(NamedTuple):
@@ -56,6 +60,14 @@ class Judgement(NamedTuple):
     uncompressed: Gain = NO_GAIN
     strongest: NamedGain = NamedGain()
     synchronous: NamedGain = NamedGain()
+    handicapped: Collection[str] = ()  # the classes in which a rival uses a window that the method was not given
+
+    def decide_class(self, links: str) -> str | None:
+        """Return the verdict in a class of links. A lack of windows can only understate a gain, so it is no loss."""
+        if links not in self.by_class:
+            return None
+        verdict = self.by_class[links].verdict
+        return UNDECIDED if verdict == SLOWER and links in self.handicapped else verdict
 
 
 def classify_links(ratio: float) -> str:
@@ -66,7 +78,11 @@ def classify_links(ratio: float) -> str:
 
 
 def list_duels(method: Sequence[Searched], baselines: Sequence[Searched], grid: Grid) -> Iterator[Duel]:
-    """Yield a method's duel under each condition in which a baseline with the same searches reaches the target."""
+    """Yield a method's duel under each condition in which a baseline with the same searches reaches the target.
+
+    A method that does not compress meets only baselines that do not either.
+    """
+    left_out = set() if method[0].compresses else {searched.optimizer for searched in baselines if searched.compresses}
     for workload, target in grid.targets.items():
         searches = [searched for searched in (*method, *baselines) if searched.workload == workload]
         crossings = collect_crossings(searches, target)
@@ -76,9 +92,18 @@ def list_duels(method: Sequence[Searched], baselines: Sequence[Searched], grid: 
             times = {label: stack_times(by_search, runs) for label, by_search in choices.items()}
             entered = times.pop(method[0].optimizer)
             medians = {label: np.median(each) for label, each in times.items() if each.shape == entered.shape}
-            if np.isfinite(min(medians.values(), default=np.inf)):
-                best = min(medians, key=medians.__getitem__)
-                yield Duel(workload, cluster, ratio, target, best, _compute_logarithms(times[best], entered))
+            ranking = sorted((label for label in medians if np.isfinite(medians[label])), key=medians.__getitem__)
+            if rival := next((label for label in ranking if label not in left_out), None):
+                logarithms = _compute_logarithms(times[rival], entered)
+                windows = [] if rival == ONE_WORKER_LABEL else _list_missing_windows(method[0], choices[rival])
+                compressing = None if ranking[0] == rival else ranking[0]
+                yield Duel(workload, cluster, ratio, target, rival, logarithms, windows, compressing)
+
+
+def _list_missing_windows(method: Searched, rival: Sequence[Choice]) -> list[int]:
+    """Return the windows that a rival's searches have chosen, and that the user has withheld from a method."""
+    chosen = {choice.crossings.result.window for choice in rival if choice.crossings and np.isfinite(choice.steps)}
+    return sorted(chosen.difference(method.given_windows)) if method.given_windows else []
 
 
 def _compute_logarithms(baseline: Array, method: Array) -> Array:
@@ -143,6 +168,7 @@ def judge_method(method: Sequence[Searched], baselines: Sequence[Searched], grid
         uncompressed=compute_score([*list_duels(method, uncompressed, grid)]),
         strongest=compare_with_strongest(method, baselines, grid),
         synchronous=compare_without_communication(method, baselines, grid),
+        handicapped={classify_links(duel.ratio) for duel in duels if duel.missing_windows},
     )
 
 
@@ -155,8 +181,10 @@ def tabulate_verdicts(yours: Sequence[Searched], baselines: Sequence[Searched], 
         for duel in list_duels(method, baselines, grid):
             keys = dict(zip(KEYS, (label, *duel[:4]), strict=True))
             over_best = NamedGain(duel.baseline, compute_score([duel]))
-            rows.append(keys | _describe_gains(over_best, classify_links(duel.ratio), judgement))
-    columns = _describe_gains(NamedGain(), None, Judgement())
+            gains = _describe_gains(over_best, classify_links(duel.ratio), judgement)
+            windows = ",".join(map(str, duel.missing_windows)) or None
+            rows.append(keys | gains | {"missing_windows": windows, "compressing_baseline": duel.compressing_baseline})
+    columns = _describe_gains(NamedGain(), None, Judgement()) | dict.fromkeys(INEQUALITIES)
     types = {"ratio": float, "target": float} | {key: float for key, value in columns.items() if value is not None}
     return pd.DataFrame(rows, columns=[*KEYS, *columns]).astype(types)
 
@@ -167,7 +195,7 @@ def _describe_gains(over_best: NamedGain, links: str | None, judgement: Judgemen
         "best_baseline": over_best.name,
         **over_best.gain.interval.columns("gain"),
         **judgement.score.interval.columns("score"),
-        "verdict": None if of_class is NO_GAIN else of_class.verdict,
+        "verdict": judgement.decide_class(str(links)),
         "detectable": judgement.score.detectable,
         **judgement.uncompressed.interval.columns("score_uncompressed"),
         "links": links,

@@ -6,6 +6,7 @@ import shutil
 from pathlib import Path
 
 import pytest
+from rich.console import Console
 
 import distopt
 from distopt.runner.sweep import duration
@@ -198,6 +199,19 @@ def test_a_renamed_baseline_is_not_called_faster(command, copy, tmp_path):
     code, printed, _ = command("benchmark", copy, f"optimizer={placebos.COPY}", f"output={tmp_path}/out", "processes=1")
     assert code == 0
     assert len(re.findall(r"links \(ratio \S+\): (undecided|slower);", printed)) == 2
+
+
+def test_a_search_records_its_given_windows_and_its_own_compression(bowl, tmp_path):
+    bowl.write_text(bowl.read_text().replace("steps=400", "steps=16").replace("trials: 4", "trials: 1"))
+    benchmark, output = read_benchmark(bowl), Overrides({"output": str(tmp_path)})
+
+    def search(method):
+        entry = protocol.enter_method(benchmark, "bowl", Overrides.parse(method), output)
+        searched = protocol.search_method(entry, 0, [], [], Console(quiet=True))
+        return searched.given_windows, searched.compresses
+
+    assert search("optimizer=averaging optimizer.window=8") == ([8], False)
+    assert search("optimizer=choco") == ([], True)
 
 
 def test_another_inner_optimizer_gets_no_verdict(command, copy, tmp_path):

@@ -12,6 +12,7 @@ from distopt.schema.overrides import Overrides
 from distopt.search.benchmark import answer, protocol, schedule, verdict
 from distopt.search.benchmark.definition import read_benchmark
 from distopt.search.benchmark.request import read_request
+from distopt.search.benchmark.stored import Attempt
 from scripts.benchmark import calibration
 from tests.search.benchmark.searches import PROBLEM, RATIOS, make_result, make_search
 
@@ -43,7 +44,7 @@ def judge(request, *methods, baselines=BASELINES):
 
 
 def test_each_condition_has_its_best_baseline_and_the_score_is_their_geometric_mean(request_of_toy):
-    rows, (text,) = judge(request_of_toy, make_method("mine", [2, 2]))
+    rows, (text,) = judge(request_of_toy, make_method("mine", [2, 2], overrides={"compression": "int8"}))
     assert rows["best_baseline"].tolist() == ["sync", "int8"]
     np.testing.assert_allclose(rows["gain"], [1, 4])
     np.testing.assert_allclose(rows[["score", "score_uncompressed"]], [[2, 6**0.5]] * 2)  # one worker beats sync
@@ -56,8 +57,62 @@ def test_each_condition_has_its_best_baseline_and_the_score_is_their_geometric_m
     assert "strongest single baseline, int8, is 2.83" in text
     assert "Its score is 2.00 [1.74, 2.30]" in text
     assert "Whether the gain comes from distribution was not checked" in text
-    assert "do not compress, its score is 2.45" in text
+    assert "Rival: int8. Your setting: optimizer.window=1." in text
     assert text.endswith(NOT_AVERAGED)
+
+
+def test_a_method_that_does_not_compress_meets_no_baseline_that_does(request_of_toy):
+    rows, (text,) = judge(request_of_toy, make_method("mine", [2, 12]))
+    assert rows[["best_baseline", "gain", "verdict"]].to_numpy().tolist() == [
+        ["sync", 1, "undecided"],
+        ["one worker", 1, "undecided"],
+    ]
+    assert rows["strongest_baseline"].iloc[0] == "sync"
+    assert text.count("Left out") == 1
+    assert "Rival: one worker. Left out, since your method does not compress: int8." in text
+
+
+def test_a_compression_of_a_methods_own_counts_on_both_sides(request_of_toy):
+    def with_own_encoder(method):
+        return [searched._replace(has_small_commits=True) for searched in method]
+
+    baselines = [*BASELINES[:4], *with_own_encoder(make_method("choco", [4, 8]))]
+    methods = make_method("plain", [2, 12]), with_own_encoder(make_method("sparse", [2, 12]))
+    rows, _ = judge(request_of_toy, *methods, baselines=baselines)
+    assert rows.query("ratio == 30")["best_baseline"].tolist() == ["one worker", "choco"]
+
+
+@pytest.mark.parametrize(
+    ("given", "paces", "verdicts", "missing"),
+    [
+        ((), [8, 48], ["slower", "slower"], None),
+        ((1, 4), [8, 48], ["slower", "slower"], None),
+        ((4,), [8, 48], ["undecided", "slower"], "1"),  # the rival on slow links is one worker, which has no window
+        ((4,), [None, 48], ["undecided", "slower"], "1"),
+        ((4,), [1, 48], ["faster", "slower"], "1"),
+    ],
+)
+def test_slower_is_withheld_where_the_rival_has_a_window_that_the_method_lacked(
+    request_of_toy, given, paces, verdicts, missing
+):
+    method = [searched._replace(given_windows=given) for searched in make_method("mine", paces)]
+    rows, (text,) = judge(request_of_toy, method)
+    assert rows["verdict"].tolist() == verdicts
+    assert rows["missing_windows"].dropna().tolist() == ([missing] if missing else [])
+    assert ("lacked a rival's window 1" in text) == bool(missing)
+
+
+def test_a_line_names_the_inner_optimizer_and_the_most_frequent_setting(request_of_toy):
+    trained = make_result(4, [1, None], [100])._replace(setting="optimizer.window=4 cluster=wan cluster.step.cv=0")
+    results = trained, make_result(8, [9, 2], [100])._replace(setting="optimizer.window=8 local=sgd")
+    attempts = [Attempt(4, 1, "scored", "", "adam"), Attempt(8, 1, "scored", "", "sgd")]
+    method = [searched._replace(results=results, attempts=attempts) for searched in make_method("mine", [1, 1])]
+    _, (text,) = judge(request_of_toy, method)
+    assert "Your setting: local=adam optimizer.window=4. Slow links" in text
+    assert "Your setting: local=sgd optimizer.window=8. Its gain" in text
+    close_ratios = request_of_toy.benchmark._replace(ratios=(0.1, 1.0))
+    _, (text,) = judge(request_of_toy._replace(benchmark=close_ratios), method)
+    assert "Your setting in 1 of 2 conditions: local=adam optimizer.window=4." in text
 
 
 def test_a_copy_of_the_best_baselines_is_undecided(request_of_toy):
@@ -69,7 +124,7 @@ def test_a_copy_of_the_best_baselines_is_undecided(request_of_toy):
 
 
 def test_a_miss_counts_as_twice_the_slowest_run_and_a_missed_condition_as_slower(request_of_toy):
-    unsteady, missing = make_method("unsteady", [2, 8], (100, 200, None)), make_method("missing", [1, None])
+    unsteady, missing = make_method("unsteady", [2, 12], (100, 200, None)), make_method("missing", [1, None])
     rows, (_, text) = judge(request_of_toy, unsteady, missing)
     np.testing.assert_allclose(rows.query("optimizer == 'unsteady'")["gain"], 0.5 ** (1 / 3))
     assert rows.query("optimizer == 'missing'")[["gain", "score", "verdict"]].to_numpy().tolist() == [
@@ -99,7 +154,7 @@ def test_another_inner_optimizer_gets_gains_and_no_verdict(request_of_toy):
     method = [searched._replace(has_other_inner=True) for searched in make_method("mine", [1, 1])]
     rows, (text,) = judge(request_of_toy, method)
     assert rows[["verdict", "score"]].isna().all(axis=None)
-    assert rows["gain"].tolist() == pytest.approx([2, 8])
+    assert rows["gain"].tolist() == pytest.approx([2, 12])
     assert text.startswith("mine: no verdict, since its inner optimizer")
 
 
@@ -135,7 +190,7 @@ def test_searches_of_the_packaged_baselines_agree_as_well_as_the_interval_assume
 
 
 def test_report_shows_verdict_and_tables_also_of_earlier_releases(request_of_toy, command, tmp_path):
-    answers = answer.compute_answers(request_of_toy, BASELINES, make_method("<b>mine", [2, 2]))
+    answers = answer.compute_answers(request_of_toy, BASELINES, make_method("<b>mine", [2, 3]))
     answer.write_answers(request_of_toy, answers)
     assert command("report", tmp_path)[:2] == (0, f"{tmp_path / 'report.html'}\n")
     page = (tmp_path / "report.html").read_text()
@@ -143,6 +198,11 @@ def test_report_shows_verdict_and_tables_also_of_earlier_releases(request_of_toy
     assert "<li>Slow links (ratio 30): faster" in page
     assert "<td>sync</td><td>6.0 [6.0, 6.0]</td><td>0.38 [0.38, 0.38]</td>" in page
     rows = json.loads((path := tmp_path / "benchmark.json").read_text())
+    of_0_7 = [*[*rows[0]][: [*rows[0]].index("inner")], "targets"]
+    assert of_0_7[-2] == "provisional"
+    path.write_text(json.dumps([{key: row[key] for key in of_0_7} for row in rows]))
+    assert command("report", tmp_path)[0] == 0
+    assert "Rival: one worker. Your setting: optimizer.window=1." in (tmp_path / "report.html").read_text()
     of_0_6 = [*[*rows[0]][: [*rows[0]].index("links")], "targets"]
     path.write_text(json.dumps([{key: row[key] for key in of_0_6} for row in rows]))
     assert command("report", tmp_path)[0] == 0
@@ -194,6 +254,18 @@ def test_a_gain_on_free_links_is_named_and_the_regime_is_stated(packaged):
     assert "Fast links (ratio 0.1, 1): faster, but perhaps not through distribution" in text
     np.testing.assert_allclose(rows["gain_over_synchronous"], 2)
     np.testing.assert_allclose(rows["step_saving"], 2170 / 227, rtol=0.02)
+
+
+def test_a_first_look_calls_no_stored_baseline_slower_on_fast_links(packaged):
+    _, baselines, grid = packaged
+    for label in calibration.list_labels(baselines):
+        first_look = [
+            searched._replace(given_windows=(16, 64), results=[r for r in searched.results if r.window in (16, 64)])
+            for searched in calibration.copy_baseline(baselines, label)
+            if searched.workload == "mnist"
+        ]
+        judgement = verdict.judge_method(first_look, baselines, grid._replace(targets={"mnist": grid.targets["mnist"]}))
+        assert (judgement.by_class["fast"].verdict, judgement.decide_class("fast")) == ("slower", "undecided"), label
 
 
 def test_a_gain_over_synchronous_sgd_on_links_that_are_not_free_is_no_trick():

@@ -10,6 +10,7 @@ from typing import NamedTuple
 from weakref import WeakKeyDictionary
 
 import numpy as np
+import scipy
 
 from distopt.metrics.convergence import curve, reached
 from distopt.records import Metric
@@ -25,6 +26,8 @@ TAIL = (0.6, 1.0)  # shares of the progress between which the trend at the end i
 BEFORE_ANNEALING = (0.3, 0.8)  # the same for the trend before a schedule has lowered the learning rate much
 FALL = 0.08  # share of the loss by which an improving run falls when its progress doubles
 FALL_OF_DECREASE = 0.25  # or this share of its decrease below the baseline, since most of a loss may be irreducible
+FLAT = 0.025  # share of the loss, and of its distance from the baseline, by which a converged run changes at most
+FLAT_LEVEL = 0.9  # the confidence with which the trend must be within that, on either side
 RISE = 0.2  # share of the best loss by which a run that is past its best ends above it
 VISIBLE = 0.005  # share of the baseline below which a rise is noise around 0
 ZERO = 1e-6  # share of the baseline below which a loss counts as 0
@@ -38,6 +41,7 @@ class Health(StrEnum):
     PAST_BEST = "past its best"
     UNSTABLE = "unstable"
     LEARNT_NOTHING = "learnt nothing"
+    NO_VERDICT = "no verdict"  # nothing went wrong, and the trend is neither clearly flat nor steep
 
 
 class Diagnosis(NamedTuple):
@@ -46,6 +50,14 @@ class Diagnosis(NamedTuple):
     health: Health
     evidence: str
     overfits: bool = False  # the validation loss rose, and the training loss did not
+
+
+class Trend(NamedTuple):
+    """How much a loss falls when the progress doubles, by a regression; NaN if there are too few evaluations."""
+
+    fall: float = math.nan
+    error: float = math.nan  # the standard error
+    degrees_of_freedom: int = 0
 
 
 _DIAGNOSES: WeakKeyDictionary[Run, Diagnosis | None] = WeakKeyDictionary()
@@ -82,7 +94,8 @@ def diagnose_curves(curves: Sequence[LossCurve], constant_loss: float | None) ->
         or _find_stagnation(train, constant_loss)
         or _find_rise(validation, train, baseline)
         or _find_fall(validation, baseline)
-        or Diagnosis(Health.CONVERGED, f"the {validation.split} loss levelled off at {validation.values[-1]:.4g}")
+        or _find_plateau(validation, baseline)
+        or Diagnosis(Health.NO_VERDICT, _describe_trend(validation))
     )
 
 
@@ -180,6 +193,27 @@ def _find_fall(loss: LossCurve, baseline: float) -> Diagnosis | None:
     return Diagnosis(Health.IMPROVING, f"the {loss.split} loss was still falling at the end ({change})")
 
 
+def _find_plateau(loss: LossCurve, baseline: float) -> Diagnosis | None:
+    """Return the verdict if the trend is significantly flat: an equivalence test, which noise cannot pass."""
+    last = loss.values[-1]
+    trend = _fit_trend(loss, _select_stretch(loss, *TAIL))
+    largest_change = abs(trend.fall) + trend.error * scipy.special.stdtrit(trend.degrees_of_freedom, FLAT_LEVEL)
+    is_flat = largest_change <= FLAT * min(abs(last), abs(baseline - last))
+    if is_flat or abs(last) <= ZERO * abs(baseline):
+        return Diagnosis(Health.CONVERGED, f"the {loss.split} loss levelled off at {last:.4g}")
+    return None
+
+
+def _describe_trend(loss: LossCurve) -> str:
+    tail = _select_stretch(loss, *TAIL)
+    before, last = loss.values[[tail.start, -1]]
+    change = f"the {loss.split} loss went from {before:.4g} to {last:.4g} since update {loss.updates[tail.start]:,.0f}"
+    trend = _fit_trend(loss, tail)
+    if math.isnan(trend.fall):
+        return change
+    return f"{change}; its trend is {-trend.fall:+.2g} ± {trend.error:.2g} per doubling of the training"
+
+
 def _is_annealed(loss: LossCurve) -> bool:
     """Return whether the learning rate in the last tenth of a run was below half of its mean."""
     late_progress = loss.progress[-1] - np.interp(0.9 * loss.updates[-1], loss.updates, loss.progress)
@@ -195,12 +229,17 @@ def _select_stretch(loss: LossCurve, first_share: float, last_share: float) -> s
 
 
 def _estimate_fall(loss: LossCurve, stretch: slice) -> float:
-    """Return how much a loss falls when the progress doubles: the slope of a regression, less its standard error."""
+    """Return the fall of the trend less its standard error; 0 if it is unknown."""
+    trend = _fit_trend(loss, stretch)
+    return 0.0 if math.isnan(trend.fall) else trend.fall - trend.error
+
+
+def _fit_trend(loss: LossCurve, stretch: slice) -> Trend:
     progress = loss.progress[stretch]
     values = loss.values[stretch]
     is_usable = (progress > 0) & np.isfinite(values)
     doublings = np.log2(progress[is_usable])
     if doublings.size < 3 or np.ptp(doublings) == 0:
-        return 0.0
+        return Trend()
     (slope, _), covariance = np.polyfit(doublings - doublings.mean(), values[is_usable], deg=1, cov=True)
-    return float(-slope - np.sqrt(covariance[0, 0]))
+    return Trend(float(-slope), float(np.sqrt(covariance[0, 0])), doublings.size - 2)

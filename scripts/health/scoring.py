@@ -1,6 +1,6 @@
 """Compares the verdict on each short run with what four times its budget brought."""
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import Any
 
 import numpy as np
@@ -29,19 +29,24 @@ def judge_curves(curves: pd.DataFrame, stride: int = 1) -> pd.DataFrame:
 
 def tabulate_errors(curves: pd.DataFrame) -> str:
     """Return the Markdown table of the manual."""
-    lines = [
-        '| problems | evaluations | runs | "converged" runs that gain a quarter | flat runs called "converged" |',
-        "|---|---|---|---|---|",
-    ]
+    headers = ["problems", "evaluations", "runs", "converged", "of these, gain 5 %", "gain a quarter"]
+    headers += ['flat runs called "converged"', "no verdict", "of these, gain a quarter"]
+    lines = [_format_row(headers), "|---" * len(headers) + "|"]
     for stride in (1, 4):
         for is_held_out, runs in judge_curves(curves, stride).groupby("is_held_out"):
             converged = runs[runs["health"] == Health.CONVERGED]
             problems = "held out" if is_held_out else "calibration"
             evaluations = len(runs["updates"].iloc[0][stride::stride])
-            premature = f"{(converged['gain'] >= LARGE_GAIN).sum()} of {len(converged)}"
+            unjudged = runs[runs["health"] == Health.NO_VERDICT]
+            premature = [(converged["gain"] >= gain).sum() for gain in (SMALL_GAIN, LARGE_GAIN)]
             recognized = f"{converged['is_flat'].sum()} of {runs['is_flat'].sum()}"
-            lines.append(f"| {problems} | {evaluations} | {len(runs)} | {premature} | {recognized} |")
+            cells = [problems, evaluations, len(runs), len(converged), *premature, recognized]
+            lines.append(_format_row([*cells, len(unjudged), (unjudged["gain"] >= LARGE_GAIN).sum()]))
     return "\n".join(lines)
+
+
+def _format_row(cells: Sequence[object]) -> str:
+    return f"| {' | '.join(map(str, cells))} |"
 
 
 def _diagnose(row: Row, stride: int) -> Health | None:

@@ -4,13 +4,15 @@ import numpy as np
 import pytest
 
 import distopt
+from distopt.cli import main
 from distopt.report.ends import summary
+from distopt.report.longer import longer_command
 from distopt.runs.health import diagnose_curves, diagnose_run
 from distopt.runs.losses import LossCurve
-from distopt.runs.unconverged import describe_health
+from distopt.runs.unconverged import describe_health, list_result_warnings
 from scripts.tools import folders
 
-FALLING = [2.3, 1.0, 0.5, 0.2, 0.11, 0.102, 0.101, 0.1, 0.1]
+FALLING = [2.3, 1.0, 0.5, 0.2, 0.11, 0.1002, 0.1001, 0.1, 0.1]
 BOOTH = "launcher=sim model=booth dataset=none workers=2 local=sgd optimizer=averaging optimizer.window=2 steps=20"
 
 
@@ -25,7 +27,12 @@ def judge(folder, train, validation=None, status="done", **facts):
     ("losses", "health"),
     [
         pytest.param(FALLING, "converged", id="plateau"),
-        pytest.param([2.3, 1, 0.3, 0.2, 0.5, 0.2, 0.6, 0.3, 0.2], "converged", id="noise"),
+        pytest.param([2.3, 1, 0.3, 0.2, 0.5, 0.2, 0.6, 0.3, 0.2], "no verdict", id="noise"),
+        pytest.param([2.3, 1, 0.3, 0.2, 0.2, 0.21, 0.19, 0.19, 0.21], "no verdict", id="noise without a trend"),
+        pytest.param([2.3, 1, 0.3, 0.2, 0.2, 0.204, 0.208, 0.212, 0.216], "no verdict", id="slow rise"),
+        pytest.param([2.3, *(0.5 - 0.02 * np.log2(range(1, 9)))], "no verdict", id="slow fall"),
+        pytest.param([2.3, *(1.9 - 0.03 * np.log2(range(1, 9)))], "no verdict", id="high floor"),
+        pytest.param([2.3, *(1.2 - 0.02 * np.log2(range(1, 9)))], "converged", id="negligible fall"),
         pytest.param([2.3, 4, 3, 0.3, 0.2, 0.1, 0.1, 0.1, 0.1], "converged", id="early overshoot"),
         pytest.param([0, -5, -7, -8, -8, -8], "converged", id="negative"),
         pytest.param([2.3, 2.0, 1.7, 1.4, 1.1], "still improving", id="line"),
@@ -36,13 +43,25 @@ def judge(folder, train, validation=None, status="done", **facts):
         pytest.param([2.6, 9.0, 2.31, 2.33, 2.31], "learnt nothing", id="dead units"),
         pytest.param([2.3, 1.0, 0.5, 0.3, 0.2, 0.15, 0.12, 0.11, 0.1], "still improving", id="small but falling"),
         pytest.param([1, 1e-3, 1e-6, 1e-9, 1e-12], "converged", id="zero"),
-        pytest.param([1, 1e-3, 1e-5, 1e-4, 1e-5, 1e-4], "converged", id="noise around zero"),
+        pytest.param([1, 1e-3, 1e-5, 1e-4, 1e-5, 1e-4], "no verdict", id="noise around zero"),
         pytest.param([2.3, 0.5, 0.2, 0.3, 0.2, 0.3], "past its best", id="oscillation"),
         pytest.param([2.3, 0.1], None, id="two evaluations"),
     ],
 )
 def test_curves(tmp_path, losses, health):
     assert judge(tmp_path, losses) == health
+
+
+def test_a_run_without_a_verdict_gets_its_measured_change_and_no_warning(tmp_path, capsys):
+    judge(tmp_path, [2.3, *(0.5 - 0.02 * np.log2(range(1, 9)))])
+    run = distopt.load(tmp_path / "run")
+    change = "no verdict: the validation loss went from 0.4536 to 0.44 since update 125; its trend is -0.02 ± "
+    assert describe_health(run).startswith(change)
+    assert list_result_warnings(run) == []
+    assert longer_command(run, []) is None
+    assert distopt.compare(run)["health"].item() == "no verdict"
+    assert main(["compare", str(tmp_path)]) == 0
+    assert "".join(capsys.readouterr()).count("no verdict") == 1  # in the table, and in no warning
 
 
 def test_overfitting_is_no_instability(tmp_path):

@@ -21,8 +21,8 @@ def test_converged_predicts_that_more_training_gains_little(stored, stride):
     for _, runs in judge_curves(stored, stride).groupby("is_held_out"):
         converged = runs[runs["health"] == "converged"]
         assert runs["is_flat"].sum() >= 40
-        assert (converged["gain"] >= 0.25).mean() <= 0.1
-        assert converged["is_flat"].sum() >= 0.8 * runs["is_flat"].sum()
+        assert len(converged) >= 10
+        assert converged["gain"].max() < 0.25
 
 
 def test_a_model_that_cannot_beat_the_class_frequencies_never_converges(stored):

@@ -44,7 +44,7 @@ def list_unhealthy(group: Group) -> list[str]:
     for configuration in group.configurations:
         for run in configuration.runs:
             diagnosis = diagnose_run(run)
-            if diagnosis and diagnosis.health not in (Health.CONVERGED, Health.IMPROVING):
+            if diagnosis and diagnosis.health not in (Health.CONVERGED, Health.IMPROVING, Health.NO_VERDICT):
                 kind = diagnosis.health, suggest_remedy(run, diagnosis)
                 labels.setdefault(kind, []).append(configuration.label)
     return [f"{health}: {listed(dict.fromkeys(some), 6)}; {remedy}" for (health, remedy), some in labels.items()]

@@ -5,7 +5,7 @@ import sys
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from distopt.commands import add_labels, add_measure, add_runs, gathered, remarks, skipped, titled
+from distopt.commands import add_labels, add_measure, add_runs, best, gathered, remarks, skipped, titled
 from distopt.errors import ResultsError
 from distopt.records import FINISHED
 from distopt.system.files.generated import GeneratedFile
@@ -110,10 +110,11 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     add_measure(parser)
     parser.add_argument(
         "--table",
-        choices=("configurations", *ABOUT),
+        choices=("configurations", "best", *ABOUT),
         default="configurations",
-        help="a row per configuration (default); performance profile over workloads; sensitivity to the swept"
-        " hyperparameters",
+        help="a row per configuration (default); best: for a paper, a row per contender at its best setting and a"
+        " column per workload, with final values or with --target times; performance profile over workloads;"
+        " sensitivity to the swept hyperparameters",
     )
     parser.add_argument(
         "--all", action="store_true", help="all columns, with costs and settings; csv and json always have them"
@@ -131,17 +132,20 @@ def main(args: argparse.Namespace) -> int:
     """Print the comparison; return 1 if a folder could not be read or there is no run."""
     from distopt.report.comparison.compare import compare_runs
 
-    if args.format in ("csv", "json") and (args.columns or args.label):
+    is_best = args.table == "best"
+    if is_best:
+        best.check_options(args)
+    if args.format in ("csv", "json") and (args.label or (args.columns and not is_best)):
         raise ResultsError(f"--format {args.format}: always has all columns and names; omit --columns and --label")
     args.trials |= args.table == "sensitivity"  # which needs several settings of each optimizer
     found = gathered(args)
     chosen = {"reference": args.reference, "target": args.target, "metric": args.metric, "split": args.split}
-    if args.format == "json":
+    if args.format == "json" and not is_best:
         say(_json(None if found.empty else compare_runs(found, **chosen), args, [*found.problems]), end="")
     elif not found.empty:
         comparison = compare_runs(found, **chosen)
         _warn_of_presets(comparison)
-        say(_text(comparison, args), end="")
+        say(best.render_best(comparison, args) if is_best else _text(comparison, args), end="")
     return skipped(found.problems, f"{len(found.every)} compared")
 
 
@@ -283,6 +287,7 @@ def _shown(
 
 def _explicit(rows: "pd.DataFrame", labels: "Mapping[str, str]") -> dict[str, str]:
     """Return headers that name metric, target and reference, as the lines above a LaTeX table are only comments."""
+    from distopt.report.comparison.legend import join_references
     from distopt.report.labels import relabel
 
     split, _, metric = rows["metric"].iloc[0].replace("_", " ").partition(" ")
@@ -292,7 +297,7 @@ def _explicit(rows: "pd.DataFrame", labels: "Mapping[str, str]") -> dict[str, st
         headers["time_to_hold_s"] = f"time (s) to hold\n{metric} {target:.4g}"
         headers["updates_to_target"] = f"updates to\n{metric} {target:.4g}"
     if references := [*dict.fromkeys(rows["reference"].dropna())]:
-        against = f"vs. {relabel(references[0].split()[0] if references[1:] else references[0], labels)}"
+        against = f"vs. {relabel(join_references(references), labels)}"
         names = {"te_target": "TE (target)", "te_area": "TE (area)", "se_target": "SE", "difference": f"Δ {metric}"}
         headers |= {column: f"{name}\n{against}" for column, name in names.items()}
     return headers

@@ -276,7 +276,11 @@ def _compare_sweep(folders: Sequence[Path]) -> list[str]:
     output = Path(os.path.commonpath([folder.absolute().parent for folder in folders]))
     output = output.relative_to(Path.cwd()) if output.is_relative_to(Path.cwd()) else output
     quoted = shlex.quote(str(output))
-    next_steps = [f"figures: distopt plot {quoted}", f"report: distopt report {quoted}"]
+    next_steps = [
+        f"best settings: distopt compare {quoted} --table best",
+        f"figures: distopt plot {quoted}",
+        f"report: distopt report {quoted}",
+    ]
     try:
         comparison = compare_runs(sources)
     except DistoptError as error:

@@ -77,7 +77,7 @@ def list_failures(ends: Sequence["End"]) -> list[str]:
     lines = []
     for (status, reason), failed in by_reason.items():
         folder = failed[0].folder
-        line = f"{status}: {listed([end.label for end in failed], 3)}: {reason}"
+        line = f"{status}: {listed([end.label for end in failed], 2)}: {reason}"
         lines.append(f"{line}; see {folder.name}" if folder else line)
     return lines
 

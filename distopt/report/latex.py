@@ -1,13 +1,13 @@
 """Tables in LaTeX that compile with pdflatex and the package booktabs."""
 
 import re
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 
 _GREEK = (
     "αalpha βbeta γgamma δdelta εvarepsilon ζzeta ηeta θtheta ιiota κkappa λlambda μmu νnu ξxi πpi ρrho σsigma τtau "
     "υupsilon φphi χchi ψpsi ωomega ΓGamma ΔDelta ΘTheta ΛLambda ΞXi ΠPi ΣSigma ΦPhi ΨPsi ΩOmega"
 )
-_SYMBOLS = "∞infty ±pm ·cdot ×times ≤leq ≥geq ≈approx →to"
+_SYMBOLS = "∞infty ±pm ·cdot ×times ≤leq ≥geq ≈approx →to †dagger"
 _ESCAPES = {"\\": r"\textbackslash{}", "~": r"\textasciitilde{}", "^": r"\textasciicircum{}", "–": "--", "−": "$-$"}
 _ESCAPES |= {sign: f"\\{sign}" for sign in "&%$#_{}"} | {sign: f"${sign}$" for sign in "<>|"} | {"\n": " "}
 _ESCAPES |= {'"': r"\texttt{\char34}", "`": r"\textasciigrave{}"}  # else they become typographic quotes
@@ -15,14 +15,28 @@ _ESCAPES |= {each[0]: f"$\\{each[1:]}$" for each in f"{_GREEK} {_SYMBOLS}".split
 _LIGATURE = re.compile(r"(?<=-)(?=-)|(?<=')(?=')|(?<=,)(?=,)")  # between two signs that TeX would set as one
 
 
-def tabular(names: Sequence[str], cells: Sequence[Sequence[str]], right: Sequence[bool]) -> str:
-    """Return a `tabular`; `right` says which columns hold numbers, and names keep their line breaks."""
+def tabular(
+    names: Sequence[str], cells: Sequence[Sequence[str]], right: Sequence[bool], bold: Collection[tuple[int, int]] = ()
+) -> str:
+    """Return a `tabular` whose names keep their line breaks.
+
+    `right` says which columns hold numbers, and `bold` has the row and column of some cells.
+    """
     height = max(name.count("\n") for name in names)
-    heads = zip(*([""] * (height - name.count("\n")) + name.split("\n") for name in names), strict=True)
-    rows = [[_signed(cell) if number else cell for cell, number in zip(row, right, strict=True)] for row in cells]
+    lines = zip(*([""] * (height - name.count("\n")) + name.split("\n") for name in names), strict=True)
+    heads = [[_escaped(name) for name in line] for line in lines]
+    rows = [[_escaped(_signed(cell) if right[i] else cell) for i, cell in enumerate(row)] for row in cells]
+    for row, column in bold:
+        rows[row][column] = rf"\textbf{{\boldmath {rows[row][column]}}}"
     sides = "".join("r" if number else "l" for number in right)
     body = [rf"\begin{{tabular}}{{{sides}}}", r"\toprule", *map(_row, heads), r"\midrule", *map(_row, rows)]
     return "\n".join([*body, r"\bottomrule", r"\end{tabular}"]) + "\n"
+
+
+def add_caption(table: str, caption: str) -> str:
+    """Return a `tabular` in a floating table, below a caption."""
+    opening = [r"\begin{table}", r"\centering", rf"\caption{{{_escaped(caption)}}}", r"\smallskip"]
+    return "\n".join([*opening, table + r"\end{table}"]) + "\n"
 
 
 def _signed(number: str) -> str:
@@ -34,6 +48,6 @@ def _escaped(text: str) -> str:
 
 
 def _row(values: Sequence[str]) -> str:
-    row = " & ".join(map(_escaped, values))
+    row = " & ".join(values)
     guard = "{}" if row.lstrip().startswith(("[", "*")) else ""  # else it is an argument of the row break before it
     return rf"{guard}{row} \\"

@@ -1,7 +1,7 @@
 """Text and tables in Markdown, in which a name shows as it is written."""
 
 import re
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 
 from distopt.system.terminal import printable
 
@@ -35,11 +35,14 @@ def code(text: str) -> str:
     return f"{fence}{room}{printable(text)}{room}{fence}" if text else ""
 
 
-def table(names: Sequence[str], cells: Sequence[Sequence[str]], right: Sequence[bool]) -> str:
-    """Return a table; `right` says which columns hold numbers."""
-
-    def line(values: Sequence[str]) -> str:
-        return "| " + " | ".join(map(escaped, values)) + " |"
-
+def table(
+    names: Sequence[str], cells: Sequence[Sequence[str]], right: Sequence[bool], bold: Collection[tuple[int, int]] = ()
+) -> str:
+    """Return a table; `right` says which columns hold numbers, and `bold` has the row and column of some cells."""
+    heading = [escaped(name.replace("\n", " ")) for name in names]
+    rows = [[escaped(cell) for cell in row] for row in cells]
+    for row, column in bold:
+        rows[row][column] = f"**{rows[row][column]}**"
+    first, *others = ("| " + " | ".join(line) + " |" for line in [heading, *rows])
     rule = "|" + "|".join("---:" if side else ":---" for side in right) + "|"
-    return "\n".join([line([name.replace("\n", " ") for name in names]), rule, *map(line, cells)]) + "\n"
+    return "\n".join([first, rule, *others]) + "\n"

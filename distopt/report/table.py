@@ -2,7 +2,7 @@
 
 import json
 import math
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from itertools import zip_longest
 from typing import Any
 
@@ -10,7 +10,9 @@ import numpy as np
 import pandas as pd
 from rich.cells import cell_len
 
+from distopt.metrics.statistics import Interval
 from distopt.report import markdown
+from distopt.report.decimals import format_means
 from distopt.report.latex import tabular
 from distopt.system.files.spreadsheet import to_csv
 from distopt.system.terminal import printable, wrapped
@@ -23,6 +25,7 @@ ENDS = ("_low", "_high", "_bound")  # of the names of columns that are shown wit
 WIDTH = 120  # of what is written for a terminal of unknown width
 NARROWEST = 40  # column in which text is wrapped
 GAP = "   "
+BOLD = "*"  # after a cell that other formats print in bold
 FORMATS = ("table", "csv", "markdown", "latex", "json")
 
 
@@ -48,16 +51,47 @@ def render(
         return json.dumps(records(frame), indent=1) + "\n"
     ends = {f"{column}{end}" for column in frame for end in ENDS}
     shown = [str(column) for column in frame if column not in ends]
-    cells = [[printable(with_interval(column, row)) for column in shown] for row in frame.to_dict("records")]
-    names = [printable((headers or {}).get(column, column), keep="\n") for column in shown]
+    rows = frame.to_dict("records")
+    columns = [_format_column(column, rows, is_printed=format == "latex") for column in shown]
+    names = [(headers or {}).get(column, column) for column in shown]
     right = [pd.api.types.is_numeric_dtype(frame[column].dtype) for column in shown]
+    return lay_out(names, list(zip(*columns, strict=True)), right, format, width, overhang=overhang)
+
+
+def _format_column(column: str, rows: Sequence[Mapping[Any, Any]], *, is_printed: bool) -> list[str]:
+    """Return the cells of a column. In print, means have the same number of decimals."""
+    if not (is_printed and column in SYMMETRIC and all(isinstance(row[column], float) for row in rows)):
+        return [with_interval(column, row) for row in rows]
+    means = [Interval(row[column], *(row.get(column + end, math.nan) for end in ("_low", "_high"))) for row in rows]
+    return format_means(means)
+
+
+def lay_out(
+    names: Sequence[str],
+    cells: Sequence[Sequence[str]],
+    right: Sequence[bool],
+    format: str,
+    width: int | None = None,
+    *,
+    overhang: bool = False,
+    bold: Collection[tuple[int, int]] = (),
+) -> str:
+    """Return texts as a table for readers; see `render`.
+
+    `right` says which columns hold numbers. `bold` has the row and column of cells, which a terminal marks instead.
+    """
+    headings = [printable(name, keep="\n") for name in names]
+    rows = [[printable(cell) for cell in row] for row in cells]
     if format == "markdown":
-        return markdown.table(names, cells, right)
+        return markdown.table(headings, rows, right, bold)
     if format == "latex":
-        return tabular(names, cells, right)
-    if format == "table":
-        return "\n".join(_terminal(names, cells, right, width, overhang=overhang))
-    raise ValueError(f"format={format}: choose from {', '.join(FORMATS)}")
+        return tabular(headings, rows, right, bold)
+    if format != "table":
+        raise ValueError(f"format={format}: choose from {', '.join(FORMATS)}")
+    for column in {column for _, column in bold}:
+        for i, row in enumerate(rows):
+            row[column] += f" {BOLD}" if (i, column) in bold else "  "
+    return "\n".join(_terminal(headings, rows, list(right), width, overhang=overhang))
 
 
 def records(frame: pd.DataFrame) -> list[dict[str, Any]]:
@@ -118,6 +152,7 @@ def text(column: str, value: Any) -> str:
     if column.endswith(("_busy", "_wait", "_rate", "_share")) or column.startswith("within_"):
         return f"{100 * number:.0f} %"
     counts = isinstance(value, (int, np.integer)) or column in COUNTS
+    counts |= column == "updates_to_target" and number.is_integer()  # a median may lie between two counts
     if abs(number) >= HUGE and not counts:
         return f"{number:.4g}"
     if abs(number) >= 1000 or counts:

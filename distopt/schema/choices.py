@@ -39,6 +39,15 @@ def packaged(name: str) -> Mapping[str, Any]:
 
 
 @cache
+def read_default_choices() -> Mapping[str, Any]:
+    """Return the choice of each group that neither an override nor a preset changes."""
+    import yaml
+
+    loaded = yaml.safe_load(resources.files("distopt.conf").joinpath("config.yaml").read_text(encoding="utf-8"))
+    return {group: choice for entry in loaded["defaults"] if isinstance(entry, dict) for group, choice in entry.items()}
+
+
+@cache
 def read_presets(optimizer: str) -> Mapping[str, Any]:
     """Return the choices of groups, and the settings of `clients`, that a packaged optimizer has without overrides."""
     import yaml

@@ -121,7 +121,7 @@ def test_more_workers_than_samples_can_be_predicted(capsys):
 
 
 def test_mistakes_end_with_their_names(capsys):
-    code, _, err = command(capsys, "cluster.step.law=lognormal", "cluster.step.cv=0", "cluster.start_s=-1")
+    code, _, err = command(capsys, "cluster.step.law=lognormal", "cluster.step.cv=-1", "cluster.start_s=-1")
     assert code == 1
     assert "cluster.step.cv" in err
     assert "cluster.start_s=-1" in err

@@ -162,7 +162,7 @@ OUT_OF_RANGE = [
     *("launcher.workers_per_actor=0", "launcher.gpus_per_actor=-1", "launcher.cpus_per_actor=0"),
     *("launcher.placement=NEAR", "launcher.object_store_bytes=1", "launcher.log_to_driver=7", "launcher.timeout=0"),
     *("cluster.step.seconds=0", "cluster.step.law=normal", "cluster.stragglers.chance=2", "dataset.partition=some"),
-    *("dataset.alpha=0", "cluster.step.cv=0", "cluster.network.up.bytes_per_s=0"),
+    *("dataset.alpha=0", "cluster.step.cv=-1", "cluster.network.up.bytes_per_s=0"),
 ]
 
 

@@ -59,7 +59,7 @@ def test_the_table_explains_what_it_shows_and_nothing_else(raced, capsys):
 
 def test_the_report_and_the_profile_crown_no_spike(raced):
     comparison = compare_runs(gather([raced]))
-    first, margin, _, _, failed, *_ = content(comparison, [], raced)["groups"][0]["answers"]
+    first, margin, _, failed, *_ = content(comparison, [], raced)["groups"][0]["answers"]
     assert (first.sentence, first.evidence[0]) == (
         "agn reaches and holds a validation accuracy of 0.8 first.",
         "agn after 4.000 s",

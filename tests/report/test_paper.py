@@ -80,6 +80,9 @@ def test_latex_headers_name_metric_target_and_reference(runs, capsys):
 def test_latex_tables_compile(runs, tmp_path, capsys):
     for table in ("configurations", "profile", "sensitivity"):
         assert main(["compare", runs, "--format", "latex", "--all", "--table", table, "--label", "agn", ODD]) == 0
+    for target in ([], ["--target", "0.99"], ["--target", "0.5"]):
+        labels = ["--label", "agn", ODD, "--label", "workers", ODD]
+        assert main(["compare", runs, "--format", "latex", "--table", "best", *target, *labels]) == 0
     document = r"\documentclass{article}\usepackage{booktabs}\begin{document}" + capsys.readouterr().out
     (tmp_path / "paper.tex").write_text(document + r"\end{document}", encoding="utf-8")
     ended = subprocess.run(["pdflatex", "-interaction=nonstopmode", "paper.tex"], cwd=tmp_path, capture_output=True)

@@ -5,34 +5,13 @@ import pytest
 from matplotlib.colors import rgb_to_hsv
 
 import distopt
-from distopt.cli import main
 from distopt.report.comparison.compare import compare_runs
 from distopt.report.comparison.contention import describe_sharing
 from distopt.report.comparison.sources import gather
 from distopt.report.figures.looks import choose_looks
 from distopt.report.figures.style import color
-from distopt.report.page.content import content
 from scripts.tools import folders
-
-TIMES = np.linspace(0, 20, 41)
-
-
-def write_run(folder, name, final=0.9, arrival_s=10, rate=0.01, facts=None, spike=0, **settings):
-    """Write a run whose accuracy rises linearly from 0.1 to `final`; `spike` is added to its last loss."""
-    accuracy = np.interp(TIMES, [0, arrival_s], [0.1, final])
-    loss = 1 - accuracy + spike * (TIMES == 20)
-    rows = folders.evals(points=len(TIMES)).assign(accuracy=np.repeat(accuracy, 2), loss=np.repeat(loss, 2))
-    config = folders.config(name, local={"name": "adam", "learning_rate": rate}) | settings
-    return folders.write(folder / str(len(list(folder.iterdir()))), settings=config, facts=facts, eval_rows=rows)
-
-
-def read_answers(folder, **options):
-    return content(compare_runs(gather([folder]), **options), [], folder)["groups"][0]["answers"]
-
-
-def read_table(folder, capsys, *options):
-    assert main(["compare", str(folder), *options]) == 0
-    return " ".join(capsys.readouterr().out.split())
+from tests.report.comparison.curves import read_answers, read_table, write_run
 
 
 @pytest.fixture
@@ -146,7 +125,7 @@ def test_a_tie_on_one_workload_is_counted_for_nobody(race):
     write_run(race, "adag", workers=8)
     first, _, workers, *_ = read_answers(race)
     assert first.sentence.endswith("first on 1 of 2 workloads; there is no winner on 1.")
-    assert workers.sentence == "Undetermined: agn is first or tied with 4 and 8 workers."
+    assert workers.sentence == "agn is first or tied with 4 and 8 workers."
 
 
 @pytest.mark.parametrize(
@@ -169,7 +148,7 @@ def test_table_figure_and_report_say_that_cores_were_shared(tmp_path, capsys):
     write_run(tmp_path, "agn", facts=folders.info(clock="wall", actors=[{"workers": [0, 1, 2, 3]}]))
     assert "4 workers shared 1 core, so" in read_table(tmp_path, capsys)
     assert "4 workers shared 1 core" in distopt.plot(tmp_path, names="overview")["overview"].get_supxlabel()
-    assert "4 workers shared 1 core" in read_answers(tmp_path)[2].evidence[0]
+    assert "4 workers shared 1 core" in read_answers(tmp_path)[0].evidence[-1]
 
 
 @pytest.mark.parametrize("outer_rate", [0.7, 0.01])

@@ -73,7 +73,7 @@ class Comparison(NamedTuple):
 
     @property
     def profile(self) -> pd.DataFrame:
-        """The performance profile of each optimizer over the workloads that all ran on; see `grid.profiles`."""
+        """The performance profile of each contender over the workloads that all ran on; see `grid.profiles`."""
         return compute_common_profiles(self.parts).table()
 
     @property
@@ -124,10 +124,11 @@ def compare(
     `implicit_momentum` where runs on an analytic function have it (see `metrics.momentum`). Then means over seeds of
     numbers in `summary.json`. `NAME_low` and `NAME_high` are the ends of the 95 % confidence interval of column NAME,
     from order statistics for medians and by Student otherwise; NaN where not available, see `metrics.statistics`.
-    Verdicts rest on `time_to_hold_s`, the median time t from which the target holds until 1.5 t; it may be late by
-    `time_resolution_s`. `lost_target` is true if at least half of the runs reached the target, and then did not hold it
-    or ended worse. `hold_rate` is the share of seeds that hold it. `health` is converged, still improving, past its
-    best, unstable or learnt nothing.
+    Verdicts rest on `time_to_hold_s`, the median time t from which the target holds until 1.5 t, which is infinite
+    for an unstable run that ends on the wrong side of the target; it may be late by `time_resolution_s`. `lost_target`
+    is true if at least half of the runs reached the target, and then did not hold it or ended worse. `hold_rate` is the
+    share of seeds that hold it. `health` is converged, still improving, past its best, unstable, learnt nothing or
+    no verdict.
     Last comes a column for each setting that varies, named as in an override: `optimizer`, `local.learning_rate`.
 
     A tuning is a group of its own, with a row per optimizer and workload. Its metric, target and times are those of
@@ -135,8 +136,8 @@ def compare(
 
     Args:
         runs: loaded runs, results of tunings, or folders.
-        reference: a run's folder or its name, a configuration's label, or an optimizer, whose configuration on the same
-            workload is taken; by default each group's first optimizer with a finished run (see `reference.bases`).
+        reference: a run's folder or its name, a configuration's label, or an optimizer or contender, whose best
+            configuration on the same workload is taken; by default each group's first contender with a finished run.
         target: the value to reach; by default the best that each optimizer's best configuration held.
         metric: one of the runs' metrics, groups without it are left out; by default the primary one of each group, such
             as accuracy.
@@ -144,8 +145,8 @@ def compare(
         trials: show all runs of a tuning as ordinary runs.
 
     Raises:
-        ResultsError: a folder cannot be read, there is no run, the reference fits no configuration or several, or an
-            argument is not one of those above.
+        ResultsError: a folder cannot be read, there is no run, the reference fits no configuration, or an argument
+            is not one of those above.
     """
     _check(reference, target, metric, split)
     found = gather(runs, trials=trials).whole()
@@ -240,11 +241,15 @@ def _rows(group: Group, reference: str | None, target: float | None, metric: Met
     measured = [measure(configuration, metric, split) for configuration in group.configurations]
     target = group.tuning.goal.target if group.tuning else target
     goal = default_target(measured) if target is None else target
-    found, by_label = [], {one.configuration.label: one for one in measured}
-    for one, base in zip(measured, references.bases(group, reference), strict=True):
-        mine: dict[str, Any] = {"group": group.name, **row(one, goal)}
-        mine |= against(one, by_label[base.label], goal) if base else {"reference": None}
-        found.append(mine | _summed(one.configuration) | judge_configuration(one, goal))
+    by_label = {one.configuration.label: one for one in measured}
+    own_columns = [row(one, goal) for one in measured]
+    verdicts = [judge_configuration(one, goal) for one in measured]
+    unpaired = [own | verdict for own, verdict in zip(own_columns, verdicts, strict=True)]
+    bases = references.bases(group, reference, unpaired)
+    found = []
+    for one, own, verdict, base in zip(measured, own_columns, verdicts, bases, strict=True):
+        paired = against(one, by_label[base.label], goal) if base else {"reference": None}
+        found.append({"group": group.name, **own, **paired, **_summed(one.configuration), **verdict})
     kept = [
         name for name in dict.fromkeys([*OWN, *(found[0] if found else ()), *PAIRED]) if name not in SUMMED + JUDGED
     ]

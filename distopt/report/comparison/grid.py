@@ -1,7 +1,6 @@
 """Comparison over a grid: performance profiles over workloads, and sensitivity to hyperparameters."""
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from dataclasses import replace
 from typing import Any, NamedTuple
 
 import numpy as np
@@ -9,11 +8,10 @@ import numpy.typing as npt
 import pandas as pd
 
 from distopt.metrics.profiles import performance_ratios, score
-from distopt.report.comparison.grouping import Configuration, Group, differing, natural_key, settings, shortened, words
+from distopt.report.comparison.contenders import is_method_setting
+from distopt.report.comparison.grouping import Configuration, Group, differing, rank_values, settings, shortened, words
 from distopt.report.comparison.rows import HELD
 
-#: settings that belong to an optimizer, except the window; with a topology it has no server
-BROUGHT = ("optimizer.", "compression.", "fold.", "local.", "topology.")
 TOLERANCES = (0.005, 0.01, 0.05)
 Part = tuple[Group, pd.DataFrame]
 Settings = Mapping[str, str]
@@ -66,57 +64,50 @@ def identify_workload(configuration: Configuration, ignored: tuple[str, ...] = (
     Settings that begin with one of `ignored` are left out too.
     """
     every = settings(configuration.runs[0])
-    omitted = (*BROUGHT, "schedule.", *ignored)
-    return tuple(sorted((key, value) for key, value in every.items() if not key.startswith(omitted)))
+    kept = [key for key in every if not is_method_setting(key) and not key.startswith(ignored)]
+    return tuple((key, every[key]) for key in sorted(kept))
 
 
 def read_grid_settings(configuration: Configuration) -> Settings:
-    """Return a configuration's place in a grid: its workload, its window and its schedule."""
+    """Return a configuration's place in a grid: its workload and its window."""
     every = settings(configuration.runs[0])
-    return {k: v for k, v in every.items() if k == "optimizer.window" or not k.startswith(BROUGHT)}
+    return {k: v for k, v in every.items() if k == "optimizer.window" or not is_method_setting(k)}
 
 
 def locate_in_grid(configurations: Sequence[Configuration]) -> list[Key]:
-    """Return each configuration's place in the grid, without the window unless all optimizers ran the same windows.
+    """Return each configuration's place in the grid, without the window unless all rivals ran the same windows.
 
-    Default windows differ, and runs with the defaults are meant to be compared. Each optimizer's best window counts.
+    Default windows differ, and runs with the defaults are meant to be compared. Each rival's best window counts.
     """
     every = [tuple(sorted(read_grid_settings(each).items())) for each in configurations]
     without = [tuple(pair for pair in each if pair[0] != "optimizer.window") for each in every]
     ran: dict[Key, dict[str, set[Key]]] = {}
     for configuration, rest, whole in zip(configurations, without, every, strict=True):
-        ran.setdefault(rest, {}).setdefault(configuration.optimizer, set()).add(whole)
-    same = all(len({frozenset(own) for own in optimizers.values()}) == 1 for optimizers in ran.values())
+        ran.setdefault(rest, {}).setdefault(configuration.rival, set()).add(whole)
+    same = all(len({frozenset(own) for own in rivals.values()}) == 1 for rivals in ran.values())
     return every if same else without
 
 
 def split_by_workload(configurations: Sequence[Configuration]) -> dict[str, list[Configuration]]:
     """Return the configurations of each workload, by a title such as `workers=8`, which their labels then omit.
 
-    Unless optimizers meet on at least two workloads, all configurations stay together, under an empty title.
+    Unless rivals meet on at least two workloads, all configurations stay together, under an empty title.
     """
     if any(each.record or not each.runs for each in configurations):  # a tuning has figures for each workload
         return {"": list(configurations)}
     members: dict[Key, list[Configuration]] = {}
     for key, configuration in zip(locate_in_grid(configurations), configurations, strict=True):
         members.setdefault(key, []).append(configuration)
-    if sum(len({each.optimizer for each in some}) > 1 for some in members.values()) < 2:
+    if sum(len({each.rival for each in some}) > 1 for some in members.values()) < 2:
         return {"": list(configurations)}
     varied = differing([dict(key) for key in members])
     names = shortened(key for setting in varied for key in setting)
-    pairs = sorted(zip(varied, members.values(), strict=True), key=lambda pair: [*map(natural_key, pair[0].values())])
-    panels = {words(setting, names): some for setting, some in pairs}
-    return {title: [omit_title(each, title) for each in some] for title, some in panels.items()}
-
-
-def omit_title(configuration: Configuration, title: str) -> Configuration:
-    """Return a configuration whose label lacks the settings that a title names."""
-    kept = [part for part in configuration.label.split(" ") if "=" not in part or part not in title.split(" ")]
-    return replace(configuration, label=" ".join(kept))
+    pairs = sorted(zip(varied, members.values(), strict=True), key=lambda pair: rank_values(pair[0]))
+    return {words(setting, names): [each.omit_settings(setting) for each in some] for setting, some in pairs}
 
 
 def cells(parts: Sequence[Part]) -> dict[Key, dict[str, list[float]]]:
-    """Return for each workload the median times to target of each optimizer's configurations."""
+    """Return for each workload the median times to target of each contender's configurations."""
     found: dict[Key, dict[str, list[float]]] = {}
     for group, rows in parts:
         if group.tuning and group.tuning.goal.target is not None:
@@ -126,7 +117,7 @@ def cells(parts: Sequence[Part]) -> dict[Key, dict[str, list[float]]]:
             continue
         keys = locate_in_grid(group.configurations)
         for configuration, key, time_s in zip(group.configurations, keys, rows[HELD], strict=True):
-            found.setdefault(key, {}).setdefault(configuration.optimizer, []).append(float(time_s))
+            found.setdefault(key, {}).setdefault(configuration.contender, []).append(float(time_s))
     return found
 
 
@@ -195,7 +186,7 @@ def grids(group: Group, rows: pd.DataFrame) -> Iterator[Grid]:
 
 def _is_hyperparameter(key: str, value: str) -> bool:
     """Return whether a setting is a number that belongs to the method, and not to the workload."""
-    if not key.startswith((*BROUGHT, "schedule.")):
+    if not is_method_setting(key):
         return False
     try:
         float(value)
@@ -217,11 +208,11 @@ def shortfall(rows: pd.DataFrame) -> npt.NDArray[np.float64]:
 
 
 def located(group: Group, rows: pd.DataFrame) -> pd.DataFrame:
-    """Return the rows with their `optimizer`, `workers`, `window` and `learning_rate`; NaN where there is none."""
+    """Return the rows with their `contender`, `workers`, `window` and `learning_rate`; NaN where there is none."""
     every = [settings(configuration.runs[0]) for configuration in group.configurations]
     keys = {"workers": "workers", "window": "optimizer.window", "learning_rate": "local.learning_rate"}
     places = {name: [float(each.get(key, "nan")) for each in every] for name, key in keys.items()}
-    return rows.assign(optimizer=[c.optimizer for c in group.configurations], **places)
+    return rows.assign(contender=[c.contender for c in group.configurations], **places)
 
 
 def fastest(placed: pd.DataFrame, keys: list[str]) -> pd.DataFrame:
@@ -235,24 +226,17 @@ def fastest(placed: pd.DataFrame, keys: list[str]) -> pd.DataFrame:
     return best.rename(columns=names)[[*keys, *names.values()]].reset_index(drop=True)
 
 
-def leading(group: Group, rows: pd.DataFrame) -> tuple[Configuration, ...]:
-    """Return each optimizer's configuration that holds the target first, among equals the best at the end."""
-    placed = rows.assign(optimizer=[c.optimizer for c in group.configurations], worse=shortfall(rows))
-    placed = placed.reset_index(drop=True).sort_values([HELD, "worse"], kind="stable")
-    return tuple(group.configurations[i] for i in sorted(placed.drop_duplicates("optimizer").index))
-
-
 def over_grid(group: Group, rows: pd.DataFrame) -> dict[str, pd.DataFrame]:
-    """Return the final metric of each optimizer by workers (rows) and window (columns), the best of other settings.
+    """Return the final metric of each contender by workers (rows) and window (columns), the best of other settings.
 
-    Only optimizers with at least two numbers of workers and two windows have a table. All tables have the same rows and
-    columns, with NaN where an optimizer has no run.
+    Only contenders with at least two numbers of workers and two windows have a table. All tables have the same rows and
+    columns, with NaN where a contender has no run.
     """
     placed = located(group, rows).dropna(subset=["workers", "window"])
     lower = rows["better"].iloc[0] == "lower"
     tables = {
         str(name): (cells.min() if lower else cells.max()).unstack()
-        for name, own in placed.groupby("optimizer")
+        for name, own in placed.groupby("contender")
         if own["workers"].nunique() > 1 and own["window"].nunique() > 1
         for cells in [own.groupby(["workers", "window"])["final"]]
     }

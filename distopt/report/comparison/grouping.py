@@ -1,13 +1,14 @@
 """Grouping of runs: repetitions of one configuration, and configurations that may be compared."""
 
 from collections import Counter
-from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass, field
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from dataclasses import dataclass, field, replace
 from typing import Any
 from weakref import WeakKeyDictionary
 
 from distopt.compat.corrections import find_equivalent_release, read_release
 from distopt.errors import listed
+from distopt.report.comparison.contenders import CHOICES, CODE, OPTIMIZER, is_plain, name_contenders, name_rivals
 from distopt.report.comparison.contention import describe_sharing
 from distopt.report.comparison.inputs import assume_contents, contents_of, name_inputs, select_changed_reads
 from distopt.report.comparison.samples import LeftOut, count
@@ -40,11 +41,29 @@ class Configuration:
     left_out: tuple[LeftOut, ...] = ()  # folders of the same settings and seeds that do not
     name: str = ""  # of the optimizer, for readers
     record: Record | None = None  # the tuning of which these are final runs; each search has its own hyperparameters
+    varied: tuple[tuple[str, str], ...] = ()  # the settings in its label, by key and in words
+    contender_name: str = ""
+    rival_name: str = ""
 
     @property
     def optimizer(self) -> str:
         """The optimizer's name."""
         return self.name or self.runs[0].optimizer
+
+    @property
+    def contender(self) -> str:
+        """The optimizer with its choices of other groups, where these vary; see `contenders`."""
+        return self.contender_name or self.optimizer
+
+    @property
+    def rival(self) -> str:
+        """The name under which it races: its contender, or its variant of the only optimizer; see `name_rivals`."""
+        return self.rival_name or self.contender
+
+    def omit_settings(self, keys: Collection[str]) -> "Configuration":
+        """Return the configuration with a label that lacks some settings, such as those in the title of its panel."""
+        kept = {key: words for key, words in self.varied if key not in keys}
+        return replace(self, label=" ".join([self.optimizer, *kept.values()]), varied=tuple(kept.items()))
 
     @property
     def seeds(self) -> tuple[int, ...]:
@@ -84,6 +103,11 @@ class Group:
     def optimizers(self) -> list[str]:
         """The names of its optimizers, with those of a tuning that have no final runs."""
         return self.tuning.optimizers if self.tuning else [*dict.fromkeys(c.optimizer for c in self.configurations)]
+
+    @property
+    def rivals(self) -> list[str]:
+        """The names under which its configurations race."""
+        return self.optimizers if self.tuning else [*dict.fromkeys(c.rival for c in self.configurations)]
 
     @property
     def labels(self) -> list[str]:
@@ -219,20 +243,38 @@ def _configurations(members: Sequence[Settled]) -> tuple[tuple[Configuration, ..
     counted = [(dict(every), *each) for every, runs in repeated.items() for each in _by_code(runs)]
     apart = differing([every | code for every, code, *_ in counted])
     names = shortened(key for setting in apart for key in setting)
-    optimizers = [*dict.fromkeys(mine["optimizer.name"] for mine, _ in members)]
-    found, short = [], dict(zip(optimizers, short_names(optimizers), strict=True))
-    for (every, _, runs, left_out), setting in zip(counted, apart, strict=True):
-        setting.pop("optimizer.name", None)
-        if setting.get("topology.name") == "none":  # all that an optimizer with a server can have
-            del setting["topology.name"]
-        name = short[every["optimizer.name"]]
-        label = " ".join([name, words(setting, names)]).strip()
-        order = (
-            label.split(" ", 1)[0],
-            [(key, *natural_key(value)) for key, value in sorted((every | setting).items())],
-        )
-        found.append((order, Configuration(label, runs, left_out, name)))
-    return tuple(configuration for _, configuration in sorted(found, key=lambda pair: pair[0])), names
+    optimizers = [*dict.fromkeys(mine[OPTIMIZER] for mine, _ in members)]
+    short = dict(zip(optimizers, short_names(optimizers), strict=True))
+    named = [every | {OPTIMIZER: short[every[OPTIMIZER]]} for every, *_ in counted]
+    varied = [spell_settings(setting, names) for setting in apart]
+    contenders = name_contenders(named)
+    rivals = name_rivals(named, varied)
+    found = []
+    for i, (_, _, runs, left_out) in enumerate(counted):
+        name = named[i][OPTIMIZER]
+        label = " ".join([name, *varied[i].values()])
+        found.append(Configuration(label, runs, left_out, name, None, (*varied[i].items(),), contenders[i], rivals[i]))
+    order = sorted(range(len(found)), key=lambda i: rank_configuration(apart[i] | named[i]))
+    return tuple(found[i] for i in order), names
+
+
+def spell_settings(setting: Mapping[str, str], names: Mapping[str, str]) -> dict[str, str]:
+    """Return the words by which a label gives each setting in which a configuration differs from others."""
+    spelled = {key: words({key: value}, names) for key, value in setting.items() if key != OPTIMIZER}
+    if setting.get("topology.name") == "none":  # all that an optimizer with a server can have
+        del spelled["topology.name"]
+    return spelled
+
+
+def rank_configuration(setting: Mapping[str, str]) -> tuple[Any, ...]:
+    """Return a key that sorts by optimizer, by contender, and then by the other settings."""
+    choices = {key: setting[key] for key in CHOICES if key in setting and key != OPTIMIZER}
+    return setting[OPTIMIZER], rank_values(choices), rank_values(dict(sorted(setting.items())))
+
+
+def rank_values(setting: Mapping[str, str]) -> list[tuple[str, bool, float, str]]:
+    """Return a key that sorts by one setting after the other: the plain value first, and numbers by size."""
+    return [(key, not is_plain(key, value), *natural_key(value)) for key, value in setting.items()]
 
 
 def _by_code(runs: Sequence[Run]) -> list[tuple[dict[str, str], tuple[Run, ...], tuple[LeftOut, ...]]]:
@@ -243,7 +285,7 @@ def _by_code(runs: Sequence[Run]) -> list[tuple[dict[str, str], tuple[Run, ...],
         by_code.setdefault(str(run.info.get("code", "unknown"))[:8], []).append(run)
     several = len(by_code) > 1
     left_out = iter([counted.left_out])
-    return [({"code": code} if several else {}, tuple(some), next(left_out, ())) for code, some in by_code.items()]
+    return [({CODE: code} if several else {}, tuple(some), next(left_out, ())) for code, some in by_code.items()]
 
 
 def differing(every: Sequence[Mapping[str, str]]) -> list[dict[str, str]]:

@@ -1,5 +1,7 @@
 """The lines above a comparison's table. They explain only what it shows."""
 
+from collections.abc import Sequence
+
 import numpy as np
 import pandas as pd
 
@@ -11,6 +13,7 @@ from distopt.report.comparison.samples import told
 from distopt.report.comparison.untuned import untuned
 from distopt.report.table import SYMMETRIC
 from distopt.report.tuning.goal import HOLD
+from distopt.runs.health import is_unstable
 
 LOST = "*"  # after the label of a row that lost the target again
 #: the columns that depend on the target
@@ -25,7 +28,7 @@ def explain_table(group: Group, rows: pd.DataFrame, shown: pd.DataFrame) -> list
         group.name and f"{group.name} (not comparable with the other groups)",
         "; ".join([_describe_target(rows), *_explain_ratios(rows, shown)]),
         "; ".join(_explain_statistics(shown)),
-        f"time to hold: the first t from which the target holds until {HOLD:g} t or the end" if HELD in shown else None,
+        _explain_holding(group) if HELD in shown else None,
         f"{LOST} fell back after it first reached the target" if has_target and rows["lost_target"].any() else None,
         f"rows also differ in {'; '.join(unequal)}" if unequal else None,
         *explain_short_names(group.runs),
@@ -50,8 +53,13 @@ def name_reference(rows: pd.DataFrame) -> str:
     """Return what the ratios of rows are relative to."""
     references = [*dict.fromkeys(rows["reference"].dropna())]
     if len(references) > 1:
-        return f"over {references[0].split()[0]} on the same workload"
+        return f"over {join_references(references)} on the same workload"
     return f"over {references[0]}" if references else "not available, there is no reference in this group"
+
+
+def join_references(labels: Sequence[str]) -> str:
+    """Return the words that the labels of all references have."""
+    return " ".join(word for word in labels[0].split(" ") if all(word in label.split(" ") for label in labels))
 
 
 def _describe_target(rows: pd.DataFrame) -> str:
@@ -61,9 +69,16 @@ def _describe_target(rows: pd.DataFrame) -> str:
     return f"{first['metric']}, target {'<=' if first['better'] == 'lower' else '>='} {first['target']:.4g}"
 
 
+def _explain_holding(group: Group) -> str:
+    rule = f"time to hold: the first t from which the target holds until {HOLD:g} t or the end"
+    return f"{rule}; ∞ if an unstable run ends on its wrong side" if any(map(is_unstable, group.runs)) else rule
+
+
 def _explain_ratios(rows: pd.DataFrame, shown: pd.DataFrame) -> list[str]:
     terms = []
-    if "te_area" in shown or "te_target" in shown:
+    if "te_target" in shown:
+        terms.append("TE: temporal efficiency (target: by the first crossing)")
+    elif "te_area" in shown:
         terms.append("TE: temporal efficiency")
     if "se_target" in shown:
         terms.append("SE: statistical efficiency")

@@ -73,8 +73,7 @@ class Measured(NamedTuple):
         if np.isnan(target) or self._is_scored:
             return self.costs(target, self.curves)
         goal = Goal(self.metric, self.split, target)
-        runs = zip(self.configuration.runs, self.curves, strict=True)
-        return self.by_seed({i: goal.time_holding(curve, run.finished) for i, (run, curve) in enumerate(runs)})
+        return self.by_seed(dict(enumerate(map(goal.measure_time_to_hold, self.configuration.runs))))
 
     def loses(self, target: float) -> bool:
         """Return whether at least half of the runs reach the target, and then do not hold it or end worse."""

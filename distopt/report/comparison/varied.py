@@ -6,9 +6,8 @@ from typing import Any
 import pandas as pd
 
 from distopt.errors import ResultsError, listed
+from distopt.report.comparison.contenders import OPTIMIZER
 from distopt.report.comparison.grouping import Group, differing, find_unequal, with_names
-
-OPTIMIZER = "optimizer.name"
 
 
 def list_row_settings(groups: Sequence[Group]) -> list[dict[str, str]]:

@@ -11,7 +11,7 @@ from distopt.report.comparison.varied import find_setting, name_setting, read_va
 from distopt.report.figures.curves import is_score
 from distopt.report.figures.options import Options
 from distopt.report.figures.style import COLUMN, PAGE
-from distopt.report.labels import own_labels
+from distopt.report.labels import find_only_optimizer, own_labels
 
 INCHES = (2.5, 20)  # the range of widths
 
@@ -59,6 +59,7 @@ def checked(
         width=None if width is None else inches(width),
         caption=caption,
         labels=_resolve_labels(labels or {}, groups, [x, *metrics]),
+        only_optimizer=find_only_optimizer(groups),
         split=stored_split(split),
         error=log_error,
         ylim=ylim,
@@ -75,6 +76,7 @@ def _resolve_labels(labels: Mapping[str, str], groups: Sequence[Group], axes: Se
     for name, text in labels.items():
         if name not in optimizers and (key := find_setting(name, varied)):
             of_axes[name_setting(key)] = text
+            of_lines.append((name, text))
         elif name in axes:
             of_axes[name] = text
         else:

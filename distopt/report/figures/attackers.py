@@ -23,7 +23,7 @@ def attackers_figure(group: Group, rows: pd.DataFrame) -> Figure | None:
     if len(set(optimizers)) > 1:
         lines = [f"{optimizer}, {fold}" for optimizer, fold in zip(optimizers, lines, strict=True)]
     result, points = read_result(rows, "final", group.configurations)
-    points = points.assign(x=counts, line=lines, optimizer=optimizers)
+    points = points.assign(x=counts, line=lines, rival=[each.contender for each in group.configurations])
     panels = [
         Panel(select_best(points[attacks.isin([attack, "none"])], result), "Byzantine workers", f"attack={attack}")
         for attack in sorted(set(attacks) - {"none"})

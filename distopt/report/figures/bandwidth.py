@@ -16,20 +16,21 @@ MOST = 4  # panels; of more numbers of workers the first, the last and those bet
 
 
 def bandwidth_figure(group: Group, rows: pd.DataFrame) -> Figure | None:
-    """Draw a panel per number of workers, and a line per optimizer and way of exchanging at its fastest settings.
+    """Draw a panel per number of workers, and a line per contender and way of exchanging at its fastest settings.
 
-    None if no optimizer ran with three bandwidths.
+    None if no contender ran with three bandwidths.
     """
     settings = list_row_settings([group])
+    contenders = [each.contender for each in group.configurations]
     result, points = read_result(rows, HELD, group.configurations)
     points = points.assign(
         x=[_read_bandwidth(row) for row in settings],
-        line=[f"{row['optimizer.name']}, {_name_exchange(row)}" for row in settings],
-        optimizer=[row["optimizer.name"] for row in settings],
+        line=[_name_line(contender, row) for contender, row in zip(contenders, settings, strict=True)],
+        rival=contenders,
         workers=[int(row["workers"]) for row in settings],
     )
     points = points[np.isfinite(points["x"]) & (points["value"] > 0)]  # a target met at once says nothing about speed
-    points = points[points.groupby("optimizer")["x"].transform("nunique") >= LEAST]
+    points = points[points.groupby("rival")["x"].transform("nunique") >= LEAST]
     if points.empty:
         return None
     counts = np.unique(points["workers"])
@@ -45,6 +46,8 @@ def _read_bandwidth(settings: Mapping[str, str]) -> float:
     return min(float(settings.get(f"cluster.network.{way}.bytes_per_s", "inf")) for way in ("up", "down"))
 
 
-def _name_exchange(settings: Mapping[str, str]) -> str:
+def _name_line(contender: str, settings: Mapping[str, str]) -> str:
     topology = settings.get("topology.name", "none")
-    return settings.get("cluster.network.collective", "server") if topology == "none" else f"neighbours: {topology}"
+    if topology == "none":
+        return f"{contender}, {settings.get('cluster.network.collective', 'server')}"
+    return f"{contender.replace(f' topology={topology}', '')}, neighbours: {topology}"

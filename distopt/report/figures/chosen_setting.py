@@ -12,10 +12,11 @@ import pandas as pd
 from distopt.errors import ResultsError
 from distopt.metrics.statistics import mean_interval
 from distopt.report.comparison.compare import Comparison
+from distopt.report.comparison.contenders import OPTIMIZER, name_contenders
 from distopt.report.comparison.grouping import Configuration, differing, shortened, words
 from distopt.report.comparison.legend import NEED_TARGET
 from distopt.report.comparison.rows import seed_means
-from distopt.report.comparison.varied import OPTIMIZER, list_row_settings, name_setting
+from distopt.report.comparison.varied import list_row_settings, name_setting
 from distopt.report.figures.literal import Figure
 from distopt.report.figures.looks import MANY
 from distopt.report.figures.names import tags
@@ -67,13 +68,15 @@ def _draw(comparison: Comparison, members: Sequence[int], key: str, quantity: st
     result, points = _measure(rows, by_row, quantity)
     places = _place(settings, key)
     labels, tied = _label_lines(settings, key, places.isna().tolist())
-    points = points.assign(x=places, line=labels, optimizer=[row[OPTIMIZER] for row in settings])
+    contenders = name_contenders([{**row, key: ""} if key != OPTIMIZER else row for row in settings])
+    points = points.assign(x=places, line=labels, rival=contenders)
     notes = [f"changes with it: {', '.join(tied)}"] if tied else []
     if points["line"].nunique() > MANY:
         if result.better is None:
             count = points["line"].nunique()
             raise ResultsError(f"metric={quantity}: {count} lines are too many for one figure; name fewer runs")
-        points = select_best(points.assign(line=[row[OPTIMIZER] for row in settings]), result)
+        methods = contenders if len(set(contenders)) <= MANY else [row[OPTIMIZER] for row in settings]
+        points = select_best(points.assign(line=methods, rival=methods), result)
         notes = ["each point is the best over the other settings"]
     return draw_over_setting([Panel(points, name_setting(key))], result, configurations, notes)
 

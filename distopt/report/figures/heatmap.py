@@ -99,7 +99,7 @@ def difference_figure(group: Group, rows: pd.DataFrame) -> Figure | None:
     has such a grid, else the first optimizer. None if fewer than two optimizers have a grid.
     """
     tables, in_range, decades = _tabulate_finals(group, rows)
-    labels = {c.label: c.optimizer for c in group.configurations}
+    labels = {c.label: c.contender for c in group.configurations}
     named = [labels[label] for label in rows["reference"].dropna() if labels[label] in tables]
     if len(tables) < 2:
         return None

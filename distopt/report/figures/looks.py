@@ -2,7 +2,6 @@
 
 import math
 from collections.abc import Sequence
-from functools import partial
 from typing import Any, NamedTuple
 
 from matplotlib.colors import to_rgb
@@ -14,11 +13,12 @@ from distopt.report.figures.style import Color, color, marker
 MANY = 12  # lines that one figure can show
 DARKEST = 0.55  # share of black in the first shade of a fully bright colour
 LIGHTEST = 0.68  # mean of red, green and blue in the last shade, which must still show on white
-#: for optimizers whose colour is taken; all are dark enough for a thin line on white
+#: for rivals whose optimizer's colour is taken; all are dark enough for a thin line on white
 SPARE_COLORS = (
-    *("#E69F00", "#009E73", "#CC3311", "#0072B2", "#AA4499", "#000000"),
-    *("#56B4E9", "#999933", "#332288", "#663300", "#EE6699", "#888888"),
+    *("#0072B2", "#CC3311", "#009E73", "#AA4499", "#E69F00", "#56B4E9"),
+    *("#663300", "#332288", "#999933", "#000000", "#EE6699", "#888888"),
 )
+DISTINCT = 0.3  # distance between two colours, in red, green and blue
 MARKERS = ("o", "s", "^", "D", "v", "P", "*", "<", ">", "p", "h", "d")
 DASHES = ("-", "--", "-.", (0, (1, 1)), (0, (6, 2)), (0, (4, 1, 1, 1, 1, 1)))
 
@@ -31,25 +31,32 @@ class Look(NamedTuple):
     linestyle: Any
 
 
-def choose_looks(optimizers: Sequence[str]) -> list[Look]:
-    """Return a look for each line of a figure, given the optimizer of each.
+def choose_looks(rivals: Sequence[str]) -> list[Look]:
+    """Return a look for each line of a figure, given the optimizer of each, perhaps with the words of a variant.
 
-    An optimizer has the same colour in all figures, and its variants are shades of that colour. Up to `MANY` lines, all
-    markers differ.
+    An optimizer has the same colour in all figures, and each further variant of it gets another hue. The lines of one
+    name are shades of its colour, unless all lines have that name. Up to `MANY` lines, all markers differ.
     """
-    colors = _choose_colors(optimizers)
-    variants = [optimizers[:i].count(name) for i, name in enumerate(optimizers)]
+    if len(set(rivals)) == 1 and len(rivals) <= MANY:
+        rivals = [f"{name} {i}" for i, name in enumerate(rivals)]
+    colors = _choose_colors(rivals)
+    optimizers = [_read_optimizer(name) for name in rivals]
+    variants = [optimizers[:i].count(optimizer) for i, optimizer in enumerate(optimizers)]
     looks: dict[int, Look] = {}
-    for i in sorted(range(len(optimizers)), key=variants.__getitem__):  # first lines get their usual markers
-        name = optimizers[i]
-        shade = shade_color(colors[name], variants[i], optimizers.count(name))
-        if len(optimizers) > MANY:
-            looks[i] = Look(shade, marker(name, variants[i]), DASHES[variants[i] % len(DASHES)])
+    for i in sorted(range(len(rivals)), key=variants.__getitem__):  # first lines get their usual markers
+        name = rivals[i]
+        shade = shade_color(colors[name], rivals[:i].count(name), rivals.count(name))
+        if len(rivals) > MANY:
+            looks[i] = Look(shade, marker(optimizers[i], variants[i]), DASHES[variants[i] % len(DASHES)])
         else:
             taken = {look.marker for look in looks.values()}
-            free = next(candidate for candidate in (marker(name), *MARKERS) if candidate not in taken)
+            free = next(candidate for candidate in (marker(optimizers[i]), *MARKERS) if candidate not in taken)
             looks[i] = Look(shade, free, DASHES[i % len(DASHES)])
-    return [looks[i] for i in range(len(optimizers))]
+    return [looks[i] for i in range(len(rivals))]
+
+
+def _read_optimizer(rival: str) -> str:
+    return rival.partition(" ")[0]
 
 
 def shade_color(base: Color, variant: int, variants: int) -> Color:
@@ -64,23 +71,29 @@ def shade_color(base: Color, variant: int, variants: int) -> Color:
     return red, green, blue
 
 
-def _choose_colors(optimizers: Sequence[str]) -> dict[str, Color]:
-    """Return each optimizer's colour. A user's optimizer whose colour is taken gets the most different spare one."""
+def _choose_colors(rivals: Sequence[str]) -> dict[str, Color]:
+    """Return each rival's colour: its optimizer's, or if that is taken, a spare one."""
     colors: dict[str, Color] = {}
-    for name in optimizers:
-        if color(name) not in colors.values():
-            colors[name] = color(name)
-    for name in optimizers:
+    for name in rivals:
+        if (usual := color(_read_optimizer(name))) not in colors.values():
+            colors[name] = usual
+    for name in rivals:
         if name not in colors:
-            colors[name] = max(map(to_rgb, SPARE_COLORS), key=partial(_measure_distance, used=list(colors.values())))
+            colors[name] = _choose_spare_color(list(colors.values()))
     return colors
+
+
+def _choose_spare_color(used: Sequence[Color]) -> Color:
+    """Return the first spare colour that is distinct from those in use, or else the most distant one."""
+    distances = {spare: _measure_distance(spare, used) for spare in map(to_rgb, SPARE_COLORS)}
+    return max(distances, key=lambda spare: min(distances[spare], DISTINCT))
 
 
 def appearance(configurations: Sequence[Configuration]) -> list[tuple[Configuration, Color, str]]:
     """Return each configuration with its colour and marker. Across workloads, a method changes only its marker."""
     panels = split_by_workload(configurations)
     if len(panels) == 1:
-        looks = choose_looks([configuration.optimizer for configuration in configurations])
+        looks = choose_looks([configuration.rival for configuration in configurations])
         return [(each, look.color, look.marker) for each, look in zip(configurations, looks, strict=True)]
     methods = choose_method_looks([each for members in panels.values() for each in members])
     styles = {
@@ -93,8 +106,8 @@ def appearance(configurations: Sequence[Configuration]) -> list[tuple[Configurat
 
 def choose_method_looks(configurations: Sequence[Configuration]) -> dict[str, Look]:
     """Return a look for each label, which the configurations of several panels may share."""
-    optimizers = {each.label: each.optimizer for each in configurations}
-    return dict(zip(optimizers, choose_looks(list(optimizers.values())), strict=True))
+    rivals = {each.label: each.rival for each in configurations}
+    return dict(zip(rivals, choose_looks(list(rivals.values())), strict=True))
 
 
 def space_markers(line: int, lines: int) -> tuple[float, float]:

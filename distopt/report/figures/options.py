@@ -13,6 +13,7 @@ class Options(NamedTuple):
     width: float | None = None  # inches; None: one or two text columns, as a figure needs
     caption: bool = True
     labels: Mapping[str, str] = {}  # see `report.labels`
+    only_optimizer: str | None = None  # which the caption names in place of every label
     split: str | None = None  # None: all
     error: bool = False  # draw 1 − accuracy, and the like, on a logarithmic axis
     ylim: Sequence[float] | None = None

@@ -26,7 +26,9 @@ from distopt.report.figures.style import (
     apply_y_options,
     fit_values,
     legend_height,
+    make_room_for_crosses,
     name_axis,
+    place_crosses,
     scale_times,
     wide,
     wrap,
@@ -48,8 +50,8 @@ class Result(NamedTuple):
 class Panel(NamedTuple):
     """The points over one setting.
 
-    `points` has the columns `line` (its label), `optimizer`, `x`, and `value` with the ends `low` and `high` of its
-    interval. `x` holds numbers or words. A point without `x` is a baseline, which is drawn across the panel.
+    `points` has the columns `line` (its label), `rival` (see `choose_looks`), `x`, and `value` with the ends `low` and
+    `high` of its interval. `x` holds numbers or words. A point without `x` is a baseline, drawn across the panel.
     """
 
     points: pd.DataFrame
@@ -92,15 +94,17 @@ def draw_over_setting(
     if points["value"].isna().all():
         return None
     lines = points[points["x"].notna() | np.isfinite(points["value"])].drop_duplicates("line")
-    looks = dict(zip(lines["line"], choose_looks(lines["optimizer"].tolist()), strict=True))
+    looks = dict(zip(lines["line"], choose_looks(lines["rival"].tolist()), strict=True))
     figure, grid = _lay_out(len(panels), list(looks))
+    crossed = list(points.loc[points["x"].notna() & ~np.isfinite(points["value"]), "line"].unique())
     for axes, panel in zip(grid.flat, panels, strict=False):
-        _draw_panel(axes, panel, looks, result)
+        _draw_panel(axes, panel, looks, result, crossed)
     if result.is_time:
         scale_times(grid[0, 0], points.rename(columns={"value": "time"}))
     else:
         fit_values(grid[0, 0], points["value"], points[["low", "high"]], log_if_steep=result.better == "lower")
     apply_y_options(grid[0, 0], points["value"].to_numpy(float), result.label)
+    make_room_for_crosses(grid[0, 0], len(crossed), at_top=result.better != "higher")
     for axes in grid[:, 0]:
         axes.set_ylabel(fill(result.label, 36))
     placed = set(points.dropna(subset="x")["line"])
@@ -131,18 +135,20 @@ def _lay_out(count: int, labels: Sequence[str]) -> tuple[Figure, Any]:
     return figure, grid
 
 
-def _draw_panel(axes: Axes, panel: Panel, looks: dict[str, Look], result: Result) -> None:
+def _draw_panel(axes: Axes, panel: Panel, looks: dict[str, Look], result: Result, crossed: Sequence[str]) -> None:
+    """Draw the lines of a panel; each of the `crossed` ones has its crosses at another height."""
     points = panel.points.dropna(subset="x")
     is_numeric = pd.api.types.is_numeric_dtype(points["x"])
     words = [] if is_numeric else list(dict.fromkeys(points["x"]))
     for i, (line, look) in enumerate(looks.items()):
         of_line = points[points["line"] == line]
+        place = crossed.index(line) if line in crossed else 0
         if is_numeric:
-            _draw_line(axes, of_line.sort_values("x"), line, look, result, i)
+            _draw_line(axes, of_line.sort_values("x"), line, look, result, place)
         else:  # words have no order, so their points stand side by side and are not joined
             shift = 0.5 * ((i + 0.5) / len(looks) - 0.5)
             placed = of_line.assign(x=[words.index(word) + shift for word in of_line["x"]])
-            _draw_line(axes, placed, line, look._replace(linestyle=""), result, i)
+            _draw_line(axes, placed, line, look._replace(linestyle=""), result, place)
     for baseline in panel.points[panel.points["x"].isna()].to_dict("records"):
         if np.isfinite(baseline["value"]):
             _draw_baseline(axes, baseline, looks[baseline["line"]])
@@ -169,7 +175,7 @@ def _draw_line(axes: Axes, points: pd.DataFrame, label: str, look: Look, result:
     bars = np.nan_to_num(bars, nan=0.0, posinf=1e6 * largest)
     axes.errorbar(points["x"], values, bars, capsize=2, elinewidth=0.8, label=label, **look._asdict())
     if not is_finite.all():
-        inset = 0.03 + 0.04 * place
+        inset = place_crosses(place)
         heights = np.full((~is_finite).sum(), inset if result.better == "higher" else 1 - inset)
         axes.plot(points["x"][~is_finite], heights, "x", color=look.color, transform=axes.get_xaxis_transform())
 

@@ -4,6 +4,7 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
 from itertools import islice
+from operator import attrgetter
 from pathlib import Path
 from typing import Any
 
@@ -16,8 +17,9 @@ from distopt.errors import ResultsError, listed
 from distopt.metrics.convergence import AXES, Axis
 from distopt.metrics.edges import edges
 from distopt.records import ACCURACY, LOSS, Metric
+from distopt.report.comparison.best import Entry, rank_by_time, select_best
 from distopt.report.comparison.compare import Comparison, compare_runs, efficiencies
-from distopt.report.comparison.grid import compute_common_profiles, leading, split_by_workload
+from distopt.report.comparison.grid import compute_common_profiles, split_by_workload
 from distopt.report.comparison.grouping import Configuration, Group, group, split_name
 from distopt.report.comparison.samples import told
 from distopt.report.comparison.sources import Source, Sources, gather
@@ -125,7 +127,7 @@ def plot_runs(
     after every update, `momentum`; where clients are evaluated, `clients`. With several groups,
     file names end in what sets the group apart, and each file has a second name that ends in the group's number.
     Over all groups, with two workloads that all optimizers share, `profile`. With more than a dozen methods,
-    figures with a line or panel per configuration show only each optimizer's leading one on each workload.
+    figures with a line or panel per configuration show only each contender's leading one on each workload.
     """
     found, every = plan_figures(Sources(runs), x, metrics, reference, target, current().split, say)
     written = write(every, Path(folder))
@@ -247,10 +249,14 @@ def _choose_shown(group: Group, rows: pd.DataFrame, say: Callable[[str], object]
         rules.append(f"{MOST_WORKLOADS} of {len(workloads)} workloads")
         workloads = [workloads[round(i)] for i in np.linspace(0, len(workloads) - 1, MOST_WORKLOADS)]
     if len({each.label for members in workloads for each in members}) > MANY:
-        rules.append("each optimizer's first at the target")
+        few = [kind for kind in ("rival", "contender") if len({*map(attrgetter(kind), group.configurations)}) <= MANY]
+        kind = few[0] if few else "optimizer"
+        rules.append(f"each {'contender' if few else 'optimizer'}'s first at the target")
+        records = rows.to_dict("records")
         for members in workloads:
-            own_rows = rows.iloc[[positions[each.runs] for each in members]]
-            members[:] = leading(replace(group, configurations=tuple(members)), own_rows)
+            entries = [Entry(each, records[positions[each.runs]]) for each in members]
+            best = select_best(entries, rank_by_time, attrgetter(kind))
+            members[:] = sorted((entry.configuration for entry in best), key=lambda each: positions[each.runs])
     shown = [group.configurations[positions[each.runs]] for members in workloads for each in members]
     if len(shown) < len(positions):
         say(f"figures with a line or panel per configuration show {len(shown)} of {len(positions)}: {listed(rules)}")

@@ -42,7 +42,8 @@ def format_x_axis(axes: Axes, x: Axis, runs: Sequence[Run]) -> None:
         axes.xaxis.set_major_formatter(FuncFormatter(lambda value, _: f"{value:g}"))
         axes.xaxis.set_minor_formatter(NullFormatter())
         low, high = axes.get_xlim()
-        if high < 30 * low:  # the powers of ten would be too few
+        has_two_powers = np.floor(np.log10(high)) > np.ceil(np.log10(low))
+        if high < 30 * low or not has_two_powers:  # the powers of ten would be too few
             axes.xaxis.set_major_locator(LogLocator(subs=(1, 2, 5)))
     else:
         axes.set_xlim(left=0)

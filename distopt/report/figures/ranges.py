@@ -69,7 +69,7 @@ def find_row_limits(configurations: Sequence[Configuration], rows: pd.DataFrame)
 
 
 def find_focus(configurations: Sequence[Configuration], metric: Metric, split: str, target: float) -> Limits:
-    """Return limits that hold the target, and most of each optimizer's best stable curve on each workload."""
+    """Return limits that hold the target, and most of each contender's best stable curve on each workload."""
     runs = [run for configuration in configurations for run in configuration.runs]
     leaders = _select_leading_curves(configurations, select_stable(runs), metric, split)
     if not leaders or metric.guessed:
@@ -86,12 +86,12 @@ def _select_leading_curves(
 ) -> list[Curve]:
     leaders = []
     for members in split_by_workload(configurations).values():
-        curves_by_optimizer: dict[str, list[Curve]] = {}
+        curves_by_contender: dict[str, list[Curve]] = {}
         for configuration in members:
             runs = [run for run in configuration.runs if run in stable]
             for costs in _read_costs(runs, metric, split):
-                curves_by_optimizer.setdefault(configuration.optimizer, []).append(costs)
-        for curves in curves_by_optimizer.values():
+                curves_by_contender.setdefault(configuration.contender, []).append(costs)
+        for curves in curves_by_contender.values():
             leaders.append(min(curves, key=lambda costs: costs.y[-1]))
     return leaders
 

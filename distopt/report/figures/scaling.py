@@ -11,7 +11,16 @@ from distopt.report.comparison.grid import fastest, located, tabulate
 from distopt.report.comparison.grouping import Group
 from distopt.report.figures.literal import Figure
 from distopt.report.figures.looks import choose_looks
-from distopt.report.figures.style import PAGE, add_caption, add_legend, draw_times, name_axis, row_of, scale_times
+from distopt.report.figures.style import (
+    PAGE,
+    add_caption,
+    add_legend,
+    draw_times,
+    make_room_for_crosses,
+    name_axis,
+    row_of,
+    scale_times,
+)
 
 LEAST = 3  # fewest numbers of workers for a curve
 
@@ -19,9 +28,9 @@ LEAST = 3  # fewest numbers of workers for a curve
 def scaling_figure(group: Group, rows: pd.DataFrame) -> Figure | None:
     """Draw median time to target with its interval, and speed-up, over workers, both on logarithmic scales.
 
-    Each number of workers shows an optimizer's fastest configuration. The speed-up is over its own time at the fewest
+    Each number of workers shows a contender's fastest configuration. The speed-up is over its own time at the fewest
     workers with which it reached the target, and starts on the dotted line of linear speed-up. Crosses at the top of
-    the left panel are numbers of workers at which the median run does not reach the target. None if no optimizer ran
+    the left panel are numbers of workers at which the median run does not reach the target. None if no contender ran
     with three numbers of workers.
     """
     curves = scaling(group, rows)
@@ -30,18 +39,20 @@ def scaling_figure(group: Group, rows: pd.DataFrame) -> Figure | None:
     figure, (left, right) = row_of(2, PAGE, 2.9)
     counts = sorted({n for curve in curves.values() for n in curve["workers"]})
     looks = choose_looks(list(curves))
-    for i, (optimizer, curve) in enumerate(curves.items()):
-        shade, mark, _ = looks[i]
-        draw_times(left, curve, "workers", i, optimizer, color=shade, marker=mark)
+    crossed = 0  # lines that have crosses
+    for (contender, curve), (shade, mark, _) in zip(curves.items(), looks, strict=True):
+        draw_times(left, curve, "workers", crossed, contender, color=shade, marker=mark)
+        crossed += int(np.isinf(curve["time"]).any())
         known = curve[np.isfinite(curve["time"])]
         right.plot(known["workers"], known["speedup"], color=shade, marker=mark)
     ideal = [counts[0], counts[-1]]
     right.plot(ideal, np.array(ideal) / counts[0], ":", color="0.4", linewidth=0.9, label="linear")
     right.set_yscale("log", base=2)
     scale_times(left, pd.concat(curves.values()))
+    make_room_for_crosses(left, crossed, at_top=True)
     target = f"{rows['metric'].iloc[0]} {rows['target'].iloc[0]:.3g}"
     left.set(ylabel="time to hold the target (s)", title=f"target: {target}")
-    right.set(ylabel=f"speed-up over {counts[0]:g} workers")
+    right.set(ylabel=f"speed-up over {counts[0]:g} workers\n(time to hold)")
     for axes in (left, right):
         worker_axis(axes, counts)
     right.yaxis.set_major_formatter(FuncFormatter(lambda value, _: f"{value:g}"))
@@ -55,9 +66,10 @@ def scaling_figure(group: Group, rows: pd.DataFrame) -> Figure | None:
 
 
 def scaling(group: Group, rows: pd.DataFrame) -> dict[str, pd.DataFrame]:
-    """Return `workers`, `time` with `low` and `high`, and `speedup` of each optimizer with `LEAST` worker counts."""
-    best = fastest(located(group, rows), ["optimizer", "workers"])
-    found = {str(name): curve for name, curve in best.groupby("optimizer") if len(curve) >= LEAST}
+    """Return `workers`, `time` with `low` and `high`, and `speedup` of each contender with `LEAST` worker counts."""
+    best = fastest(located(group, rows), ["contender", "workers"])
+    curves = {each.contender: best[best["contender"] == each.contender] for each in group.configurations}
+    found = {name: curve for name, curve in curves.items() if len(curve) >= LEAST}
     least = min((curve["workers"].min() for curve in found.values()), default=1)
     return {name: curve.assign(speedup=_speedup(curve, least)) for name, curve in found.items()}
 

@@ -22,7 +22,7 @@ def sensitivity_figure(group: Group, rows: pd.DataFrame) -> Figure | None:
     by_key: dict[str, list[pd.DataFrame]] = {}
     for grid in shown:
         result, points = read_result(grid.rows, "final", group.configurations)
-        points = points.assign(line=f"{grid.optimizer} {grid.name}".strip(), optimizer=grid.optimizer)
+        points = points.assign(line=f"{grid.optimizer} {grid.name}".strip(), rival=grid.rows["contender"].iloc[0])
         for key in map(str, grid.values):
             over_key = points.assign(x=grid.values[key]).dropna(subset="x")
             by_key.setdefault(key, []).append(select_best(over_key, result))

@@ -20,7 +20,7 @@ from distopt.errors import ResultsError
 from distopt.report.comparison.grouping import Configuration, caption
 from distopt.report.figures.literal import Figure
 from distopt.report.figures.options import current
-from distopt.report.labels import relabel
+from distopt.report.labels import shorten_label
 from distopt.report.tuning.names import resolved, short_name
 from distopt.system.terminal import printable
 
@@ -28,6 +28,7 @@ Color = tuple[float, float, float]
 
 COLUMN, PAGE = 3.4, 7.0  # widths of one and of two text columns, inches
 PANEL = 1.7  # the least width of a panel with axis labels of its own, inches
+CROSS_ROWS = 8  # heights at which the crosses of different lines stand
 CAPTION_LINES = 3  # for which every figure leaves room; it grows for more
 LETTERS = 42  # of a line of a title or a tick in a figure as wide as a text column
 
@@ -154,7 +155,7 @@ def marker(optimizer: str, variant: int = 0) -> str:
 
 def wrap(label: str, letters: int = LETTERS) -> str:
     """Return a label in the user's words, in lines of at most so many letters."""
-    return fill(printable(relabel(label, current().labels)), letters)
+    return fill(printable(shorten_label(label, current().only_optimizer, current().labels)), letters)
 
 
 def name_axis(default: str, *names: str) -> str:
@@ -214,10 +215,27 @@ def draw_times(axes: Axes, rows: pd.DataFrame, over: str, place: int, label: str
     known, never = rows[np.isfinite(rows["time"])], rows[np.isinf(rows["time"])]
     bars = np.abs(known[["low", "high"]].to_numpy().T - known["time"].to_numpy())
     bars = np.nan_to_num(bars, nan=0.0, posinf=1e6 * known["time"].max())
-    height, top = np.full(len(never), 0.97 - 0.05 * place), axes.get_xaxis_transform()
+    height, top = np.full(len(never), 1 - place_crosses(place)), axes.get_xaxis_transform()
     drawn = axes.errorbar(known[over], known["time"], bars, capsize=2, label=label, **look)
     axes.plot(never[over], height, "x", color=look["color"], transform=top)
     return drawn
+
+
+def place_crosses(place: int) -> float:
+    """Return how far from the bad end of an axis a line has its crosses, as a share of the axis."""
+    return 0.03 + 0.04 * (place % CROSS_ROWS)
+
+
+def make_room_for_crosses(axes: Axes, lines: int, *, at_top: bool) -> None:
+    """Extend an axis at its bad end, so that the crosses of some lines lie beyond all values; not the user's range."""
+    if not lines or current().ylim:
+        return
+    share = place_crosses(min(lines, CROSS_ROWS) - 1)
+    scale = axes.yaxis.get_transform()
+    low, high = scale.transform(np.array(axes.get_ylim()))
+    room = (high - low) * share / (1 - share)
+    limits = (low, high + room) if at_top else (low - room, high)
+    axes.set_ylim(*scale.inverted().transform(np.array(limits)))
 
 
 def scale_times(axes: Axes, rows: pd.DataFrame) -> None:
@@ -236,7 +254,8 @@ def add_caption(figure: Figure, configurations: Sequence[Configuration], note: s
     runs = [run for configuration in configurations for run in configuration.runs]
     letters = int(figure.get_figwidth() * 18)
     lines = [""]
-    for part in " · ".join(filter(None, [caption(runs) if runs else "", note])).split(" · "):
+    parts = [current().only_optimizer, caption(runs) if runs else "", note]
+    for part in " · ".join(filter(None, parts)).split(" · "):
         longer = f"{lines[-1]} · {part}" if lines[-1] else part
         lines[-1:] = [longer] if len(longer) <= letters else [lines[-1], part]
     remark = r"(?<!\d) (?=\()"  # a parenthesis may begin a line, unless it belongs to a value

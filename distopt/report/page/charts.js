@@ -118,7 +118,8 @@ function drawMetric(id, metric, wantsLogarithmic) {
   settings.height = find(id).clientHeight;
   const named = shown.filter((each) => curvesOf(each) || each.broken.some(curvesOf));
   const methods = new Map(named.map(({ method, color }) => [method, { label: method, color }]));
-  drawLegend("#legend", isSplit ? [...methods.values()] : named, drawn.length);
+  const hasPanels = group().panels.length > 1;
+  drawLegend("#legend", isSplit || !hasPanels ? [...methods.values()] : named, drawn.length);
   const label = `${metric} over ${group().axes[axis]}, ${lines.length + broken.length} curves`;
   return draw(id, [...bands, ...lines, ...broken], settings, label);
 }

@@ -31,7 +31,12 @@ _CONFIGURATIONS = (
     Column("seeds", "seeds", "runs that differ in nothing but the seed"),
     Column("runs", "runs", "with the repetitions of a seed on the wall clock, which count as their mean"),
     Column("status", "status", "how the runs ended", words=True),
-    Column("health", "health", "converged, still improving, past its best, unstable or learnt nothing", words=True),
+    Column(
+        "health",
+        "health",
+        "converged, still improving, past its best, unstable, learnt nothing or no verdict",
+        words=True,
+    ),
     Column("final", "final", "value at the end, mean over seeds"),
     Column("best", "best", "best value, mean over seeds"),
     Column("time_to_target_s", "time to target (s)", "median over seeds; a run that never gets there is infinite"),
@@ -42,7 +47,9 @@ _CONFIGURATIONS = (
     Column("hold_rate", "held", "share of the seeds that hold the target"),
     Column("refused_share", "refused", "commits that were refused for their content, over all commits"),
     Column("reference", "reference", "what efficiencies and difference are relative to", words=True),
-    Column("te_target", "TE (target)", "temporal efficiency over the reference: ratio of the times to target"),
+    Column(
+        "te_target", "TE (target)", "temporal efficiency over the reference: ratio of the first times at the target"
+    ),
     Column("te_area", "TE (area)", "temporal efficiency over the reference: ratio of the areas under the curves"),
     Column("difference", "difference", "final value less that of the reference, paired by seed"),
     Column("p_value", "p", "p-value of the paired t-test of that difference, not corrected for many comparisons"),

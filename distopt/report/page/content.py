@@ -9,7 +9,7 @@ import pandas as pd
 
 from distopt.metrics.convergence import AXES, SPLITS, Axis
 from distopt.records import Metric
-from distopt.report.comparison.caveats import find_undertraining
+from distopt.report.comparison.best_table import RANKINGS, choose_quantity, tabulate_best
 from distopt.report.comparison.compare import Comparison
 from distopt.report.comparison.grid import split_by_workload
 from distopt.report.comparison.grouping import Configuration, Group, caption, differing, split_name, with_names
@@ -21,12 +21,14 @@ from distopt.report.figures.overview import choose_focus, list_overview_metrics
 from distopt.report.figures.progress import has_axis, x_label
 from distopt.report.figures.ranges import UNLIMITED, find_limits
 from distopt.report.figures.style import css
+from distopt.report.labels import find_only_optimizer, shorten_label
 from distopt.report.page import columns
 from distopt.report.page.advice import ADVICE_PAGE
 from distopt.report.page.answers import answers
 from distopt.report.page.details import address, details, files
 from distopt.report.page.series import Curves
 from distopt.report.page.tuned import pictures, tuned_answers
+from distopt.report.paper_table import format_best
 from distopt.report.table import plain, text
 from distopt.report.table import told as with_infinite
 from distopt.runs.results import Run
@@ -59,11 +61,29 @@ def content(found: Comparison, problems: Sequence[str], folder: Path) -> dict[st
         "title": _title([name for group in found.groups for name in group.optimizers]),
         "facts": _facts(runs, sum(len(group.labels) for group in found.groups)),
         "groups": groups,
+        "best": _list_best_tables(found),
         "advice": [(page.parent.name, address(page, folder)) for page in advice if page.is_file()],
         "problems": list(problems),
         "common": common,
         "data": data,
     }
+
+
+def _list_best_tables(found: Comparison) -> list[dict[str, Any]]:
+    """Return the tables of `compare --table best` that compare something: of a tuning only that of its goal."""
+    is_tuned = any(group.tuning for group in found.groups)
+    tables = []
+    for quantity in [choose_quantity(found, has_target=False)] if is_tuned else RANKINGS:
+        table = tabulate_best(found, quantity)
+        values = [cell.result.value for column in table.columns for cell in column.cells.values()]
+        if len(values) > 1 and np.isfinite(values).any():
+            paper = format_best(table, find_only_optimizer(found.groups), {})
+            rows = [
+                [{"text": text, "bold": (i, j) in paper.bold} for j, text in enumerate(row)]
+                for i, row in enumerate(paper.rows)
+            ]
+            tables.append(paper._asdict() | {"rows": rows})
+    return tables
 
 
 def _title(optimizers: Sequence[str]) -> str:
@@ -96,11 +116,16 @@ def _group(
     shades = [shade for _, shade, _ in appearance(listed)]
     names = [{"label": c.label, "optimizer": c.optimizer, "color": css(s)} for c, s in zip(listed, shades, strict=True)]
     order = [i for i, configuration in enumerate(listed) for _ in configuration.runs]
-    about = [tuning.caption, *tuning.legend] if tuning else [caption(group.runs), told(group.left_out)]
+    only_optimizer = find_only_optimizer([group])
+    about = [tuning.caption, *tuning.legend] if tuning else [only_optimizer, caption(group.runs), told(group.left_out)]
     if not tuning and (rows["seeds"] > 1).any():
         about.append(INTERVALS)
     panels = split_by_workload(listed)
-    places = {each.runs: {"panel": title, "method": each.label} for title, some in panels.items() for each in some}
+    places = {
+        each.runs: {"panel": title, "method": shorten_label(each.label, only_optimizer)}
+        for title, some in panels.items()
+        for each in some
+    }
     if metric.guessed:
         about.append(describe_guess(metric))
     splits = [split_name(group.runs, each) for each in SPLITS]
@@ -110,8 +135,7 @@ def _group(
         "metric": table[0]["metric"],
         "pictures": pictures(tuning) if tuning else [],
         "target": text("target", table[0]["target"]) if np.isfinite(table[0]["target"]) else "",
-        "undertraining": find_undertraining(group),
-        "answers": tuned_answers(tuning, group.runs) if tuning else answers(group, table, metric, split),
+        "answers": tuned_answers(tuning, group) if tuning else answers(group, table, metric, split),
         "columns": shown,
         "configurations": [name | {"cells": columns.cells(shown, row)} for name, row in zip(names, table, strict=True)],
         "run_columns": shown_runs,

@@ -1,7 +1,7 @@
-"""The optimizers that reach the target first on each workload, as evidence for the page's answers."""
+"""The rivals that reach the target first on each workload, as evidence for the page's answers."""
 
 from collections import Counter
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from enum import StrEnum
 from typing import Any, NamedTuple
 
@@ -9,10 +9,11 @@ import numpy as np
 
 from distopt.metrics.statistics import FEWEST
 from distopt.records import Metric
+from distopt.report.comparison.best import Ranking, Row, select_best, split_entries
 from distopt.report.comparison.caveats import may_have_been_first
-from distopt.report.comparison.grid import Key, identify_workload, omit_title
-from distopt.report.comparison.grouping import Configuration, Group, differing, words
+from distopt.report.comparison.grouping import Configuration, Group
 from distopt.report.comparison.rows import HELD, Measured, compare_holding, measure
+from distopt.report.labels import find_only_optimizer, shorten_label
 
 
 class Doubt(StrEnum):
@@ -24,11 +25,12 @@ class Doubt(StrEnum):
 
 
 class Entrant(NamedTuple):
-    """An optimizer's fastest configuration on a workload, with its row of the comparison."""
+    """A rival's best configuration on a workload, with its row of the comparison."""
 
     measured: Measured
-    row: Mapping[str, Any]
+    row: Row
     label: str  # the optimizer with its settings, without those of the workload
+    rival: str
 
     @property
     def configuration(self) -> Configuration:
@@ -40,14 +42,9 @@ class Entrant(NamedTuple):
         """Seconds until the target holds, median over seeds: infinite if not reached, NaN without a target."""
         return float(self.row[HELD])
 
-    @property
-    def optimizer(self) -> str:
-        """The optimizer's name."""
-        return self.configuration.optimizer
-
 
 class Heat(NamedTuple):
-    """One workload: an entrant per optimizer, fastest first; `name` has its distinguishing settings in words."""
+    """One workload: an entrant per rival, the best first; `name` has its distinguishing settings in words."""
 
     workers: int
     name: str
@@ -55,7 +52,7 @@ class Heat(NamedTuple):
 
     @property
     def contested(self) -> bool:
-        """Whether there are two optimizers to compare."""
+        """Whether there are two rivals to compare."""
         return len(self.entrants) > 1
 
     @property
@@ -68,6 +65,12 @@ class Heat(NamedTuple):
         """The fastest entrant and those that cannot be told from it; none if no optimizer holds the target."""
         first, *rivals = self.entrants
         return [first, *(rival for rival in rivals if find_doubt(first, rival))] if self.decided else []
+
+    @property
+    def laggards(self) -> list[Entrant]:
+        """The entrants that are clearly slower than the fastest."""
+        leaders = [leader.rival for leader in self.leaders]
+        return [entrant for entrant in self.entrants if leaders and entrant.rival not in leaders]
 
     @property
     def winner(self) -> Entrant | None:
@@ -104,38 +107,27 @@ def find_doubt(first: Entrant, rival: Entrant) -> Doubt | None:
     return None if is_faster else Doubt.SEEDS
 
 
-def list_heats(group: Group, rows: Sequence[Mapping[str, Any]], metric: Metric, split: str) -> list[Heat]:
-    """Return one heat per workload, ordered by workers."""
-    workloads: dict[Key, list[tuple[Configuration, Mapping[str, Any]]]] = {}
-    for configuration, row in zip(group.configurations, rows, strict=True):
-        workloads.setdefault(identify_workload(configuration), []).append((configuration, row))
-    distinctions = differing([dict(workload) for workload in workloads])
+def list_heats(group: Group, rows: Sequence[Row], metric: Metric, split: str, rank: Ranking) -> list[Heat]:
+    """Return one heat per workload, ordered by workers, with the best entrant of each rival by some ranking."""
+    only_optimizer = find_only_optimizer([group])
     heats = []
-    for members, distinction in zip(workloads.values(), distinctions, strict=True):
-        name = words(distinction, group.names)
+    for title, entries in split_entries(group, rows).items():
         entrants = []
-        for configuration, row in members:
-            label = omit_title(configuration, name).label
-            entrants.append(Entrant(measure(configuration, metric, split), row, label))
+        for configuration, row in select_best(entries, rank):
+            label = shorten_label(configuration.label, only_optimizer)
+            rival = shorten_label(configuration.rival, only_optimizer)
+            entrants.append(Entrant(measure(configuration, metric, split), row, label, rival))
         workers = int(entrants[0].configuration.runs[0].config["workers"])
-        heats.append(Heat(workers, name, _fastest(entrants)))
+        heats.append(Heat(workers, title, entrants))
     return sorted(heats, key=lambda heat: heat.workers)
 
 
 def find_leaders_by_workers(heats: Sequence[Heat]) -> dict[int, list[str]]:
-    """Return for each worker count the optimizers that are among the leaders in most of its workloads."""
+    """Return for each worker count the rivals that are among the leaders in most of its workloads."""
     counts: dict[int, Counter[str]] = {}
     for heat in heats:
-        counts.setdefault(heat.workers, Counter()).update(leader.optimizer for leader in heat.leaders)
+        counts.setdefault(heat.workers, Counter()).update(leader.rival for leader in heat.leaders)
     return {
         workers: sorted(name for name, won in wins.items() if won == max(wins.values()))
         for workers, wins in counts.items()
     }
-
-
-def _fastest(members: Sequence[Entrant]) -> list[Entrant]:
-    """Return each optimizer's fastest entrant, ordered by time; entrants without a time come last."""
-    best: dict[str, Entrant] = {}
-    for each in sorted(members, key=lambda each: np.nan_to_num(each.time_s, nan=np.inf, posinf=np.inf)):
-        best.setdefault(each.optimizer, each)
-    return list(best.values())

@@ -1,28 +1,28 @@
 """The answers and the main figures of a tuning on the page, all from the tuning's own table."""
 
 from base64 import b64encode
-from collections.abc import Sequence
 from io import BytesIO
 
 from distopt.errors import listed
+from distopt.report.comparison.grouping import Group
 from distopt.report.figures.style import styled
 from distopt.report.figures.tuned import tuned_figures
-from distopt.report.page.answers import FAILED, FIRST, MARGIN, TUNED, Answer, failures
+from distopt.report.page.answers import FAILED, FIRST, MARGIN, TUNED, list_failures
+from distopt.report.page.wording import Answer
 from distopt.report.table import with_interval
 from distopt.report.tuning.outcome import NO_SETTING, TIME, leaders
 from distopt.report.tuning.result import TuningResult, at
-from distopt.runs.results import Run
 
 
-def tuned_answers(tuning: TuningResult, runs: Sequence[Run]) -> list[Answer]:
-    """Return the answers; `runs` are the final ones."""
+def tuned_answers(tuning: TuningResult, group: Group) -> list[Answer]:
+    """Return the answers; the group has the final runs."""
     goal, count = tuning.goal, len(tuning.findings)
     audit = f"The audit has {count or 'no'} finding{'s' * (count != 1)}."
     question = f"Which optimizer ends with the best {goal.measure}?" if goal.target is None else FIRST
     return [
         Answer(question, _leading(tuning), _numbers(tuning, *(("final", "") if goal.target is None else (TIME, " s")))),
         *([Answer(MARGIN, *_margin(tuning))] if tuning.optimizers[1:] else []),
-        Answer(FAILED, *_failed(tuning, runs)),
+        Answer(FAILED, *_failed(tuning, group)),
         Answer(TUNED, audit, [*map(str, tuning.findings), *tuning.notes]),
     ]
 
@@ -63,7 +63,7 @@ def _margin(tuning: TuningResult) -> tuple[str, list[str]]:
     )
 
 
-def _failed(tuning: TuningResult, runs: Sequence[Run]) -> tuple[str, list[str]]:
+def _failed(tuning: TuningResult, group: Group) -> tuple[str, list[str]]:
     searches = [search for record in tuning.records for search in record.searches]
     failed = {
         "searches found no setting that works": [each.chosen is None for each in searches],
@@ -78,7 +78,7 @@ def _failed(tuning: TuningResult, runs: Sequence[Run]) -> tuple[str, list[str]]:
     ]
     told = told.replace(" or missed the target", "") if tuning.goal.target is None else told
     told = told or "Nothing: every search found a setting, and every final run succeeded"
-    return f"{told}.", lines + failures(runs)[1]
+    return f"{told}.", lines + list_failures(group)[1]
 
 
 def pictures(tuning: TuningResult) -> list[str]:

@@ -1,7 +1,7 @@
 """Who takes part in a tuning, and where each of them is searched."""
 
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 from math import ceil
 from typing import Any, NamedTuple
 
@@ -11,6 +11,7 @@ from distopt.config import request, validate
 from distopt.config.code_choices import guesses
 from distopt.config.spaces import Choices, Inclusion, Space, declared, space
 from distopt.errors import ConfigError
+from distopt.report.comparison.contenders import label_contenders
 from distopt.report.tuning.goal import NO_TEST
 from distopt.report.tuning.names import short_name, short_names
 from distopt.schema import BUDGETS, GROUPS, SETTINGS, is_searchable
@@ -127,7 +128,8 @@ def build_contenders(overrides: Overrides, folder: str | None = None) -> list[Co
     settings, methods = overrides.subtract(choices), request.expand_choices(choices, folder)
     unused = request.find_unused(settings, methods, folder)
     request.check_request(methods[0].merge(settings.without(*request.METHOD_GROUPS), unused), folder)
-    labels = short_names([name_function(_make_label(method, methods), method, folder) for method in methods])
+    labelled = zip(label_contenders(methods), methods, strict=True)
+    labels = short_names([name_function(label, method, folder) for label, method in labelled])
     return [
         _build_with_variant(label, method.merge(request.select_applicable(settings, method, folder)), folder)
         for label, method in zip(labels, methods, strict=True)
@@ -146,13 +148,6 @@ def _check_tunable(overrides: Overrides) -> None:
             problems.append(f"{key}={value}: give the number of seeds, as seeds=2")
     if problems:
         raise ConfigError(problems)
-
-
-def _make_label(method: Overrides, methods: Sequence[Overrides]) -> str:
-    """Return what sets the files that a contender chooses apart from those of others, its optimizer at least."""
-    shared = method.intersect(*methods)
-    distinct = method.filter(lambda key: key == "optimizer" or key not in shared)
-    return " ".join(argument.removeprefix("optimizer=") for argument in distinct.to_args())
 
 
 def name_function(label: str, method: Overrides, folder: str | None) -> str:

@@ -1,6 +1,32 @@
 """Curves whose times to a target are known."""
 
+import numpy as np
+
+from distopt.cli import main
+from distopt.report.comparison.compare import compare_runs
+from distopt.report.comparison.sources import gather
+from distopt.report.page.content import content
 from scripts.tools import folders
+
+TIMES = np.linspace(0, 20, 41)
+
+
+def write_run(folder, name, final=0.9, arrival_s=10, rate=0.01, facts=None, spike=0, **settings):
+    """Write a run whose accuracy rises linearly from 0.1 to `final`; `spike` is added to its last loss."""
+    accuracy = np.interp(TIMES, [0, arrival_s], [0.1, final])
+    loss = 1 - accuracy + spike * (TIMES == 20)
+    rows = folders.evals(points=len(TIMES)).assign(accuracy=np.repeat(accuracy, 2), loss=np.repeat(loss, 2))
+    config = folders.config(name, local={"name": "adam", "learning_rate": rate}) | settings
+    return folders.write(folder / str(len(list(folder.iterdir()))), settings=config, facts=facts, eval_rows=rows)
+
+
+def read_answers(folder, **options):
+    return content(compare_runs(gather([folder]), **options), [], folder)["groups"][0]["answers"]
+
+
+def read_table(folder, capsys, *options):
+    assert main(["compare", str(folder), *options]) == 0
+    return " ".join(capsys.readouterr().out.split())
 
 
 def straight(slope: float, end: float = 10.0):

@@ -52,12 +52,8 @@ def test_reference_by_optimizer_run_or_folder(tmp_path, reference):
     assert set(rows["reference"]) == {"agn"}
 
 
-def test_reference_that_is_not_there_or_not_clear(tmp_path):
+def test_reference_that_is_not_there(tmp_path):
     make(tmp_path, {"agn": [0.08]})
-    faster = {"name": "adam", "learning_rate": 0.01, "on_pull": "keep"}
-    folders.write(tmp_path / "other", settings=folders.config("agn", local=faster))
-    with pytest.raises(ResultsError, match=r"learning_rate=0.001.*learning_rate=0.01"):
-        compare([tmp_path], reference="agn")
     with pytest.raises(ResultsError, match="dynsgd"):
         compare([tmp_path], reference="dynsgd")
 

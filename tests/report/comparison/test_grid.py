@@ -2,7 +2,7 @@ import numpy as np
 import pytest
 
 from distopt.report.comparison.compare import Comparison, compare_runs
-from distopt.report.comparison.grid import cells, grids, leading, over_grid, profiles
+from distopt.report.comparison.grid import cells, grids, over_grid, profiles
 from distopt.runs.results import load
 from scripts.tools import folders
 
@@ -100,9 +100,3 @@ def test_metric_over_workers_and_windows_is_the_best_of_other_settings(tmp_path)
     assert list(tables) == ["adag"]
     np.testing.assert_allclose(tables["adag"], [[0.95, 0.4], [0.8, 0.8]])
     assert (tables["adag"].index.tolist(), tables["adag"].columns.tolist()) == ([4, 8], [5, 10])
-
-
-def test_leading_is_the_fastest_of_each_optimizer(tmp_path):
-    plan = {("adag", 4, 5, 0.1): (3.0, 0.9), ("adag", 4, 10, 0.1): (2.0, 0.9), ("agn", 4, 10, 0.1): (9.0, 0.9)}
-    ((each, rows),) = grid(tmp_path, plan).parts
-    assert [c.label for c in leading(each, rows)] == ["adag window=10", "agn"]

@@ -61,7 +61,7 @@ def test_scaling_has_a_curve_per_optimizer_and_the_line_of_linear_speed_up(found
     figure = scaling_figure(*part)
     left, right = figure.axes
     assert (left.get_xlabel(), left.get_ylabel()) == ("workers", "time to hold the target (s)")
-    assert right.get_ylabel() == "speed-up over 2 workers"
+    assert right.get_ylabel() == "speed-up over 2 workers\n(time to hold)"
     assert len(left.containers) == 2
     assert [line.get_label() for line in right.lines][-1] == "linear"
     assert right.lines[0].get_xdata().tolist() == [2, 4, 8]

@@ -151,11 +151,11 @@ def test_words_are_not_joined_and_a_diverged_setting_is_a_cross(tmp_path):
 def test_null_is_a_value_beside_one_number_and_a_baseline_beside_several(tmp_path):
     for clip, final in {None: 0.3, 1: 0.5}.items():
         write_run(tmp_path, {"name": "mine", "clip": clip}, final)
-    assert [label.get_text() for label in plot_one(tmp_path, x="clip").axes[0].get_xticklabels()] == ["1", "null"]
+    assert [label.get_text() for label in plot_one(tmp_path, x="clip").axes[0].get_xticklabels()] == ["null", "1"]
     write_run(tmp_path, {"name": "mine", "clip": 2}, 0.7)
     figure = plot_one(tmp_path, x="clip")
     assert read_lines(figure) == {"mine": {1: 0.5, 2: 0.7}}
-    assert [text.get_text() for text in figure.legends[0].get_texts()] == ["mine", "mine clip=null"]
+    assert [text.get_text() for text in figure.legends[0].get_texts()] == ["clip=null", "mine"]
 
 
 def test_a_swept_budget_is_an_axis_of_both_kinds(tmp_path):

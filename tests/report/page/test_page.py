@@ -22,7 +22,7 @@ from tests.report.page.files import write_page
 
 
 def answers(folder, **options):
-    """First to the target, margin, worker counts, most accurate, failures, and any doubt about the tuning."""
+    """The answers that the runs allow: first to the target, margin, worker counts, most accurate, failures, tuning."""
     found = compare_runs(load_all([folder])[0], **options)
     return content(found, [], folder)["groups"][0]["answers"]
 
@@ -42,14 +42,13 @@ def data_of(text):
 
 def test_the_first_by_how_much_and_how_sure(tmp_path):
     make(tmp_path, {("agn", 4): [0.08] * 6, ("adag", 4): [0.04] * 6})
-    first, margin, workers, final, failed, tuned = answers(tmp_path)
+    first, margin, final, _, failed, tuned = answers(tmp_path)
     assert tuned.sentence.startswith("Untuned defaults (adag, agn): the order may change")
     assert first.sentence == "agn reaches and holds a validation accuracy of 0.4 first."
     assert first.evidence == ["agn after 5.00 [5.00, 5.00] s, median of 6 seeds"]
     assert margin.sentence == "The first is 2 times as fast as the next; the interval excludes a tie."
-    assert workers.sentence == "Undetermined: there are only runs with workers=4."
     assert final.sentence == "agn ends at a validation accuracy of 0.8000."
-    assert final.evidence[1].startswith("the best of the other optimizers, adag: 0.")
+    assert final.evidence[1].startswith("the best of the others, adag: 0.")
     assert failed.sentence == "Nothing: all 12 runs finished."
 
 
@@ -90,8 +89,9 @@ def test_a_window_that_only_some_ran_is_theirs(tmp_path):
 
 def test_settings_that_one_optimizer_ran_alone_do_not_count(tmp_path):
     make(tmp_path, {("agn", 4): [0.08], ("agn", 16): [0.04]})
-    alone = "Undetermined: no two optimizers ran on the same workload."
-    assert [each.sentence for each in answers(tmp_path)[:3]] == [alone] * 3
+    when, final, *_ = answers(tmp_path)
+    assert when.sentence == "A validation accuracy of 0.4 holds after 5 to 10 s."
+    assert final.sentence == "agn ends at a validation accuracy of 0.8000 with workers=4."
     make(tmp_path, {("adag", 4): [0.04]})
     assert answers(tmp_path)[0].sentence == "agn reaches and holds a validation accuracy of 0.4 first."
 
@@ -101,14 +101,16 @@ def test_nobody_arrives_and_somebody_fails(tmp_path):
     facts = folders.info("failed", reason="worker 1 was lost")
     folders.write(tmp_path / "lost", settings=folders.config("adag"), facts=facts, eval_rows=straight(0.01))
     folders.write(tmp_path / "more", settings=folders.config("adag", workers=16), eval_rows=straight(0.01))
-    first, margin, workers, _, failed, _ = answers(tmp_path, target=0.99)
+    first, _, _, failed, _ = answers(tmp_path, target=0.99)
     assert (
         first.sentence
         == "None: no optimizer reaches and holds a validation accuracy of 0.99 in more than half of its runs."
     )
-    assert "Undetermined" in margin.sentence
-    assert workers.sentence == "Undetermined: none reaches the target with 4 and 16 workers."
-    assert failed == ("What failed?", "1 of 4 runs did not finish.", ["lost: failed, worker 1 was lost"])
+    assert failed == (
+        "What failed?",
+        "1 of 4 runs did not finish.",
+        ["adag workers=4, seed 0: failed, worker 1 was lost"],
+    )
 
 
 def test_a_setting_that_diverged_does_not_end_best(tmp_path):
@@ -116,7 +118,7 @@ def test_a_setting_that_diverged_does_not_end_best(tmp_path):
     folders.write(
         tmp_path / "lost", settings=folders.config("adag"), facts=folders.info("diverged"), eval_rows=straight(0.08)
     )
-    assert answers(tmp_path)[3].sentence == "agn ends at a validation accuracy of 0.4000."
+    assert "agn ends at a validation accuracy of 0.4000." in [each.sentence for each in answers(tmp_path)]
 
 
 def test_repetitions_are_no_seeds(tmp_path):
@@ -131,7 +133,7 @@ def test_repetitions_are_no_seeds(tmp_path):
 def test_no_run_has_finished(tmp_path):
     none = straight(0.1).head(0)
     folders.write(tmp_path / "a", facts=folders.info("failed"), eval_rows=none, commit_rows=folders.commits(updates=0))
-    assert [each.sentence.split(":")[0] for each in answers(tmp_path)][:4] == ["Undetermined"] * 4
+    assert [each.question for each in answers(tmp_path)] == ["What failed?"]
     assert call(report, tmp_path, "--output", tmp_path / "page.html") == 0
 
 
@@ -171,7 +173,7 @@ def test_answers_and_filters_name_settings_as_labels_do(tmp_path):
     for i, (own, common) in enumerate([(1, 1), (1, 2), (2, 1)]):
         settings = {"optimizer": {"name": "adag", "decay": own}, "schedule": {"name": "steps", "decay": common}}
         folders.write(tmp_path / str(i), settings=folders.config() | settings)
-    assert answers(tmp_path)[0].evidence[0].startswith("adag optimizer.decay=1 schedule.decay=1 after")
+    assert answers(tmp_path)[0].evidence[0].startswith("optimizer.decay=1 schedule.decay=1 after")
     ((everything),) = group(load_all([tmp_path])[0])
     assert everything.configurations[0].label == "adag optimizer.decay=1 schedule.decay=1"
     assert set(facets(everything)) == {"optimizer.decay", "schedule.decay"}

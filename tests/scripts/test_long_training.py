@@ -3,10 +3,14 @@
 import json
 import math
 
+import numpy as np
 import pytest
 
+import distopt
+from distopt.schema.overrides import Overrides
 from scripts.reproduce.long_training import page, protocol
 from scripts.reproduce.long_training.__main__ import measure_run
+from scripts.reproduce.long_training.protocol import RATE, WINDOW
 from scripts.reproduce.published import ROOT
 from scripts.tools.store import Store
 
@@ -27,13 +31,61 @@ def test_the_search_climbs_to_the_minimum_of_a_bowl():
     assert protocol.search_setting(protocol.LOCAL_SGD, 2.1, protocol.LOCAL_SGD.start, measure) == best
 
 
+def test_the_search_follows_a_diagonal_valley():
+    def measure(planned):
+        rate, window = (protocol.GRIDS[key].index(planned.labels["setting"][key]) for key in (RATE, WINDOW))
+        return {"time_s": 10 - window if rate - window == 3 and window < 5 else None}
+
+    best = protocol.search_setting(protocol.LOCAL_SGD, 2.1, protocol.LOCAL_SGD.start, measure)
+    assert best == {RATE: 0.064, WINDOW: 256}
+
+
+@pytest.mark.parametrize("method", protocol.METHODS, ids=lambda method: method.label)
+@pytest.mark.parametrize("window", protocol.GRIDS[WINDOW])
+def test_every_compared_method_can_find_every_window(method, window):
+    def measure(planned):
+        setting = planned.labels["setting"]
+        return {"time_s": 1 + math.log(setting[WINDOW] / window) ** 2 + math.log(setting[RATE] / 0.002) ** 2}
+
+    best = protocol.search_setting(method, 2.1, method.start, measure)
+    assert (best[WINDOW], best[RATE]) == (window, 0.002)
+
+
+def test_one_worker_with_a_window_takes_the_steps_of_gradient_accumulation(tmp_path):
+    common = ["launcher=sim", "model=logistic", "epochs=null", "evaluate.points=1", f"output={tmp_path}"]
+    method = protocol.ONE_WORKER
+    overrides = [*method.overrides, *method.format_setting({RATE: 0.01, WINDOW: 4})]
+    ours = distopt.run([*common, *overrides, "steps=8"])
+    accumulation = f"optimizer=synchronous workers=1 {WINDOW}=4 {RATE}=0.01 batch_size={protocol.BATCH_SIZE} steps=32"
+    expected = distopt.run([*common, *accumulation.split(), f"cluster.step.seconds={protocol.STEP_S}"])
+    for name, array in expected.params.items():
+        np.testing.assert_allclose(ours.params[name], array, atol=1e-5)
+    assert ours.summary["time_s"] == pytest.approx(expected.summary["time_s"], rel=0.1)
+
+
+def test_the_readme_has_the_speed_ups_of_the_page():
+    table = page.tabulate_speedups(page.read_runs(RESULTS))
+    readme = " ".join((ROOT / "README.md").read_text("utf-8").split())
+    for method in (protocol.SYNCHRONOUS, protocol.DILOCO):
+        assert f"{table[method.label].iloc[0]} to {table[method.label].iloc[-1]} times" in readme
+
+
 def test_the_stored_runs_are_those_of_the_protocol_and_give_the_page():
     summaries = read_summaries()
     protocol.run_protocol(lambda planned: summaries.pop(" ".join(planned.overrides)))
     assert not summaries
     runs = page.read_runs(RESULTS)
     assert (RESULTS / "README.md").read_text("utf-8") == page.render_page(runs)
-    assert all(value in protocol.GRIDS[key][1:-1] for setting in runs["setting"] for key, value in setting.items())
+
+
+def test_no_search_was_cut_short_by_its_grid_or_by_its_first_evaluation():
+    runs = page.read_runs(RESULTS)
+    chosen = {pair for setting in runs["setting"] for pair in setting.items()}
+    at_edge = {(key, value) for key, value in chosen if value not in protocol.GRIDS[key][1:-1]}
+    assert at_edge <= {(WINDOW, 1)}, "only that has no value beyond it"
+    for summary in read_summaries().values():
+        first_evaluation_s = float(Overrides.parse(summary["command"].split())["evaluate.start"])
+        assert summary["time_s"] is None or summary["time_s"] > 1.1 * first_evaluation_s
 
 
 def test_a_stored_run_repeats_on_a_network_where_an_exchange_takes_30_steps(tmp_path, monkeypatch):

@@ -16,7 +16,7 @@ from distopt.runner.run import run as train
 from distopt.runs.stops import Cause
 from distopt.system import process
 from scripts.reproduce.long_training.page import write_page
-from scripts.reproduce.long_training.protocol import NAME, run_protocol
+from scripts.reproduce.long_training.protocol import BATCH_SIZE, NAME, run_protocol
 from scripts.reproduce.published import ROOT
 from scripts.tools.store import Planned, Store, Summary
 
@@ -31,7 +31,7 @@ def measure_run(store: Store, planned: Planned) -> Summary:
             raise DistoptError(f"{planned}: {run.status} ({run.info['reason']}); the same command resumes")
         rounds = run.summary["updates"]
         summary = {"time_s": round(run.summary["time_s"], 3), "rounds": rounds}
-        summary["steps"] = rounds * run.config["optimizer"]["window"]
+        summary["steps"] = rounds * run.config["optimizer"]["window"] * run.config["batch_size"] // BATCH_SIZE
         if not (run.stop and run.stop.cause is Cause.TARGET):
             summary = dict.fromkeys(summary)
     store.add(planned, summary)

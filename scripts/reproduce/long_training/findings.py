@@ -5,7 +5,7 @@ from typing import NamedTuple
 
 import pandas as pd
 
-from scripts.reproduce.long_training.protocol import DILOCO, LOCAL_SGD, ONE_WORKER, SYNCHRONOUS, Method
+from scripts.reproduce.long_training.protocol import DILOCO, EVERY_STEP, LOCAL_SGD, ONE_WORKER, Method
 
 
 class Finding(NamedTuple):
@@ -27,19 +27,19 @@ class Finding(NamedTuple):
 
 PREMISE = Finding(
     "Premise: 16 workers are below the critical batch size",
-    "steps of one worker / of synchronous SGD: the median is at least 12",
+    "steps of one worker / of synchronous SGD with window 1: the median is at least 12",
     "steps",
     ONE_WORKER,
-    SYNCHRONOUS,
+    EVERY_STEP,
     lambda ratios: bool(ratios.median() >= 12),
 )
 FINDINGS = (
     Finding(
         "DiLoCo does as well as synchronous training, with far fewer exchanges",
-        "steps of DiLoCo / of synchronous SGD: the median is at most 1.1",
+        "steps of DiLoCo / of synchronous SGD with window 1: the median is at most 1.1",
         "steps",
         DILOCO,
-        SYNCHRONOUS,
+        EVERY_STEP,
         lambda ratios: bool(ratios.median() <= 1.1),
     ),
     Finding(

@@ -11,9 +11,7 @@ from distopt.report.figures.style import PAGE, color
 from distopt.report.table import render
 from distopt.schema.overrides import Overrides
 from scripts.reproduce.long_training.findings import FINDINGS, PREMISE
-from scripts.reproduce.long_training.protocol import DILOCO, METHODS, ONE_WORKER, STEP_S, SYNCHRONOUS
-
-WORKERS = 16  # as in the experiment file
+from scripts.reproduce.long_training.protocol import DILOCO, EVERY_STEP, METHODS, ONE_WORKER, SYNCHRONOUS, WINDOW
 
 
 def read_runs(folder: Path) -> pd.DataFrame:
@@ -30,14 +28,25 @@ def tabulate_speedups(runs: pd.DataFrame) -> pd.DataFrame:
     """Return the medians over the seeds as text, with a row for each target."""
     rows = []
     for target, of_target in runs.groupby("target", sort=False):
-        medians = of_target.groupby("method")[["steps", "rounds", "time_s", "speedup", "saving"]].median()
+        medians = of_target.groupby("method")[["steps", "rounds", "speedup", "saving"]].median()
         row = {"loss": f"{target:g}", "steps of one worker": f"{medians['steps'][ONE_WORKER.label]:,.0f}"}
-        row["step saving"] = f"{medians['saving'][SYNCHRONOUS.label]:.1f}"
-        row |= {method.label: f"{medians['speedup'][method.label]:.2g}" for method in METHODS[1:]}
+        row["step saving"] = f"{medians['saving'][EVERY_STEP.label]:.1f}"
+        row |= {method.label: f"{medians['speedup'][method.label]:.1f}" for method in METHODS[1:]}
+        times = of_target.pivot(index="seed", columns="method", values="time_s")
+        leads = times[SYNCHRONOUS.label] / times[DILOCO.label]
+        row["DiLoCo over synchronous SGD"] = f"{leads.median():.1f}"
         row["DiLoCo's rounds"] = f"{medians['rounds'][DILOCO.label]:.0f}"
-        accumulating_s = WORKERS * medians["steps"][SYNCHRONOUS.label] * STEP_S
-        row["DiLoCo over accumulation"] = f"{accumulating_s / medians['time_s'][DILOCO.label]:.2g}"
         rows.append(row)
+    return pd.DataFrame(rows)
+
+
+def tabulate_windows(runs: pd.DataFrame) -> pd.DataFrame:
+    """Return the window that each method's search chose as text, with a row for each target."""
+    rows = []
+    for target, of_target in runs.groupby("target", sort=False):
+        settings = dict(zip(of_target["method"], of_target["setting"], strict=True))
+        windows = {method.label: str(settings[method.label][WINDOW]) for method in METHODS}
+        rows.append({"loss": f"{target:g}", **windows})
     return pd.DataFrame(rows)
 
 
@@ -55,8 +64,11 @@ def tabulate_findings(runs: pd.DataFrame) -> pd.DataFrame:
 def render_page(runs: pd.DataFrame) -> str:
     """Return the text of the page."""
     template = Path(__file__).with_name("page.md.in").read_text("utf-8")
-    speedups = render(tabulate_speedups(runs), "markdown")
-    return template.format(speedups=speedups, findings=render(tabulate_findings(runs), "markdown"))
+    return template.format(
+        speedups=render(tabulate_speedups(runs), "markdown"),
+        windows=render(tabulate_windows(runs), "markdown"),
+        findings=render(tabulate_findings(runs), "markdown"),
+    )
 
 
 def draw_speedups(runs: pd.DataFrame) -> Figure:

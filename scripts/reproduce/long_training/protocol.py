@@ -1,7 +1,8 @@
 """The runs of the experiment: a search for each method and target, and fresh seeds for the setting that it finds."""
 
+import itertools
 import math
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Mapping
 from typing import NamedTuple
 
 from scripts.reproduce.published import CONFIG_DIR
@@ -9,6 +10,8 @@ from scripts.tools.store import Planned, Summary
 
 NAME = "long_training"
 STEP_S = 0.01  # as in the experiment file
+BATCH_SIZE = 8  # likewise
+BATCHES_PER_CALL = 16  # of one worker; a call for each batch would take four times as long to simulate
 SEARCH_SEED = 0
 FINAL_SEEDS = (1, 2, 3)
 #: validation losses, each with roughly the steps that one worker needs; these only set budgets and evaluations
@@ -18,8 +21,8 @@ WINDOW = "optimizer.window"
 OUTER_RATE = "optimizer.learning_rate"
 MOMENTUM = "optimizer.momentum"
 GRIDS: dict[str, tuple[float, ...]] = {
-    RATE: (0.0005, 0.001, 0.002, 0.004, 0.008, 0.016, 0.032, 0.064, 0.128, 0.256),
-    WINDOW: (4, 16, 64, 256, 1024),
+    RATE: (0.0005, 0.001, 0.002, 0.004, 0.008, 0.016, 0.032, 0.064, 0.128, 0.256, 0.512),
+    WINDOW: (1, 4, 16, 64, 256, 1024),
     OUTER_RATE: (0.25, 0.35, 0.5, 0.7, 1.0, 1.4, 2.0, 2.8),
     MOMENTUM: (0.3, 0.5, 0.7, 0.8, 0.9, 0.95),
 }
@@ -27,20 +30,46 @@ Setting = Mapping[str, float]
 Measure = Callable[[Planned], Summary]
 
 
+def format_setting(setting: Setting) -> list[str]:
+    """Return a setting as overrides."""
+    return [f"{key}={value}" for key, value in setting.items()]
+
+
+def format_accumulation(setting: Setting) -> list[str]:
+    """Return the overrides with which one worker accumulates the gradients of a window of batches.
+
+    It takes them as one large batch, in the time of all. That equals `optimizer=synchronous workers=1` with this
+    window, but several updates fit into one compiled call.
+    """
+    window = int(setting[WINDOW])
+    return [
+        f"{WINDOW}={max(1, BATCHES_PER_CALL // window)}",
+        f"batch_size={window * BATCH_SIZE}",
+        f"cluster.step.seconds={window * STEP_S:g}",
+        f"{RATE}={setting[RATE]}",
+    ]
+
+
 class Method(NamedTuple):
     """A method, and where its search begins."""
 
     label: str
     overrides: tuple[str, ...]
-    start: Setting
+    start: Setting  # its keys are searched
     earliest: float  # the time of its first evaluation, over that of one worker to the target
+    format_setting: Callable[[Setting], list[str]] = format_setting
 
 
-ONE_WORKER = Method("one worker", ("optimizer=averaging", "workers=1", f"{WINDOW}=16"), {RATE: 0.008}, 0.3)
-SYNCHRONOUS = Method("synchronous SGD", ("optimizer=synchronous",), {RATE: 0.032}, 0.6)
+ONE_WORKER = Method(
+    "one worker", ("optimizer=averaging", "workers=1"), {RATE: 0.008, WINDOW: 1}, 0.3, format_accumulation
+)
+SYNCHRONOUS = Method("synchronous SGD", ("optimizer=synchronous",), {RATE: 0.032, WINDOW: 16}, 0.12)
 LOCAL_SGD = Method("local SGD", ("optimizer=averaging",), {RATE: 0.016, WINDOW: 16}, 0.08)
 DILOCO = Method("DiLoCo", ("optimizer=diloco",), {RATE: 0.016, WINDOW: 16, OUTER_RATE: 0.7, MOMENTUM: 0.7}, 0.06)
+#: those whose times are compared
 METHODS = (ONE_WORKER, SYNCHRONOUS, LOCAL_SGD, DILOCO)
+#: the reference for numbers of steps; its time is not compared, since its window is not searched
+EVERY_STEP = Method("synchronous SGD, window 1", ("optimizer=synchronous",), {RATE: 0.032}, 0.6)
 LATEST = 12  # a run misses the target after so many times its method's `earliest`
 
 
@@ -50,7 +79,7 @@ def plan_run(method: Method, target: float, setting: Setting, seed: int, limit_s
     overrides = (
         f"experiment={NAME}",
         *method.overrides,
-        *(f"{key}={value}" for key, value in setting.items()),
+        *method.format_setting(setting),
         f"stop.target={target}",
         f"stop.seconds={min(limit_s, LATEST * earliest_s):.6g}",
         f"evaluate.start={earliest_s:.6g}",
@@ -60,17 +89,31 @@ def plan_run(method: Method, target: float, setting: Setting, seed: int, limit_s
     return Planned("search" if seed == SEARCH_SEED else "final", labels, overrides, 0.0, CONFIG_DIR)
 
 
-def list_neighbours(setting: Setting) -> Iterator[Setting]:
-    """Yield the settings that are one grid step away in one hyperparameter."""
-    for key, value in setting.items():
-        place = GRIDS[key].index(value)
-        for other in (place - 1, place + 1):
-            if 0 <= other < len(GRIDS[key]):
-                yield {**setting, key: GRIDS[key][other]}
+def list_adjacent(key: str, value: float) -> list[float]:
+    """Return the values that are one grid step away from a hyperparameter's value."""
+    grid = GRIDS[key]
+    place = grid.index(value)
+    return [grid[other] for other in (place - 1, place + 1) if 0 <= other < len(grid)]
+
+
+def list_neighbours(setting: Setting) -> list[Setting]:
+    """Return the settings that are one grid step away in one hyperparameter."""
+    return [{**setting, key: other} for key, value in setting.items() for other in list_adjacent(key, value)]
+
+
+def list_diagonals(setting: Setting) -> list[Setting]:
+    """Return the settings that are one grid step away in both learning rate and window, whose optima interact."""
+    if WINDOW not in setting:
+        return []
+    pairs = itertools.product(list_adjacent(RATE, setting[RATE]), list_adjacent(WINDOW, setting[WINDOW]))
+    return [{**setting, RATE: rate, WINDOW: window} for rate, window in pairs]
 
 
 def search_setting(method: Method, target: float, start: Setting, measure: Measure) -> Setting:
-    """Return a setting that no neighbour beats, by hill climbing. A trial ends once it is slower than the best one."""
+    """Return a setting that no neighbour and no diagonal beats, by hill climbing.
+
+    A trial ends once it is slower than the best one.
+    """
     best = start
     best_s = math.inf
     tried: list[Setting] = []
@@ -83,14 +126,17 @@ def search_setting(method: Method, target: float, start: Setting, measure: Measu
                 best_s = time_s
         tried += candidates
         candidates = [setting for setting in list_neighbours(best) if setting not in tried]
+        if not candidates:
+            candidates = [setting for setting in list_diagonals(best) if setting not in tried]
     return best
 
 
 def run_protocol(measure: Measure) -> None:
     """Measure every run. Each search begins at the best setting for the previous, easier target."""
-    settings = {method.label: method.start for method in METHODS}
+    methods = (*METHODS, EVERY_STEP)
+    settings = {method.label: method.start for method in methods}
     for target in TARGETS:
-        for method in METHODS:
+        for method in methods:
             settings[method.label] = search_setting(method, target, settings[method.label], measure)
             for seed in FINAL_SEEDS:
                 measure(plan_run(method, target, settings[method.label], seed))

@@ -93,16 +93,19 @@ def list_instabilities(own: Sequence[Tuned], goal: Goal) -> Iterator[tuple[str, 
     if relapsed := [score for score in finals if score.unstable and not score.has_exploded]:
         outcome = "are unstable" if goal.target is None else "are unstable, although they end at the target"
         yield RELAPSE, f"{len(relapsed)} of {len(finals)} final runs {outcome}{_name_runs(relapsed)}; {remedy}"
-    if _have_trials_exploded([search for search in own if search.chosen is None], goal):
+    if count_exploded_trials([search for search in own if search.chosen is None], goal):
         yield "unstable", "trials reach the target and then become unstable; allow lower learning rates, or add trials"
 
 
-def _have_trials_exploded(searches: Sequence[Tuned], goal: Goal) -> bool:
-    """Return whether a trial reached the target, and has no score because it is unstable."""
+def count_exploded_trials(searches: Sequence[Tuned], goal: Goal) -> int:
+    """Return how many trials have a run that reached the target, and has no score because it is unstable."""
     if goal.target is None:
-        return False
-    scores = [score for search in searches for trial in search.trials for score in trial.scores]
-    return any(score.has_exploded and goal.sign * score.best <= goal.sign * goal.target for score in scores)
+        return 0
+    target_cost = goal.sign * goal.target
+    trials = [trial for search in searches for trial in search.trials]
+    return sum(
+        any(run.has_exploded and goal.sign * run.best <= target_cost for run in trial.scores) for trial in trials
+    )
 
 
 def _name_runs(scores: Sequence[Score]) -> str:
@@ -129,7 +132,7 @@ def _of_goal(searches: Sequence[Tuned], goal: Goal) -> Iterator[tuple[str, str]]
         cause = f"nobody reached the target: the best {name} was {best:.4g}"
         if goal.sign * best <= goal.sign * goal.target:
             rule = f"no setting kept the target from a time t until {HOLD} t with enough of its seeds"
-            if _have_trials_exploded(searches, goal):
+            if count_exploded_trials(searches, goal):
                 rule = "no setting that reached the target was stable for the whole budget"
             cause = f"the target did not hold: the best {name} was {best:.4g}, but {rule}"
         yield "unreached", f"{cause}; ease it, or raise the budget"

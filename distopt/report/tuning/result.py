@@ -8,7 +8,7 @@ from typing import Any
 import pandas as pd
 
 from distopt.errors import listed
-from distopt.report.tuning.audit import Finding, compare_trials
+from distopt.report.tuning.audit import Finding, compare_trials, count_exploded_trials
 from distopt.report.tuning.goal import HOLD, Goal
 from distopt.report.tuning.record import OWN, Record
 from distopt.runs.identity import find_changes, identify, name_files
@@ -91,6 +91,7 @@ class TuningResult:
                 if words:
                     special.setdefault(f"the best setting of {label} makes it {words}", []).append(name)
         found = [f"{words}, with {listed(names)}" if any(names) else words for words, names in special.items()]
+        found += [at(name, note) for name, each in self.workloads.items() for note in _describe_exploded_trials(each)]
         budgets = {each.goal.within for each in self.records if each.goal.within}
         if len(budgets) > 1 and self.table.filter(like="_bound").notna().any(axis=None):
             span = f"{min(budgets):.3g} to {max(budgets):.3g} s"
@@ -145,6 +146,15 @@ class TuningResult:
     def finished(self) -> bool:
         """Whether every search chose a setting, and no final run failed."""
         return all(search.finished for each in self.records for search in each.searches)
+
+
+def _describe_exploded_trials(record: Record) -> list[str]:
+    """Return a line on the trials that were passed over for a setting that lasts the budget, if there are any."""
+    counts = []
+    for label, searches in record.contenders.items():
+        if count := count_exploded_trials([search for search in searches if search.chosen is not None], record.goal):
+            counts.append(f"{count} of {label}")
+    return [f"trials that reached the target but were unstable do not count: {listed(counts)}"] if counts else []
 
 
 def at(name: str, words: str) -> str:

@@ -56,7 +56,7 @@ def test_a_tuning_chooses_the_fastest_rate_that_lasts_the_budget(tmp_path):
     assert result.table["setting"].item() == "local.learning_rate=0.18"
     (final,) = map(distopt.load, result.records[0].finals("synchronous"))
     assert final.evals["loss"].iloc[-1] < 0.02
-    assert not result.findings
+    assert result.audit == ["note: trials that reached the target but were unstable do not count: 1 of synchronous"]
     assert tune(tmp_path, "0.1,0.18,0.5").table.equals(result.table)
 
 
@@ -100,3 +100,16 @@ def test_the_audit_names_unstable_final_runs(goal, value, kind, is_objection):
 def test_scores_of_the_former_format_are_read():
     stored = json.loads(json.dumps(["agn", 0, [], [], [], [score(5.0)[:-1]], 0, [], {}]))
     assert Tuned.from_json(stored).final == (score(5.0),)
+
+
+def test_a_transferred_rate_that_explodes_is_not_chosen(tmp_path):
+    shared = VALLEY.replace("model.curvatures=[1,10] ", "")
+    workloads = {"gentle": "model.curvatures=[1,1]", "steep": "model.curvatures=[1,10]"}
+    study = {"optimizers": ["synchronous"], "transfer": ["*"], "searches": 1, "trials": 2}
+    study["workloads"] = {name: f"{shared} {own} local.learning_rate=0.1,0.5" for name, own in workloads.items()}
+    study["workloads"]["steep"] += " trials=1"  # so that only the transfer tries the higher rate
+    (tmp_path / "study.yaml").write_text(json.dumps(study).replace(" optimizer=synchronous", ""))
+    result = distopt.tune(str(tmp_path / "study.yaml"), output=str(tmp_path / "out"), progress=False)
+    assert result.table["setting"].tolist() == ["local.learning_rate=0.5", "local.learning_rate=0.1"]
+    (steep,) = result.records[1].searches
+    assert [trial.scores[0].has_exploded for trial in steep.trials] == [False, True]

@@ -157,22 +157,17 @@ class Goal(NamedTuple):
         return self.worst, "failed" if not sound else "pruned" if pruned else "missed"
 
     def measure_time_to_hold(self, run: Run) -> float:
-        """Return the time from which a run holds the target; infinite if it never does, or `has_lost_target`."""
+        """Return the time from which a run holds the target.
+
+        It is infinite if the run never does, broke off before the target had held, or `has_lost_target`.
+        """
         assert self.target is not None
         timed = self._counted(run)
-        is_sound = run.finished and bool(np.isfinite(timed.y[-1:]).all())
-        time_s = self.time_holding(timed, is_sound)
-        if np.isfinite(time_s) and has_lost_target(run, self.metric, self.split, self.target):
-            return float("inf")
-        return time_s
-
-    def time_holding(self, timed: Curve, finished: bool) -> float:
-        """Return the time from which the target holds; infinite if it never does, or the run broke off meanwhile."""
-        assert self.target is not None
         time_s = to_hold(timed, self.target, HOLD, self.metric.better)
-        if np.isfinite(time_s) and (finished or timed.x[-1] > HOLD * time_s):  # a trial stops before a later divergence
-            return time_s
-        return float("inf")
+        if np.isinf(time_s) or has_lost_target(run, self.metric, self.split, self.target):
+            return float("inf")
+        is_sound = run.finished and np.isfinite(timed.y[-1])
+        return time_s if is_sound or timed.x[-1] > HOLD * time_s else float("inf")
 
     def cost(self, scores: Sequence[Score]) -> Cost:
         """Return what ranks a setting by its runs: the share without a score, then the time, then the last value."""

@@ -114,7 +114,7 @@ def task_of(make: Any, settings: Mapping[str, Any], use: Use) -> Any:
     if framework(made) != "torch" and use.example and use.example.collate:
         raise ValueError(NEEDS_PYTORCH)
     passes_on = not inspect.isclass(make) and takes_all(make) and "num_classes" not in settings
-    problems = []
+    problems: list[str] = []
     needs_process_group = False
     for way in _ways(made, sizes, use, passes_on):
         build, inferred = arguments.builder(make, {**settings, **way.more}, sizes, way.replaced)

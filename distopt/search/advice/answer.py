@@ -87,8 +87,8 @@ def findings(found: Measured, rows: pd.DataFrame) -> list[Finding]:
     every = audit(searches, plan.goal, dict.fromkeys(found.ladders, 1))
     kinds = ("trivial", "unreached", "unstable")  # the others compare equal searches
     told = [each for each in every if each.kind in kinds]
-    for label, tuned in found.finals.items():
-        told += [Finding(kind, label, words) for kind, words in list_instabilities([tuned], plan.goal)]
+    for label, finalist in found.finals.items():
+        told += [Finding(kind, label, words) for kind, words in list_instabilities([finalist], plan.goal)]
     short_runs = regime.list_short_runs(found, rows)
     is_short_proxy = bool(short_runs and plan.experiment.config["cluster"]["proxy_for"])
     told += judge_gain(found.baseline, rows, is_short_proxy=is_short_proxy) + short_runs

@@ -148,7 +148,7 @@ def _describe_choices(choices: Sequence[Choice], alone: Sequence[Choice]) -> dic
         speedup = UNKNOWN._replace(value=float(np.median(unit)) / steps)
         if choices is not alone and len(choices) == len(alone) and {len(c.times) for c in (*choices, *alone)} == {runs}:
             speedup = median_ratio_interval(unit, times)
-    columns = {**speedup.columns(SPEEDUP), "steps": steps, "searches": len(choices)}
+    columns: dict[str, Any] = {**speedup.columns(SPEEDUP), "steps": steps, "searches": len(choices)}
     typical = sorted(choices, key=lambda choice: choice.steps)[(len(choices) - 1) // 2].crossings
     if typical is None or np.isinf(steps):
         return columns | {"basis": "missed", "window": np.nan, "rounds": np.nan, "setting": "", "inner": ""}

@@ -3,6 +3,7 @@
 import io
 import json
 import re
+from pathlib import Path
 
 import numpy as np
 import pandas as pd
@@ -146,3 +147,14 @@ def test_the_usual_latex_table_has_uniform_decimals_and_whole_updates():
         r"0.900 $\pm$ 0.001 & 4 \\",
         r"0.800 $\pm$ 0.100 & 4 \\",
     ]
+
+
+def test_a_tuning_has_its_own_numbers_and_settings(capsys):
+    folder = Path(__file__).parents[1] / "compat" / "releases" / "78ea888" / "tuning"
+    (stored,) = pd.read_csv(folder / "table.csv").fillna({"setting": ""}).to_dict("records")
+    document = json.loads(print_best(folder, capsys, "--format", "json"))
+    (row,) = document["rows"]
+    quantity = document["quantity"]
+    assert row[quantity] == pytest.approx(stored.get("time_to_target_s", stored.get("final")))
+    assert (row["contender"], row[f"{quantity} setting"]) == (stored["optimizer"], stored["setting"])
+    assert "chosen by distopt tune" in document["caption"]

@@ -152,7 +152,7 @@ def test_a_tie_names_who_is_behind_and_asks_for_no_margin(tmp_path):
     answers = read_answers(tmp_path)
     assert answers[0].sentence.endswith("Clearly behind adag: downpour takes 3 times as long.")
     assert not [answer for answer in answers if "Undetermined" in answer.sentence or "how much" in answer.question]
-    for name, arrival_s in {"adag": 2, "agn": 4, "downpour": 12}.items():
+    for name, arrival_s in {"adag": 4, "agn": 2, "downpour": 12}.items():
         write_run(tmp_path, name, arrival_s=arrival_s, workers=8)
     assert read_answers(tmp_path)[0].sentence.endswith("Clearly behind on all of them: downpour.")
 

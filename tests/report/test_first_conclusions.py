@@ -12,8 +12,10 @@ import distopt
 from distopt.cli import main
 from distopt.report.comparison.compare import compare_runs
 from distopt.report.comparison.sources import gather
+from distopt.report.ends import list_failures
 from distopt.report.figures.style import color
 from distopt.report.page.content import content
+from distopt.runner.sweep import End
 from scripts.tools import folders
 
 #: accuracy after 0, 2, ..., 20 seconds
@@ -131,3 +133,21 @@ def test_a_lead_within_one_evaluation_is_no_ranking(tmp_path, capsys, step_s, wa
         folders.write(tmp_path / name, settings=folders.config(name), eval_rows=rows)
     assert main(["compare", str(tmp_path)]) == 0
     assert ("too far apart to rank" in capsys.readouterr().out) == warns
+
+
+@pytest.mark.parametrize(("improving", "advises_less"), [(2, False), (0, True)])
+def test_no_table_advises_both_a_longer_and_a_lower_budget(tmp_path, capsys, improving, advises_less):
+    falling = np.linspace(2, 0.5, 21)
+    overfitting = np.interp(range(21), [0, 10, 20], [2, 0.6, 1.2])
+    for name, validation in zip(CURVES, [overfitting] + [falling] * improving, strict=False):
+        rows = folders.evals(points=21).assign(loss=np.column_stack([falling, validation]).ravel())
+        folders.write(tmp_path / name, settings=folders.config(name), eval_rows=rows)
+    assert main(["compare", str(tmp_path)]) == 0
+    printed = " ".join(capsys.readouterr().out.split())
+    assert "the model overfits" in printed
+    assert ("lower the budget" in printed, "train for longer" in printed) == (advises_less, not advises_less)
+
+
+def test_a_sweep_ends_with_each_reason_for_failures_once():
+    ends = [End(f"seed={seed}", "failed", "no labels") for seed in range(3)] + [End("seed=3", "diverged", "NaN")]
+    assert list_failures(ends) == ["failed: seed=0, seed=1 and 1 more: no labels", "diverged: seed=3: NaN"]

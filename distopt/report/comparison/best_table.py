@@ -93,7 +93,7 @@ def choose_quantity(comparison: Comparison, has_target: bool) -> str:
 def tabulate_best(comparison: Comparison, quantity: str) -> BestTable:
     """Return the table of one of the `RANKINGS`. Groups, such as data sets, are further columns."""
     methods = _name_methods([group for group in comparison.groups if not group.tuning])
-    columns = []
+    columns: list[Column] = []
     for group, frame in comparison.tables:
         rows = frame.to_dict("records")
         if group.tuning:

@@ -26,7 +26,7 @@ def make_table():
         "pool": np.where(rows == 5, "yes", "no"),
         "sold": rows == 7,
         "lift": np.where(rows == 0, np.nan, rows == 9),
-        "floors": np.where(rows == ROWS - 1, 2, rows % 2),
+        "floors": np.where(rows == ROWS // 2, 2, rows % 2),
         "built": 1,
         "label": rng.choice(["a", "b"], ROWS),
     }

@@ -20,6 +20,7 @@ IN_ROUNDS += ["fedyogi", "post_local", "scaffold", "slowmo", "synchronous"]
 COMPRESSING = {
     "ef21": "compression.encoder.share=0.25",
     "ef21_sgdm": "compression.encoder.share=0.25",
+    "qsgd": "compression.levels=127",
     "randomk": "compression.share=0.5",
     "sparse_loco": "compression.count=2",
     "topk": "compression.share=0.25",
@@ -66,7 +67,8 @@ def test_with_every_compression(tmp_path, name):
         with pytest.raises(ConfigError, match="it needs workers that keep their clients"):
             build_task(f"{overrides} clients.share=0.5")
         return
-    assert_trace_equals_sampling(tmp_path, overrides, ["single", "batched"])
+    # QSGD rounds with the random numbers of the worker that serves a client, so it agrees only within its fine levels.
+    assert_trace_equals_sampling(tmp_path, overrides, ["single", "batched"], 0.02 if name == "qsgd" else 2e-5)
 
 
 def list_budgets():

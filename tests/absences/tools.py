@@ -36,11 +36,11 @@ def build_task(overrides):
     return build(validate(compose(list_overrides(overrides))))
 
 
-def assert_trace_equals_sampling(tmp_path, overrides, engines=("single",)):
+def assert_trace_equals_sampling(tmp_path, overrides, engines=("single",), tolerance=2e-5):
     overrides += f" {write_trace(tmp_path, HALF_ABSENT, ROUNDS)}"
     sampled = trained(build_task(f"{overrides} clients.share=0.5"))
     for engine in engines:
         traced = trained(build_task(f"{overrides} {ENGINES[engine]}"))
         assert traced.vectorized == (engine != "single")
         assert traced.commits["worker"].tolist() == sampled.commits["client"].tolist(), "other commits"
-        np.testing.assert_allclose(*traced.center.values(), *sampled.center.values(), atol=2e-5, err_msg=engine)
+        np.testing.assert_allclose(*traced.center.values(), *sampled.center.values(), atol=tolerance, err_msg=engine)

@@ -82,7 +82,7 @@ FEATURES = {
         "absences": f"optimizer=averaging budget=shared schedule=cosine {IN_SECONDS} {CONTINUE}",
     },
     "quorum": {
-        "plain": "optimizer=averaging quorum.size=3",
+        "plain": "optimizer=diloco quorum.size=3",
         "grace": "optimizer=diloco fragments.count=2 fragments.overlap=1 quorum.size=3 quorum.grace=0.005",
     },
     "fold": {
@@ -96,7 +96,7 @@ FEATURES = {
 REAL_FEATURES = {
     "compressed": "optimizer=downpour compression=topk",
     "shared": "optimizer=synchronous budget=shared schedule=cosine",
-    "quorum": "optimizer=averaging quorum.size=3",
+    "quorum": "optimizer=diloco quorum.size=3",
     "fold": "optimizer=synchronous fold=median",
     "shards": "optimizer=downpour launcher.servers=2",
     "allreduce": "optimizer=diloco workers=2 launcher.exchange=allreduce",

@@ -60,7 +60,6 @@ class ScheduleClock:
         pace = round_length / budget.count_window_steps(worker, number + 1, UNLIMITED)
         if budget.is_shared:
             steps_per_unit = budget.shared_steps / end if budget.shared_steps else budget.workers
-            pace *= self._expect_present_share(progress, budget.workers)
             return self._make_clock(progress.steps / steps_per_unit, pace)
         rounds: float = progress.updates if budget.may_miss_rounds else number
         if budget.attendance and budget.commit_pacing:
@@ -69,9 +68,14 @@ class ScheduleClock:
         return self._make_clock(rounds * round_length, pace)
 
     def _expect_present_share(self, progress: Progress, workers: int) -> float:
-        """Return the share of so many workers that the next round is taken to have; the clock runs that much slower."""
+        """Return the share of so many workers that the next round is taken to have; the clock runs that much slower.
+
+        A shared budget extrapolates as if all workers trained, with or without a barrier.
+        """
         attendance = self._budget.attendance
-        return min(1.0, attendance.expect_round_size(progress) / workers) if attendance else 1.0
+        if attendance is None or self._budget.is_shared:
+            return 1.0
+        return min(1.0, attendance.expect_round_size(progress) / workers)
 
     def _make_clock(self, now: float, pace: float) -> Clock:
         length = self._schedule.length or self._reach[str(self._schedule.clock)]

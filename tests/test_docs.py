@@ -140,7 +140,7 @@ def test_the_quickstart_ends_with_a_figure_and_a_table(tmp_path, monkeypatch, ca
     assert [line for line in shown if not is_printed(line.replace("*", ""), printed.replace("*", ""))] == []
     assert all(Path(each.file).is_file() for each in EXAMPLES.values() if each.page == "quickstart")
     assert Path("paper/convergence_time.pdf").read_bytes().startswith(b"%PDF")
-    rows = re.findall(r"^(\w+) & \D*0\.\d+ \$\\pm", read(Path("paper/table.tex")), re.MULTILINE)
+    rows = re.findall(r"^(\w+) & [^\d\n]*0\.\d+ \$\\pm", read(Path("paper/table.tex")), re.MULTILINE)
     assert rows == ["averaging", "diloco", "synchronous"]
 
 

@@ -58,5 +58,5 @@ def _screenshot(file: Path, path: Path) -> None:
     if not (executable := browser.executable()):
         raise SystemExit(f"{path.name} is a screenshot; install one of {', '.join(browser.NAMES)}")
     with browser.launched(executable) as chromium:
-        page, _ = browser.show(chromium, file, viewport={"width": 1240, "height": 1400})
+        page, _ = browser.show(chromium, file, viewport={"width": 1240, "height": 1800})
         page.screenshot(path=path)

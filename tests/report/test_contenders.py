@@ -133,6 +133,7 @@ def test_a_contender_as_reference_is_its_best_variant(ablation):
 
 def test_a_run_that_explodes_after_the_target_is_neither_winner_nor_reference(tmp_path):
     write_run(tmp_path, "adag", arrival_s=2, rate=0.5, spike=1e6)
+    write_run(tmp_path, "adag", arrival_s=2, rate=0.5, spike=1e5, seed=1)
     write_run(tmp_path, "adag", arrival_s=10)
     write_run(tmp_path, "agn", arrival_s=5)
     goal = {"metric": "loss", "target": 0.15}
@@ -143,7 +144,8 @@ def test_a_run_that_explodes_after_the_target_is_neither_winner_nor_reference(tm
     first, *_, failed = read_answers(tmp_path, **goal)
     assert first.sentence.startswith("agn learning_rate=0.01 reaches")
     assert first.evidence[-1].startswith("an unstable run that ends on the wrong side")
-    assert failed.evidence[0].startswith("adag learning_rate=0.5, seed 0: unstable")
+    (line,) = failed.evidence
+    assert line.startswith("adag learning_rate=0.5, seed 0 (like 1 more of its runs): unstable")
 
 
 def test_a_tie_names_who_is_behind_and_asks_for_no_margin(tmp_path):
@@ -153,6 +155,7 @@ def test_a_tie_names_who_is_behind_and_asks_for_no_margin(tmp_path):
     assert answers[0].sentence.endswith("Clearly behind adag: downpour takes 3 times as long.")
     assert not [answer for answer in answers if "Undetermined" in answer.sentence or "how much" in answer.question]
     for name, arrival_s in {"adag": 4, "agn": 2, "downpour": 12}.items():
+        write_run(tmp_path, name, arrival_s=arrival_s, workers=2)
         write_run(tmp_path, name, arrival_s=arrival_s, workers=8)
     assert read_answers(tmp_path)[0].sentence.endswith("Clearly behind on all of them: downpour.")
 

@@ -23,6 +23,7 @@ from distopt.report.page.wording import Answer, format_value, join_names, limit_
 from distopt.report.tuning.goal import HOLD
 from distopt.report.tuning.recovered import stored_audit
 from distopt.runs.health import Health, diagnose_run, has_failed, is_unstable, read_health
+from distopt.runs.results import Run
 
 FIRST = "Which optimizer reaches the target first?"
 WHEN = "How soon is the target reached?"
@@ -215,7 +216,7 @@ def _answer_worker_counts(heats: Sequence[Heat]) -> Answer | None:
 
 
 def list_failures(group: Group) -> tuple[str, list[str]]:
-    """Return how many runs did not finish, failed or ended past their best, and a line with the cause for each."""
+    """Return how many runs did not finish, failed or ended past their best, and lines with the causes."""
     runs = group.runs
     broken = [run for run in runs if not run.finished]
     unhealthy = [run for run in runs if run.finished and has_failed(run)]
@@ -223,18 +224,20 @@ def list_failures(group: Group) -> tuple[str, list[str]]:
     if not broken and not unhealthy and not past_best:
         return "Nothing: the only run finished." if len(runs) == 1 else f"Nothing: all {len(runs)} runs finished.", []
     only_optimizer = find_only_optimizer([group])
-    names = {
-        run: f"{shorten_label(configuration.label, only_optimizer)}, seed {run.seed}"
-        for configuration in group.configurations
-        for run in configuration.runs
-    }
-    reasons = [f", {run.info['reason']}" if run.info.get("reason") else "" for run in broken]
-    lines = [f"{names[run]}: {run.status}{reason}" for run, reason in zip(broken, reasons, strict=True)]
+    labels = {run: shorten_label(each.label, only_optimizer) for each in group.configurations for run in each.runs}
+    lines = []
+    for run in broken:
+        reason = f", {run.info['reason']}" if run.info.get("reason") else ""
+        lines.append(f"{labels[run]}, seed {run.seed}: {run.status}{reason}")
     is_undertrained = find_undertraining(group) is not None
+    alike: dict[tuple[str, Health | None], list[Run]] = {}
     for run in unhealthy + past_best:
+        alike.setdefault((labels[run], read_health(run)), []).append(run)
+    for (label, _), (run, *others) in alike.items():
         if diagnosis := diagnose_run(run):
+            more = f" (like {len(others)} more of its runs)" if others else ""
             remedy = advise_on_health(run, diagnosis, is_undertrained=is_undertrained)
-            lines.append(f"{names[run]}: {diagnosis.health}: {diagnosis.evidence}; {remedy}")
+            lines.append(f"{label}, seed {run.seed}{more}: {diagnosis.health}: {diagnosis.evidence}; {remedy}")
     counts = {
         "did not finish": len(broken),
         "were unstable or learnt nothing": len(unhealthy),

@@ -192,8 +192,8 @@ def test_the_collectives_of_workers(there):
 
 def of_clients():
     from distopt.launchers.ray.modes.allreduce import programs
-    from distopt.launchers.ray.modes.gossip.client import _mixing
-    from distopt.launchers.ray.modes.shards.client import _norm
+    from distopt.launchers.ray.modes.gossip.client import make_mixer
+    from distopt.launchers.ray.modes.shards.client import measure_norm
     from distopt.training.plan.shapes import shapes
 
     run, gossip = (built(f"model=logistic workers=2 optimizer={name}") for name in ("diloco", "sgp"))
@@ -202,9 +202,9 @@ def of_clients():
     def exchange(center, commit):
         known = center, rules.server.init(center, 2), commit
         update = programs.apply_summed(rules, programs.gathered_leaves(commit, every=False), *known, who, who + 1)
-        return update, programs.own_commit(rules, *known), programs.own_norm(*known), _norm(commit)
+        return update, programs.own_commit(rules, *known), programs.own_norm(*known), measure_norm(commit)
 
-    mixing, weights = _mixing(gossip.method.optimizer.peers, shapes(gossip)), np.full(2, 0.5, np.float32)
+    mixing, weights = make_mixer(gossip.method.optimizer.peers, shapes(gossip)), np.full(2, 0.5, np.float32)
     return for_cuda(exchange, *shapes(run)[:2]), for_cuda(lambda own: mixing(own, [own], weights), message)
 
 

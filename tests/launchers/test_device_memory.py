@@ -10,7 +10,7 @@ from distopt.config import compose, validate
 from distopt.errors import ConfigError, is_lack_of_memory
 from distopt.launchers import footprint, sim
 from distopt.launchers.ray import launch
-from distopt.launchers.ray.hosts.calls import Calls
+from distopt.launchers.ray.hosts.calls import StartupWaiter
 from distopt.launchers.ray.memory import count_device_bytes
 from distopt.training.building import build
 from distopt.training.checks import capacity
@@ -100,7 +100,7 @@ def test_a_worker_checks_the_gpu_that_it_gets(tmp_path, monkeypatch):
 @pytest.mark.parametrize("stage", ["__init__", "warm_up"])
 def test_a_worker_that_compiles_for_longer_than_the_timeout_is_waited_for(tmp_path, monkeypatch, stage):
     """Only the wait for the compiling workers gets the short timeout, and counts its polls, not the clock."""
-    compile_it, wait, outlasted = getattr(Replica, stage), Calls.wait, threading.Event()
+    compile_it, wait, outlasted = getattr(Replica, stage), StartupWaiter.resolve, threading.Event()
 
     def compile_slowly(*arguments, **options):
         assert outlasted.wait(100), "the driver has not pinged three times"
@@ -108,19 +108,19 @@ def test_a_worker_that_compiles_for_longer_than_the_timeout_is_waited_for(tmp_pa
 
     class Pinged:
         def __init__(self, actor):
-            self.call, self._actor, self._pings = self, actor, 0
+            self.ping, self._actor, self._pings = self, actor, 0
 
-        def remote(self, method):
-            (answer := self._actor.call.remote(method)).future.result(100)
+        def submit(self):
+            (answer := self._actor.ping.submit()).get(100)
             self._pings += 1
             if self._pings == 3:
                 outlasted.set()
             return answer
 
     def wait_briefly(calls, references, what="", busy=()):
-        impatient = Calls(calls._ray, 0.5, lambda: False)
+        impatient = StartupWaiter(0.5, lambda: False)
         return wait(impatient if busy else calls, references, what, [*map(Pinged, busy)])
 
     monkeypatch.setattr(Replica, stage, compile_slowly)
-    monkeypatch.setattr(Calls, "wait", wait_briefly)
+    monkeypatch.setattr(StartupWaiter, "resolve", wait_briefly)
     assert distopt.run("model=logistic workers=1 steps=2 evaluate.points=1", output=tmp_path).status == "done"

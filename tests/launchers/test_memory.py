@@ -11,7 +11,7 @@ from distopt.config import compose, validate
 from distopt.errors import ConfigError
 from distopt.launchers import footprint, sim
 from distopt.launchers.ray.memory import memory
-from distopt.launchers.ray.modes.gossip.peers import Places
+from distopt.launchers.ray.modes.gossip.peers import MessageBuffers
 from distopt.launchers.ray.transport.shared_memory import Slots, Wire
 from distopt.training.building import build, outline
 from distopt.training.plan.experiment import Experiment
@@ -54,7 +54,7 @@ def test_slots_are_as_large_as_is_predicted(optimizer: str) -> None:
     layout = shapes(run)
     sizes = [Wire(tree).buffer_bytes for tree in (layout.message, layout.reply, layout.center, ())]
     if run.method.peering:
-        sizes = Places(run.method.peering, layout).sizes(Wire(()))
+        sizes = MessageBuffers(run.method.peering, layout).list_slot_sizes(Wire(()))
     path = Slots.create(run.workers, *sizes)
     try:
         assert memory(run).parts["server"]["slots"] == sum(os.stat(each).st_size for each in path)

@@ -14,7 +14,7 @@ from distopt import cli
 from distopt.adapters.pytorch import export
 from distopt.config import compose, validate
 from distopt.errors import ConfigError, DistoptError
-from distopt.launchers.ray import driver
+from distopt.launchers.ray import startup
 from distopt.launchers.ray.actors import list_packages
 from distopt.report.comparison.grouping import group
 from distopt.rules.layout import NO_LAYOUT
@@ -122,7 +122,7 @@ def test_nodes_are_asked_for_pytorch_before_training(tmp_path, monkeypatch):
         if "torch" in more:
             raise DistoptError("a node has torch none")
 
-    monkeypatch.setattr(driver, "require_same_versions", require_packages)
+    monkeypatch.setattr(startup, "require_same_versions", require_packages)
     run = distopt.run(f"model={HERE}:Plain dataset={HERE}:points {EAGER} {SHORT} output={tmp_path}")
     assert (run.status, run.info["reason"], len(run.commits)) == ("failed", "a node has torch none", 0)
     assert list_packages(build_experiment("Plain")) == ()

@@ -1,339 +1,265 @@
-"""The actors of one run, seen from the driver."""
+"""The supervision of a run's actors: collecting what they record, asking for checkpoints, and reacting to losses."""
 
 import math
 import time
+from collections import Counter
 from collections.abc import Callable, Generator
 from contextlib import suppress
-from typing import Any
 
-from distopt.launchers.ray.actor_memory import count_fitting_actors
-from distopt.launchers.ray.actors import Actors, list_packages
-from distopt.launchers.ray.control import local_state
-from distopt.launchers.ray.control.checkpointer import split
+import numpy as np
+
 from distopt.launchers.ray.evaluation import Evaluation
-from distopt.launchers.ray.hosts import local_cluster
-from distopt.launchers.ray.hosts.calls import POLL_S, Calls, Lost, call_all
-from distopt.launchers.ray.hosts.idle import Idle
-from distopt.launchers.ray.hosts.layout import layout, nvidia_gpus, unlike, unused
-from distopt.launchers.ray.hosts.liveness import Attendance, Group, make_group
-from distopt.launchers.ray.hosts.nodes import lacking_cuda, require_same_versions
-from distopt.launchers.ray.hosts.placement import Placement, require_room
-from distopt.launchers.ray.modes import MODES
-from distopt.launchers.ray.transport.channel import Endpoint
-from distopt.launchers.ray.transport.pieces import Assembly, Messages
+from distopt.launchers.ray.hosts.liveness import ActorTeam, Failure
+from distopt.launchers.ray.protocol import Report, SenderId
+from distopt.launchers.ray.startup import RunningActors, plan_checkpoints, takes_checkpoints
+from distopt.launchers.ray.transport.link import POLL_S, Lost
+from distopt.launchers.ray.transport.pieces import Assembly
 from distopt.launchers.saved_state import LoopState
-from distopt.records import Checkpoint, Interrupted, News, Watch
-from distopt.rules.windows import plan_of
-from distopt.runs.checkpoints import Due, wanted
+from distopt.records import FINISHED, Checkpoint, Interrupted, News, Outcome, Row, Watch
+from distopt.runs.checkpoints import Due
 from distopt.runs.stops import DONE, SIGNALLED, Cause, Stop
-from distopt.system import preload
-from distopt.training.evaluation.stopping import StopPolicy
 from distopt.training.pipeline.statistics import collect_saved_arrays
-from distopt.training.plan.experiment import Experiment
-from distopt.training.plan.module_device import select_framework
-from distopt.training.plan.shapes import shapes
 
 SETTLE_S = 10.0  # after the end, for what is still under way
 REPLACEMENTS = 3  # of a worker in a row without a commit: after these, the next one would most likely die too
-CHECKPOINT_S = 60.0  # between checkpoints where replacing a worker needs them, and none are asked for
 
 
 class Driver:
-    """The actors of one run, seen from the driver."""
+    """Supervises running actors.
+
+    Args:
+        running: the actors.
+        watch: has the seconds of each phase, for checkpoints.
+        interrupted: whether the user wants to stop.
+        may_restart: whether all actors may be restarted from a checkpoint once more.
+    """
 
     def __init__(
         self,
-        ray: Any,
-        experiment: Experiment,
+        running: RunningActors,
         watch: Watch,
         interrupted: Interrupted,
-        epoch: int = 0,
-        idle: Idle | None = None,
+        may_restart: Callable[[Checkpoint | None], bool],
     ) -> None:
+        experiment = running.experiment
         self.checkpoint = experiment.start  # the last one
-        self._epoch = epoch  # servers before this one
-        self._ray, self._idle = ray, idle
+        self.must_restart = False  # whether new actors are to continue, in place of a lost worker or server
+        self._has_lost_server = False
         self._experiment = experiment
-        self._watch, self._interrupted = watch, interrupted
-        self._timeout = experiment.config["launcher"]["timeout"]
-        calls = Calls(ray, self._timeout, interrupted)
-        self._wait, self._ask = calls.wait, calls.ask
-        self._on_loss = experiment.config["launcher"]["on_worker_loss"]
-        self._actors: Any = None
-        self._teams: list[list[Any]] = []  # the actors of each group of workers, leader first
-        self._mode = MODES[experiment.mode](experiment, calls.ask)
-        self.lost = False  # whether a server is gone
-        self.restarts = False  # whether all actors are to restart, which replaces a lost worker
-        self._checkpoints = experiment.config["checkpoint"]
-        if self._on_loss == "replace" and self._mode.restarts and not wanted(experiment.config):
-            self._checkpoints = {"every": None, "seconds": CHECKPOINT_S}
-        self._saves = wanted({"checkpoint": self._checkpoints})
-        self._evaluation: Any = None
-        self.warnings: list[str] = []  # of what shows only once the actors are there
-        self._rows = self._events = self._version = 0
-        self._checkpointed = 0  # snapshots before the last checkpoint
-        self._replacements: dict[int, int] = {}  # of each worker since its last commit
+        self._actors = running.actors
+        self._mode = running.actors.mode
+        self._monitor = running.monitor
+        self._teams = list(running.actors.teams)  # that are not lost
+        self._watch = watch
+        self._interrupted = interrupted
+        self._may_restart = may_restart
+        self._on_worker_loss = experiment.config["launcher"]["on_worker_loss"]
+        self._evaluation = Evaluation(self._mode, running.actors.evaluator, running.actors.pool.create_evaluator)
+        self._checkpoint_due = Due(plan_checkpoints(experiment), self._checkpointed_update)
+        self._checkpointed_snapshots = 0  # that precede the last checkpoint
+        self._replacements: Counter[int] = Counter()  # of each worker since its last commit
+        self._servers_stop: Stop | None = None
+        self._failure: Stop | None = None  # the first loss of a worker that training cannot survive
+        self._kill_workers_at = math.inf
 
     @property
-    def _leaders(self) -> list[Any]:
-        """Return the worker actors that exchange and evaluate."""
-        return [team[0] for team in self._teams]
+    def _checkpointed_update(self) -> int:
+        return self.checkpoint.update if self.checkpoint else 0
 
-    @property
-    def _workers(self) -> list[Any]:
-        """Return all worker actors."""
-        return [actor for team in self._teams for actor in team]
-
-    def start(self) -> None:
-        """Create the actors, let all of them compile at the same time, and start the clock.
-
-        Raises:
-            ConfigError: the cluster lacks CPUs or GPUs.
-            DistoptError: an actor did not come up in time.
-            Stopped: the user interrupted.
-        """
-        self._due = Due(self._checkpoints, self.checkpoint.update if self.checkpoint else 0)
-        nodes = self._create()
-        self._watch.enter("compile")
-        center = self._prepare(nodes)
-        self._watch.enter("train")  # the server's clock starts with this call: no commit may be later than training
-        servers, cadence = self._mode.actors, self._experiment.evaluation.make_cadence()
-        saved = [*map(self._send, servers, split(self.checkpoint))] if self.checkpoint else [None] * len(servers)
-        self._wait([each.call.remote("start", center, cadence, own) for each, own in zip(servers, saved, strict=True)])
-        if self.checkpoint and LoopState.read(self.checkpoint).evaluated == self.checkpoint.update:
-            # The server's first snapshot was evaluated before the checkpoint.
-            self._evaluation.done, self._evaluation.last = 1, self.checkpoint.update
-        self._attendance = Attendance(self._ray, self._timeout)
-        for team, hosted in zip(self._teams, self.layout.hosted, strict=True):
-            self._attendance.enter(make_group(team, hosted, ("train",)))
-
-    def _send(self, server: Any, saved: Checkpoint) -> Checkpoint:
-        """Send a server the arrays of its checkpoint, and return the rest."""
-        messages = Messages(saved.arrays)
-        for index in range(len(messages)):
-            self._wait(server.call.remote("checkpoints.receive", messages[index]), "the server to take its checkpoint")
-        return saved._replace(arrays={})
-
-    def _create(self) -> list[str]:
-        """Create the actors where they promise to be; return the servers' nodes."""
-        experiment = self._experiment
-        resources = self._ray.cluster_resources()
-        gpus = resources.get("GPU", 0)
-        framework = select_framework(experiment.config, experiment.problem.model)
-        lacking = lacking_cuda(self._ray, self._wait, framework) if gpus else None
-        most_actors = count_fitting_actors(experiment) if local_cluster.running() else None
-        self.layout = layout(experiment, resources.get("CPU", 0), gpus, lacking, most_actors)
-        self.warnings = unused(
-            self.layout, experiment.config["launcher"], nvidia_gpus(self._ray.nodes()), lacking or (), framework
-        )
-        strategy = experiment.config["launcher"]["placement"]
-        require_room(strategy, self.layout, self._ray.nodes())
-        self._actors = Actors(self._ray, experiment, self.layout, self._mode.client, self._idle)
-        self._wait(self._actors.reserved(), "free resources on the cluster")
-        here, places = self._ray.get_runtime_context().get_node_id(), self._actors.assign_places()
-        nodes = [node for team in places for node in team]
-        homes = [team[0] for team, hosted in zip(places, self.layout.hosted, strict=True) for _ in hosted]
-        specs = self._mode.servers(here, homes, [node["NodeID"] for node in self._ray.nodes() if node["Alive"]])
-        require_same_versions(self._ray, {*nodes, *(spec.node for spec in specs)} - {here}, self._wait)
-        if packages := list_packages(experiment):
-            require_same_versions(self._ray, {*nodes} - {here}, self._wait, more=packages)
-        self._mode.actors = [self._actors.server(spec, self._epoch) for spec in specs]
-        self._teams = [self._actors.create_team(hosted) for hosted in self.layout.hosted]
-        policy = StopPolicy(experiment.config["stop"], experiment.evaluation.goals)
-        if self.checkpoint:
-            policy.held_since = LoopState.read(self.checkpoint).held_since
-        meanwhile = bool(policy.goals) or self._saves  # needed during training
-        self._evaluation = Evaluation(self._ray, self._actors, self._mode, policy, self._timeout)
-        if meanwhile:  # on a GPU if workers have them, if need be on one of theirs
-            self._evaluation.actor = self._leaders[0] if self.layout.evaluates_on_worker else self._actors.evaluator()
-        self._wait(self._actors.arrivals())
-        opened = self._wait(call_all(self._mode.actors, "open"), "the server to start on the driver's node")
-        preload.now()
-        where = self._wait(call_all(self._workers, "ping"))
-        self._placement = Placement(strategy, here, opened[0], [node for node, _ in where], opened[1:])
-        self._placement.check()
-        return opened
-
-    def _prepare(self, nodes: list[str]) -> Any:
-        """Let the actors compile, and connect them; return a reference to the initial center."""
-        experiment, servers = self._experiment, self._mode.actors
-        preparing = call_all(servers, "prepare", shapes(experiment), local_state.layout(experiment))
-        compiling = call_all(self._workers, "prepare", servers, self._epoch)
-        paths = self._wait(preparing, "the servers to compile")
-        self._wait(compiling, "a silent worker to compile", self._workers)
-        if self.layout.gpus:
-            kinds, of_actors = zip(*self._wait(call_all(self._workers, "device")), strict=True)
-            fallbacks = dict.fromkeys(warning for warnings in of_actors for warning in warnings)
-            hosted = [workers for workers in self.layout.hosted for _ in range(self.layout.team_size)]
-            self.warnings += fallbacks or unlike(hosted, kinds)
-        center = self._workers[0].call.remote("initial")
-        if plan_of(experiment.method.optimizer.worker.steps.until):
-            speeds = self.checkpoint.numbers["speeds"] if self.checkpoint else self._speeds()
-            experiment = self._experiment = experiment.with_budget(speeds=tuple(speeds))
-        afar = {*self._placement.workers, *nodes} != {self._placement.driver}
-        addresses = self._wait(call_all(servers, "backend.listen")) if afar else [None] * len(servers)
-        endpoints = [Endpoint(*each) for each in zip(nodes, paths, addresses, strict=True)]
-        self._wait(call_all(self._workers, "attach", endpoints, experiment.budget.speeds))
-        for worker in self._leaders if afar else ():  # one after the other: each alone on the lines
-            self._wait(worker.call.remote("client.probe"))
-        if afar:
-            self._wait(call_all(self._workers, "client.meet", self._workers))
-        self._wait(call_all(servers, "meet", servers))
-        return center
-
-    def _speeds(self) -> tuple[float, ...]:
-        """Let all workers compute at the same time, and return how fast each is relative to the fastest one."""
-        step_s: dict[int, float] = {}
-        for group in self._wait(call_all(self._workers, "pace"), "the workers' speeds", self._workers):
-            step_s |= group
-        least = min(step_s.values())
-        return tuple(least / step_s[worker] for worker in sorted(step_s))
-
-    def train(self, may_restart: Callable[[], bool]) -> Generator[News, None, Stop]:
-        """Collect records until every worker has stopped, or all are to restart; return why training ended."""
-        failure, patience = None, math.inf
+    def supervise_run(self) -> Generator[News, None, Outcome]:
+        """Train and evaluate. `must_restart` then says whether new actors are to continue from `checkpoint`."""
+        stop = yield from self._supervise_training()
+        if self.must_restart:
+            return stop.make_outcome()
+        is_worth_restoring = self._has_lost_server or stop.status in FINISHED
+        self._watch.enter("evaluate")
+        center = self._fetch_final_center()
+        yield News(center=center)
+        details = self._describe_actors()
         try:
-            while self._attendance.groups:
-                for group, reason, own in self._attendance.look(POLL_S):
-                    if problem := self._lose(group, reason, own):
-                        replaces = self._on_loss == "replace" and self._mode.restarts and not (own or failure)
-                        if replaces and may_restart() and not self._interrupted():
-                            self.restarts = True
-                            return Stop(Cause.FAILURE, problem)
-                        failure = failure or problem
-                        self._mode.first("end", Stop(Cause.FAILURE, failure))
-                        patience = min(patience, time.monotonic() + SETTLE_S)
-                if self._mode.deadlocks and time.monotonic() > patience:
-                    self._attendance.dismiss()  # they may wait for each other: some have noticed the loss, others not
-                if self._interrupted() and self._saves and not failure:
-                    self._mode.first("checkpoints.request", SIGNALLED)
-                elif self._interrupted():
-                    self._mode.first("end", SIGNALLED)
-                yield from self._news()
-                if self._due(self._version) and not failure:
-                    self._mode.first("checkpoints.request")
-                    yield from self._news()  # a single server has it at once
-            until, settled = time.monotonic() + SETTLE_S, False
-            while not settled:  # servers may exchange a little longer than workers
-                settled = self._mode.settled() or bool(failure) or time.monotonic() > until
-                yield from self._news()
-                time.sleep(0 if settled else POLL_S)
+            yield from self._evaluate_rest()
         except Lost as error:
-            self.lost = True  # this is the cause, whatever failures workers reported
-            return Stop(Cause.FAILURE, f"the parameter server failed: {error}")
-        return Stop(Cause.FAILURE, failure) if failure else self._ended or DONE
+            self._has_lost_server = not self._are_servers_alive()
+            if stop.cause is not Cause.FAILURE:
+                stop = _blame_server(error) if self._has_lost_server else Stop(Cause.FAILURE, str(error))
+        restores_servers = self._experiment.config["launcher"]["on_server_loss"] == "restore"
+        if self._has_lost_server and restores_servers and is_worth_restoring and self.checkpoint:
+            self.must_restart = self._may_restart(self.checkpoint)
+        return stop.make_outcome(center, details)
 
-    def _news(self) -> Generator[News, None, None]:
-        """Yield what the servers have recorded; the rows before a checkpoint come with it."""
-        report = self._mode.news(self._rows, self._events, self.checkpoint.update if self.checkpoint else 0)
-        self._version, self._ended = report.commits[-1]["update"] if report.commits else self._version, report.ended
-        self._rows += len(report.commits)
-        self._events += len(report.events)
-        for row in report.commits:
-            self._replacements.pop(row["worker"], None)
-        report = self._mode.complete(report)
-        # Evaluations before a checkpoint belong to it: a resumed run no longer has their snapshots.
-        evals = self._evaluation.follow(report.snapshots, self._interrupted, wait=report.checkpoint is not None)
-        news = News(report.commits, evals, events=report.events)
-        if report.checkpoint is None:
-            yield news
+    def _supervise_training(self) -> Generator[News, None, Stop]:
+        """Collect records until every worker has stopped, or all are to restart; return why training ended."""
+        try:
+            while self._monitor.is_anyone_training:
+                if stop := self._handle_losses():
+                    self.must_restart = True
+                    return stop
+                self._forward_interrupt()
+                yield from self._collect_news()
+                if self._checkpoint_due(self._mode.latest_update) and not self._failure:
+                    self._mode.first_server.request_checkpoint()
+                    yield from self._collect_news()  # a single server has it at once
+            yield from self._collect_last_news()
+        except Lost as error:
+            self._has_lost_server = True  # this is the cause, whatever failures workers reported
+            return _blame_server(error)
+        return self._failure or self._servers_stop or DONE
+
+    def _forward_interrupt(self) -> None:
+        if not self._interrupted():
             return
-        yield news._replace(checkpoint=self._keep(report.checkpoint, report.messages, report.snapshots))
-        yield from self._news()
+        if takes_checkpoints(self._experiment) and not self._failure:
+            self._mode.first_server.request_checkpoint(then=SIGNALLED)
+        else:
+            self._mode.first_server.request_stop(SIGNALLED)
 
-    def _keep(self, checkpoint: Checkpoint, messages: int, snapshots: int) -> Checkpoint:
-        """Return a checkpoint with its arrays, and with what the driver adds to it."""
+    def _collect_last_news(self) -> Generator[News, None, None]:
+        """Collect records until the servers have settled: they may exchange a little longer than workers."""
+        deadline = time.monotonic() + SETTLE_S
+        while True:
+            is_over = self._mode.check_settled() or self._failure is not None or time.monotonic() > deadline
+            yield from self._collect_news()
+            if is_over:
+                return
+            time.sleep(POLL_S)
+
+    def _collect_news(self) -> Generator[News, None, None]:
+        """Yield what the servers have recorded; the rows before a checkpoint come with it."""
+        while True:
+            report = self._mode.fetch_report(self._checkpointed_update)
+            self._servers_stop = report.stop
+            for row in report.commits:
+                del self._replacements[row["worker"]]
+            # Evaluations before a checkpoint belong to it: a resumed run no longer has their snapshots.
+            evals = self._evaluation.catch_up(report.snapshots, self._interrupted, wait=report.checkpoint is not None)
+            news = News(report.commits, evals, events=report.events)
+            if report.checkpoint is None:
+                yield news
+                return
+            yield news._replace(checkpoint=self._download_checkpoint(report.checkpoint, report))
+
+    def _download_checkpoint(self, checkpoint: Checkpoint, report: Report) -> Checkpoint:
+        """Return a reported checkpoint with its arrays, and with what the driver adds to it."""
         assembly = Assembly()
-        for index in range(messages):
-            assembly.add(self._mode.first("checkpoints.message", index))
+        for index in range(report.checkpoint_messages):
+            assembly.add(self._mode.first_server.read_checkpoint_message(index))
         numbers = {**checkpoint.numbers, "speeds": list(self._experiment.budget.speeds)}
-        checkpoint = checkpoint._replace(arrays=assembly.arrays, numbers=numbers)
-        self.checkpoint = self._read_loop_state().add_to(checkpoint)
-        self._checkpointed = snapshots
-        self._due.taken(checkpoint.update)
+        self.checkpoint = self._read_loop_state().add_to(checkpoint._replace(arrays=assembly.arrays, numbers=numbers))
+        self._checkpointed_snapshots = report.snapshots
+        self._checkpoint_due.taken(checkpoint.update)
         return self.checkpoint
 
     def _read_loop_state(self) -> LoopState:
-        return LoopState(self._evaluation.last, self._evaluation.policy.held_since, self._watch.spent())
+        return LoopState(self._evaluation.last_update, self._evaluation.policy.held_since, self._watch.spent())
 
-    def check_servers(self) -> None:
-        """Note in `lost` whether a server is gone."""
-        try:
-            self._mode.check()
-        except Lost:
-            self.lost = True
-
-    def _lose(self, group: Group, reason: str, own: bool) -> str | None:
-        """Apply `launcher.on_worker_loss` to a lost group; return why the run cannot continue, or None."""
-        self._teams.remove([member.actor for member in group.members])
-        leaves_work = self._mode.lose(group.hosted, group.incarnation, reason)
-        if not (own or leaves_work):
-            return None
-        if own or self._on_loss == "fail" or self._mode.restarts:
-            return f"{group.name} failed: {reason}"
-        if self._on_loss == "replace":
-            return self._replace(group, reason)
-        return None if self._attendance.groups else f"no worker is left: {group.name} failed: {reason}"
-
-    def _replace(self, group: Group, reason: str) -> str | None:
-        """Host the workers of a lost group in new actors; return why the run cannot continue, or None."""
-        again = min(self._replacements.get(worker, 0) for worker in group.hosted)
-        if again >= REPLACEMENTS:
-            return f"{group.name} failed {again + 1} times in a row: {reason}"
-        self._replacements |= dict.fromkeys(group.hosted, again + 1)
-        team = self._actors.create_team(group.hosted)
-        incarnation = group.incarnation + 1
-        call = ("replace", self._mode.actors, self._epoch, incarnation, self._experiment.budget.speeds)
-        self._teams.append(team)
-        self._attendance.enter(make_group(team, group.hosted, call, incarnation))
+    def _handle_losses(self) -> Stop | None:
+        """Wait a moment for lost workers, and deal with them; return a stop if all actors are to restart."""
+        for team, failure in self._monitor.collect_failures(POLL_S):
+            problem = self._apply_loss_policy(team, failure)
+            if problem is None:
+                continue
+            if self._is_cured_by_restart(failure):
+                return Stop(Cause.FAILURE, problem)
+            self._failure = self._failure or Stop(Cause.FAILURE, problem)
+            self._mode.first_server.request_stop(self._failure)
+            self._kill_workers_at = min(self._kill_workers_at, time.monotonic() + SETTLE_S)
+        if self._mode.deadlocks and time.monotonic() > self._kill_workers_at:
+            self._monitor.kill_all()  # they may wait for each other: some have noticed the loss, others not
         return None
 
-    def evaluate(self) -> Generator[News, None, None]:
-        """Evaluate the snapshots that are left; none if the server was lost before.
+    def _is_cured_by_restart(self, failure: Failure) -> bool:
+        if self._on_worker_loss != "replace" or not self._mode.restarts:
+            return False
+        if failure.is_own_error or self._failure or self._interrupted():
+            return False
+        return self._may_restart(self.checkpoint)
+
+    def _apply_loss_policy(self, team: ActorTeam, failure: Failure) -> str | None:
+        """Apply `launcher.on_worker_loss` to a lost team; return why these actors cannot continue, or None."""
+        self._teams.remove(team)
+        leaves_work = self._mode.lose_workers(team.workers, team.incarnation, failure.reason)
+        if not (failure.is_own_error or leaves_work):
+            return None
+        problem = f"{team.name} failed: {failure.reason}"
+        if failure.is_own_error or self._on_worker_loss == "fail" or self._mode.restarts:
+            return problem
+        if self._on_worker_loss == "replace":
+            return self._replace_team(team, failure)
+        return None if self._monitor.is_anyone_training else f"no worker is left: {problem}"
+
+    def _replace_team(self, lost: ActorTeam, failure: Failure) -> str | None:
+        """Host the workers of a lost team in new actors; return why the run cannot continue, or None."""
+        earlier = min(self._replacements[worker] for worker in lost.workers)
+        if earlier >= REPLACEMENTS:
+            return f"{lost.name} failed {earlier + 1} times in a row: {failure.reason}"
+        for worker in lost.workers:
+            self._replacements[worker] = earlier + 1
+        sender = SenderId(lost.incarnation + 1, self._actors.epoch)
+        team = self._actors.pool.create_team(lost.workers, self._mode.client, self._mode.servers, sender)
+        self._teams.append(team)
+        speeds = self._experiment.budget.speeds
+        self._monitor.start_team(team, lambda actor: actor.train_as_replacement.submit(speeds))
+        return None
+
+    def _fetch_final_center(self) -> dict[str, np.ndarray] | None:
+        """Return the final center by name; None if it was lost with a server."""
+        if self._has_lost_server:
+            return None
+        try:
+            return collect_saved_arrays(self._mode.fetch_center(self._mode.close() - 1))
+        except Lost:
+            return None
+
+    def _evaluate_rest(self) -> Generator[News, None, None]:
+        """Evaluate the snapshots that are left, unless a server was lost before.
 
         Raises:
-            Lost: no actor can evaluate, or the server is lost meanwhile.
+            Lost: no actor can evaluate, or a server is lost meanwhile.
         """
-        for news in () if self.lost else self._evaluation.finish(self._leaders):
+        if self._has_lost_server:
+            return
+        for news in self._evaluation.finish([team.actors[0] for team in self._teams]):
             yield news
-            saved = self.checkpoint
-            if saved and saved.update == self._version and self._evaluation.done == self._checkpointed:
-                # It was saved ahead of these evaluations, which a resume would otherwise undo.
-                state = self._read_loop_state()._replace(seconds=LoopState.read(saved).seconds)
-                yield News(checkpoint=state.add_to(saved))
+            if checkpoint := self._amend_final_checkpoint():
+                yield News(checkpoint=checkpoint)
 
-    def center(self) -> dict[str, Any] | None:
-        """Return the final center by name; None if it was lost with the server."""
-        with suppress(Lost):
-            return None if self.lost else collect_saved_arrays(self._mode.final())
-        return None
+    def _amend_final_checkpoint(self) -> Checkpoint | None:
+        """Return a checkpoint of the last update once its evaluations are made, which a resume would else undo."""
+        checkpoint = self.checkpoint
+        if checkpoint is None or checkpoint.update != self._mode.latest_update:
+            return None
+        if self._evaluation.evaluated_snapshots != self._checkpointed_snapshots:
+            return None
+        return self._read_loop_state()._replace(seconds=LoopState.read(checkpoint).seconds).add_to(checkpoint)
 
-    def details(self) -> dict[str, Any]:
+    def _are_servers_alive(self) -> bool:
+        try:
+            self._mode.ping_servers()
+        except Lost:
+            return False
+        return True
+
+    def _describe_actors(self) -> Row:
         """Return what `run.json` says about the actors that are alive."""
-        told = []
-        for actor in (*self._workers, *([] if self.lost else self._mode.actors[:1])):
+        details: Row = {}
+        if not self._has_lost_server:
             with suppress(Lost):
-                told.append(self._ask(actor, "describe"))
-        actors = [found for found in told if "workers" in found]
-        server = [found for found in told if "workers" not in found]
-        details = {
-            **(server[0] if server else {}),
-            "placement": self._where(),
-            "actors": actors,
-            "cpus_per_actor": self.layout.cpus,
-            "gpus_per_actor": self.layout.gpus,
-        }
-        return details | ({"speeds": list(self._experiment.budget.speeds)} if self._experiment.budget.speeds else {})
-
-    def _where(self) -> dict[str, Any]:
-        """Return what `run.json` says about where actors were when training began, the evaluator: where it is."""
-        told = self._placement._asdict()
-        if (actor := self._evaluation.actor) is not None:
+                details |= self._mode.describe()
+        details["placement"] = self._actors.placement._asdict()  # when training began
+        if evaluator := self._evaluation.evaluator:
             with suppress(Lost):
-                told["evaluator"] = self._ask(actor, "ping")[0]
-        return told
+                details["placement"]["evaluator"] = evaluator.ping().node
+        details["actors"] = []
+        for team in self._teams:
+            for actor in team.actors:
+                with suppress(Lost):
+                    details["actors"].append(actor.describe())
+        details["cpus_per_actor"] = self._actors.pool.layout.cpus
+        details["gpus_per_actor"] = self._actors.pool.layout.gpus
+        if speeds := self._experiment.budget.speeds:
+            details["speeds"] = list(speeds)
+        return details
 
-    def dismiss(self, *, reuse: bool = False) -> None:
-        """End every actor and free their places, or leave them to the next run."""
-        if self._actors is not None:
-            self._actors.dismiss(reuse=reuse)
+
+def _blame_server(error: Lost) -> Stop:
+    return Stop(Cause.FAILURE, f"the parameter server failed: {error}")

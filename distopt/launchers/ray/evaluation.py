@@ -1,13 +1,16 @@
 """Evaluations of the center on Ray actors, seen from the driver: during training if wanted, the rest after it."""
 
 import time
-from collections.abc import Generator, Iterator, Sequence
-from typing import Any
+from collections.abc import Callable, Generator, Iterator, Sequence
+from typing import NamedTuple
 
-from distopt.launchers.ray.actors import Actors
 from distopt.launchers.ray.control.mode import Mode
-from distopt.launchers.ray.hosts.calls import Lost, Stopped
-from distopt.records import Interrupted, News
+from distopt.launchers.ray.hosts.calls import Stopped, wait_while_alive
+from distopt.launchers.ray.protocol import EvaluatorApi, Snapshot
+from distopt.launchers.ray.remote import Pending, wait_for_all
+from distopt.launchers.ray.transport.link import Lost
+from distopt.launchers.saved_state import LoopState
+from distopt.records import Interrupted, News, Row
 from distopt.runs.stops import Cause, Stop
 from distopt.training.evaluation.stopping import StopPolicy
 
@@ -15,108 +18,131 @@ SLICE_S = 0.5  # for which the driver waits for evaluations before it looks afte
 ATTEMPTS = 3  # evaluators that may be lost in a row
 
 
+class EvaluationJob(NamedTuple):
+    """An evaluation under way."""
+
+    shards: list[Pending[Snapshot]]
+    rows: Pending[list[Row]]
+    began: float
+
+
 class Evaluation:
-    """Lets actors evaluate the server's snapshots, one after the other.
+    """Lets actors evaluate the servers' snapshots, one after the other.
 
     Args:
-        ray: the module.
-        actors: makes evaluators.
-        mode: whose actors have the snapshots.
-        policy: says which evaluation ends training.
-        timeout: seconds in which servers hand out a snapshot.
+        mode: whose servers have the snapshots.
+        evaluator: evaluates during training; None: nothing is evaluated before its end.
+        create_evaluator: makes a replacement.
     """
 
-    def __init__(self, ray: Any, actors: Actors, mode: Mode, policy: StopPolicy, timeout: float) -> None:
-        self.done = 0  # snapshots evaluated
-        self.last = -1  # the update of the latest of them
-        self.actor: Any = None  # that evaluates during training
-        self._begun: tuple[Any, float, list[Any]] | None = None  # the answer to come, since when, and of which parts
-        self._ray = ray
-        self._actors = actors
+    def __init__(
+        self, mode: Mode, evaluator: EvaluatorApi | None, create_evaluator: Callable[[], EvaluatorApi]
+    ) -> None:
+        experiment = mode.experiment
+        self.evaluator = evaluator
+        self.policy = StopPolicy(experiment.config["stop"], experiment.evaluation.goals)
+        self.evaluated_snapshots = 0
+        self.last_update = -1  # that was evaluated
         self._mode = mode
-        self.policy = policy
-        self._lost, self._timeout = 0, timeout  # evaluators lost in a row
+        self._create_evaluator = create_evaluator
+        self._timeout_s = experiment.config["launcher"]["timeout"]
+        self._job: EvaluationJob | None = None
+        self._losses = 0  # of evaluators in a row
+        if checkpoint := experiment.start:
+            saved = LoopState.read(checkpoint)
+            self.policy.held_since = saved.held_since
+            if saved.evaluated == checkpoint.update:  # the servers' first snapshot was evaluated before the checkpoint
+                self.evaluated_snapshots = 1
+                self.last_update = checkpoint.update
 
-    def follow(self, snapshots: int, interrupted: Interrupted, *, wait: bool) -> list[dict[str, Any]]:
+    def catch_up(self, snapshots: int, interrupted: Interrupted, *, wait: bool) -> list[Row]:
         """Evaluate the available snapshots, if that is wanted during training; return the new rows.
 
         Without `wait` this returns after `SLICE_S`, and an evaluation under way goes on. Once the run is interrupted
         nothing is waited for: it is saved first, and `finish` evaluates the rest.
 
         Raises:
-            Lost: the server is gone.
+            Lost: a server is gone.
         """
-        found: list[dict[str, Any]] = []
-        until = time.monotonic() + SLICE_S
-        while self.actor is not None and self.done < snapshots and not interrupted():
-            if not (self._ready(until) or wait):
+        new_rows: list[Row] = []
+        deadline = time.monotonic() + SLICE_S
+        while self.evaluator is not None and self.evaluated_snapshots < snapshots and not interrupted():
+            if not (self._poll_job(self.evaluator, deadline) or wait):
                 break
             try:
-                rows = self._next(self.actor, interrupted)
+                rows = self._complete_job(self.evaluator, interrupted)
             except Stopped:
                 break
             except Lost as error:
-                self._mode.check()
-                self._replace(error)
+                self._mode.ping_servers()
+                self._replace_evaluator(self.evaluator, error)
                 continue
-            self._lost = 0
-            found += rows
+            self._losses = 0
+            new_rows += rows
             if stop := self.policy.check_evaluation(rows):
-                self._mode.first("end", stop)
-        return found
+                self._mode.first_server.request_stop(stop)
+        return new_rows
 
-    def _ready(self, until: float) -> bool:
-        """Begin the next evaluation; return whether it ends by a time, or is so late that its actor needs checking."""
-        now = time.monotonic()
-        if self._begun is None:
-            parts = self._mode.snapshot(self.done)
-            self._begun = self.actor.call.remote("evaluate", *parts), now, parts
-        answer, since, _ = self._begun
-        return now < until and (bool(self._ray.wait([answer], timeout=until - now)[0]) or now - since > self._timeout)
-
-    def finish(self, workers: Sequence[Any]) -> Generator[News, None, None]:
+    def finish(self, workers: Sequence[EvaluatorApi]) -> Generator[News, None, None]:
         """Take the last snapshot, and evaluate all that are left on the first actor that can.
 
         Raises:
-            Lost: no actor can, not even a new one; or the server is gone.
+            Lost: no actor can, not even a new one; or a server is gone.
         """
         snapshots = self._mode.close()
-        candidates = self._candidates(workers)
+        candidates = self._list_candidates(workers)
         actor = next(candidates)
-        while self.done < snapshots:
+        while self.evaluated_snapshots < snapshots:
             try:
-                rows = self._next(actor)
-                self.policy.check_evaluation(rows)  # training is over, but a resumed run needs `held_since`
-                yield News(evals=rows)
+                rows = self._complete_job(actor)
             except Lost as error:
                 if (other := next(candidates, None)) is None:
                     raise Lost(f"the center cannot be evaluated: {error}") from None
                 actor = other
+                continue
+            self.policy.check_evaluation(rows)  # training is over, but a resumed run needs `held_since`
+            yield News(evals=rows)
 
-    def _next(self, actor: Any, interrupted: Interrupted = lambda: False) -> list[dict[str, Any]]:
-        """Evaluate the next snapshot on an actor; raises Stopped if the run is interrupted first."""
-        parts = self._begun[2] if self._begun else self._mode.snapshot(self.done)
-        if self._ray.wait(parts, num_returns=len(parts), timeout=self._timeout)[1]:
-            raise Lost(f"the server was silent for launcher.timeout={self._timeout:g} seconds")
-        begun, self._begun = self._begun and self._begun[0], None
-        rows = self._mode.ask(actor, "evaluate", *parts, until=interrupted, begun=begun)
-        self.done, self.last = self.done + 1, rows[-1]["update"]
+    def _start_job(self, actor: EvaluatorApi) -> EvaluationJob:
+        shards = self._mode.request_snapshot(self.evaluated_snapshots)
+        rows = actor.evaluate.submit(*(shard.as_argument() for shard in shards))
+        return EvaluationJob(shards, rows, time.monotonic())
+
+    def _poll_job(self, actor: EvaluatorApi, deadline: float) -> bool:
+        """Start the next evaluation; return whether it ends by a deadline, or is so late that its actor is suspect."""
+        self._job = self._job or self._start_job(actor)
+        now = time.monotonic()
+        if now >= deadline:
+            return False
+        return wait_for_all([self._job.rows], deadline - now) or now - self._job.began > self._timeout_s
+
+    def _complete_job(self, actor: EvaluatorApi, interrupted: Interrupted = lambda: False) -> list[Row]:
+        """Return the rows of the next evaluation; raises Lost, or Stopped if the run is interrupted first."""
+        job = self._job or self._start_job(actor)
+        self._job = None
+        if not wait_for_all(job.shards, self._timeout_s):
+            raise Lost(f"the server was silent for launcher.timeout={self._timeout_s:g} seconds")
+        rows = wait_while_alive(job.rows, actor, self._timeout_s, interrupted)
+        self.evaluated_snapshots += 1
+        self.last_update = rows[-1]["update"]
         return rows
 
-    def _replace(self, error: Lost) -> None:
+    def _replace_evaluator(self, lost: EvaluatorApi, error: Lost) -> None:
         """Make another evaluator; end training if more than `ATTEMPTS` were lost in a row."""
-        self._ray.kill(self.actor)
-        self._lost += 1
-        if self._lost <= ATTEMPTS:
-            self.actor = self._actors.evaluator()
+        lost.kill()
+        self._losses += 1
+        if self._losses <= ATTEMPTS:
+            self.evaluator = self._create_evaluator()
             return
-        self.actor = None
-        self._mode.first("end", Stop(Cause.FAILURE, f"the center cannot be evaluated: {error}"))
+        self.evaluator = None
+        self._mode.first_server.request_stop(Stop(Cause.FAILURE, f"the center cannot be evaluated: {error}"))
 
-    def _candidates(self, workers: Sequence[Any]) -> Iterator[Any]:
+    def _list_candidates(self, workers: Sequence[EvaluatorApi]) -> Iterator[EvaluatorApi]:
         """Yield the actors that may evaluate: the existing ones, then a new one."""
-        yield from [actor for actor in (self.actor, *workers) if actor is not None]
-        if self.actor is not None:
-            self._ray.kill(self.actor)
-        self.actor = self._actors.evaluator()
-        yield self.actor
+        if self.evaluator is not None:
+            yield self.evaluator
+        yield from workers
+        if self.evaluator is not None:
+            self.evaluator.kill()
+        self.evaluator = self._create_evaluator()
+        yield self.evaluator

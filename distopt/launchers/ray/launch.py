@@ -8,9 +8,10 @@ checkpoints, `stop.accuracy`, `stop.loss` or `stop.target` need evaluations duri
 import sys
 from collections import Counter
 from collections.abc import Generator, Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from functools import partial
-from typing import Any, NamedTuple
+from types import ModuleType
+from typing import NamedTuple
 
 from distopt import plugins
 from distopt.datasets.dataset import in_memory
@@ -20,13 +21,14 @@ from distopt.launchers.ray.actor_memory import check_actors
 from distopt.launchers.ray.control import local_state
 from distopt.launchers.ray.driver import Driver
 from distopt.launchers.ray.hosts import local_cluster, nodes, session
-from distopt.launchers.ray.hosts.calls import Lost, Stopped
+from distopt.launchers.ray.hosts.calls import Stopped
 from distopt.launchers.ray.hosts.idle import Idle
 from distopt.launchers.ray.hosts.layout import layout
 from distopt.launchers.ray.memory import count_device_bytes, memory, require_scratch
+from distopt.launchers.ray.startup import start_actors
 from distopt.launchers.saved_state import LoopState
 from distopt.plugins import parts
-from distopt.records import FINISHED, Interrupted, Launch, News, Outcome, Watch
+from distopt.records import FINISHED, Checkpoint, Interrupted, Launch, News, Outcome, Watch
 from distopt.rules import modes
 from distopt.runs.provenance import cores
 from distopt.runs.stops import SIGNALLED_EARLY, Cause, Stop
@@ -55,7 +57,7 @@ class Needs(NamedTuple):
 class Cluster(NamedTuple):
     """A cluster that this process is connected to."""
 
-    ray: Any
+    ray: ModuleType
     needs: Needs
     idle: Idle
 
@@ -156,58 +158,34 @@ def _train(
     cluster: Cluster, experiment: Experiment, watch: Watch, interrupted: Interrupted
 ) -> Generator[News, None, Outcome]:
     """Train, and restart all actors from the last checkpoint for as long as a loss asks for it."""
-    restored: Counter[int] = Counter()  # number of restores from each checkpoint, by its update
+    restores: Counter[int] = Counter()  # by the update of the checkpoint
     epoch = experiment.start.numbers["epoch"] + 1 if experiment.start else 0
+
+    def may_restart(checkpoint: Checkpoint | None) -> bool:
+        return restores[checkpoint.update if checkpoint else 0] < RESTORED
+
     while True:
-        driver = Driver(cluster.ray, experiment, watch, interrupted, epoch, cluster.idle)
-        clean = False
-        try:
-            outcome = yield from _attempt(driver, experiment, watch, restored)
-            clean = outcome.status in FINISHED and not driver.restarts
-        finally:
-            driver.dismiss(reuse=clean and reuse.lasting())
-        if not driver.restarts:
+        with ExitStack() as resources:
+            try:
+                running = start_actors(cluster.ray, cluster.idle, experiment, epoch, watch, interrupted, resources)
+            except Stopped:
+                stop = Stop(Cause.SIGNAL, "while the server was restored") if restores else SIGNALLED_EARLY
+                return stop.make_outcome()
+            if running.warnings and not restores:
+                yield News(warnings=running.warnings)
+            driver = Driver(running, watch, interrupted, may_restart)
+            outcome = yield from driver.supervise_run()
+            if outcome.status in FINISHED and not driver.must_restart and reuse.lasting():
+                running.actors.pool.keep_for_next_run()
+        if not driver.must_restart:
             return outcome
-        start = driver.checkpoint
-        restored[start.update if start else 0] += 1
+        checkpoint = driver.checkpoint
+        restores[checkpoint.update if checkpoint else 0] += 1
         yield News(undone=outcome.reason)
-        if start:
-            watch.back(LoopState.read(start).seconds)
-            experiment, epoch = experiment._replace(start=start), epoch + 1
-
-
-def _attempt(
-    driver: Driver, experiment: Experiment, watch: Watch, restored: Counter[int]
-) -> Generator[News, None, Outcome]:
-    """Train and evaluate with one set of actors; `driver.restarts` then says whether another is to follow."""
-
-    def may_restart() -> bool:
-        return restored[driver.checkpoint.update if driver.checkpoint else 0] < RESTORED
-
-    try:
-        driver.start()
-    except Stopped:
-        stop = Stop(Cause.SIGNAL, "while the server was restored") if restored else SIGNALLED_EARLY
-        return stop.make_outcome()
-    if driver.warnings and not restored:
-        yield News(warnings=driver.warnings)
-    stop = yield from driver.train(may_restart)
-    if driver.restarts:
-        return stop.make_outcome()
-    watch.enter("evaluate")
-    center, sound = driver.center(), driver.lost or stop.status in FINISHED
-    yield News(center=center)
-    details = driver.details()
-    try:
-        yield from driver.evaluate()
-    except Lost as error:
-        driver.check_servers()
-        cause = f"the parameter server failed: {error}" if driver.lost else str(error)
-        if stop.cause is not Cause.FAILURE:
-            stop = Stop(Cause.FAILURE, cause)
-    if driver.lost and sound and driver.checkpoint and experiment.config["launcher"]["on_server_loss"] == "restore":
-        driver.restarts = may_restart()
-    return stop.make_outcome(center, details)
+        if checkpoint:
+            watch.back(LoopState.read(checkpoint).seconds)
+            experiment = experiment._replace(start=checkpoint)
+            epoch += 1
 
 
 @contextmanager

@@ -13,7 +13,7 @@ from distopt.errors import ConfigError
 from distopt.launchers.ray.control import local_state
 from distopt.launchers.ray.control.snapshots import SNAPSHOT_MEMORY
 from distopt.launchers.ray.hosts.layout import count_team
-from distopt.launchers.ray.modes.gossip.peers import Places
+from distopt.launchers.ray.modes.gossip.peers import MessageBuffers
 from distopt.launchers.ray.transport.shared_memory import Wire, room, spills
 from distopt.rules.synchrony import Synchrony
 from distopt.runs.checkpoints import wanted
@@ -167,5 +167,5 @@ def _slots(experiment: Experiment, layout: Shapes) -> int:
     kept = local_state.layout(experiment) if "on_worker_loss" in experiment.config["launcher"] else ()
     kept = () if spills(experiment.workers, tree_bytes(kept)) else kept
     if experiment.method.peering:
-        return room(*Places(experiment.method.peering, layout).sizes(Wire(kept)))
+        return room(*MessageBuffers(experiment.method.peering, layout).list_slot_sizes(Wire(kept)))
     return room(*[Wire(tree).buffer_bytes for tree in (layout.message, layout.reply, layout.center, kept)])

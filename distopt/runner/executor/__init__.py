@@ -9,5 +9,6 @@ together, so a lost process or node costs no more than that.
 | `scheduler` | the queue of tasks, and which process takes which |
 | `local` | processes of this machine |
 | `cluster`, `remote`, `node` | a Ray cluster; the driver's side of one of its actors; the actor's side |
+| `protocol` | the remote calls between these two sides |
 | `inputs`, `outputs` | what is sent to a node, and how its run folders come back |
 """

@@ -13,9 +13,12 @@ from distopt import models, plugins
 from distopt.errors import ConfigError, DistoptError
 from distopt.launchers.interface import is_virtual
 from distopt.launchers.ray.hosts import nodes
-from distopt.launchers.ray.hosts.host import TrialHost, packed
+from distopt.launchers.ray.hosts.host import ServiceFactory, TrialHost
 from distopt.launchers.ray.hosts.layout import gpu_places, nvidia_gpus, without_gpus
+from distopt.launchers.ray.remote import Stored
+from distopt.launchers.ray.transport.link import Link
 from distopt.runner.executor.inputs import Orders
+from distopt.runner.executor.protocol import NodeApi
 from distopt.runner.executor.remote import Actor
 from distopt.runner.executor.scheduler import Lost
 from distopt.runner.placement import count_devices, find_framework
@@ -24,7 +27,6 @@ from distopt.runner.resources import Resources
 from distopt.system.files.untrusted import reason
 from distopt.system.gpus import JAX, Framework, build_environment
 
-NODE = "distopt.runner.executor.node:Node"
 KEY = "address"
 POLL_S = 0.2
 FRESH_S = 2.0  # for which the list of nodes is reused
@@ -139,15 +141,18 @@ class Cluster:
             Lost: it died.
             DistoptError: so did many before it, no node is left, or a new node has other versions.
         """
+        from distopt.runner.executor.node import Node  # which imports Ray
+
         del index
         ray, variables = self._ray, build_environment(self._cpus, self._gpus, self._devices, self._framework)
         options = {"num_cpus": self._cpus, "num_gpus": self._gpus, "scheduling_strategy": "SPREAD"}
-        handle = self._host.options(**options).remote(variables, NODE, packed(ray))
+        handle = NodeApi(Link(self._host.options(**options).remote(variables, ServiceFactory(Stored(Node)))))
         try:
-            if not self._placed(answer := handle.call.remote("where"), wanted):
-                ray.kill(handle)
+            answer = handle.where.submit()
+            if not self._placed(answer.reference, wanted):
+                handle.kill()
                 return None
-            node, host = ray.get(answer)
+            node, host = answer.get()
         except ray.exceptions.RayError as error:
             self._failures += 1
             if self._failures < STARTS * self.slots():

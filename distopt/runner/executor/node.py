@@ -16,8 +16,10 @@ from rich.console import Console
 
 from distopt import config as configuration
 from distopt import plugins
+from distopt.launchers.ray.remote import Service, serves
 from distopt.runner.attempts import Made, carry_out
 from distopt.runner.executor.inputs import listing
+from distopt.runner.executor.protocol import NodeApi
 from distopt.runner.finished import Past
 from distopt.runs import checkpoints
 from distopt.system.files import transfer
@@ -31,10 +33,11 @@ UNUSED_S = 7 * 24 * 3600  # after which a node's copies of a driver's files are 
 ABANDONED_S = 60  # the same for the folder of an actor that was killed
 
 
-class Node:
-    """The guest of a `TrialHost`. It trains in another thread, so that it can be stopped and asked for checkpoints."""
+class Node(Service):
+    """The service of a `TrialHost`. It trains in another thread, so it can be stopped and asked for checkpoints."""
 
     def __init__(self) -> None:
+        super().__init__()
         self._inputs, actors = cache("cluster") / "inputs", cache("cluster") / "actors"
         for folder, seconds in ((self._inputs, UNUSED_S), (actors, ABANDONED_S)):
             folder.mkdir(0o700, parents=True, exist_ok=True)
@@ -49,16 +52,19 @@ class Node:
         self._messages: Iterator[transfer.Message] = iter(())
         self._checkpoints: set[Path] = set()  # that the driver has
 
+    @serves(NodeApi.where)
     def where(self) -> tuple[str, str]:
         """Return Ray's name of this node, and its address."""
         return ray.get_runtime_context().get_node_id(), ray.util.get_node_ip_address()
 
+    @serves(NodeApi.adopt)
     def adopt(self, code: Mapping[str, Bundle], working: str) -> None:
         """Use the user's code, in the driver's working folder if this node has it."""
         plugins.receive(code)
         with suppress(OSError):
             os.chdir(working)
 
+    @serves(NodeApi.find)
     def find(self, path: str, mark: str) -> str | None:
         """Return the folder with the copy of a path's files; "" if the originals are here; None if they are needed."""
         shutil.rmtree(self._incoming, ignore_errors=True)
@@ -67,10 +73,12 @@ class Node:
             return str(copy)
         return "" if listing(path)[0] == mark else None
 
+    @serves(NodeApi.receive)
     def receive(self, message: transfer.Message) -> None:
         """Write a part of some files."""
         transfer.write(message, self._incoming)
 
+    @serves(NodeApi.keep)
     def keep(self, mark: str) -> str:
         """Make the received files a copy for all actors of this node, and return its folder."""
         try:
@@ -81,6 +89,7 @@ class Node:
             shutil.rmtree(self._incoming)
         return str(copy)
 
+    @serves(NodeApi.make)
     async def make(self, configs: Sequence[Mapping[str, Any]], data: Sequence[Any]) -> Made:
         """Make runs together; `send` hands over their folders. That of a run to resume was received just before."""
         shutil.rmtree(self._output, ignore_errors=True)
@@ -96,10 +105,12 @@ class Node:
         with loading.given(*self._data.values()) if data else nullcontext():
             return carry_out(configs, Console(quiet=True), None, self._interrupt)
 
+    @serves(NodeApi.stop)
     def stop(self) -> None:
         """Let the runs save what there is and end."""
         self._interrupt.requested = True
 
+    @serves(NodeApi.snapshot)
     def snapshot(self) -> Path | None:
         """Return a copy of the running run's folder if it has a new checkpoint. Hard links outlast what it removes."""
         found = {*self._output.glob(f"*/{checkpoints.FOLDER}/[!.]*.json")}
@@ -114,12 +125,14 @@ class Node:
         self._checkpoints = found
         return self._outgoing
 
+    @serves(NodeApi.send)
     def send(self, folder: Path | None = None) -> transfer.Message | None:
         """Return the first part of a folder, or without one the next part; None after the last."""
         if folder:
             self._messages = transfer.messages(transfer.below(folder))
         return next(self._messages, None)
 
+    @serves(NodeApi.close)
     def close(self) -> None:
         """Remove this actor's files."""
         shutil.rmtree(self._home, ignore_errors=True)

@@ -9,9 +9,11 @@ from typing import Any
 from rich.console import Console
 
 from distopt.errors import DistoptError, unwritten
+from distopt.launchers.ray.remote import wait_for_all
 from distopt.runner.attempts import Job, Made, attempt
 from distopt.runner.executor.inputs import Order, Orders, listing, mirrored
 from distopt.runner.executor.outputs import Destination, restored
+from distopt.runner.executor.protocol import NodeApi
 from distopt.runner.executor.scheduler import Lost
 from distopt.runs import checkpoints
 from distopt.runs.results import Run
@@ -28,7 +30,7 @@ class Actor:
     """A `Process` on a node of a Ray cluster."""
 
     def __init__(
-        self, ray: Any, handle: Any, host: str, orders: Orders, turn: threading.Lock, sending: threading.Lock
+        self, ray: Any, handle: NodeApi, host: str, orders: Orders, turn: threading.Lock, sending: threading.Lock
     ) -> None:
         """Take over an actor that hosts a `Node`.
 
@@ -72,11 +74,11 @@ class Actor:
             except DistoptError as error:
                 return Made([str(error)] * len(jobs))
             configs, originals = self._supply(order)
-            running = self._handle.call.remote("make", configs, order.data)
-            while checkpoints.wanted(configs[0]) and not self._ray.wait([running], timeout=SYNC_S)[0]:
-                if snapshot := self._call("snapshot"):  # a run with checkpoints trains alone
+            running = self._handle.make.submit(configs, order.data)
+            while checkpoints.wanted(configs[0]) and not wait_for_all([running], SYNC_S):
+                if snapshot := self._handle.snapshot.submit().get():  # a run with checkpoints trains alone
                     places[0].receive(self._download(snapshot), originals)
-            made: Made = self._ray.get(running)
+            made = running.get()
             runs: list[Run | str | None] = []
             for place, run in zip(places, made.runs, strict=True):
                 if isinstance(run, str | None):
@@ -89,7 +91,7 @@ class Actor:
     def _supply(self, order: Order) -> tuple[list[dict[str, Any]], dict[str, str]]:
         """Send what the node lacks; return the configurations for it, and the driver's paths by those of the node."""
         if order.code != self._code:
-            self._call("adopt", order.code, str(Path.cwd()))
+            self._handle.adopt.submit(order.code, str(Path.cwd())).get()
             self._code = order.code
         changes: dict[str, Any] = {"trackers": [], "trust_code": order.trusted}
         originals: dict[str, str] = {}
@@ -105,33 +107,30 @@ class Actor:
         """Return the node's folder with a copy of a path's files; "" if it needs none."""
         mark, files = listing(path)
         with self._sending:
-            if (root := self._call("find", path, mark) if files else "") is None:
+            if (root := self._handle.find.submit(path, mark).get() if files else "") is None:
                 self._upload({mirrored(file): file for file in files})
-                root = self._call("keep", mark)
+                root = self._handle.keep.submit(mark).get()
         return str(root)
 
     def _upload(self, files: Mapping[str, Path]) -> None:
         for message in transfer.messages(files):
             if self._stopped:
                 raise KeyboardInterrupt
-            self._call("receive", message)
+            self._handle.receive.submit(message).get()
 
     def _download(self, folder: Path) -> Iterator[transfer.Message]:
-        message = self._call("send", folder)
+        message = self._handle.send.submit(folder).get()
         while message:
             yield message
-            message = self._call("send")
-
-    def _call(self, method: str, *arguments: Any) -> Any:
-        return self._ray.get(self._handle.call.remote(method, *arguments))
+            message = self._handle.send.submit().get()
 
     def stop(self) -> None:
         """Ask the runs to end; their folders still come back."""
         self._stopped = True
-        self._handle.call.remote("stop")
+        self._handle.stop.submit()
 
     def close(self) -> None:
         """End the actor, and free its resources."""
         with suppress(self._ray.exceptions.RayError):
-            self._ray.get(self._handle.call.remote("close"), timeout=CLOSE_S)
-        self._ray.kill(self._handle)
+            self._handle.close.submit().get(CLOSE_S)
+        self._handle.kill()

@@ -85,7 +85,7 @@ def test_every_caller_gets_its_own_answer_while_others_wait(actor: Actor) -> Non
 def test_no_connection_opens_after_those_made_in_advance(actor, monkeypatch):
     caller = Caller(actor.address)
     caller.connect(5)
-    assert len(actor.heard) == 5
+    assert not actor.heard
     monkeypatch.delattr("distopt.launchers.ray.transport.direct.Connection")
     sent = [caller.send("tell", i) for i in range(5)]
     assert [caller.receive(each) for each in sent] == [(i,) for i in range(5)]

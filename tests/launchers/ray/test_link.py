@@ -7,7 +7,7 @@ import pytest
 
 from distopt.launchers.ray.transport import faults, link
 from distopt.launchers.ray.transport.direct import Address
-from distopt.launchers.ray.transport.link import Link
+from distopt.launchers.ray.transport.link import Link, Request
 from distopt.schema.chaos import accepts
 
 
@@ -50,12 +50,12 @@ def ray(monkeypatch: pytest.MonkeyPatch) -> None:
 def test_every_call_takes_effect_once_in_order(ray: None, fault: str) -> None:
     server = Counter()
     link = Link(server, {"seed": 3, fault: 0.3}, process=1)
-    answers = [link("count", number) for number in range(100)]
+    answers = [link.call(Request("count", (number,))) for number in range(100)]
     assert answers == [list(range(number + 1)) for number in range(100)]
     faults = link.chaos.done
     assert 15 < faults[fault] < 60
     assert sum(faults.values()) == faults[fault]
-    assert link.repeated == (0 if fault == "twice" else faults[fault])
+    assert link.retries == (0 if fault == "twice" else faults[fault])
     time.sleep(0.05)
     assert len(server.calls) == 100 + (faults[fault] if fault != "request" else 0)
 
@@ -65,7 +65,7 @@ def test_the_faults_are_those_of_the_seed_and_the_process(ray: None) -> None:
         server = Counter()
         link = Link(server, {"seed": seed, "reply": 0.3}, process)
         for number in range(50):
-            link("count", number)
+            link.call(Request("count", (number,)))
         return server.calls
 
     assert drawn(1, 2) == drawn(1, 2) != drawn(2, 2)
@@ -78,14 +78,14 @@ def test_calls_go_over_ray_once_the_direct_way_is_broken(ray: None, monkeypatch:
     monkeypatch.setattr("ray.get_runtime_context", lambda: server.entrance)
     link = Link(server)
     link.open()
-    assert [link("count", number) for number in (1, 2)] == [[1], [1, 2]]
-    assert (link.calls, link.repeated) == (3, 1)
+    assert [link.call(Request("count", (number,))) for number in (1, 2)] == [[1], [1, 2]]
+    assert (link.calls, link.retries) == (3, 1)
 
 
 def test_silence_is_told(ray: None, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(faults.Chaos, "_draw", lambda self: "request")
     with pytest.raises(TimeoutError, match="does not answer `count`"):
-        Link(Counter(), {"request": 0.5})("count", 1)
+        Link(Counter(), {"request": 0.5}).call(Request("count", (1,)))
 
 
 @pytest.mark.parametrize(

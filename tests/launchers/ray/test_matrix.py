@@ -58,7 +58,7 @@ def test_a_run_with_lost_late_and_repeated_calls_resumes_from_a_checkpoint(tmp_p
 
 
 def test_shards_settle_when_the_budget_is_used_up(tmp_path, monkeypatch):
-    answers, settled = [], Sharded.settled
-    monkeypatch.setattr(Sharded, "settled", lambda mode: answers.append(settled(mode)) or answers[-1])
+    answers, settled = [], Sharded.check_settled
+    monkeypatch.setattr(Sharded, "check_settled", lambda mode: answers.append(settled(mode)) or answers[-1])
     distopt.run(f"{TASK} {MODES['shards']} output={tmp_path}")
     assert answers[-1], "the driver waited for its time limit"

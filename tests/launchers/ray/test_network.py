@@ -35,9 +35,11 @@ LOST_ANSWERS = json.dumps(
 LONG = ("epochs=null", "stop.updates=400", "model.hidden=[256,256]", "batch_size=128", "optimizer.window=10")
 SERVERS = """
 import ray, sys
-from distopt.launchers.ray.actors import Actors
+from distopt.launchers.ray.actors import ActorPool
 from distopt.launchers.ray.control.mode import ServerSpec
-from distopt.launchers.ray.modes.server import ParameterServer, ServerClient
+from distopt.launchers.ray.modes.server import ParameterServer
+from distopt.launchers.ray.hosts.idle import Idle
+from distopt.launchers.ray.startup import make_server_setup
 from distopt.launchers.ray.hosts.layout import layout
 from distopt.config import compose, validate
 from distopt.training import building
@@ -45,9 +47,9 @@ from distopt.training import building
 ray.init(address=sys.argv[1], logging_level="ERROR")
 built = building.build(validate(compose(["launcher=ray"])))
 here = ray.get_runtime_context().get_node_id()
-actors = Actors(ray, built, layout(built, 2, 0), ServerClient)
-servers = [actors.server(ServerSpec(ParameterServer, here), 0) for _ in range(6)]
-print([ray.get(server.call.remote("open")) == here for server in servers])
+pool = ActorPool(ray, built, layout(built, 2, 0), Idle(ray))
+servers = [pool.create_server(ServerSpec(ParameterServer, make_server_setup(built, 0), here)) for _ in range(6)]
+print([server.ping().node == here for server in servers])
 """
 
 

@@ -18,7 +18,7 @@ def test_a_stream_carries_only_the_parts_that_are_due(monkeypatch, number, size,
     sizes = whole.buffer_bytes, whole.buffer_bytes, 64, 64
     slots = Slots(path := Slots.create(1, *sizes), 1, *sizes)
     Slots.forget(path)
-    channel = Channel(None)
+    channel = Channel(None, [0])
     channel.streams[0] = stream.Stream(stream.StreamServer("127.0.0.1", slots, 1).address, 0, sizes, 10)
     asked, ask = [], channel.streams[0]._ask
     monkeypatch.setattr(channel.streams[0], "_ask", lambda *request: asked.append(request[-1]) or ask(*request))
@@ -26,10 +26,10 @@ def test_a_stream_carries_only_the_parts_that_are_due(monkeypatch, number, size,
         whole.in_round(other)
     wire = whole.in_round(number)
 
-    assert channel.lay(UP, wire, MESSAGE, 0, number) is None
+    assert channel.write(UP, wire, MESSAGE, 0, number) is None
     arrived = wire.read(slots.get(UP, 0, number))
     wire.write(arrived, slots.get(DOWN, 0, number))
-    returned = wire.read(channel.take(DOWN, 0, number, None, wire.buffer_bytes))
+    returned = wire.read(channel.read(DOWN, 0, number, None, wire.buffer_bytes))
     channel.streams[0].close()
 
     assert asked == [size, size]

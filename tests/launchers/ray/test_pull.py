@@ -12,14 +12,14 @@ import distopt
 from distopt.cluster import predict
 from distopt.config import compose, validate
 from distopt.launchers import sim
-from distopt.launchers.ray.modes.server.backend import ParameterServer
+from distopt.launchers.ray.protocol import SenderId
 from distopt.launchers.ray.transport.shared_memory import Wire
 from distopt.runs.results import Run
 from distopt.runs.stops import SIGNALLED
 from distopt.training.building import build
 from distopt.training.plan.shapes import shapes
 from distopt.training.server.messages import Delivery
-from tests.launchers.ray.local import started
+from tests.launchers.ray.local import start_controller
 from tests.launchers.ray.threads import command
 from tests.launchers.records import REPEATED, assert_complete, assert_same, center
 
@@ -66,19 +66,19 @@ def test_workers_that_fail_come_back_to_the_center(tmp_path: Path) -> None:
 
 
 def test_a_pull_that_is_sent_again_is_answered_with_the_same_center() -> None:
-    experiment, control = started(ParameterServer, ["optimizer=gem", *BOOTH, "stop.updates=60", "model.start=[0,0]"])
+    experiment, control = start_controller(["optimizer=gem", *BOOTH, "stop.updates=60", "model.start=[0,0]"])
     layout, server = shapes(experiment), control.backend
     message, center = Wire(layout.message), Wire(layout.center)
 
     def pulled(sequence: int) -> list[float]:
-        return center.read(server.pull(0, sequence, True, 0, 0).payload)["x"].tolist()
+        return center.read(server.pull(SenderId(), 0, sequence, by_value=True).payload)["x"].tolist()
 
     assert pulled(1) == [0, 0]
     head = Delivery(1, 1, None, 1, 0, {"loss": 1.0}, 0.0, 0.0, 8, last=False)
     asyncio.run(server.exchange(head, message.pack({"x": np.ones(2, np.float32)})))
     assert [pulled(1), pulled(2)] == [[0, 0], [1, 1]]
-    control.end(SIGNALLED)
-    assert server.pull(0, 3, True, 0, 0).stop
+    control.request_stop(SIGNALLED)
+    assert server.pull(SenderId(), 0, 3, by_value=True).must_stop
 
 
 @pytest.fixture(scope="module")

@@ -1,5 +1,6 @@
 """Real Ray runs: complete records, the right budget, and a bit-identical replay in one process."""
 
+from contextlib import ExitStack
 from pathlib import Path
 from types import SimpleNamespace
 
@@ -9,7 +10,7 @@ import pytest
 import distopt
 from distopt.config import compose, validate
 from distopt.errors import ConfigError
-from distopt.launchers.ray.driver import Driver
+from distopt.launchers.ray.startup import start_actors
 from distopt.records import Watch
 from distopt.runs.results import Run
 from distopt.training.building import build
@@ -153,7 +154,5 @@ def test_more_than_there_is_is_refused_before_anything_starts(
 def test_a_cluster_without_room_is_told_and_nothing_else_goes_wrong() -> None:
     experiment = build(validate(compose(SETTINGS)))
     ray = SimpleNamespace(cluster_resources=lambda: {"CPU": 0.0}, kill=lambda actor: None)
-    driver = Driver(ray, experiment, Watch(), lambda: False)
-    with pytest.raises(ConfigError, match="0 CPU"):
-        driver.start()
-    driver.dismiss()
+    with pytest.raises(ConfigError, match="0 CPU"), ExitStack() as resources:
+        start_actors(ray, None, experiment, 0, Watch(), lambda: False, resources)

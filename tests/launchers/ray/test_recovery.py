@@ -98,14 +98,14 @@ def test_a_killed_server_side_actor_is_restored(tmp_path, victim, settings):
 def test_a_server_lost_before_the_last_evaluation_is_restored(tmp_path, monkeypatch):
     from distopt.launchers.ray.driver import Driver
 
-    final, killed = Driver.center, []
+    final, killed = Driver._fetch_final_center, []
 
     def kill_first(driver):
         if not killed:
-            killed.append(driver._ray.kill(driver._mode.actors[0]))
+            killed.append(driver._mode.first_server.kill())
         return final(driver)
 
-    monkeypatch.setattr(Driver, "center", kill_first)
+    monkeypatch.setattr(Driver, "_fetch_final_center", kill_first)
     run = distopt.run([*TRAIN[1:], "optimizer=adag", "workers=2", "steps=4000", f"output={tmp_path}"])
     (entry,) = assert_whole(run.folder, 2, 4000).info["resumed"]
     assert "the parameter server failed" in entry["reason"]

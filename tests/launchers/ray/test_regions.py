@@ -3,8 +3,7 @@
 import asyncio
 import random
 from contextlib import ExitStack
-from functools import partial
-from operator import attrgetter
+from functools import wraps
 from pathlib import Path
 from typing import Any
 
@@ -15,8 +14,6 @@ import pytest
 import distopt
 from distopt.config import compose, validate
 from distopt.errors import ConfigError
-from distopt.launchers.ray.control.controller import Controller
-from distopt.launchers.ray.modes.regions.global_server import GlobalServer
 from distopt.launchers.ray.modes.regions.region_server import RegionServer
 from distopt.launchers.ray.transport.shared_memory import Wire
 from distopt.records import Row
@@ -24,13 +21,13 @@ from distopt.runs import results
 from distopt.training.building import build
 from distopt.training.plan.cadence import Cadence
 from distopt.training.plan.experiment import Experiment
-from distopt.training.plan.shapes import shapes
 from distopt.training.server.messages import Delivery
 from distopt.training.server.regions import Regions
 from distopt.training.server.trips import Trip
 from distopt.training.server.update import compile_fold
 from scripts.chaos.node import Node
 from scripts.tools.processes import ACCESS, Cluster, Launched
+from tests.launchers.ray.local import make_controllers, read_report
 from tests.launchers.ray.threads import command
 from tests.launchers.records import assert_complete
 from tests.marks import threads
@@ -43,14 +40,13 @@ RUN = ("launcher=ray", "workers=4", "epochs=12", "model=logistic", "optimizer.wi
 class Local:
     """An actor in this process: calls are on their way for a while."""
 
-    def __init__(self, make: Any, *arguments: Any) -> None:
-        self.guest = make(*arguments)
+    def __init__(self, controller: Any) -> None:
+        self.guest = controller
         self.call = self
 
     async def remote(self, method: str, *arguments: Any) -> Any:
         await asyncio.sleep(random.random() / 500)
-        result = attrgetter(method)(self.guest)(*arguments)
-        return await result if asyncio.iscoroutine(result) else result
+        return await self.guest.dispatch(method, *arguments)
 
 
 def message(worker: int, sequence: int) -> dict[str, np.ndarray]:
@@ -63,14 +59,11 @@ def delivery(worker: int, sequence: int) -> Delivery:
 
 async def trained(experiment: Experiment) -> tuple[list[Row], list[Row], Any]:
     """Let workers commit at random times; return the rows of commits and of events, and the final center."""
-    told = experiment.source, experiment.budget.steps.tolist()
-    above = Local(Controller, GlobalServer, *told)
-    regions = [Local(Controller, partial(RegionServer, region), *told) for region in range(2)]
+    above, *regions = map(Local, make_controllers(experiment))
     for each in (above, *regions):
-        each.guest.prepare(shapes(experiment))
-        each.guest.backend.meet([above, *regions])
+        each.guest.backend.connect([above, *regions])
     for each in (above, *regions):
-        each.guest.start({"x": np.zeros(2, np.float32)}, Cadence(10))
+        each.guest.start({"x": np.zeros(2, np.float32)}, Cadence(10), None)
 
     wire = Wire(message(0, 1))
 
@@ -78,21 +71,21 @@ async def trained(experiment: Experiment) -> tuple[list[Row], list[Row], Any]:
         server = regions[experiment.method.optimizer.synchrony.group_of(worker, experiment.workers)].guest.backend
         for sequence in range(1, COMMITS + 1):
             ack = await server.exchange(delivery(worker, sequence), wire.pack(message(worker, sequence)))
-            assert not ack.stop
+            assert not ack.must_stop
             await asyncio.sleep(random.random() / 500)
 
     working = asyncio.gather(*map(work, range(experiment.workers)))
     while not working.done():  # as the driver does
-        await above.guest.backend.poll()
+        await above.guest.backend.read_regions()
         await asyncio.sleep(0.01)
     await working
     await above.guest.backend.settle()
-    await above.guest.backend.poll()
-    rows, events, _, ended, *_ = above.guest.news(0, 0)
-    assert ended is None
-    await above.guest.backend.collect()
+    await above.guest.backend.read_regions()
+    report = read_report(above.guest)
+    assert report.stop is None
+    await above.guest.backend.collect_remainders()
     above.guest.close()
-    return rows, events, above.guest.final()
+    return report.commits, report.events, above.guest.fetch_center(-1)
 
 
 def repeated(experiment: Experiment, rows: list[Row], events: list[Row]) -> Any:
@@ -126,10 +119,11 @@ def test_the_order_of_all_servers_can_be_repeated_by_one_process(optimizer: str)
 
 
 def test_a_reply_that_cannot_be_adopted_ends_the_run_that_waits_for_it(monkeypatch: pytest.MonkeyPatch) -> None:
+    @wraps(RegionServer.merge_reply)
     def merge(*_: Any) -> None:
         raise MemoryError("no room for the reply")
 
-    monkeypatch.setattr(RegionServer, "merge", merge)
+    monkeypatch.setattr(RegionServer, "merge_reply", merge)
     experiment = build(validate(compose([*TASK, "optimizer=hierarchical", "optimizer.period=3"])))
     with pytest.raises(MemoryError, match="no room for the reply"):
         asyncio.run(asyncio.wait_for(trained(experiment), 60))

@@ -7,13 +7,12 @@ from typing import Any
 import numpy as np
 import pytest
 
-from distopt.launchers.ray.modes.gossip.backend import Permit
-from distopt.launchers.ray.modes.gossip.meetings import Meetings
-from distopt.launchers.ray.modes.gossip.peers import Home, whereabouts
-from distopt.launchers.ray.modes.gossip.rounds import Rounds
+from distopt.launchers.ray.modes.gossip.peers import WorkerHome, find_sources
+from distopt.launchers.ray.modes.gossip.protocol import Parcel, Permit
+from distopt.launchers.ray.protocol import SenderId
 from distopt.runs.stops import Cause, Stop
 from distopt.training.server.messages import Delivery
-from tests.launchers.ray.local import started
+from tests.launchers.ray.local import read_report, start_controller
 
 TASK = ("launcher=ray", "model=booth", "dataset=none", "local=sgd", "workers=4", "steps=40", "optimizer.window=1")
 
@@ -21,36 +20,38 @@ TASK = ("launcher=ray", "model=booth", "dataset=none", "local=sgd", "workers=4",
 class Registered:
     """A registry, and what four workers tell it."""
 
-    def __init__(self, *overrides: str, backend=Rounds) -> None:
-        self.experiment, self.control = started(backend, [*TASK, *overrides])
+    def __init__(self, *overrides: str) -> None:
+        self.experiment, self.control = start_controller([*TASK, *overrides])
         self.registry = self.control.backend
-        self.registry.enrol(range(4), None, opens=True)
+        self.registry.register_workers(range(4), None, has_shared_memory=True)
 
     def commit(self, worker: int, sequence: int, incarnation: int = 0) -> Coroutine[Any, Any, Permit]:
         columns = {"commit_norm": 1.0}
         head = Delivery(worker, sequence, None, 1, 0, {"loss": 1.0}, 0.0, 0.0, 8, last=False, columns=columns)
-        return self.registry.exchange(head._replace(incarnation=incarnation))
+        return self.registry.request_turn(head._replace(incarnation=incarnation))
 
     async def round(self, number: int, workers: tuple[int, ...] = (0, 1, 2, 3)) -> list[Permit]:
         """Let workers exchange, and hand in what they have if that is wanted or they stop."""
         acks = await asyncio.wait_for(asyncio.gather(*[self.commit(worker, number) for worker in workers]), 60)
         for worker, ack in zip(workers, acks, strict=True):
-            if number % 5 == 0 or ack.stop:
+            if number % 5 == 0 or ack.must_stop:
                 self.hand_in(worker, number)
         return acks
 
     def hand_in(self, worker: int, number: int) -> None:
-        self.registry.hand_in(worker, number, self.registry._whole.pack({"x": np.full(2, worker, np.float32)}))
+        self.registry.store_replica(
+            worker, number, self.registry._params_wire.pack({"x": np.full(2, worker, np.float32)})
+        )
 
     @property
     def ended(self) -> tuple[str, str | None] | None:
         """Status and reason, once training has ended."""
-        return self.control.news(0, 0)[3]
+        return read_report(self.control).stop
 
     @property
     def kinds(self) -> list[tuple[int, int, str, int]]:
         """Update, worker, kind and `kept` of the events."""
-        return [(e["update"], e["worker"], e["kind"], e["kept"]) for e in self.control.news(0, 0)[1]]
+        return [(e["update"], e["worker"], e["kind"], e["kept"]) for e in read_report(self.control).events]
 
 
 @pytest.mark.parametrize(
@@ -63,22 +64,22 @@ def test_those_who_no_longer_reach_each_other_end_the_run(topology: str, lost: l
         await run.round(1)
         left = tuple(k for k in range(4) if k not in lost)
         if not falls:
-            run.control.lose(lost, 0, "gone")
+            run.control.lose_workers(lost, 0, "gone")
             await run.round(2, left)
             assert run.ended is None
             return
         waiting = asyncio.gather(*[run.commit(worker, 2) for worker in left])
         await asyncio.sleep(0)
-        assert run.control.lose(lost, 0, "gone")
+        assert run.control.lose_workers(lost, 0, "gone")
         await asyncio.wait_for(waiting, 60)
-        assert all([(await run.commit(worker, 3)).stop for worker in left])
+        assert all([(await run.commit(worker, 3)).must_stop for worker in left])
         told = f"worker {lost[0]} left: without it topology={topology} is disconnected"
         assert run.ended == Stop(Cause.FAILURE, f"{told}; launcher.on_worker_loss=replace keeps it connected")
         assert run.registry.server.version == 2
         for worker in left:
             run.hand_in(worker, 2)
         assert run.control.close() == [0, 2]
-        head, stacked = run.control.snapshot(1)
+        head, stacked = run.control.fetch_snapshot(1)
         assert head["update"] == 2
         assert stacked["x"][:, 0].tolist() == list(left)
 
@@ -94,13 +95,15 @@ def test_what_a_lost_worker_had_after_its_last_round_is_evaluated_if_it_is_known
         await asyncio.gather(*[run.commit(worker, 5) for worker in range(4)])
         if handed_in:
             run.hand_in(2, 5)
-        run.control.lose([2], 0, "gone")
+        run.control.lose_workers([2], 0, "gone")
         for worker in (0, 1, 3):
             run.hand_in(worker, 5)
         for number in range(6, 11):
             await run.round(number, (0, 1, 3))
         assert run.kinds == [(5, 2, "lost", 0), (5, 2, "orphaned", int(handed_in))]
-        seen = [(head["update"], stacked["x"][:, 0].tolist()) for head, stacked in map(run.control.snapshot, range(3))]
+        seen = [
+            (head["update"], stacked["x"][:, 0].tolist()) for head, stacked in map(run.control.fetch_snapshot, range(3))
+        ]
         assert [update for update, _ in seen] == [0, 5, 10]
         assert seen[1][1] == ([0, 1, 2, 3] if handed_in else [0, 1, 3])
         assert seen[2][1] == [0, 1, 3]
@@ -113,15 +116,15 @@ def test_a_replaced_worker_takes_its_last_window_again_and_is_answered_the_same(
         run = Registered("optimizer=dpsgd", "launcher.on_worker_loss=replace")
         await run.round(1)
         [ack, *_] = await run.round(2)
-        run.control.lose([0], 0, "gone")
+        run.control.lose_workers([0], 0, "gone")
         assert run.ended is None
-        start = run.registry.go_on(0, -1, 1, 0)
+        start = await run.registry.next_assignment(SenderId(1), 0, -1)
         assert start is not None
-        assert (start.sequence, start.place.first_step, start.center) == (1, 1, None)
-        assert start.kept is not None
-        assert run.registry.go_on(0, -1, 1, 0) is start
+        assert (start.sequence, start.step_range.first_step, start.center) == (1, 1, None)
+        assert start.local_state is not None
+        assert await run.registry.next_assignment(SenderId(1), 0, -1) is start
         assert run.kinds == [(2, 0, "lost", 0), (2, 0, "replaced", 1)]
-        assert (await run.commit(0, 2)).stop  # its former self
+        assert (await run.commit(0, 2)).must_stop  # its former self
         assert (await run.commit(0, 2, incarnation=1)).turn == ack.turn
 
     asyncio.run(scene())
@@ -130,38 +133,45 @@ def test_a_replaced_worker_takes_its_last_window_again_and_is_answered_the_same(
 def test_a_late_copy_of_a_message_by_value_changes_nothing() -> None:
     async def scene() -> None:
         run = Registered("optimizer=dpsgd", "launcher.on_worker_loss=replace")
-        size = run.registry._places.wire.buffer_bytes
-        parts = [(0, 1, np.full(size, 1, np.uint8))]
-        run.registry.put(0, 1, 0, 0, parts)
-        assert (run.registry.message(0, 1) == 1).all()
+        size = run.registry._buffers.wire.buffer_bytes
+        parts = [Parcel(0, 1, np.full(size, 1, np.uint8))]
+        run.registry.write_messages(SenderId(0), 0, 1, parts)
+        assert (run.registry.read_message(0, 1) == 1).all()
         await run.round(1)
-        run.registry.put(0, 1, 0, 0, [(0, 1, np.full(size, 2, np.uint8))])
-        run.registry.put(0, 2, 7, 0, [(0, 1, np.full(size, 2, np.uint8))])  # of an incarnation that is none
-        assert (run.registry.message(0, 1) == 1).all()
+        run.registry.write_messages(SenderId(0), 0, 1, [Parcel(0, 1, np.full(size, 2, np.uint8))])
+        run.registry.write_messages(
+            SenderId(7), 0, 2, [Parcel(0, 1, np.full(size, 2, np.uint8))]
+        )  # of an incarnation that is none
+        assert (run.registry.read_message(0, 1) == 1).all()
 
     asyncio.run(scene())
 
 
 def test_meetings_under_way_at_the_end_do_not_count() -> None:
     async def scene() -> None:
-        run = Registered("optimizer=adpsgd", "topology=pairs", "stop.updates=1", backend=Meetings)
+        run = Registered("optimizer=adpsgd", "topology=pairs", "stop.updates=1")
         tasks = [asyncio.ensure_future(run.commit(worker, 1)) for worker in range(4)]
         await asyncio.sleep(0)
         turns = {task.result().turn.workers[0] for task in tasks if task.done()}
         assert turns
         for worker in sorted(turns):
-            assert run.registry.met(worker, 1, 0, 0).stop
+            assert run.registry.end_meeting(SenderId(), worker, 1).must_stop
         assert run.ended == Stop(Cause.UPDATES, "stop.updates=1 reached", "stop.updates=1")
-        assert sum([(await task).stop for task in tasks]) == 4 - len(turns)
-        assert len(run.control.news(0, 0)[0]) == 1
+        assert sum([(await task).must_stop for task in tasks]) == 4 - len(turns)
+        assert len(read_report(run.control).commits) == 1
 
     asyncio.run(scene())
 
 
 def test_messages_are_asked_of_those_that_have_them() -> None:
-    homes = {0: Home(0, "a", True), 1: Home(0, "a", True), 2: Home(2, "b", True), 3: Home(3, "c", False)}
-    homes |= {4: Home(3, "c", False)}
-    assert whereabouts(homes, 0, (0, 1, 2, 3), outlive=False) == {3: "c"}
-    assert whereabouts(homes, 3, (3, 4, 0, 2), outlive=False) == {0: "a", 2: "b"}
-    assert whereabouts(homes, 0, (0, 1, 2, 3), outlive=True) == {}
-    assert whereabouts(homes, 3, (3, 4, 0, 2), outlive=True) == dict.fromkeys((3, 4, 0, 2))
+    homes = {
+        0: WorkerHome(0, "a", True),
+        1: WorkerHome(0, "a", True),
+        2: WorkerHome(2, "b", True),
+        3: WorkerHome(3, "c", False),
+    }
+    homes |= {4: WorkerHome(3, "c", False)}
+    assert find_sources(homes, 0, (0, 1, 2, 3), at_registry=False) == {3: "c"}
+    assert find_sources(homes, 3, (3, 4, 0, 2), at_registry=False) == {0: "a", 2: "b"}
+    assert find_sources(homes, 0, (0, 1, 2, 3), at_registry=True) == {}
+    assert find_sources(homes, 3, (3, 4, 0, 2), at_registry=True) == dict.fromkeys((3, 4, 0, 2))

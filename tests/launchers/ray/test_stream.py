@@ -90,16 +90,16 @@ def test_a_connection_that_breaks_is_an_error(stream: Stream) -> None:
 
 
 def test_a_worker_goes_on_by_value_when_its_connection_breaks(slots: Slots, stream: Stream) -> None:
-    channel, wire = Channel(None), Wire(np.zeros(160, np.float32))
+    channel, wire = Channel(None, [1]), Wire(np.zeros(160, np.float32))
     channel.streams[1] = stream
     tree, payload = np.arange(160, dtype=np.float32), np.ones(640, np.uint8)
-    assert channel.lay(DOWN, wire, tree, 1, 1) is None
+    assert channel.write(DOWN, wire, tree, 1, 1) is None
     np.testing.assert_array_equal(wire.read(slots.get(DOWN, 1, 1)), tree)
-    assert channel.take(DOWN, 1, 1, None) is not None
+    assert channel.read(DOWN, 1, 1, None) is not None
     stream._connection.shutdown(socket.SHUT_RDWR)
-    packed = channel.lay(DOWN, wire, tree, 1, 2)
+    packed = channel.write(DOWN, wire, tree, 1, 2)
     assert packed is not None
     np.testing.assert_array_equal(wire.read(packed), tree)
-    assert not channel.reaches(1)
-    assert channel.take(DOWN, 1, 2, None) is None
-    assert channel.take(DOWN, 1, 2, payload) is payload
+    assert not channel.uses_slots(1)
+    assert channel.read(DOWN, 1, 2, None) is None
+    assert channel.read(DOWN, 1, 2, payload) is payload

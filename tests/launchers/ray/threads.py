@@ -74,10 +74,10 @@ def wait(references, num_returns=1, timeout=None):
 class Actor(Shared):
     """A `Host` with an event loop in a thread of its own."""
 
-    def __init__(self, host, variables, target, packed):
+    def __init__(self, host, variables, factory):
         super().__init__()
         self._loop, self._killed = asyncio.new_event_loop(), asyncio.Event()
-        self._host, self.dead = host({}, target, packed), False
+        self._host, self.dead = host({}, factory), False
         self.call, self.entrance = SimpleNamespace(remote=self._send), SimpleNamespace(remote=lambda node: put(None))
         self.thread = threading.Thread(target=self._serve, daemon=True)
         self.thread.start()

@@ -1,1 +1,1 @@
-"""What all exchange modes share: the controller, and the protocols that a mode implements."""
+"""What all exchange modes share: the parts of a server-side actor, and the base classes that a mode extends."""

@@ -6,6 +6,7 @@ from typing import Any
 import jax
 import numpy as np
 
+from distopt.launchers.ray.protocol import StateShapes
 from distopt.launchers.ray.transport.shared_memory import Wire
 from distopt.rules import Rounds
 from distopt.runs.checkpoints import wanted
@@ -14,7 +15,7 @@ from distopt.training.plan.experiment import Experiment
 from distopt.training.worker.state import LocalState, WorkerState
 
 
-def layout(experiment: Experiment) -> LocalState | WorkerState | tuple[()]:
+def layout(experiment: Experiment) -> StateShapes:
     """Return the shapes of what is kept of a worker; () if no worker would continue with it.
 
     Where workers exchange with neighbours nobody takes over what a lost one has left to do. Of one that does so in
@@ -39,7 +40,7 @@ class LocalStates:
     Two are kept of each worker, because its last commit may never be applied.
     """
 
-    def __init__(self, like: LocalState | tuple[()], workers: int) -> None:
+    def __init__(self, like: StateShapes, workers: int) -> None:
         self._like = like
         self._wire = Wire(like)
         self._held: list[dict[int, np.ndarray]] = [{} for _ in range(workers)]

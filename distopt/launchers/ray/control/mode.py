@@ -1,78 +1,96 @@
-"""The driver's side of an exchange mode. This class has one server-side actor; modes with several extend it."""
+"""The driver's side of an exchange mode. This class has one server; modes with several extend it."""
 
-from collections.abc import Callable, Sequence
-from typing import Any, NamedTuple
+from collections.abc import Sequence
+from typing import ClassVar, NamedTuple
 
 from distopt.launchers.ray.control.backend import Backend
 from distopt.launchers.ray.control.client import Client
-from distopt.launchers.ray.control.controller import Report
+from distopt.launchers.ray.hosts.calls import StartupWaiter
 from distopt.launchers.ray.hosts.host import Host, ServerHost
+from distopt.launchers.ray.protocol import JournalPosition, Report, ServerApi, ServerSetup, Snapshot, WorkerApi
+from distopt.launchers.ray.remote import Pending
+from distopt.records import Row
+from distopt.rules import Params
 from distopt.training.plan.experiment import Experiment
+
+
+class NodeMap(NamedTuple):
+    """The nodes of a cluster, by Ray's IDs."""
+
+    driver: str
+    of_workers: Sequence[str]  # by worker
+    alive: Sequence[str]
 
 
 class ServerSpec(NamedTuple):
     """A server-side actor to create."""
 
-    backend: Callable[..., Backend]
+    backend: type[Backend]
+    setup: ServerSetup
     node: str
     host: type[Host] = ServerHost
 
 
 class Mode:
-    """A run's server-side actors. The first one is on the driver's node, and decides when training ends.
+    """A run's servers as one. The first is on the driver's node, and decides when training ends.
 
-    Args:
-        experiment: the run.
-        ask: calls a method of an actor; raises `Lost`.
+    Its methods raise `Lost` if a server is gone.
     """
 
-    backend: type[Backend]
-    client: type[Client]
-    host: type[Host] = ServerHost
-    deadlocks = False  # whether the others may wait for each other for ever after a worker's loss
-    restarts = False  # whether a worker is replaced by restarting all actors from the last checkpoint
+    client: ClassVar[type[Client]]
+    deadlocks: ClassVar[bool] = False  # whether the others may wait for each other for ever after a worker's loss
+    restarts: ClassVar[bool] = False  # whether a worker is replaced by restarting all actors from the last checkpoint
 
-    def __init__(self, experiment: Experiment, ask: Callable[..., Any]) -> None:
-        self.experiment, self.ask = experiment, ask
-        self.actors: list[Any] = []
+    def __init__(self, experiment: Experiment, servers: Sequence[ServerApi]) -> None:
+        self.experiment = experiment
+        self.servers = servers
+        self.first_server = servers[0]
+        self.latest_update = 0  # that the first server has reported
+        self._position = JournalPosition()
 
-    def servers(self, here: str, workers: Sequence[str], nodes: Sequence[str]) -> list[ServerSpec]:
-        """Return the actors to create, given the driver's node, that of each worker, and all nodes."""
-        return [ServerSpec(self.backend, here, self.host)]
+    @classmethod
+    def plan_servers(cls, experiment: Experiment, setup: ServerSetup, nodes: NodeMap) -> list[ServerSpec]:
+        """Return the actors to create, given the setup of a single server."""
+        raise NotImplementedError
 
-    def first(self, method: str, *arguments: Any) -> Any:
-        """Call the first actor."""
-        return self.ask(self.actors[0], method, *arguments)
+    def connect_across_nodes(self, workers: Sequence[WorkerApi], waiter: StartupWaiter) -> None:
+        """Prepare the links between nodes. Workers probe theirs one after the other, so that each has them alone."""
+        for worker in workers:
+            waiter.gather([worker.probe_links.submit()])
 
-    def check(self) -> None:
-        """Raise `Lost` if an actor is gone."""
-        for actor in self.actors:
-            self.ask(actor, "open")
+    def ping_servers(self) -> None:
+        """Make sure that all servers are alive."""
+        for server in self.servers:
+            server.ping()
 
-    def news(self, seen: int, events: int, checkpointed: int) -> Report:
-        """Return what is new; see `Controller.news`."""
-        return self.first("news", seen, events, checkpointed)
-
-    def complete(self, report: Report) -> Report:
-        """Return a report of the first actor with what the others add to it."""
+    def fetch_report(self, checkpointed_update: int) -> Report:
+        """Return what is new since the last report, up to a checkpoint after the given update if there is one."""
+        report = self.first_server.fetch_report(self._position, checkpointed_update)
+        self._position = report.position
+        if report.commits:
+            self.latest_update = report.commits[-1]["update"]
         return report
 
-    def lose(self, workers: list[int], incarnation: int, reason: str) -> bool:
+    def lose_workers(self, workers: Sequence[int], incarnation: int, reason: str) -> bool:
         """Give up lost workers; return whether they leave work undone."""
-        return bool(self.first("lose", workers, incarnation, reason))
+        return self.first_server.lose_workers(workers, incarnation, reason)
 
-    def settled(self) -> bool:
-        """Return, once all workers have stopped, whether nothing is under way between the actors."""
+    def check_settled(self) -> bool:
+        """Return, once all workers have stopped, whether nothing is under way between the servers."""
         return True
 
     def close(self) -> int:
         """Take a last snapshot, and return the number of snapshots."""
-        return len(self.first("close"))
+        return len(self.first_server.close())
 
-    def snapshot(self, index: int) -> list[Any]:
-        """Return references to a snapshot, or to its shards."""
-        return [self.actors[0].call.remote("snapshot", index)]
+    def request_snapshot(self, index: int) -> list[Pending[Snapshot]]:
+        """Ask for a snapshot, or for its shards."""
+        return [self.first_server.fetch_snapshot.submit(index)]
 
-    def final(self) -> Any:
-        """Close, and return what is kept of the last snapshot."""
-        return self.first("final", self.close() - 1)
+    def fetch_center(self, index: int) -> Params:
+        """Return what `model.npz` holds of a snapshot."""
+        return self.first_server.fetch_center(index)
+
+    def describe(self) -> Row:
+        """Return what `run.json` says about the servers."""
+        return self.first_server.describe()

@@ -1,103 +1,90 @@
-"""How the driver calls actors: until they answer, or have been silent for too long."""
+"""How the driver waits for calls that take long: those of the start-up, and evaluations."""
 
 import time
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from typing import Any
 
 from distopt.errors import DistoptError
-from distopt.launchers.ray.hosts.liveness import PING_S, cause
+from distopt.launchers.ray.hosts.liveness import PING_S
+from distopt.launchers.ray.remote import ActorApi, Location, Pending, Result, wait_for_all
+from distopt.launchers.ray.transport.link import POLL_S, Lost, Reference, describe_failure
 from distopt.records import Interrupted
 
-POLL_S = 0.2
+STARTING = "the actors to start"
 
 
 class Stopped(DistoptError):
     """The user interrupted the run while the driver waited for an actor."""
 
 
-class Lost(DistoptError):
-    """An actor that is needed is gone."""
+class StartupWaiter:
+    """Waits for results before training begins. These calls are never repeated, since a failed start loses nothing.
 
-
-def call_all(actors: Sequence[Any], method: str, *arguments: Any) -> list[Any]:
-    """Call a method of several actors, and return references to the answers."""
-    return [actor.call.remote(method, *arguments) for actor in actors]
-
-
-class Calls:
-    """Calls of a run's actors.
-
-    Args:
-        ray: the module.
-        timeout: `launcher.timeout`.
-        interrupted: whether the user wants to stop.
+    Its methods raise DistoptError if an actor fails or `launcher.timeout` passes, and Stopped if the user interrupts.
     """
 
-    def __init__(self, ray: Any, timeout: float, interrupted: Interrupted) -> None:
-        self._ray, self._timeout, self._interrupted = ray, timeout, interrupted
+    def __init__(self, timeout_s: float, interrupted: Interrupted) -> None:
+        self._timeout_s = timeout_s
+        self._interrupted = interrupted
 
-    def wait(self, refs: Any, what: str = "the actors to start", busy: Sequence[Any] = ()) -> Any:
-        """Wait for results before training begins, at most `launcher.timeout` seconds or until an interrupt.
+    def gather(
+        self, calls: Iterable[Pending[Result]], purpose: str = STARTING, busy: Sequence[ActorApi] = ()
+    ) -> list[Result]:
+        """Return the results of some calls; see `resolve`."""
+        return self.resolve([call.reference for call in calls], purpose, busy)
 
-        The seconds count from when the `busy` actors, which compute the results, last all answered a ping.
-
-        Raises:
-            DistoptError: an actor failed, or did not answer in time.
-            Stopped: the user interrupted.
-        """
-        waited, pings = 0.0, list[Any]()
-        many = refs if isinstance(refs, list) else [refs]
-        from ray.exceptions import RayError
-
-        while True:
-            ready, pending = self._ray.wait(many, num_returns=len(many), timeout=POLL_S)
-            try:
-                values = [self._ray.get(ref) for ref in ready]
-            except RayError as error:
-                raise DistoptError(f"launcher: an actor failed: {cause(error)}") from None
-            if not pending:
-                return values if isinstance(refs, list) else values[0]
-            waited += POLL_S
-            if self._interrupted():
-                raise Stopped("interrupted")
-            if busy and not pings and waited > min(PING_S, self._timeout / 2):
-                pings = call_all(busy, "ping")
-            if pings and not self._ray.wait(pings, num_returns=len(pings), timeout=0)[1]:
-                waited, pings = 0.0, []
-            if waited > self._timeout:
-                raise DistoptError(f"launcher.timeout={self._timeout}: gave up waiting for {what}; see `ray status`")
-
-    def ask(self, actor: Any, method: str, *arguments: Any, until: Interrupted | None = None, begun: Any = None) -> Any:
-        """Call a method that may be repeated, until its answer arrives.
+    def resolve(self, references: list[Reference], purpose: str = STARTING, busy: Sequence[ActorApi] = ()) -> list[Any]:
+        """Return the values of some references.
 
         Args:
-            actor: whose method.
-            method: its name.
-            arguments: of the call.
-            until: wait longer than `launcher.timeout` as long as the actor answers pings, and this is false.
-            begun: the answer to come, if the call was made already.
-
-        Raises:
-            Lost: the actor is gone, or silent for `launcher.timeout` seconds.
-            Stopped: `until` became true.
+            references: to wait for.
+            purpose: completes the message "gave up waiting for".
+            busy: the actors that compute the values. The timeout starts anew whenever all of them answer a ping.
         """
-        from ray.exceptions import ActorUnavailableError, RayError
+        import ray
+        from ray.exceptions import RayError
 
-        deadline = time.monotonic() + self._timeout
+        silent_s = 0.0
+        pings: list[Pending[Location]] = []
         while True:
+            ready, missing = ray.wait(references, num_returns=len(references), timeout=POLL_S)
             try:
-                answer, begun = actor.call.remote(method, *arguments) if begun is None else begun, None
-                heard = time.monotonic()
-                while until and not self._ray.wait([answer], timeout=POLL_S)[0]:
-                    if until():
-                        raise Stopped("interrupted")
-                    if time.monotonic() - heard > self._timeout:
-                        self.ask(actor, "ping")
-                        heard = time.monotonic()
-                return self._ray.get(answer, timeout=self._timeout)
-            except ActorUnavailableError as error:  # an answer got lost
-                if time.monotonic() > deadline:
-                    raise Lost(cause(error)) from None
-                time.sleep(POLL_S)
+                values = [ray.get(reference) for reference in ready]
             except RayError as error:
-                raise Lost(cause(error)) from None
+                raise DistoptError(f"launcher: an actor failed: {describe_failure(error)}") from None
+            if not missing:
+                return values
+            if self._interrupted():
+                raise Stopped("interrupted")
+            silent_s += POLL_S
+            if not pings and silent_s > min(PING_S, self._timeout_s / 2):
+                pings = [actor.ping.submit() for actor in busy]
+            if pings and wait_for_all(pings, 0):
+                silent_s = 0.0
+                pings = []
+            if silent_s > self._timeout_s:
+                raise DistoptError(
+                    f"launcher.timeout={self._timeout_s}: gave up waiting for {purpose}; see `ray status`"
+                )
+
+
+def wait_while_alive(call: Pending[Result], actor: ActorApi, timeout_s: float, interrupted: Interrupted) -> Result:
+    """Return the result of a call, however long it takes, as long as the actor answers a ping every `timeout_s`.
+
+    Raises:
+        Lost: the actor failed, is gone or is silent.
+        Stopped: the user interrupted.
+    """
+    from ray.exceptions import RayError
+
+    last_answer = time.monotonic()
+    while not call.poll(POLL_S):
+        if interrupted():
+            raise Stopped("interrupted")
+        if time.monotonic() - last_answer > timeout_s:
+            actor.ping()
+            last_answer = time.monotonic()
+    try:
+        return call.get()
+    except RayError as error:
+        raise Lost(describe_failure(error)) from None

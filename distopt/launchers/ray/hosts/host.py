@@ -1,4 +1,4 @@
-"""A Ray actor that sets up its process before JAX is imported, then hosts an object.
+"""A Ray actor that sets up its process before JAX is imported, then hosts a `Service`.
 
 JAX reads its platform and thread count when it is imported. Ray's own way to set environment variables per actor starts
 a fresh process for each and takes seconds; this way uses a process that Ray has ready.
@@ -6,92 +6,77 @@ a fresh process for each and takes seconds; this way uses a process that Ray has
 
 import asyncio
 import gc
-import importlib
-import inspect
 import os
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from contextlib import suppress
-from operator import attrgetter
-from typing import Any
+from typing import NamedTuple
 
 from distopt import plugins
+from distopt.launchers.ray.remote import Service, Stored
+from distopt.launchers.ray.transport.direct import Address, Entrance
 from distopt.system import garbage, process
+from distopt.system.files.bundle import Bundle
+
+
+class ServiceFactory(NamedTuple):
+    """Makes the service of a host. Its parts are stored, since unpickling them may import JAX."""
+
+    constructor: Stored[Callable[[], Service]]
+    code: Stored[dict[str, Bundle]] | None = None  # the user's
+
+    def make_service(self) -> Service:
+        """Install the user's code, and return the service."""
+        plugins.receive(self.code.fetch() if self.code else {})  # first, as arguments may be objects of that code
+        constructor = self.constructor.fetch()
+        garbage.look_as_usual()  # before the service is made, which `vacate` must be able to collect
+        return constructor()
 
 
 class Host:
-    """Hosts an object made from `target` (`module:name`) and passes calls on to it.
+    """Passes remote calls on to a service. All calls run in one event loop.
 
-    Calls are coroutines of one thread: a plain method blocks the actor until it returns; a coroutine may wait while
-    other calls are served.
+    Args:
+        environment: the variables of the process.
+        factory: makes the service.
     """
 
-    def __init__(self, environment: Mapping[str, str], target: str, packed: list[Any]) -> None:
-        """Make the object.
-
-        Args:
-            environment: variables of the process.
-            target: what makes it.
-            packed: the arguments for that, see `packed`. Ray leaves references in lists alone, and to unpack the
-                arguments may import JAX.
-        """
+    def __init__(self, environment: Mapping[str, str], factory: ServiceFactory) -> None:
         os.environ["RAY_WARN_BLOCKING_GET_INSIDE_ASYNC"] = "0"  # an actor gets its arguments before it serves calls
         process.set_up(environment)
-        self._guest = _made(target, packed)
-        self._entrance: Any = None
+        self._service: Service | None = factory.make_service()
+        self._entrance: Entrance | None = None
 
     async def vacate(self) -> None:
-        """Drop the object and what it has begun, and free their memory."""
-        if self._guest is None:
+        """Drop the service and its tasks, and free their memory."""
+        if self._service is None:
             return
-        self._guest, begun = None, asyncio.all_tasks() - {asyncio.current_task()}
-        for task in begun:
+        self._service = None
+        tasks = asyncio.all_tasks() - {asyncio.current_task()}
+        for task in tasks:
             task.cancel()
-        await asyncio.gather(*begun, return_exceptions=True)
+        await asyncio.gather(*tasks, return_exceptions=True)
         gc.collect()
         process.hand_back_memory()
 
-    async def rehost(self, target: str, packed: list[Any]) -> None:
-        """Make the object of another run, after `vacate`."""
+    async def rehost(self, factory: ServiceFactory) -> None:
+        """Make the service of another run, after `vacate`."""
         process.forget_peak_memory()
-        self._guest = _made(target, packed)
+        self._service = factory.make_service()
 
-    async def call(self, method: str, *arguments: Any) -> Any:
-        """Call a method of the hosted object, or with a dotted name one of its parts."""
-        result = attrgetter(method)(self._guest)(*arguments)
-        return await result if inspect.isawaitable(result) else result
+    async def call(self, name: str, *arguments: object) -> object:
+        """Carry out a remote call."""
+        assert self._service is not None, "nobody calls a vacant host"
+        return await self._service.dispatch(name, *arguments)
 
-    async def entrance(self, node: str) -> Any:
-        """Return where the processes of a node reach `call` directly, a `direct.Address`; None: only over Ray."""
+    async def entrance(self, node: str) -> Address | None:
+        """Return where the processes of a node reach `call` directly; None: only over Ray."""
         import ray
-
-        from distopt.launchers.ray.transport.direct import Entrance
 
         if node != ray.get_runtime_context().get_node_id():
             return None
         with suppress(OSError):
             self._entrance = self._entrance or Entrance(self.call, asyncio.get_running_loop())
-        return self._entrance and self._entrance.address
-
-
-def packed(ray: Any, *arguments: Any, code: Any = None) -> list[Any]:
-    """Return arguments as `Host` takes them; `code` refers to the bundles of the user's code."""
-    return [ray.put(arguments), code]
-
-
-def _made(target: str, packed: list[Any]) -> Any:
-    module, _, name = target.partition(":")
-    plugins.receive(_unpacked(packed[1]) or {})  # first, as arguments may be objects of that code
-    arguments = [_unpacked(each) for each in _unpacked(packed[0])]
-    made = getattr(importlib.import_module(module), name)
-    garbage.look_as_usual()  # before the object is made, which `vacate` must be able to collect
-    return made(*arguments)
-
-
-def _unpacked(argument: Any) -> Any:
-    """Return what a reference stands for, anything else as it is."""
-    import ray
-
-    return ray.get(argument) if isinstance(argument, ray.ObjectRef) else argument
+        return self._entrance.address if self._entrance else None
 
 
 class ServerHost(Host):
@@ -115,7 +100,7 @@ class WorkerHost(Host):
 
 
 class EvaluatorHost(Host):
-    """Hosts a group without workers, which only evaluates."""
+    """Hosts an evaluator, which has no workers."""
 
 
 class TrialHost(Host):

@@ -3,6 +3,8 @@
 from collections.abc import Hashable, Mapping
 from typing import Any
 
+from distopt.launchers.ray.transport.link import Actor
+
 RUNS = 50  # that a set of actors hosts, as compiled programs stay in memory
 ANSWER_S = 10.0  # in which idle actors must answer
 
@@ -12,7 +14,7 @@ class Idle:
 
     def __init__(self, ray: Any) -> None:
         self._ray = ray
-        self._actors: dict[Hashable, list[Any]] = {}
+        self._actors: dict[Hashable, list[Actor]] = {}
         self._places: Any = None
         self._layout: Hashable = None
         self._runs = 0
@@ -24,11 +26,11 @@ class Idle:
         places, self._places, self._layout = self._places, None, None
         return places
 
-    def take(self, key: Hashable) -> Any:
+    def take(self, key: Hashable) -> Actor | None:
         """Hand out an actor; None if there is no such one."""
         return self._actors[key].pop() if self._actors.get(key) else None
 
-    def keep(self, layout: Hashable, places: Any, actors: Mapping[Any, Hashable]) -> None:
+    def keep(self, layout: Hashable, places: Any, actors: Mapping[Actor, Hashable]) -> None:
         """Take back the placement group and the actors of a run that has ended without a fault."""
         self._layout, self._places, self._runs = layout, places, self._runs + 1
         for actor, key in actors.items():
@@ -46,7 +48,7 @@ class Idle:
             remove_placement_group(self._places)
         self._actors, self._places, self._layout, self._runs = {}, None, None, 0
 
-    def _every(self) -> list[Any]:
+    def _every(self) -> list[Actor]:
         return [actor for same in self._actors.values() for actor in same]
 
     def _vacate(self) -> bool:

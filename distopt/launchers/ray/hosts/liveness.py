@@ -1,162 +1,157 @@
-"""Which worker actors are training, and which are gone or have been silent for too long."""
+"""Failure detection: which worker actors are training, and which are gone or have been silent for too long."""
 
 import os
 import signal
 import time
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from contextlib import suppress
-from dataclasses import dataclass, field
-from typing import Any
+from dataclasses import dataclass
+from typing import NamedTuple
 
-from distopt.system import model_errors
+from distopt.launchers.ray.protocol import WorkerApi
+from distopt.launchers.ray.remote import Location, Pending, wait_for_all
+from distopt.launchers.ray.transport.link import describe_failure
 
 PING_S = 1.0
 
 
-@dataclass
-class Group:
-    """A worker actor as its driver knows it. The leader of a team stands for all its actors: they are lost together."""
+class ActorTeam(NamedTuple):
+    """The actor that hosts some workers, or the actors that share one worker. They are lost together."""
 
-    actor: Any
-    hosted: list[int]
-    call: tuple[Any, ...]  # method and arguments that start its training; repeated if the answer gets lost
+    actors: Sequence[WorkerApi]  # the leader first
+    workers: list[int]
     incarnation: int = 0
-    training: Any = None  # reference to the answer of that call, which comes when training ends
-    ping: Any = None  # reference to the answer of a ping
-    asked: float = 0.0  # when the first ping was sent since it last answered
-    pid: int | None = None  # its process, if that is on this machine
-    followers: list["Group"] = field(default_factory=list)
-
-    @property
-    def members(self) -> list["Group"]:
-        """Return itself and its followers."""
-        return [self, *self.followers]
-
-    def train(self) -> None:
-        """Start its training, or ask again for the end of it."""
-        self.training = self.actor.call.remote(*self.call)
 
     @property
     def name(self) -> str:
-        """Return which workers it hosts."""
-        return f"workers {', '.join(map(str, self.hosted))}"
+        """Its workers, for messages."""
+        return f"workers {', '.join(map(str, self.workers))}"
 
 
-def make_group(team: Sequence[Any], hosted: list[int], call: tuple[Any, ...], incarnation: int = 0) -> Group:
-    """Return the group of the first of some actors, with the others as its followers."""
-    leader, *followers = (Group(actor, hosted, call, incarnation) for actor in team)
-    leader.followers = followers
-    return leader
+class Failure(NamedTuple):
+    """Why an actor no longer trains."""
+
+    reason: str
+    is_own_error: bool = False  # whether it raised an error itself, which a replacement would raise again
 
 
-class Attendance:
-    """The worker actors that are training."""
+@dataclass
+class WatchedActor:
+    """What the driver knows of a worker actor."""
 
-    def __init__(self, ray: Any, timeout: float) -> None:
-        self._ray = ray
-        self._timeout = timeout
-        self._here = ray.get_runtime_context().get_node_id()
-        self.groups: list[Group] = []
+    handle: WorkerApi
+    training: Pending[None] | None  # None once it has ended
+    ping: Pending[Location] | None = None
+    pinged_at: float = 0.0  # when the first ping was sent since it last answered
+    pid: int | None = None  # of its process, if that is on this machine
 
-    def enter(self, group: Group) -> None:
-        """Start a group's training, and watch the group."""
-        for member in group.members:
-            member.train()
-        self.groups.append(group)
+    def kill_process(self) -> None:
+        """Kill its process: Ray only asks an actor to end, and a suspended process does not react."""
+        if self.pid is not None:
+            with suppress(ProcessLookupError):
+                os.kill(self.pid, signal.SIGKILL)
 
-    def dismiss(self) -> None:
-        """Kill all groups that still train; `look` then tells that they are lost."""
-        for group in self.groups:
-            self._ray.kill(group.actor)
 
-    def look(self, wait_s: float) -> list[tuple[Group, str, bool]]:
-        """Wait up to `wait_s` seconds; return the lost groups, why, and whether they raised the error themselves."""
-        ends = [member.training for group in self.groups for member in group.members if member.training is not None]
-        ready = set(self._ray.wait(ends, num_returns=len(ends), timeout=wait_s)[0]) if ends else set()
-        gone = []
-        for group in list(self.groups):
-            reason, own = self._find_failure(group, ready)
-            if reason is not None:
-                gone.append((group, reason, own))
-                for member in group.members:
-                    self._ray.kill(member.actor)
-            if reason is not None or all(member.training is None for member in group.members):
-                self.groups.remove(group)
-        return gone
+class WorkerMonitor:
+    """Watches the teams that are training.
 
-    def _find_failure(self, group: Group, ready: set[Any]) -> tuple[str | None, bool]:
-        """Return why a group failed and whether it raised that itself; None if it has not."""
-        for member in group.members:
-            reason, own = self._end(member) if member.training in ready else (None, False)
-            if member.training is not None and reason is None and (reason := self._silence(member)):
-                _kill(member)
-            if reason is not None:
-                others = [other for other in group.members if other is not member]
-                loss = self._call_roll(others) if own else None
-                for other in others:  # one may be suspended, which has ended this member
-                    _kill(other)
-                return (loss, False) if loss else (reason, own)
-        return None, False
+    Args:
+        node: the driver's.
+        timeout_s: `launcher.timeout`, after which a silent actor counts as lost.
+    """
 
-    def _call_roll(self, members: Sequence[Group]) -> str | None:
-        """Return why one of some actors is lost, or None. An error of their team is then only a consequence."""
-        from ray.exceptions import RayError
+    def __init__(self, node: str, timeout_s: float) -> None:
+        self._node = node
+        self._timeout_s = timeout_s
+        self._silence = Failure(f"silent for launcher.timeout={timeout_s:g} seconds")
+        self._watched: list[tuple[ActorTeam, list[WatchedActor]]] = []
 
-        for member in members:
-            try:
-                self._ray.get(member.actor.call.remote("ping"), timeout=self._timeout)
-            except TimeoutError:
-                return f"silent for launcher.timeout={self._timeout:g} seconds"
-            except RayError as error:
-                return cause(error)
+    @property
+    def is_anyone_training(self) -> bool:
+        """Whether some team has neither finished nor failed."""
+        return bool(self._watched)
+
+    def start_team(self, team: ActorTeam, train: Callable[[WorkerApi], Pending[None]]) -> None:
+        """Send each actor of a team the call that trains, and watch them."""
+        self._watched.append((team, [WatchedActor(actor, train(actor)) for actor in team.actors]))
+
+    def kill_all(self) -> None:
+        """Kill the teams that still train; `collect_failures` then reports them."""
+        for team, _ in self._watched:
+            team.actors[0].kill()
+
+    def collect_failures(self, wait_s: float) -> list[tuple[ActorTeam, Failure]]:
+        """Wait up to `wait_s` for the end of training; kill and return the teams that have failed."""
+        wait_for_all((actor.training for _, actors in self._watched for actor in actors if actor.training), wait_s)
+        failures = []
+        still_training = []
+        for team, actors in self._watched:
+            if failure := self._check_team(actors):
+                failures.append((team, failure))
+                for actor in team.actors:
+                    actor.kill()
+            elif any(actor.training for actor in actors):
+                still_training.append((team, actors))
+        self._watched = still_training
+        return failures
+
+    def _check_team(self, actors: Sequence[WatchedActor]) -> Failure | None:
+        for actor in actors:
+            failure = self._check_training(actor) or self._check_silence(actor)
+            if failure is None:
+                continue
+            others = [other for other in actors if other is not actor]
+            if failure.is_own_error:  # it may only follow from the loss of another actor
+                failure = self._find_lost_actor(others) or failure
+            for other in others:  # one of them may be suspended
+                other.kill_process()
+            return failure
         return None
 
-    def _end(self, group: Group) -> tuple[str | None, bool]:
-        """Return why a group failed and whether it raised that itself; None if it is done, or if an answer got lost."""
-        from ray.exceptions import ActorUnavailableError, RayError, RayTaskError
+    def _check_training(self, actor: WatchedActor) -> Failure | None:
+        """Note whether an actor has finished training, and return its failure if it has one."""
+        from ray.exceptions import RayError, RayTaskError
 
+        if actor.training is None or not actor.training.poll():
+            return None
         try:
-            self._ray.get(group.training)
-            group.training = None
-        except ActorUnavailableError:  # it may still train: ask again; a lost one will be silent
-            group.train()
+            actor.training.get()
         except RayError as error:
-            return cause(error), isinstance(error, RayTaskError)
-        return None, False
-
-    def _silence(self, group: Group) -> str | None:
-        """Ping a group every `PING_S` seconds; return why it counts as lost, None if it does not."""
-        from ray.exceptions import RayError
-
-        now = time.monotonic()
-        if group.ping is not None and self._ray.wait([group.ping], timeout=0)[0]:
-            try:
-                node, pid = self._ray.get(group.ping)
-                group.ping, group.pid = None, pid if node == self._here else None
-            except RayError:  # no answer: `asked` stays
-                group.ping = group.actor.call.remote("ping")
-        if group.ping is None and now - group.asked > PING_S:
-            group.ping, group.asked = group.actor.call.remote("ping"), now
-        if group.ping is not None and now - group.asked > self._timeout:  # the driver may have been busy itself
-            return f"silent for launcher.timeout={self._timeout:g} seconds"
+            return Failure(describe_failure(error), is_own_error=isinstance(error, RayTaskError))
+        actor.training = None
         return None
 
+    def _check_silence(self, actor: WatchedActor) -> Failure | None:
+        """Ping a training actor every `PING_S` seconds, and kill it once it has been silent for too long."""
+        from ray.exceptions import RayError
 
-def _kill(group: Group) -> None:
-    """Kill the process of a silent group: Ray only asks an actor to end, and a suspended process does not react."""
-    if group.pid is not None:
-        with suppress(ProcessLookupError):
-            os.kill(group.pid, signal.SIGKILL)
+        if actor.training is None:
+            return None
+        now = time.monotonic()
+        if actor.ping is not None and actor.ping.poll():
+            try:
+                location = actor.ping.get()
+                actor.pid = location.pid if location.node == self._node else None
+                actor.ping = None
+            except RayError:  # this is no answer, so `pinged_at` stays
+                actor.ping = actor.handle.ping.submit()
+        if actor.ping is None and now - actor.pinged_at > PING_S:
+            actor.ping = actor.handle.ping.submit()
+            actor.pinged_at = now
+        if actor.ping is None or now - actor.pinged_at <= self._timeout_s:
+            return None
+        actor.kill_process()
+        return self._silence
 
+    def _find_lost_actor(self, actors: Sequence[WatchedActor]) -> Failure | None:
+        """Ping some actors, and return the failure of the first one that does not answer."""
+        from ray.exceptions import RayError
 
-def cause(error: Exception) -> str:
-    """Return the line of an actor's error that says what happened; of an error in the user's model, its traceback."""
-    found = getattr(error, "cause", None) or error
-    if message := model_errors.describe_error(found):
-        return message
-    lines = [line.rstrip() for line in str(found).splitlines() if line.strip()]
-    traced = [i for i, line in enumerate(lines) if line.startswith("  File ")]
-    if traced:  # the actor could not be made, and this is the text of its traceback: the error is below it
-        return next((line for line in lines[traced[-1] :] if not line.startswith(" ")), lines[0])
-    lines = [line.strip() for line in lines]
-    return f"{type(found).__name__}: {lines[0] if lines else ''}"
+        for actor in actors:
+            try:
+                actor.handle.ping.submit().get(self._timeout_s)
+            except TimeoutError:
+                return self._silence
+            except RayError as error:
+                return Failure(describe_failure(error))
+        return None

@@ -23,9 +23,10 @@ import numpy as np
 
 from distopt.errors import DistoptError
 from distopt.launchers.ray.hosts import local_cluster, nodes
-from distopt.launchers.ray.hosts.host import Host, packed
-from distopt.launchers.ray.hosts.liveness import cause
+from distopt.launchers.ray.hosts.host import Host, ServiceFactory
+from distopt.launchers.ray.remote import ActorApi, Pending, Result, Service, Stored, remote_call, serves
 from distopt.launchers.ray.transport.collective import AXIS, Group, place
+from distopt.launchers.ray.transport.link import Link, describe_failure
 from distopt.runs.provenance import cores
 from distopt.system.gpus import build_environment
 
@@ -56,18 +57,37 @@ def _mirrored(forth: list[Step]) -> list[Step]:
     return [[(target, source) for source, target in step] for step in reversed(forth)]
 
 
-class Member:
+class MemberApi(ActorApi):
+    """The calls of one of the measured processes."""
+
+    @remote_call
+    def find_address(self, host: str) -> str:
+        """Return a free address of a host, where all processes can meet."""
+
+    @remote_call
+    def join(self, address: str, rank: int, size: int) -> None:
+        """Meet the other processes."""
+
+    @remote_call
+    def time_rounds(self, pattern: str, count: int, number: int) -> float:
+        """Return the least seconds of `number` rounds with a message of `count` numbers."""
+
+
+class Member(Service):
     """One of the processes, in an actor of its own."""
 
-    def place(self, host: str) -> str:
+    @serves(MemberApi.find_address)
+    def find_address(self, host: str) -> str:
         """Return where all can meet, if this is the first one."""
         return place(host)
 
+    @serves(MemberApi.join)
     def join(self, address: str, rank: int, size: int) -> None:
         """Meet the others."""
         self._group = Group(address, rank, size, timeout=ANSWER_S)
 
-    def rounds(self, pattern: str, count: int, number: int) -> float:
+    @serves(MemberApi.time_rounds)
+    def time_rounds(self, pattern: str, count: int, number: int) -> float:
         """Let a message of `count` numbers go some rounds; return the least seconds of one, as seen from here."""
         message, one = (np.ones(n, np.float32) for n in (count, 1))
         if pattern == "all-reduce":
@@ -122,21 +142,22 @@ def measure(address: str | None, processes: int) -> tuple[int, dict[str, list[tu
             return len(members), _measured(ray, members, places[0]["NodeManagerAddress"])
         finally:
             for member in members:
-                ray.kill(member)
+                member.kill()
 
 
-def _member(ray: Any, node: Mapping[str, Any]) -> Any:
+def _member(ray: Any, node: Mapping[str, Any]) -> MemberApi:
     from ray.util.scheduling_strategies import NodeAffinitySchedulingStrategy
 
     there = NodeAffinitySchedulingStrategy(node["NodeID"], soft=False)
     options = {"num_cpus": 0, "max_restarts": 0, "scheduling_strategy": there}
-    return ray.remote(Host).options(**options).remote(build_environment(1, 0), f"{__name__}:Member", packed(ray))
+    actor = ray.remote(Host).options(**options).remote(build_environment(1, 0), ServiceFactory(Stored(Member)))
+    return MemberApi(Link(actor))
 
 
-def _measured(ray: Any, members: list[Any], host: str) -> dict[str, list[tuple[int, float]]]:
+def _measured(ray: Any, members: list[MemberApi], host: str) -> dict[str, list[tuple[int, float]]]:
     """Let processes meet at the first one, on `host`; measure each pattern with every size that is not too slow."""
-    (meeting,) = _answers(ray, [members[0].call.remote("place", host)])
-    _answers(ray, [member.call.remote("join", meeting, rank, len(members)) for rank, member in enumerate(members)])
+    (meeting,) = _answers(ray, [members[0].find_address.submit(host)])
+    _answers(ray, [member.join.submit(meeting, rank, len(members)) for rank, member in enumerate(members)])
     found: dict[str, list[tuple[int, float]]] = {}
     for pattern in PATTERNS:
         times: list[tuple[int, float]] = []
@@ -145,20 +166,20 @@ def _measured(ray: Any, members: list[Any], host: str) -> dict[str, list[tuple[i
             if expected > LONGEST_S:
                 break
             number = round(min(ROUNDS, max(1, SPENT_S / max(expected, 1e-3))))
-            refs = [member.call.remote("rounds", pattern, count, number) for member in members]
-            times.append((BYTES * count, _answers(ray, refs)[0]))
+            calls = [member.time_rounds.submit(pattern, count, number) for member in members]
+            times.append((BYTES * count, _answers(ray, calls)[0]))
         answer = 0.0 if pattern == "all-reduce" else min(seconds for _, seconds in times) / 2
         found[pattern] = [(size, seconds - answer) for size, seconds in times]
     return found
 
 
-def _answers(ray: Any, refs: list[Any]) -> list[Any]:
+def _answers(ray: Any, calls: list[Pending[Result]]) -> list[Result]:
     """Return what processes answer; raises DistoptError if one does not."""
     from ray.exceptions import GetTimeoutError, RayError
 
     try:
-        return ray.get(refs, timeout=ANSWER_S)
+        return ray.get([call.reference for call in calls], timeout=ANSWER_S)
     except GetTimeoutError:
         raise DistoptError(f"processes could not reach each other for {ANSWER_S} seconds; is a link down?") from None
     except RayError as error:
-        raise DistoptError(f"a process failed: {cause(error)}") from None
+        raise DistoptError(f"a process failed: {describe_failure(error)}") from None

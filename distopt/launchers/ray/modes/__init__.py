@@ -1,4 +1,7 @@
-"""The exchange modes, a folder each: a `Mode` for the driver, a `Backend` for its actors, a `Client` for workers."""
+"""The exchange modes. Each folder has a `Mode` for the driver, a `Backend` for servers, a `Client` for workers.
+
+Its `protocol.py` declares the remote calls between them.
+"""
 
 from distopt.launchers.ray.control.mode import Mode
 from distopt.launchers.ray.modes.allreduce import AllReduce

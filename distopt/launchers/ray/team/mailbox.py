@@ -10,9 +10,21 @@ from collections import Counter
 from concurrent.futures import Future
 from typing import Any
 
-from distopt.launchers.ray.transport.link import Link
+from distopt.launchers.ray.remote import Handle, remote_call, serves
 
 Queue = tuple[str, int]  # topic, and rank of the follower
+
+
+class MailboxApi(Handle):
+    """The calls that followers make of their leader. Each queue numbers its messages from 0."""
+
+    @remote_call
+    def fetch(self, queue: Queue, number: int) -> Any:
+        """Wait for one of the leader's messages."""
+
+    @remote_call
+    def deliver(self, queue: Queue, number: int, message: Any) -> None:
+        """Give the leader a message."""
 
 
 class Mailbox:
@@ -38,11 +50,13 @@ class Mailbox:
         self._drop_slot(queue, number)
         return message
 
+    @serves(MailboxApi.fetch)
     async def fetch(self, queue: Queue, number: int) -> Any:
         """Answer a follower with one of the leader's messages. It has the one before, which is dropped."""
         self._drop_slot(queue, number - 1)
         return await asyncio.shield(asyncio.wrap_future(self._find_slot(queue, number)))
 
+    @serves(MailboxApi.deliver)
     def deliver(self, queue: Queue, number: int, message: Any) -> None:
         """Take a follower's message, unless it has arrived before."""
         if number >= self._counts[queue] and not (slot := self._find_slot(queue, number)).done():
@@ -60,17 +74,18 @@ class Mailbox:
 class RemoteMailbox:
     """A follower's end."""
 
-    def __init__(self, link: Link, rank: int) -> None:
-        self._link, self._rank = link, rank
+    def __init__(self, leader: MailboxApi, rank: int) -> None:
+        self._leader = leader
+        self._rank = rank
         self._counts: Counter[str] = Counter()
 
     def send(self, topic: str, message: Any) -> None:
         """Send the leader a message."""
-        self._link("team.mailbox.deliver", (topic, self._rank), self._counts[topic], message)
+        self._leader.deliver((topic, self._rank), self._counts[topic], message)
         self._counts[topic] += 1
 
     def receive(self, topic: str) -> Any:
         """Wait for the leader's next message."""
-        message = self._link("team.mailbox.fetch", (topic, self._rank), self._counts[topic])
+        message = self._leader.fetch((topic, self._rank), self._counts[topic])
         self._counts[topic] += 1
         return message

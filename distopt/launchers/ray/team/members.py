@@ -8,10 +8,10 @@ from typing import Any, NamedTuple
 import jax
 
 from distopt.launchers.ray.team import spanning
-from distopt.launchers.ray.team.mailbox import Mailbox, RemoteMailbox
+from distopt.launchers.ray.team.mailbox import Mailbox, MailboxApi, RemoteMailbox
 from distopt.launchers.ray.team.turns import FollowingTurns, LeadingTurns
 from distopt.launchers.ray.transport import collective
-from distopt.launchers.ray.transport.link import Link
+from distopt.launchers.ray.transport.link import Actor, Link
 from distopt.rules import Params
 from distopt.training.plan.experiment import Experiment
 from distopt.training.worker.devices import Devices
@@ -28,7 +28,7 @@ class Membership(NamedTuple):
 
     size: int = 1
     rank: int = 0
-    leader: Any = None  # the leader's actor, for followers
+    leader: Actor | None = None  # the leader's actor, for followers
 
 
 class Solo:
@@ -151,8 +151,9 @@ class Follower(Member):
 
     def __init__(self, membership: Membership) -> None:
         super().__init__(membership)
+        assert membership.leader is not None, "a leader is created before its followers"
         self._link = Link(membership.leader)
-        self._mailbox = RemoteMailbox(self._link, self.rank)
+        self._mailbox = RemoteMailbox(MailboxApi(self._link), self.rank)
 
     def join(self, config: Mapping[str, Any]) -> None:
         """Connect to the leader, and start JAX's distributed runtime."""

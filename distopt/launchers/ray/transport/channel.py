@@ -1,8 +1,8 @@
-"""How a process's workers and the server hand each other messages: in shared memory, over streams, or by value."""
+"""How arrays travel between a process's workers and one server: in shared memory, over streams, or by value."""
 
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 import numpy as np
 
@@ -15,46 +15,55 @@ class Endpoint(NamedTuple):
     """Where a server's slots are."""
 
     node: str
-    path: Files | None  # for processes of that node; None: it has none
-    address: Address | None  # for the others; None: they send by value
+    files: Files | None = None  # for processes of that node; None: it has no slots
+    address: Address | None = None  # for the others; None: they send by value
 
 
 class Channel:
-    """A `Link` for calls, and where arrays lie: in the server's slots on this node, or in those of a stream.
+    """The way to one server: a link for calls, and the server's slots or streams to them for arrays.
 
-    Without either, or once a stream has broken, messages travel by value.
+    Until `attach`, and once a stream has broken, arrays travel by value in the calls.
+
+    Args:
+        link: to the server.
+        workers: of this process that use the server.
+        slot_sizes: of one worker, by the kind of slot.
     """
 
-    def __init__(self, link: Link) -> None:
+    def __init__(self, link: Link, workers: Sequence[int], slot_sizes: Sequence[int] = ()) -> None:
         self.link = link
+        self.workers = workers
         self.slots: Slots | None = None
         self.streams: dict[int, Stream] = {}  # by worker
-        self.line: Mapping[str, Any] | None = None  # what was measured of the line to the server
+        self.transfer_times: Mapping[str, list[list[float]]] | None = None  # see `Stream.probe`
+        self._slot_sizes = slot_sizes
 
-    def attach(self, at: Endpoint, workers: int, own: Sequence[int], sizes: Sequence[int], timeout: float) -> None:
+    def attach(self, endpoint: Endpoint, all_workers: int, timeout_s: float) -> None:
         """Open the slots of all workers if they are on this node, else try a stream for each of this process's own."""
         import ray
 
-        if at.path and at.node == ray.get_runtime_context().get_node_id():
-            self.slots = Slots(at.path, workers, *sizes)
-        elif at.address is not None:
+        if endpoint.files and endpoint.node == ray.get_runtime_context().get_node_id():
+            self.slots = Slots(endpoint.files, all_workers, *self._slot_sizes)
+        elif endpoint.address is not None:
             with suppress(OSError):
-                self.streams |= {worker: Stream(at.address, worker, sizes, timeout) for worker in own}
+                self.streams = {
+                    worker: Stream(endpoint.address, worker, self._slot_sizes, timeout_s) for worker in self.workers
+                }
 
     def probe(self) -> None:
-        """Measure the line to the server with parts of messages each way, if there are streams."""
+        """Measure the link to the server in both directions, if there are streams."""
         for worker, stream in list(self.streams.items()):
             try:
-                self.line = stream.probe()
+                self.transfer_times = stream.probe()
             except OSError:
-                self._give_up(worker)
+                self._close_stream(worker)
 
-    def reaches(self, worker: int) -> bool:
-        """Return whether a worker's messages go through slots."""
+    def uses_slots(self, worker: int) -> bool:
+        """Return whether a worker's arrays go through the server's slots, and not by value."""
         return self.slots is not None or worker in self.streams
 
-    def lay(self, kind: int, wire: Wire, tree: Any, worker: int, sequence: int) -> np.ndarray | None:
-        """Lay something into the server's slot; return it if it must travel by value."""
+    def write(self, kind: int, wire: Wire, tree: object, worker: int, sequence: int) -> np.ndarray | None:
+        """Write a tree into the server's slot; return it as a buffer if it must travel by value."""
         if kind == KEPT and not wire.payload_bytes:
             return None
         if self.slots:
@@ -66,15 +75,15 @@ class Channel:
                 stream.send(kind, sequence, written, wire.buffer_bytes)
                 return None
             except OSError:
-                self._give_up(worker)
+                self._close_stream(worker)
         return wire.pack(tree)
 
-    def take(
+    def read(
         self, kind: int, worker: int, sequence: int, payload: np.ndarray | None, size: int | None = None
     ) -> np.ndarray | None:
-        """Return what the server has laid into a slot, or sent by value; None: it is to be asked for by value.
+        """Return what the server has written into a slot, or the `payload` that it sent by value.
 
-        With a `size`, a stream fetches only so many bytes.
+        With a `size`, a stream fetches only so many bytes. None means that it must be asked for again, by value.
         """
         if self.slots:
             return self.slots.get(kind, worker, sequence)
@@ -82,8 +91,8 @@ class Channel:
             try:
                 return stream.fetch(kind, sequence, size)
             except OSError:
-                self._give_up(worker)
+                self._close_stream(worker)
         return payload
 
-    def _give_up(self, worker: int) -> None:
+    def _close_stream(self, worker: int) -> None:
         self.streams.pop(worker).close()

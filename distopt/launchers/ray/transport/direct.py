@@ -19,6 +19,7 @@ from typing import Any, NamedTuple
 
 KEY_BYTES = 32
 LENGTH = struct.Struct("<Q")  # before each message
+GREETING = ""  # the name of a call that the entrance answers itself
 BUFFER = 2**22  # bytes that are read ahead of the event loop's task
 
 
@@ -70,7 +71,8 @@ class Entrance:
     async def _answer(self, message: bytes) -> bytes:
         try:
             method, arguments = pickle.loads(message)
-            return _framed((True, await self._call(method, *arguments)))
+            result = None if method == GREETING else await self._call(method, *arguments)
+            return _framed((True, result))
         except Exception as error:  # told as text: not every error can be sent
             return _framed((False, (f"{type(error).__name__}: {error}", traceback.format_exc())))
 
@@ -111,11 +113,11 @@ class Caller:
         self._idle: deque[Connection] = deque()
 
     def connect(self, count: int) -> None:
-        """Open connections for so many simultaneous calls, and ping the actor on each; raises Broken.
+        """Open connections for so many simultaneous calls, and wait until each is accepted; raises Broken.
 
         A busy event loop accepts about one connection per pass over the open ones, so a late one waits long.
         """
-        for connection in [self.send("ping") for _ in range(count)]:
+        for connection in [self.send(GREETING) for _ in range(count)]:
             self.receive(connection)
 
     def send(self, method: str, *arguments: Any) -> Connection | None:

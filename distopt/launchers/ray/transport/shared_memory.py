@@ -112,6 +112,11 @@ class _RoundWire(Wire):
         return restore_undue(super().read(buffer), self._whole)
 
 
+def make_zeros(shapes: Any) -> Any:
+    """Return a pytree of zeros with some shapes, for which programs are compiled."""
+    return jax.tree.map(lambda leaf: jnp.zeros(leaf.shape, leaf.dtype), shapes)
+
+
 def nearby(tree: Any, platform: str = "cpu") -> Any:
     """Return arrays of which NumPy can take views: those of a GPU are on their way into pinned memory, all at once.
 

@@ -7,13 +7,14 @@ from queue import SimpleQueue
 from types import SimpleNamespace
 
 import pytest
-from ray.exceptions import ActorDiedError, GetTimeoutError, RayTaskError
+from ray.exceptions import ActorDiedError, RayTaskError
 
 from distopt.launchers.ray.control.client import Ended
-from distopt.launchers.ray.hosts.liveness import Attendance, make_group
+from distopt.launchers.ray.remote import Location
 from distopt.launchers.ray.team.mailbox import Mailbox, RemoteMailbox
 from distopt.launchers.ray.team.members import DECISIONS, REPLIES, TURNS, Follower, Leader, Membership
 from distopt.launchers.ray.team.turns import FollowingTurns
+from tests.launchers.ray.fake_actors import FakeActor, replace_ray, watch_teams
 
 RAISED = RayTaskError("train", "ValueError: gloo", ValueError("gloo"))
 
@@ -33,14 +34,14 @@ def test_repeated_calls_of_followers_take_effect_once():
 
 @pytest.mark.parametrize("topic", [DECISIONS, REPLIES])
 def test_the_end_of_training_reaches_a_follower_after_what_was_sent_before(topic):
-    leader, follower = Leader(Membership(2, 0)), Follower(Membership(2, 1))
+    leader, follower = Leader(Membership(2, 0)), Follower(Membership(2, 1, FakeActor()))
     leader.broadcast(topic, "decision")
     leader.end(Ended())
 
-    def fetch(method, *arguments):
+    def fetch(*arguments):
         return asyncio.run(asyncio.wait_for(leader.mailbox.fetch(*arguments), 5))
 
-    follower._mailbox = RemoteMailbox(fetch, 1)
+    follower._mailbox = RemoteMailbox(SimpleNamespace(fetch=fetch), 1)
     assert follower.broadcast(topic, None) == "decision"
     with pytest.raises(Ended):
         follower.broadcast(topic, None)
@@ -85,68 +86,32 @@ def test_a_follower_starts_programs_in_the_leaders_order():
     assert order == ["first", "window", "second", "window", "last"]
 
 
-class Actor:
-    """Its references are pairs of itself and a method; an answer is a value, an error, or missing."""
-
-    def __init__(self, **answers):
-        self.answers, self.call = answers, self
-
-    def remote(self, method):
-        return self, method
-
-
-class Ray:
-    def __init__(self):
-        self.killed = []
-
-    def get_runtime_context(self):
-        return self
-
-    def get_node_id(self):
-        return "here"
-
-    def wait(self, references, **_):
-        return [(actor, method) for actor, method in references if method in actor.answers], []
-
-    def get(self, reference, timeout=None):
-        actor, method = reference
-        answer = actor.answers.get(method, GetTimeoutError())
-        if isinstance(answer, Exception):
-            raise answer
-        return answer
-
-    def kill(self, actor):
-        self.killed.append(actor)
-
-
 @pytest.mark.parametrize(
     ("leader", "follower", "reason", "own"),
     [
         ({}, {"train": ActorDiedError()}, "ActorDiedError", False),
         ({"train": RAISED}, {"ping": ActorDiedError()}, "ActorDiedError", False),
         ({"train": RAISED}, {}, "silent for launcher.timeout=60", False),
-        ({"train": RAISED}, {"ping": ("here", 2)}, "ValueError: gloo", True),
-        ({"ping": ("there", 1)}, {"train": RAISED}, "ValueError: gloo", True),
+        ({"train": RAISED}, {"ping": Location("here", 2)}, "ValueError: gloo", True),
+        ({"ping": Location("there", 1)}, {"train": RAISED}, "ValueError: gloo", True),
     ],
 )
-def test_an_error_of_a_team_is_a_loss_if_another_of_its_actors_is_gone(leader, follower, reason, own):
-    ray, team = Ray(), [Actor(**leader), Actor(**follower)]
-    attendance = Attendance(ray, 60)
-    attendance.enter(make_group(team, [3], ("train",)))
-    [(group, told, is_own)] = attendance.look(0)
-    assert (group.hosted, reason in told, is_own) == ([3], True, own)
-    assert (ray.killed, attendance.groups) == (team, [])
+def test_an_error_of_a_team_is_a_loss_if_another_of_its_actors_is_gone(monkeypatch, leader, follower, reason, own):
+    replace_ray(monkeypatch)
+    actors = [FakeActor(**leader), FakeActor(**follower)]
+    monitor = watch_teams(actors)
+    [(team, failure)] = monitor.collect_failures(0)
+    assert (team.workers, reason in failure.reason, failure.is_own_error) == ([0], True, own)
+    assert all(actor.is_killed for actor in actors)
+    assert not monitor.is_anyone_training
 
 
 def test_a_team_is_watched_until_all_are_done_and_a_suspended_actor_is_killed(monkeypatch):
-    signals = []
-    monkeypatch.setattr("os.kill", lambda pid, number: signals.append((pid, number)))
-    leader, follower = Actor(ping=("here", 1)), Actor(ping=("here", 2))
-    attendance = Attendance(Ray(), 60)
-    attendance.enter(make_group([leader, follower], [0], ("train",)))
-    attendance.enter(make_group([Actor(train=None), Actor()], [1], ("train",)))
-    assert attendance.look(0) == attendance.look(0) == []
-    assert len(attendance.groups) == 2
+    signals = replace_ray(monkeypatch)
+    leader = FakeActor(ping=Location("here", 1))
+    monitor = watch_teams([leader, FakeActor(ping=Location("here", 2))], [FakeActor(train=None), FakeActor()])
+    assert monitor.collect_failures(0) == monitor.collect_failures(0) == []
     leader.answers["train"] = ActorDiedError()  # JAX has ended it, since the follower is silent
-    assert len(attendance.look(0)) == 1
+    assert len(monitor.collect_failures(0)) == 1
     assert signals == [(2, signal.SIGKILL)]
+    assert monitor.is_anyone_training, "one actor of the second team is not done"

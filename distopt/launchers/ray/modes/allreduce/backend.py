@@ -1,215 +1,229 @@
-"""The coordinator of workers that add up their commits among themselves. No message passes through it.
-
-All workers enter an update together, or none does. So each of them first tells the coordinator of its commit, and is
-answered once the update is complete. An update counts, and its rows are told, once a worker has made it.
-"""
+"""The coordinator of workers that add up their commits among themselves."""
 
 import asyncio
-from collections.abc import Mapping, Sequence
-from typing import Any, NamedTuple
+from collections.abc import Sequence
+from typing import NamedTuple
 
 import jax
 import jax.numpy as jnp
 import numpy as np
 
-from distopt.launchers.ray.control.backend import Backend
-from distopt.launchers.ray.control.controller import Controller
+from distopt.launchers.ray.control.backend import Arrays, Backend, Numbers, ServerParts
+from distopt.launchers.ray.control.gate import wait_until
+from distopt.launchers.ray.modes.allreduce.protocol import (
+    CompletedUpdate,
+    CoordinatorApi,
+    Permit,
+    ReplicatedState,
+    UpdatePlan,
+)
+from distopt.launchers.ray.protocol import SenderId, ServerSetup
+from distopt.launchers.ray.remote import serves
 from distopt.records import Checkpoint, Row
-from distopt.rules import Evaluated, Params, ServerRule, Update
+from distopt.rules import DistributedOptimizer, Evaluated, Params, ServerRule, State, Update
 from distopt.runs.stops import DONE, Cause, Stop
-from distopt.training.plan.progress import NO_PROGRESS, Progress
-from distopt.training.plan.shapes import Shapes
 from distopt.training.server.messages import Applied, Delivery, describe_server_divergence
 from distopt.training.server.server import Server
 from distopt.training.server.update import Folded
 
-
-class Due(NamedTuple):
-    """An update that all workers now make together."""
-
-    update: int
-    workers: tuple[int, ...]  # whose commits it takes, ordered
-    steps: tuple[int, ...]  # of their windows
-    evaluated: bool = False
-    saved: bool = False  # whether all send their states after it, for a checkpoint
-    refused: tuple[int, ...] = ()  # whose commits are left out
-    progress: Progress = NO_PROGRESS  # of all workers after it
+STOP = Permit(must_stop=True)
 
 
-class Made(NamedTuple):
-    """The last update that a worker has made."""
+class UpdateTime(NamedTuple):
+    """When an update was planned."""
 
-    update: int
-    metrics: dict[str, float]  # of the rule
-    of_commits: Mapping[int, dict[str, float]] = {}  # by worker, if the update has seen each commit
-
-
-class Permit(NamedTuple):
-    """The answer to a worker."""
-
-    stop: bool
-    due: Due | None = None
-
-
-def _count(center: Params, state: Any, norms: list[float], *origins: Any) -> Folded:
-    """Return an update that changes nothing, of commits of which only the norms are known."""
-    told: Any = np.array(norms)
-    return Folded(Update(center, state), told)
+    time_s: float
+    samples: int
 
 
 class Coordinator(Backend):
-    """Counts commits, and keeps what workers send for evaluation."""
+    """Counts commits, plans the updates, and keeps what workers send for evaluations and checkpoints."""
 
-    control: Controller
+    def __init__(self, parts: ServerParts) -> None:
+        super().__init__(parts)
+        self._address = ""  # at which the workers' processes meet
+        self._has_address = asyncio.Event()
+        self._replicated = ReplicatedState((), ())  # at the start, or at the last checkpoint
+        self._plan = UpdatePlan(0)
+        self._plan_changed = asyncio.Event()
+        self._completed_update = 0  # the last one that a worker has made
+        self._unconfirmed_rows: list[Row] = []  # of the update after it
+        self._update_times: dict[int, UpdateTime] = {}  # of the last two updates
+        self._wants_checkpoint = False  # after the next update
+        self._missing_states: set[int] | None = None  # the workers whose state a planned checkpoint lacks
+        self.ending.add_listener(lambda _: self._plan_changed.set())
 
-    def __init__(self, control: Controller) -> None:
-        super().__init__(control)
-        self._found, self._changed = asyncio.Event(), asyncio.Event()
-        self._due = Due(0, (), ())
-        self._made = 0  # the last update that a worker has made
-        self._unmade: list[Row] = []  # rows of the update after it
-        self._reached: dict[int, tuple[float, int]] = {}  # by update: seconds on the clock, and samples
-        self._saving = False  # whether the next update is to be saved
-        self._awaited: set[int] | None = None  # workers whose state after it is missing
-
-    async def rendezvous(self, address: str | None) -> tuple[str, int]:
-        """Return where the workers' processes meet, once the first of them has said so, and how many there are."""
-        if address is not None:
-            self._meeting = address
-            self._found.set()
-        await self._found.wait()
-        return self._meeting, self.control.workers
-
-    def prepare(self, layout: Shapes, kept: Any) -> None:
-        """Make a server that only counts."""
+    @classmethod
+    def make_server(cls, setup: ServerSetup, rules: DistributedOptimizer) -> Server:
+        """Return a server that only counts."""
         rule = ServerRule(lambda *_: (), lambda *_: Update((), ()))
-        counting = self.control.rules._replace(server=rule, result=None, carried=None, average=None)
-        guarded = self.control.config["on_bad_commit"] != "stop"
-        self.server = Server(counting, np.zeros(1), self.control.workers, _count, guarded=guarded)
+        counting = rules._replace(server=rule, result=None, carried=None, average=None)
+        guarded = setup.config["on_bad_commit"] != "stop"
+        return Server(counting, np.zeros(1), setup.workers, _fold_norms, guarded=guarded)
+
+    @serves(CoordinatorApi.share_address)
+    async def share_address(self, address: str | None) -> str:
+        """Return where the workers' processes meet, once the first of them has said so."""
+        if address is not None:
+            self._address = address
+            self._has_address.set()
+        await self._has_address.wait()
+        return self._address
 
     def start(self, center: Params) -> None:
         """Take the initial center."""
-        self._saved = {"center": center, "state": self.control.rules.server.init(center, self.control.workers)}
+        self._replicated = ReplicatedState(center, self.rules.server.init(center, self.setup.workers))
 
-    def snapshot(self) -> None:
-        """Keep the center that training starts from; a worker sends the later ones."""
-        if not self.control.snapshots:
-            self.control.keep(self.control.rules.evaluated(**self._saved))
+    @serves(CoordinatorApi.announce_commit)
+    async def announce_commit(self, commit: Delivery, completed: CompletedUpdate) -> Permit:
+        """Take a commit, wait for the others, and return the update that all now make."""
+        if not await self.admit(commit):
+            return STOP
+        self._confirm_update(completed)
+        if self.is_new(commit):
+            await self.deliver(commit)
+        return self._make_permit(completed)
 
-    async def exchange(self, head: Delivery, made: Made) -> Permit:
-        """Take a commit whose message is its norm, wait for the others, and return the update that all now make."""
-        if not await self.control.accepts(head):
-            return Permit(stop=True)
-        self._note(made)
-        if self.control.is_new(head):
-            await self.control.deliver(head)
-        return self._next(made)
+    @serves(CoordinatorApi.join_next_update)
+    async def join_next_update(self, sender: SenderId, worker: int, completed: CompletedUpdate) -> Permit:
+        """Wait for the next update, for a worker without a commit."""
+        if not self.members.accepts(sender, worker):
+            return STOP
+        self._confirm_update(completed)
+        while not self.ending.has_ended and self._plan.update == completed.update:
+            self._plan_changed.clear()
+            await self._plan_changed.wait()
+        return self._make_permit(completed)
 
-    async def attend(self, worker: int, made: Made, incarnation: int, epoch: int) -> Permit:
-        """Return the next update to a worker that is done, and takes part without a commit; none if there is none."""
-        if self.control.members.refused(worker, incarnation, epoch):
-            return Permit(stop=True)
-        self._note(made)
-        while self.control.ended is None and self._due.update == made.update:
-            self._changed.clear()
-            await self._changed.wait()
-        return self._next(made)
-
-    def _next(self, made: Made) -> Permit:
+    def _make_permit(self, completed: CompletedUpdate) -> Permit:
         """Return the update after the last one that a worker has made, if all may enter it."""
-        ended = self.control.ended
-        due = self._due.update > made.update and not (ended and ended.cause is Cause.FAILURE)
-        return Permit(ended is not None, self._due if due else None)
+        may_enter = self._plan.update > completed.update and not self.ending.is_caused_by(Cause.FAILURE)
+        return Permit(self.ending.has_ended, self._plan if may_enter else None)
 
-    def _note(self, made: Made) -> None:
-        """Let an update count that a worker has made."""
-        if made.update > self._made:
-            self.control.rows += [row | made.metrics | made.of_commits.get(row["worker"], {}) for row in self._unmade]
-            self._made, self._unmade = made.update, []
-
-    def record(self, rows: list[Row]) -> None:
+    def record_commits(self, rows: list[Row]) -> None:
         """Hold the rows of an update back until a worker has made it."""
-        self._unmade = [row | {"bytes_down": row["bytes_up"]} for row in rows]  # also if it was refused
+        self._unconfirmed_rows = [row | {"bytes_down": row["bytes_up"]} for row in rows]  # also if it was refused
 
-    def published(self, applied: Applied) -> None:
+    def _confirm_update(self, completed: CompletedUpdate) -> None:
+        """Record an update that a worker has made, with its metrics."""
+        if completed.update <= self._completed_update:
+            return
+        for row in self._unconfirmed_rows:
+            self.journal.add_commits([{**row, **completed.metrics, **completed.commit_metrics.get(row["worker"], {})}])
+        self._completed_update = completed.update
+        self._unconfirmed_rows = []
+
+    def publish(self, applied: Applied, began: float) -> None:
         """Let all workers make an update, unless a commit is not finite."""
-        control, version = self.control, applied.version
-        control.read()
-        if control.ended is None or control.ended.cause is not Cause.DIVERGENCE:
-            kept = [d for d in applied.deliveries if d.worker not in applied.refused]
-            if saved := self._saving and control.ended is None:
-                self._saving, self._awaited = False, {0, *(d.worker for d in applied.deliveries)}
-                control.checkpoints.pause()
-            taken = tuple(d.worker for d in kept), tuple(d.steps for d in kept)
-            evaluated = control.cadence.due(version, control.time_s)
-            self._due = Due(version, *taken, evaluated, saved, applied.refused, self.server.progress)
-            last = {k: reached for k, reached in self._reached.items() if k == version - 1}
-            self._reached = {**last, version: (control.time_s, control.samples)}
-        self._changed.set()
+        super().publish(applied, began)
+        self.record_last_update()
+        if not self.ending.is_caused_by(Cause.DIVERGENCE):
+            self._plan_update(applied)
+        self._plan_changed.set()
 
-    def over(self) -> Stop | None:
-        """Return `done` once every budget is used up, or the first one if updates need all workers."""
+    def _plan_update(self, applied: Applied) -> None:
+        update = applied.version
+        is_checkpointed = self._wants_checkpoint and not self.ending.has_ended
+        if is_checkpointed:
+            self._wants_checkpoint = False
+            self._missing_states = {0, *(commit.worker for commit in applied.deliveries)}
+            self.gate.close()
+        accepted = [commit for commit in applied.deliveries if commit.worker not in applied.refused]
+        self._plan = UpdatePlan(
+            update=update,
+            workers=tuple(commit.worker for commit in accepted),
+            steps=tuple(commit.steps for commit in accepted),
+            is_evaluated=self.journal.cadence.due(update, self.journal.update_time_s),
+            is_checkpointed=is_checkpointed,
+            refused=applied.refused,
+            progress=self.server.progress,
+        )
+        self._update_times.pop(update - 2, None)
+        self._update_times[update] = UpdateTime(self.journal.update_time_s, self.journal.samples)
+
+    def take_snapshot(self) -> None:
+        """Keep the center that training starts from; a worker sends the later ones."""
+        if not self.journal.snapshots:
+            self.journal.add_snapshot(self.version, self.rules.evaluated(*self._replicated))
+
+    @serves(CoordinatorApi.needs_snapshot)
+    def needs_snapshot(self, update: int) -> bool:
+        """Return whether nobody has sent the center of an update, or of a later one."""
+        return update > self.journal.snapshots.last
+
+    @serves(CoordinatorApi.store_snapshot)
+    def store_snapshot(self, update: int, center: Params | Evaluated) -> None:
+        """Take what is evaluated and kept of an update."""
+        if self.needs_snapshot(update):
+            copy = jax.tree.map(np.array, center)  # not a view of Ray's store, which has little room
+            self.journal.snapshots.add(update, *self._update_times[update], copy)
+
+    def find_final_stop(self) -> Stop | None:
+        """Return `DONE` once every budget is used up, or the first one if updates need all workers."""
         return None if self.server.active and not self.server.admission.over else DONE
 
-    def halted(self, ending: Stop) -> None:
-        """Wake the workers that attend."""
-        self._changed.set()
-
-    def lacks(self, update: int) -> bool:
-        """Return whether nobody has sent what is kept of an update, or of a later one."""
-        return update > self.control.snapshots.last
-
-    def hand_in(self, update: int, center: Params | Evaluated) -> None:
-        """Take what is evaluated and kept of an update."""
-        if self.lacks(update):
-            own = jax.tree.map(np.array, center)  # not a view of Ray's store, which has little room
-            self.control.snapshots.add(update, *self._reached[update], own)
-
-    def break_off(self, update: int, reason: str) -> None:
+    @serves(CoordinatorApi.report_failed_collective)
+    def report_failed_collective(self, update: int, reason: str) -> None:
         """End training because a worker could not make an update with the others."""
-        self.control.overrule(Stop(Cause.FAILURE, f"update {update}: all-reduce failed: {reason}"))
+        self.ending.overrule(Stop(Cause.FAILURE, f"update {update}: all-reduce failed: {reason}"))
 
-    def take_back(self, update: int) -> None:
-        """End training before an update whose center is not finite, as every worker finds."""
-        self._due, self.server.admission.version = Due(update - 1, (), ()), update - 1
-        self.control.overrule(Stop(Cause.DIVERGENCE, describe_server_divergence(update)))
+    @serves(CoordinatorApi.report_divergence)
+    def report_divergence(self, update: int) -> None:
+        """End training before an update whose center is not finite."""
+        self._plan = UpdatePlan(update - 1)
+        self.server.admission.version = update - 1
+        self.ending.overrule(Stop(Cause.DIVERGENCE, describe_server_divergence(update)))
 
-    def lose(self, workers: list[int], lost: list[int]) -> bool:
+    def continue_without(self, workers: Sequence[int], newly_lost: Sequence[int]) -> bool:
         """Return whether the others needed the lost workers; they may have noticed the loss before."""
-        ended = self.control.ended
-        return ended is None or ended.cause is Cause.FAILURE or self._made < self._due.update
+        is_update_open = self._completed_update < self._plan.update
+        return not self.ending.has_ended or self.ending.is_caused_by(Cause.FAILURE) or is_update_open
 
-    async def quiesce(self) -> Sequence[Checkpoint]:
+    async def pause_at_cut(self) -> Sequence[Checkpoint]:
         """Pause after the next update, and wait for the workers' states."""
-        self._saving, self._awaited = True, None
-        await self.control.checkpoints.until(lambda: self._awaited == set())
+        self._wants_checkpoint = True
+        self._missing_states = None
+        await wait_until(lambda: self._missing_states == set())
         return ()
 
-    def resume(self) -> None:
+    def resume_after_cut(self) -> None:
         """Ask for no more states."""
-        self._saving, self._awaited = False, None
+        super().resume_after_cut()
+        self._wants_checkpoint = False
+        self._missing_states = None
 
-    def save_state(self, worker: int, made: Made, kept: np.ndarray | None, replicated: dict[str, Any] | None) -> None:
-        """Take a worker's local state after an update, and from worker 0 the center and the rule's state."""
-        self._note(made)
-        if self._awaited and worker in self._awaited and made.update == self._due.update:
-            self._awaited.discard(worker)
-            self.control.local_states.drop(worker)
-            if kept is not None:
-                self.control.local_states.put(worker, self.server.applied[worker], np.array(kept))
-            self._saved = jax.tree.map(jnp.array, replicated) if replicated else self._saved
+    @serves(CoordinatorApi.store_state)
+    def store_state(
+        self, worker: int, completed: CompletedUpdate, local_state: np.ndarray | None, shared: ReplicatedState | None
+    ) -> None:
+        """Take a worker's state for a checkpoint."""
+        self._confirm_update(completed)
+        if not self._missing_states or worker not in self._missing_states or completed.update != self._plan.update:
+            return
+        self._missing_states.discard(worker)
+        self.local_states.drop(worker)
+        if local_state is not None:
+            self.local_states.put(worker, self.server.applied[worker], np.array(local_state))
+        if shared is not None:
+            self._replicated = jax.tree.map(jnp.array, shared)
 
-    def restored(self) -> tuple[int, dict[str, Any]]:
-        """Return the update of the checkpoint that training starts from, with its center and the rule's state."""
-        return self._restored
+    @serves(CoordinatorApi.fetch_restored_state)
+    def fetch_restored_state(self) -> tuple[int, ReplicatedState]:
+        """Return the restored update and state. No update can follow before every worker has them."""
+        return self._completed_update, jax.tree.map(np.asarray, self._replicated)
 
-    def save(self) -> tuple[dict[str, Any], dict[str, Any]]:
+    def save(self) -> tuple[Arrays, Numbers]:
         """Return what all workers have, and the counts."""
-        return {**self._saved}, super().save()[1]
+        return self._replicated._asdict(), super().save()[1]
 
-    def load(self, arrays: Mapping[str, Any], numbers: Mapping[str, Any]) -> None:
+    def load(self, arrays: Arrays, numbers: Numbers) -> None:
         """Restore what `save` returned."""
         super().load({"center": self.server.center, "state": ()}, numbers)
-        self._saved = {name: arrays[name] for name in self._saved}
-        self._made, self._due = self.version, Due(self.version, (), ())
-        self._restored = self.version, jax.tree.map(np.asarray, self._saved)
+        self._replicated = ReplicatedState(arrays["center"], arrays["state"])
+        self._completed_update = self.version
+        self._plan = UpdatePlan(self.version)
+
+
+def _fold_norms(center: Params, state: State, norms: list[float], *origins: object) -> Folded:
+    """Return an update that changes nothing, of commits of which only the norms are known."""
+    return Folded(Update(center, state), np.array(norms))  # type: ignore[arg-type]

@@ -1,196 +1,170 @@
-"""A worker's half of exchanges without a server: all workers add up their commits, and each makes the update itself.
+"""A worker's half of all-reduce: it gets the coordinator's permit, and makes each update together with the others.
 
-JAX adds up in a ring, whose order is the same each time: every worker gets the same bits, and every repetition of a run
-too. A worker that has used up its budget stays, and adds nothing.
+A worker that has used up its budget stays, and adds nothing.
 """
 
 import math
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
-from typing import Any
 
 import jax
-import jax.numpy as jnp
 import numpy as np
 
-from distopt.cluster.collectives import gather, ring
-from distopt.cluster.links import Link as Line
-from distopt.compat.corrections import ALLREDUCE_BUCKETS
-from distopt.launchers.ray.control.client import Client, Ended, PendingReply
-from distopt.launchers.ray.control.membership import Start
-from distopt.launchers.ray.modes.allreduce.backend import Due, Made, Permit
-from distopt.launchers.ray.modes.allreduce.programs import (
-    BUCKET_BYTES,
-    apply_gathered,
-    apply_summed,
-    gathered_leaves,
-    own_commit,
-    own_norm,
-    total,
-)
+from distopt.launchers.ray.control.client import Client, ClientParts, Ended, PendingReply
+from distopt.launchers.ray.modes.allreduce.protocol import CompletedUpdate, CoordinatorApi, Permit, UpdatePlan
+from distopt.launchers.ray.modes.allreduce.replicated_rule import ReplicatedRule
+from distopt.launchers.ray.protocol import Assignment, WorkerSetup
 from distopt.launchers.ray.transport.collective import Group, place
+from distopt.launchers.ray.transport.link import Link
+from distopt.launchers.ray.transport.shared_memory import make_zeros
 from distopt.rules import Message, Params, Reply, Update
-from distopt.rules.message_sizes import list_due
-from distopt.rules.periodic import drop_undue, restore_undue
-from distopt.training.checks.properties import gathers
 from distopt.training.server.messages import Delivery
-from distopt.training.server.nonfinite import is_finite
-from distopt.training.server.update import fold_program
 from distopt.training.worker.batches import Itinerary
 from distopt.training.worker.state import FinishedWindow, WorkerState
 
-LATER = 10  # times `launcher.timeout` until JAX ends processes because one is silent: the driver notices before
+SILENCE = 10  # times `launcher.timeout` until JAX ends processes because one is silent: the driver notices before
+
+PackState = Callable[[], np.ndarray | None]  # returns a worker's local state as a buffer
 
 
 class AllReduceClient(Client):
     """The one worker of a process sums commits with the others; the coordinator says which make an update."""
 
-    @staticmethod
-    def rendezvous(server: Any, config: Mapping[str, Any], workers: Sequence[int]) -> Group:
+    def __init__(self, parts: ClientParts, group: Group) -> None:
+        super().__init__(parts)
+        (self._worker,) = self._workers
+        self._coordinator = CoordinatorApi(self._channels[0].link)
+        self._sender_thread = ThreadPoolExecutor(1, thread_name_prefix="sending")
+        self._completed = CompletedUpdate(0)
+        batches = Itinerary(self._experiment, self._worker).next()
+        example = self._replica.compute_window(self._replica.start(), batches)
+        self._rule = ReplicatedRule(self._experiment, group, self._replica.params, example.message)
+        self._compile_updates(example)
+
+    @classmethod
+    def prepare_process(cls, setup: WorkerSetup) -> Callable[[ClientParts], Client]:
         """Meet the processes of the other workers."""
         import ray
 
-        (worker,), seconds = workers, math.ceil(config["launcher"]["timeout"])
-        address = place(ray.util.get_node_ip_address()) if worker == 0 else None
-        address, size = ray.get(server.call.remote("backend.rendezvous", address))
-        return Group(address, worker, size, timeout=seconds, silence=LATER * seconds)
+        (worker,) = setup.workers
+        own_address = place(ray.util.get_node_ip_address()) if worker == 0 else None
+        address = CoordinatorApi(Link(setup.servers[0])).share_address(own_address)
+        timeout_s = math.ceil(setup.config["launcher"]["timeout"])
+        group = Group(address, worker, setup.all_workers, timeout=timeout_s, silence=SILENCE * timeout_s)
+        return partial(cls, group=group)
 
-    def _begin(self, update: int = 0, saved: Mapping[str, Any] | None = None) -> None:
-        """Take the initial center, or that of a checkpoint with the rule's state."""
-        params = saved["center"] if saved else self._replica.params
-        state = saved["state"] if saved else self._rules.server.init(params, self._experiment.workers)
-        own = jax.tree.map(jnp.array, (params, state))  # the state gets donated
-        self._center, self._state = jax.device_put(own, jax.local_devices()[0])  # as all sums are
-        self._made = Made(update, {})
-
-    def connect(self, servers: Sequence[Any], incarnation: int, epoch: int) -> None:
-        """Connect to the coordinator, and compile what updates need."""
-        super().connect(servers, incarnation, epoch)
-        (self._worker,) = self._workers
-        self._rules = self._experiment.method.optimizer
-        self._link = self._channels[0].link
-        message, every = self._layout.message, gathers(self._experiment)
-        self._gathers = every
-        gathered = gathered_leaves(message, every=every)
-        bucket = BUCKET_BYTES if ALLREDUCE_BUCKETS.is_in(self._experiment.config["release"]) else 0
-        self._add_up = self._group.program(lambda told: total(told, gathered_leaves(told[0], every=every), bucket))
-        self._own = jax.jit(own_norm if every else partial(own_commit, self._rules))
-        donated = () if self._rules.keeps_more else 1  # the state, unless a run that diverges needs it for its result
-        self._update: Callable[..., Update]
-        self._update = jax.jit(partial(apply_summed, self._rules, gathered), donate_argnums=donated)
-        if every:
-            self._update = partial(apply_gathered, fold_program(self._experiment))
-        self._pool = ThreadPoolExecutor(1, thread_name_prefix="sending")
-        self._begin()
-        finished = self._replica.compute_window(self._replica.start(), Itinerary(self._experiment, self._worker).next())
-        jax.block_until_ready(self._own(self._center, self._state, finished.message))
+    def _compile_updates(self, example: FinishedWindow) -> None:
+        """Make an update of every planned size, and start over."""
+        self._rule.measure_commit(example.message)
         for size in (*self._experiment.budget.list_last_round_sizes(), self._experiment.workers):
-            reply = self._make(Due(0, tuple(range(size)), (1,) * size), finished.message)
-        self._compile_rounds(finished.message)
-        jax.block_until_ready(self._replica.adopt_reply(reply, finished))
-        self._begin()
+            plan = UpdatePlan(0, workers=tuple(range(size)), steps=(1,) * size)
+            reply = self._make_update(plan, example.message)
+        self._rule.compile_rounds(example.message)
+        jax.block_until_ready(self._replica.adopt_reply(reply, example))
+        self._rule.reset(self._replica.params)
+        self._completed = CompletedUpdate(0)
 
-    def _compile_rounds(self, message: Message) -> None:
-        """Compile the collective for each combination of periodic parts that a round can have."""
-        parts = self._layout.periodic[0]
-        rounds = min(math.lcm(*(period for period, _ in parts)), max(self._experiment.budget.windows)) if parts else 0
-        for number in {list_due(parts, number): number for number in range(1, rounds + 1)}.values():
-            self._sum(message, number, counts=True)
-
-    def _sum(self, message: Message, number: int, *, counts: bool) -> Message:
-        """Return `total` of the messages of a round; parts that are not due stay at home, and count as zeros."""
-        if not self._layout.periodic[0]:
-            return jax.block_until_ready(self._add_up((message, np.float32(counts))))
-        summed = jax.block_until_ready(self._add_up((drop_undue(message, number), np.float32(counts))))
-        if number == 0:  # the first call, which has all parts
-            self._whole_sum = jax.eval_shape(lambda tree: tree, summed)
-        return restore_undue(summed, self._whole_sum, partial(jnp.zeros, device=jax.local_devices()[0]))
-
-    def go_on(self, worker: int, sequence: int) -> Start | None:
+    def request_assignment(self, worker: int, sequence: int) -> Assignment | None:
         """Return where the worker continues after a checkpoint, and take its center and the rule's state."""
-        if (start := super().go_on(worker, sequence)) is None:
+        assignment = super().request_assignment(worker, sequence)
+        if assignment is None:
             return None
-        self._begin(*self._link("backend.restored"))
-        return start._replace(center=self._center)
+        update, replicated = self._coordinator.fetch_restored_state()
+        self._rule.restore(replicated)
+        self._completed = CompletedUpdate(update)
+        return assignment._replace(center=self._rule.replicated.center)
 
-    def exchange(self, head: Delivery, finished: FinishedWindow, opened: Any) -> tuple[WorkerState, bool]:
-        """Tell the coordinator of a commit; once all have one, make the update with them."""
+    def exchange(self, commit: Delivery, finished: FinishedWindow) -> tuple[WorkerState, bool]:
+        """Announce a commit; once all workers have one, make the update with them."""
+        message = finished.message
         if self._synchrony.overlap:
-            kept = self.kept.pack(finished.kept) if self.kept.payload_bytes else None  # the next steps overwrite it
-            self.pending[head.worker] = PendingReply(
-                self._pool.submit(self._commit, head, finished.message, lambda: kept)
-            )
+            # Packed now, since the next steps overwrite it.
+            local_state = self.state_wire.pack(finished.kept) if self.state_wire.payload_bytes else None
+            sending = self._sender_thread.submit(lambda: self._commit(commit, message, lambda: local_state)[1])
+            self.pending[commit.worker] = PendingReply(sending)
             return self._replica.continue_without_reply(finished), False
-        permit, reply = self._commit(head, finished.message, lambda: self.kept.pack(finished.kept))
-        if permit.due and head.worker in permit.due.refused:
-            return self._replica.restart_after_refusal(self._center, finished), permit.stop
-        return self._replica.adopt_reply(reply, finished), permit.stop
+        permit, reply = self._commit(commit, message, lambda: self.state_wire.pack(finished.kept))
+        if permit.plan and commit.worker in permit.plan.refused:
+            return self._replica.restart_after_refusal(self._rule.replicated.center, finished), permit.must_stop
+        return self._replica.adopt_reply(reply, finished), permit.must_stop
 
-    def _commit(self, head: Delivery, message: Message, kept: Callable[[], Any]) -> tuple[Permit, Reply]:
+    def _commit(self, commit: Delivery, message: Message, pack_state: PackState) -> tuple[Permit, Reply]:
         """Take part in the update of a commit; raises Ended if there is none."""
-        norm, columns = jax.device_get(self._own(self._center, self._state, message))
-        told = {**head.columns, **{name: value[0] for name, value in columns.items()}}
-        sent = (gather if self._gathers else ring)(self._group.size, head.bytes_up, Line()).bytes[0]
-        head = head._replace(message=float(norm), columns=told, bytes_up=sent, bytes_down=sent)
-        permit = self._link("backend.exchange", head, self._made)
-        if permit.due is None:
-            self._attend()
+        norm, columns = self._rule.measure_commit(message)
+        sent_bytes = self._rule.count_bytes(commit.bytes_up)
+        commit = commit._replace(
+            message=norm, columns={**commit.columns, **columns}, bytes_up=sent_bytes, bytes_down=sent_bytes
+        )
+        permit = self._coordinator.announce_commit(commit, self._completed)
+        if permit.plan is None:
+            self._join_remaining_updates()
             raise Ended
-        self.progress[head.worker] = permit.due.progress
-        fresh = head.worker in permit.due.refused and self._experiment.config["on_bad_commit"] == "restart"
-        return permit, self._make(permit.due, message, None if fresh else kept)
+        self.progress[commit.worker] = permit.plan.progress
+        starts_over = commit.worker in permit.plan.refused and self._experiment.config["on_bad_commit"] == "restart"
+        return permit, self._make_update(permit.plan, message, None if starts_over else pack_state)
 
     def finish(self, worker: int, sequence: int, params: Params) -> None:
         """Wait for the last exchange, and take part in the updates of those that are not done yet."""
         super().finish(worker, sequence, params)
-        self._attend()
+        self._join_remaining_updates()
 
-    def _attend(self) -> None:
+    def _join_remaining_updates(self) -> None:
         """Take part in updates without a commit, then send the last center if nobody has."""
-        nothing = jax.tree.map(lambda m: jnp.zeros(m.shape, m.dtype), self._layout.message)
-        while (due := self._link("backend.attend", self._worker, self._made, *self._sender).due) is not None:
-            self._make(due, nothing)
-        if self._link("backend.lacks", self._made.update):
-            self._hand_in()
+        zeros = make_zeros(self._shapes.message)
+        while plan := self._coordinator.join_next_update(self._sender, self._worker, self._completed).plan:
+            self._make_update(plan, zeros)
+        if self._coordinator.needs_snapshot(self._completed.update):
+            self._send_snapshot()
 
-    def _make(self, due: Due, message: Message, kept: Callable[[], Any] | None = None) -> Reply:
-        """Make an update together with the others, and return the reply; raises Ended if somebody left meanwhile."""
-        reply, metrics = self._apply(due, message) if due.workers else (None, {})
-        shared = {name: float(value) for name, value in metrics.items() if not value.ndim}
-        own = {name: value.tolist() for name, value in metrics.items() if value.ndim}
-        of_commits = {k: {name: values[i] for name, values in own.items()} for i, k in enumerate(due.workers)}
-        self._made = Made(due.update, shared, of_commits)
-        if self._worker == 0 and due.evaluated:
-            self._hand_in()
-        if due.saved:
-            replicated = None if self._worker else jax.device_get({"center": self._center, "state": self._state})
-            self._link("backend.save_state", self._worker, self._made, kept() if kept else None, replicated)
+    def _make_update(self, plan: UpdatePlan, message: Message, pack_state: PackState | None = None) -> Reply:
+        """Make an update together with the others, and return the reply; raises Ended if it fails."""
+        reply = None
+        completed = CompletedUpdate(plan.update)
+        if plan.workers:
+            update = self._run_collective_update(plan, message)
+            reply = self._select_reply(plan, update)
+            completed = _describe_update(plan, update)
+        self._completed = completed
+        if self._worker == 0 and plan.is_evaluated:
+            self._send_snapshot()
+        if plan.is_checkpointed:
+            replicated = jax.device_get(self._rule.replicated) if self._worker == 0 else None
+            local_state = pack_state() if pack_state else None
+            self._coordinator.store_state(self._worker, self._completed, local_state, replicated)
         return reply
 
-    def _apply(self, due: Due, message: Message) -> tuple[Reply, Mapping[str, Any]]:
-        counts = self._worker in due.workers
+    def _run_collective_update(self, plan: UpdatePlan, message: Message) -> Update:
         try:
-            summed = self._sum(message, due.update, counts=counts)
+            combined = self._rule.combine_messages(message, plan.update, counts=self._worker in plan.workers)
         except (jax.errors.JaxRuntimeError, ValueError) as error:  # gloo's errors come as either
-            if not due.update:  # it only compiles, and the coordinator has no training to break off yet
+            if plan.update == 0:  # it only compiles, and the coordinator has no training to end yet
                 raise
-            self._link("backend.break_off", due.update, str(error).splitlines()[0])
-            self._attend()
+            self._coordinator.report_failed_collective(plan.update, str(error).splitlines()[0])
+            self._join_remaining_updates()
             raise Ended from None
-        who, steps = np.array(due.workers, np.int32), np.array(due.steps, np.int32)
-        update = self._update(self._center, self._state, summed, who, steps)
-        if not is_finite(update.center) and due.update:  # update 0 only compiles
-            self._state = update.state if self._gathers else self._state  # a server's program has kept it, if need be
-            self._link("backend.take_back", due.update)
-            self._attend()
+        update = self._rule.apply_update(plan, combined)
+        if update is None:
+            self._coordinator.report_divergence(plan.update)
+            self._join_remaining_updates()
             raise Ended
-        self._center, self._state = update.center, update.state
-        replies = update.replies or [update.center]
-        reply = replies[due.workers.index(self._worker) if counts and len(replies) > 1 else 0]
-        return reply, jax.device_get(update.metrics)
+        return update
 
-    def _hand_in(self) -> None:
-        """Hand in what is evaluated and kept of the last update."""
-        evaluated = self._rules.evaluated(self._center, self._state)
-        self._link("backend.hand_in", self._made.update, jax.tree.map(np.asarray, evaluated))
+    def _select_reply(self, plan: UpdatePlan, update: Update) -> Reply:
+        replies = update.replies or [update.center]
+        has_own_reply = len(replies) > 1 and self._worker in plan.workers
+        return replies[plan.workers.index(self._worker)] if has_own_reply else replies[0]
+
+    def _send_snapshot(self) -> None:
+        self._coordinator.store_snapshot(self._completed.update, self._rule.take_snapshot())
+
+
+def _describe_update(plan: UpdatePlan, update: Update) -> CompletedUpdate:
+    """Return what the coordinator records of an update: the rule's metrics, some of which have a value per commit."""
+    metrics = jax.device_get(update.metrics)
+    scalars = {name: float(value) for name, value in metrics.items() if not value.ndim}
+    columns = {name: value.tolist() for name, value in metrics.items() if value.ndim}
+    commit_metrics = {
+        worker: {name: values[index] for name, values in columns.items()} for index, worker in enumerate(plan.workers)
+    }
+    return CompletedUpdate(plan.update, scalars, commit_metrics)

@@ -1,199 +1,201 @@
-"""The registry of workers that exchange with neighbours: it gives turns and records. No message passes through it."""
+"""The registry of workers that exchange with neighbours: what rounds and meetings have in common."""
 
 import time
 from collections.abc import Iterable, Mapping, Sequence
-from typing import Any, NamedTuple
 
 import jax
 import numpy as np
 
-from distopt.launchers.ray.control.backend import Backend
-from distopt.launchers.ray.control.controller import Controller
-from distopt.launchers.ray.control.membership import Place, Start
-from distopt.launchers.ray.modes.gossip.peers import Home, Places
-from distopt.launchers.ray.transport.shared_memory import KEPT, UP, Files, Slots, Wire
-from distopt.rules import Params
+from distopt.launchers.ray.control.backend import Arrays, Backend, Numbers, ServerParts
+from distopt.launchers.ray.modes.gossip.peers import MessageBuffers, WorkerHome
+from distopt.launchers.ray.modes.gossip.protocol import MessageApi, Parcel, Permit, RegistryApi
+from distopt.launchers.ray.protocol import NO_COMMIT, Assignment, SenderId, ServerSetup, StepRange
+from distopt.launchers.ray.remote import serves
+from distopt.launchers.ray.transport.channel import Endpoint
+from distopt.launchers.ray.transport.link import Actor
+from distopt.launchers.ray.transport.shared_memory import KEPT, UP, Slots, Wire
+from distopt.rules import DistributedOptimizer, Params
 from distopt.rules.windows import count
 from distopt.runs.stops import Cause, Stop
 from distopt.training.building import peered
 from distopt.training.evaluation.replicas import mean_replica
-from distopt.training.plan.shapes import Shapes
-from distopt.training.server.ledger import Turn, ledger
+from distopt.training.server.ledger import Ledger, Turn, ledger
 from distopt.training.server.messages import Applied, Delivery
 
-
-class Permit(NamedTuple):
-    """The answer to a worker."""
-
-    stop: bool
-    turn: Turn | None = None
-    where: Mapping[int, Any] = {}  # by worker, actors that have what it cannot read in shared memory; None: this one
-    evaluated: bool = False  # whether the worker sends its parameters after this round
+STOP = Permit(must_stop=True)
 
 
 class Registry(Backend):
-    """Counts commits with a `Ledger`, and gives turns: in `Rounds` or in `Meetings`."""
+    """Counts commits with a `Ledger`, and gives turns."""
 
-    control: Controller
+    server: Ledger
 
-    def prepare(self, layout: Shapes, kept: Any) -> Files:
-        """Reserve the slots, with room for what is `kept` of workers; return their path."""
-        control = self.control
-        self._window, self._loss = control.config["optimizer"]["window"], control.config["launcher"]["on_worker_loss"]
-        peering = peered(control.config, control.rules, control.workers)
+    def __init__(self, parts: ServerParts) -> None:
+        super().__init__(parts)
+        setup = parts.setup
+        self._on_worker_loss = setup.config["launcher"]["on_worker_loss"]
+        self._params_wire = Wire(setup.shapes.params)
+        self._buffers = MessageBuffers(self.server.peering, setup.shapes)
+        slot_sizes = self._buffers.list_slot_sizes(Wire(setup.state_shapes))
+        self._files = Slots.create(setup.workers, *slot_sizes)
+        self._slots = Slots(self._files, setup.workers, *slot_sizes)
+        self._homes: dict[int, WorkerHome] = {}
+        self._assignments: dict[tuple[int, int], Assignment] = {}  # by worker and incarnation
+        self._unreplaced: set[int] = set()  # lost workers without a new process yet
+
+    @classmethod
+    def make_server(cls, setup: ServerSetup, rules: DistributedOptimizer) -> Ledger:
+        """Return the ledger."""
+        peering = peered(setup.config, rules, setup.workers)
         assert peering, "else there is a server"
-        center = jax.tree.map(lambda p: np.zeros(p.shape, p.dtype), layout.params)
-        self.server = self._ledger = ledger(control.rules, center, peering, self._windows())
-        self._whole, self._places = Wire(layout.params), Places(peering, layout)
-        sizes = (control.workers, *self._places.sizes(Wire(kept)))
-        self._homes: dict[int, Home] = {}
-        self._path = Slots.create(*sizes)
-        self._slots = Slots(self._path, *sizes)
-        return self._path
+        center = jax.tree.map(lambda leaf: np.zeros(leaf.shape, leaf.dtype), setup.shapes.params)
+        return ledger(rules, center, peering, cls._count_commits(setup))
 
-    def _windows(self) -> list[int]:
+    @classmethod
+    def _count_commits(cls, setup: ServerSetup) -> list[int]:
         """Return the number of each worker's last commit."""
-        return [count(None, self._window, 1.0, int(steps)) for steps in self.control.budget]
+        window = setup.config["optimizer"]["window"]
+        return [count(None, window, 1.0, int(steps)) for steps in setup.step_limits]
+
+    def open_endpoint(self, node: str, spans_nodes: bool) -> Endpoint:
+        """Return the files of the slots; workers on other nodes send by value."""
+        return Endpoint(node, self._files)
+
+    @serves(RegistryApi.register_workers)
+    def register_workers(self, workers: Sequence[int], actor: Actor, has_shared_memory: bool) -> None:
+        """Note the actor that hosts some workers."""
+        self._homes |= dict.fromkeys(workers, WorkerHome(workers[0], actor, has_shared_memory))
 
     def start(self, center: Params) -> None:
-        """Take the initial parameters."""
-        Slots.forget(self._path)
-        self._starts: dict[tuple[int, int], Start] = {}  # by worker and incarnation, where it went on
-        self._away: set[int] = set()  # lost workers that nobody has replaced yet
+        """Close the slots to further processes."""
+        Slots.forget(self._files)
 
-    def enrol(self, workers: Sequence[int], actor: Any, opens: bool) -> None:
-        """Note the actor that hosts some workers, and whether it can open the shared memory."""
-        self._homes |= dict.fromkeys(workers, Home(workers[0], actor, opens))
+    @serves(RegistryApi.request_turn)
+    async def request_turn(self, commit: Delivery, local_state: np.ndarray | None = None) -> Permit:
+        """Take a commit without its message, and wait for its turn."""
+        worker = commit.worker
+        if local_state is None:
+            local_state = self._slots.get(KEPT, worker, commit.sequence)
+        if not await self.admit(commit, local_state):
+            return STOP
+        if commit.sequence > self.server.ends[worker]:  # the others stop before this round
+            return STOP
+        if self.server.turn(worker, commit.sequence) is None:
+            await self.deliver(commit)
+        turn = self.server.turn(worker, commit.sequence)
+        if turn is None or self._is_aborted:
+            return STOP
+        return self._make_permit(worker, turn)
 
-    async def exchange(self, head: Delivery, kept: np.ndarray | None = None) -> Permit:
-        """Take a commit without its message, wait until it has its turn, and return that.
-
-        Args:
-            head: what the worker says about its window.
-            kept: what is kept of the worker, by value; None: it is in the slot.
-        """
-        control, worker = self.control, head.worker
-        kept = self._slots.get(KEPT, worker, head.sequence) if kept is None else kept
-        if not await control.accepts(head, kept) or head.sequence > self._ledger.ends[worker]:  # the others stop before
-            return Permit(stop=True)
-        if self._ledger.turn(worker, head.sequence) is None:
-            await control.deliver(head)
-        if (turn := self._ledger.turn(worker, head.sequence)) is None or self._broken_off:
-            return Permit(stop=True)
-        return self._permit(worker, turn)
-
-    def _permit(self, worker: int, turn: Turn) -> Permit:
-        """Return the answer that gives a worker its turn."""
+    def _make_permit(self, worker: int, turn: Turn) -> Permit:
         raise NotImplementedError
 
     @property
-    def _broken_off(self) -> bool:
+    def _is_aborted(self) -> bool:
         """Whether training has ended wherever each worker was."""
-        return self.control.ended is not None
+        return self.ending.has_ended
 
-    def published(self, applied: Applied | None = None) -> None:
-        """Carry out whatever is due by now."""
+    def publish(self, applied: Applied, began: float) -> None:
+        """Publish an effect, and those that follow from it."""
+        super().publish(applied, began)
+        self._advance_ledger()
+
+    def _advance_ledger(self) -> None:
         began = time.perf_counter()
-        if not self._broken_off and (applied := self._ledger.advance()) is not None:
-            self.control.publish(applied, began)
+        if not self._is_aborted and (applied := self.server.advance()) is not None:
+            self.publish(applied, began)
 
-    def message(self, worker: int, place: int) -> np.ndarray:
-        """Return a message, or a value, to a process that cannot open the shared memory."""
-        return np.array(self._places.get(self._slots, worker, place))
+    @serves(MessageApi.read_message)
+    def read_message(self, worker: int, buffer: int) -> np.ndarray:
+        """Return a copy of what one of a worker's buffers holds."""
+        return np.array(self._buffers.get(self._slots, worker, buffer))
 
-    def put(
-        self, worker: int, sequence: int, incarnation: int, epoch: int, parts: Sequence[tuple[int, int, np.ndarray]]
-    ) -> None:
-        """Lay messages, or values, in workers' places for a process that cannot open the shared memory.
+    @serves(RegistryApi.write_messages)
+    def write_messages(self, sender: SenderId, worker: int, sequence: int, parcels: Sequence[Parcel]) -> None:
+        """Write into buffers. A late copy of the call changes nothing, since they may have been used again."""
+        if self.members.accepts(sender, worker) and sequence > self.server.applied[worker]:
+            for parcel in parcels:
+                self._buffers.get(self._slots, parcel.worker, parcel.buffer)[:] = parcel.payload
 
-        A late copy of a call changes nothing: its commit has been counted, and the place may have been used again.
-        """
-        if not self.control.members.refused(worker, incarnation, epoch) and sequence > self.server.applied[worker]:
-            for owner, place, payload in parts:
-                self._places.get(self._slots, owner, place)[:] = payload
+    @serves(RegistryApi.fetch_mean_replica)
+    def fetch_mean_replica(self, index: int) -> Params:
+        """Return the mean of the replicas in a snapshot."""
+        return jax.tree.map(np.asarray, mean_replica(self.journal.snapshots.peek(index)))
 
-    def _has_last(self, worker: int) -> bool:
-        """Return whether a worker is done."""
-        return self.server.applied[worker] >= self._ledger.ends[worker]
+    def _is_done(self, worker: int) -> bool:
+        return self.server.applied[worker] >= self.server.ends[worker]
 
-    def over(self) -> Stop | None:
+    def find_final_stop(self) -> Stop | None:
         """Return None: training is over when all workers have stopped."""
         return None
 
-    def lose(self, workers: list[int], lost: list[int]) -> bool:
+    def continue_without(self, workers: Sequence[int], newly_lost: Sequence[int]) -> bool:
         """Let the others go on without lost workers that nobody replaces; return whether they leave work undone."""
-        leave_work = self.control.ended is None and not all(map(self._has_last, workers))
-        self._away.update(lost)
-        if (self._loss != "replace" or self.control.ended is not None) and not self._broken_off:
-            self._part_with(lost)
-        self.published()
+        leave_work = not self.ending.has_ended and not all(map(self._is_done, workers))
+        self._unreplaced.update(newly_lost)
+        will_be_replaced = self._on_worker_loss == "replace" and not self.ending.has_ended
+        if not (will_be_replaced or self._is_aborted):
+            self._remove_from_graph(newly_lost)
+        self._advance_ledger()
         return leave_work
 
-    def _part_with(self, lost: Iterable[int]) -> None:
+    def _remove_from_graph(self, lost: Iterable[int]) -> None:
         """Let the others go on without lost workers, or end training if they no longer reach each other."""
-        gone = [worker for worker in lost if not self._has_last(worker) and worker not in self.server.gone]
+        gone = [worker for worker in lost if not self._is_done(worker) and worker not in self.server.gone]
         if not gone:
             return
         self._orphan(gone)
-        left, graph = sorted(self.server.active), self._ledger.peering.topology
-        if self._loss == "continue" and left and not graph.connected(left):
-            which = f"worker {gone[0]}" if len(gone) == 1 else f"workers {', '.join(map(str, gone))}"
-            why = f"{which} left: without it topology={graph.name} is disconnected"
-            self.control.end(Stop(Cause.FAILURE, f"{why}; launcher.on_worker_loss=replace keeps it connected"))
+        remaining = sorted(self.server.active)
+        graph = self.server.peering.topology
+        if self._on_worker_loss == "continue" and remaining and not graph.connected(remaining):
+            names = f"worker {gone[0]}" if len(gone) == 1 else f"workers {', '.join(map(str, gone))}"
+            reason = f"{names} left: without it topology={graph.name} is disconnected"
+            self.request_stop(Stop(Cause.FAILURE, f"{reason}; launcher.on_worker_loss=replace keeps it connected"))
 
     def _orphan(self, gone: list[int]) -> None:
-        """Note the loss of workers for good."""
+        """Note that some workers are lost for good."""
         raise NotImplementedError
 
-    def final(self, snapshot: Any) -> Params:
-        """Return the mean of the replicas."""
-        return jax.tree.map(np.asarray, mean_replica(snapshot))
-
-    def go_on(self, worker: int, sequence: int, incarnation: int, epoch: int) -> Start | None:
-        """Return where a worker continues whose process was replaced; None: it stops. Asked again, the same."""
-        if self.control.ended is not None or sequence >= 0 or self.control.members.refused(worker, incarnation, epoch):
+    async def next_assignment(self, sender: SenderId, worker: int, sequence: int) -> Assignment | None:
+        """Return where a worker continues in a new process; None: it stops. Nobody inherits steps in gossip."""
+        if self.ending.has_ended or sequence != NO_COMMIT or not self.members.accepts(sender, worker):
             return None
-        if worker in self._ledger.gone or self._has_last(worker):
+        if worker in self.server.gone or self._is_done(worker):
             return None
-        if (worker, incarnation) not in self._starts:
-            self._starts[worker, incarnation] = self._start_again(worker, replaced=incarnation > 0)
-            self._away.discard(worker)
-        return self._starts[worker, incarnation]
+        process = worker, sender.incarnation
+        if process not in self._assignments:
+            self._assignments[process] = self._restart_worker(worker, is_replacement=sender.incarnation > 0)
+            self._unreplaced.discard(worker)
+        return self._assignments[process]
 
-    def _start_again(self, worker: int, *, replaced: bool) -> Start:
-        """Return where a worker continues that was replaced or restored, and note the event."""
+    def _restart_worker(self, worker: int, *, is_replacement: bool) -> Assignment:
+        """Return the assignment of a worker that was replaced or restored, and record the event."""
         raise NotImplementedError
 
-    def _at(self, worker: int, sequence: int, center: Params | None, kept: np.ndarray | None) -> Start:
-        budget = int(self.control.budget[worker])
-        return Start(sequence, Place(worker, min(sequence * self._window, budget), budget), center, kept)
+    def _make_assignment(self, worker: int, sequence: int, center: Params | None = None) -> Assignment:
+        """Return the rest of a worker's budget after one of its commits, with its state there."""
+        limit = int(self.setup.step_limits[worker])
+        first_step = min(sequence * self.setup.config["optimizer"]["window"], limit)
+        local_state = self.local_states.get(worker, sequence) if self.server.applied[worker] else None
+        return Assignment(sequence, StepRange(worker, first_step, limit), center, local_state)
 
-    def _kept(self, worker: int) -> np.ndarray | None:
-        """Return the local state that came with a worker's last commit."""
-        counted = self.server.applied[worker]
-        return self.control.local_states.get(worker, counted) if counted else None
+    def _save_with(self, replicas: Mapping[int, Params], vanished: Iterable[int] = ()) -> tuple[Arrays, Numbers]:
+        """Return what `save` does, given the parameters that no worker's state holds."""
+        delayed_senders = range(self.setup.workers) if self.server.peering.lag else ()
+        messages = [self._slots.get(UP, worker, 0) for worker in delayed_senders]
+        named = {str(worker): params for worker, params in replicas.items()}
+        numbers = {"server": self.server.save()[1], "replicas": [*named], "vanished": sorted(vanished)}
+        return {"replicas": named, "mail": messages}, numbers
 
-    def like(self, numbers: Mapping[str, Any]) -> dict[str, Any]:
+    def describe_arrays(self, numbers: Numbers) -> Arrays:
         """Return the shapes of what `save` returned."""
         return self.save()[0] | {"replicas": dict.fromkeys(numbers["replicas"], self.server.center)}
 
-    def _saved(self, replicas: Mapping[int, Params], vanished: Iterable[int]) -> tuple[dict[str, Any], dict[str, Any]]:
-        """Return what `save` does, given the parameters that no worker's state holds."""
-        mail = [self._slots.get(UP, k, 0) for k in range(self.control.workers) if self._ledger.peering.lag]
-        named = {str(worker): params for worker, params in replicas.items()}
-        numbers = {"server": self.server.save()[1], "replicas": [*named], "vanished": sorted(vanished)}
-        return {"replicas": named, "mail": mail}, numbers
-
-    def load(self, arrays: Mapping[str, Any], numbers: Mapping[str, Any]) -> None:
-        """Restore the counts, and the messages that are heard in later rounds."""
+    def load(self, arrays: Arrays, numbers: Numbers) -> None:
+        """Restore the counts, and the messages that are mixed in later rounds."""
         self.server.load({}, numbers["server"])
         for worker, messages in enumerate(arrays["mail"]):
             self._slots.get(UP, worker, 0)[:] = messages
 
-    def restart(self) -> None:
-        """Leave it to `go_on` where workers continue."""
-
-    def describe(self) -> dict[str, Any]:
-        """Return what `run.json` says: the topology."""
-        hood = self._ledger.peering
-        return {"topology": {"name": hood.topology.name, "directed": hood.topology.directed}}
+    def restart_workers(self) -> None:
+        """Leave it to `next_assignment` where workers continue."""

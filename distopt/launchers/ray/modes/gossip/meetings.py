@@ -1,81 +1,87 @@
 """Asynchronous gossip: a worker that has committed averages its value with that of one neighbour."""
 
 import time
-from collections.abc import Mapping, Sequence
-from typing import Any
+from collections.abc import Sequence
 
 import jax
 import jax.numpy as jnp
 
-from distopt.launchers.ray.control.membership import Start
-from distopt.launchers.ray.modes.gossip.backend import Permit, Registry
-from distopt.launchers.ray.transport.shared_memory import DOWN
+from distopt.launchers.ray.control.backend import Arrays, Numbers
+from distopt.launchers.ray.control.gate import wait_until
+from distopt.launchers.ray.modes.gossip.backend import STOP, Registry
+from distopt.launchers.ray.modes.gossip.protocol import Permit, RegistryApi
+from distopt.launchers.ray.protocol import Assignment, SenderId
+from distopt.launchers.ray.remote import serves
 from distopt.records import Checkpoint
 from distopt.rules import Params
-from distopt.training.server.ledger import Turn
-from distopt.training.server.messages import Delivery
+from distopt.training.server.ledger import MeetingLedger, Turn
 
 
-class Meetings(Registry):
-    """Every worker's value lies in shared memory, so that it is met while it computes, and outlives its process."""
+class MeetingRegistry(Registry):
+    """Every worker's value is in shared memory, so that it is met while it computes, and outlives its process."""
+
+    server: MeetingLedger
 
     def start(self, center: Params) -> None:
         """Give every worker the initial value."""
         super().start(center)
-        for worker in range(self.control.workers):
-            self._whole.write(center, self._slots.get(DOWN, worker, 0))
+        for worker in range(self.setup.workers):
+            self._write_first_value(worker, center)
 
-    def _permit(self, worker: int, turn: Turn) -> Permit:
-        return Permit(stop=False, turn=turn)
+    def _write_first_value(self, worker: int, value: Params) -> None:
+        self._params_wire.write(value, self._buffers.get(self._slots, worker, 0))
 
-    def met(self, worker: int, sequence: int, incarnation: int, epoch: int) -> Permit:
-        """Note that the meeting after a worker's commit is over: both values are written."""
-        control = self.control
-        if control.ended is not None or control.members.refused(worker, incarnation, epoch):
-            return Permit(stop=True)
-        control.read()
+    def _read_value(self, worker: int) -> Params:
+        return self._params_wire.read(self.read_message(worker, self.server.places[worker]))
+
+    def _read_values(self) -> list[Params]:
+        return [self._read_value(worker) for worker in range(self.setup.workers)]
+
+    def _make_permit(self, worker: int, turn: Turn) -> Permit:
+        return Permit(must_stop=False, turn=turn)
+
+    @serves(RegistryApi.end_meeting)
+    def end_meeting(self, sender: SenderId, worker: int, sequence: int) -> Permit:
+        """Count the meeting after a worker's commit."""
+        if self.ending.has_ended or not self.members.accepts(sender, worker):
+            return STOP
+        self.record_last_update()
         began = time.perf_counter()
-        if (applied := self._ledger.met(worker, sequence)) is not None:
-            control.publish(applied, began)
-        return Permit(control.ended is not None or self.server.applied[worker] >= self._ledger.ends[worker])
+        if (applied := self.server.met(worker, sequence)) is not None:
+            self.publish(applied, began)
+        return Permit(must_stop=self.ending.has_ended or self._is_done(worker))
 
-    def _values(self) -> list[Params]:
-        return [self._value(worker) for worker in range(self.control.workers)]
-
-    def _value(self, worker: int) -> Params:
-        return self._whole.read(self.message(worker, self._ledger.places[worker]))
-
-    def snapshot(self) -> None:
+    def take_snapshot(self) -> None:
         """Keep the values after a meeting."""
-        self.control.keep(jax.tree.map(lambda *leaves: jnp.stack(leaves), *self._values()))
+        stacked = jax.tree.map(lambda *leaves: jnp.stack(leaves), *self._read_values())
+        self.journal.add_snapshot(self.version, stacked)
 
     def _orphan(self, gone: list[int]) -> None:
         for worker in gone:
-            self.control.members.note(worker, "orphaned", kept=True)
+            self.members.record_event(worker, "orphaned", has_state=True)
         self.server.lose(gone)
 
-    def _start_again(self, worker: int, *, replaced: bool) -> Start:
-        start = self._at(worker, self.server.applied[worker], self._value(worker), self._kept(worker))
-        kind, reason = ("replaced", "") if replaced else ("returned", "its server was restored")
-        self.control.members.note(worker, kind, reason, kept=start.kept is not None)
-        return start
+    def _restart_worker(self, worker: int, *, is_replacement: bool) -> Assignment:
+        assignment = self._make_assignment(worker, self.server.applied[worker], self._read_value(worker))
+        has_state = assignment.local_state is not None
+        if is_replacement:
+            self.members.record_event(worker, "replaced", has_state=has_state)
+        else:
+            self.members.record_event(worker, "returned", "its server was restored", has_state=has_state)
+        return assignment
 
-    async def quiesce(self) -> Sequence[Checkpoint]:
+    async def pause_at_cut(self) -> Sequence[Checkpoint]:
         """Let the meetings under way end."""
-        self.control.checkpoints.pause()
-        await self.control.checkpoints.until(lambda: not any(map(self._ledger.under_way, range(self.control.workers))))
+        self.gate.close(only_for=lambda commit: not self.server.under_way(commit.worker))
+        await wait_until(lambda: not any(map(self.server.under_way, range(self.setup.workers))))
         return ()
 
-    def holds(self, head: Delivery) -> bool:
-        """Return whether a commit is of a meeting that is not under way."""
-        return not self._ledger.under_way(head.worker)
-
-    def save(self) -> tuple[dict[str, Any], dict[str, Any]]:
+    def save(self) -> tuple[Arrays, Numbers]:
         """Return the values, and the counts."""
-        return self._saved(dict(enumerate(self._values())), ())
+        return self._save_with(dict(enumerate(self._read_values())))
 
-    def load(self, arrays: Mapping[str, Any], numbers: Mapping[str, Any]) -> None:
+    def load(self, arrays: Arrays, numbers: Numbers) -> None:
         """Restore what `save` returned."""
         super().load(arrays, numbers)
-        for name, params in arrays["replicas"].items():
-            self._whole.write(params, self._slots.get(DOWN, int(name), 0))
+        for name, value in arrays["replicas"].items():
+            self._write_first_value(int(name), value)

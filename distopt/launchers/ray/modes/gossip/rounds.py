@@ -1,160 +1,176 @@
 """Synchronous gossip: in each round a worker waits for the messages of its neighbours."""
 
-from collections.abc import Mapping, Sequence
-from typing import Any, cast
+from collections.abc import Sequence
+from typing import cast
 
 import jax
 import jax.numpy as jnp
 import numpy as np
 
-from distopt.launchers.ray.control.membership import Start
-from distopt.launchers.ray.modes.gossip.backend import Permit, Registry
-from distopt.launchers.ray.modes.gossip.peers import outlives, whereabouts
+from distopt.launchers.ray.control.backend import Arrays, Numbers, ServerParts
+from distopt.launchers.ray.control.gate import wait_until
+from distopt.launchers.ray.modes.gossip.backend import Registry
+from distopt.launchers.ray.modes.gossip.peers import find_sources, keeps_messages_at_registry
+from distopt.launchers.ray.modes.gossip.protocol import Permit, RegistryApi
+from distopt.launchers.ray.protocol import Assignment, ServerSetup
+from distopt.launchers.ray.remote import serves
 from distopt.records import Checkpoint
 from distopt.rules import Params
 from distopt.runs.stops import Cause, Stop
-from distopt.training.server.ledger import Turn
+from distopt.training.server.ledger import RoundLedger, Turn
 from distopt.training.server.messages import Delivery
 from distopt.training.worker.state import WorkerState
 
 
-class Rounds(Registry):
-    """Workers keep their parameters, and hand them in after the rounds that are evaluated."""
+class RoundRegistry(Registry):
+    """Workers keep their parameters, and send them after the rounds that are evaluated."""
 
-    def _windows(self) -> list[int]:
-        updates = self.stop_policy.max_updates
-        return [each if updates is None else min(each, updates) for each in super()._windows()]
+    server: RoundLedger
+
+    def __init__(self, parts: ServerParts) -> None:
+        super().__init__(parts)
+        self._keeps_messages = keeps_messages_at_registry(parts.setup.config, self.server.peering)
+        self._replicas: list[dict[int, Params]] = [{} for _ in range(parts.setup.workers)]  # by worker and round
+        self._open_snapshots: dict[int, tuple[float, int]] = {}  # by round, its time and samples
+        self._requested_stop: Stop | None = None  # takes effect once all workers have reached one round
+        self._vanished: set[int] = set()  # workers that were lost before they sent their last parameters
+        self._restored: dict[int, Assignment] = {}  # by worker, at the checkpoint
+
+    @classmethod
+    def _count_commits(cls, setup: ServerSetup) -> list[int]:
+        limit = setup.stop_policy.max_updates
+        return [commits if limit is None else min(commits, limit) for commits in super()._count_commits(setup)]
 
     def start(self, center: Params) -> None:
         """Take the initial parameters."""
         super().start(center)
-        self._replicas: list[dict[int, Params]] = [{0: center} for _ in range(self.control.workers)]  # by round
-        self._due: dict[int, tuple[float, int]] = {}  # rounds to be evaluated: their time and samples
-        self._stopping: Stop | None = None  # how training ends, once all have got to one round
-        self._vanished: set[int] = set()  # those that left before they handed in what they had after their last commit
-        self._resumed: dict[int, Start] = {}  # by worker, where it is at the checkpoint that was restored
+        for replicas in self._replicas:
+            replicas[0] = center
 
-    def _permit(self, worker: int, turn: Turn) -> Permit:
-        control = self.control
-        where = whereabouts(self._homes, worker, turn.workers, outlive=outlives(control.config, self._ledger.peering))
-        evaluated = control.cadence.due(turn.sequence, control.clock())
-        return Permit(turn.sequence >= self._ledger.ends[worker], turn, where, evaluated)
+    def keep_local_state(self, commit: Delivery, local_state: np.ndarray) -> None:
+        """Keep a worker's state, which is that from before the commit's window."""
+        self.local_states.put(commit.worker, commit.sequence - 1, local_state)
+
+    def _make_permit(self, worker: int, turn: Turn) -> Permit:
+        return Permit(
+            must_stop=turn.sequence >= self.server.ends[worker],
+            turn=turn,
+            sources=find_sources(self._homes, worker, turn.workers, at_registry=self._keeps_messages),
+            is_evaluated=self.journal.cadence.due(turn.sequence, self.journal.read_clock()),
+        )
 
     @property
-    def _broken_off(self) -> bool:
-        ended = self.control.ended
-        return ended is not None and ended.cause is Cause.DIVERGENCE
+    def _is_aborted(self) -> bool:
+        return self.ending.is_caused_by(Cause.DIVERGENCE)
 
-    def hand_in(self, worker: int, number: int, payload: np.ndarray) -> None:
+    def _is_done(self, worker: int) -> bool:
+        """Return whether a worker has made its last commit, and has sent its last parameters."""
+        return super()._is_done(worker) and self.server.ends[worker] in self._replicas[worker]
+
+    @serves(RegistryApi.store_replica)
+    def store_replica(self, worker: int, round_number: int, payload: np.ndarray) -> None:
         """Take a worker's parameters after a round."""
-        if number not in self._replicas[worker]:
-            self._replicas[worker][number] = self._whole.read(np.array(payload))
-        self._look()
-        if self._has_last(worker):
-            self._ledger.done.add(worker)
-            self.published()
+        if round_number not in self._replicas[worker]:
+            self._replicas[worker][round_number] = self._params_wire.read(np.array(payload))
+        self._complete_snapshots()
+        if self._is_done(worker):
+            self.server.done.add(worker)
+            self._advance_ledger()
 
-    def _has_last(self, worker: int) -> bool:
-        """Return whether a worker is done, and its last parameters are here."""
-        return super()._has_last(worker) and self._ledger.ends[worker] in self._replicas[worker]
+    def take_snapshot(self) -> None:
+        """Keep the replicas after the present round, once all are there."""
+        self._open_snapshots[self.version] = self.journal.update_time_s, self.journal.samples
+        self._complete_snapshots()
 
-    def _look(self) -> None:
-        """Keep the replicas of rounds that all workers have handed in theirs of."""
-        for number in sorted(self._due):
-            found = [self._replica(k, number) for k in range(self.control.workers) if not self._missing(k, number)]
-            if not found or any(replica is None for replica in found):
+    def _complete_snapshots(self) -> None:
+        """Make the snapshots of the rounds whose replicas have all arrived."""
+        for number in sorted(self._open_snapshots):
+            workers = [worker for worker in range(self.setup.workers) if not self._is_missing(worker, number)]
+            replicas = [self._replicas[worker].get(min(number, self.server.ends[worker])) for worker in workers]
+            if not replicas or any(replica is None for replica in replicas):
                 return
-            stacked = jax.tree.map(lambda *leaves: jnp.stack(leaves), *found)
-            self.control.snapshots.add(number, *self._due.pop(number), stacked)
-            for held in self._replicas:
-                for old in [known for known in held if known < number and known != max(held)]:
-                    del held[old]
+            stacked = jax.tree.map(lambda *leaves: jnp.stack(leaves), *replicas)
+            self.journal.snapshots.add(number, *self._open_snapshots.pop(number), stacked)
+            self._drop_replicas_before(number)
 
-    def _missing(self, worker: int, number: int) -> bool:
+    def _is_missing(self, worker: int, number: int) -> bool:
         """Return whether a lost worker has no parameters to evaluate after a round."""
-        gone = self._ledger.gone.get(worker)
+        gone = self.server.gone.get(worker)
         return gone is not None and (number > gone.last or (number == gone.last and worker in self._vanished))
 
-    def _replica(self, worker: int, number: int) -> Params | None:
-        """Return a worker's parameters after a round, or after its last one; None: they are not there yet."""
-        return self._replicas[worker].get(min(number, self._ledger.ends[worker]))
+    def _drop_replicas_before(self, number: int) -> None:
+        """Drop older replicas, except for each worker's latest one."""
+        for replicas in self._replicas:
+            for old in [held for held in replicas if held < min(number, max(replicas))]:
+                del replicas[old]
 
-    def snapshot(self) -> None:
-        """Keep the replicas after the present round, once all are there."""
-        self._due[self.version] = self.control.time_s, self.control.samples
-        self._look()
-
-    def over(self) -> Stop | None:
-        """Return how training ends, once every worker has done what it may do."""
-        return None if self.server.active else self._stopping
-
-    def wind_down(self, ending: Stop) -> None:
+    def request_stop(self, stop: Stop) -> None:
         """End training after the round that the furthest worker is in, so that all get there."""
-        if self.control.ended is None:
-            first, self._stopping = self._stopping is None, self._stopping or ending
-            if ending.cause is Cause.FAILURE:  # nobody comes back
-                self._part_with(self._away)
-            if first:
-                self._ledger.stop_after()
-            self.published()
-            self.control.end_if_over()
+        self.record_last_update()
+        if self.ending.has_ended:
+            return
+        is_first_request = self._requested_stop is None
+        self._requested_stop = self._requested_stop or stop
+        if stop.cause is Cause.FAILURE:  # nobody will be replaced
+            self._remove_from_graph(self._unreplaced)
+        if is_first_request:
+            self.server.stop_after()
+        self._advance_ledger()
+        self.halt_if_finished()
+
+    def find_final_stop(self) -> Stop | None:
+        """Return the requested stop, once every worker has done what it may do."""
+        return None if self.server.active else self._requested_stop
 
     def _orphan(self, gone: list[int]) -> None:
         for worker in gone:
-            last = self.server.applied[worker]  # it may be ahead of the others
-            if last not in self._replicas[worker]:
+            last_round = self.server.applied[worker]  # it may be ahead of the others
+            if last_round not in self._replicas[worker]:
                 self._vanished.add(worker)
-            self.control.members.note(worker, "orphaned", update=last, kept=worker not in self._vanished)
+            self.members.record_event(worker, "orphaned", update=last_round, has_state=worker not in self._vanished)
         self.server.lose(gone)
-        self._look()
+        self._complete_snapshots()
 
-    def _start_again(self, worker: int, *, replaced: bool) -> Start:
-        counted = self.server.applied[worker]
-        if (start := self._resumed.get(worker)) is None or start.sequence != counted:
-            # The last round's window is taken again: its message is the same.
-            start = self._at(worker, max(0, counted - 1), None, self._kept(worker))
-        if replaced:  # a restored worker is exactly where it was
-            self.control.members.note(worker, "replaced", kept=start.kept is not None)
-        return start
+    def _restart_worker(self, worker: int, *, is_replacement: bool) -> Assignment:
+        last_round = self.server.applied[worker]
+        assignment = self._restored.get(worker)
+        if assignment is None or assignment.sequence != last_round:
+            assignment = self._make_assignment(worker, max(0, last_round - 1))  # it repeats that round's message
+        if is_replacement:  # a restored worker is exactly where it was
+            self.members.record_event(worker, "replaced", has_state=assignment.local_state is not None)
+        return assignment
 
-    async def quiesce(self) -> Sequence[Checkpoint]:
-        """Let all workers reach the furthest round, and send where they are after it."""
-        self._cut, control = max(self.server.applied), self.control
-        control.checkpoints.pause()
+    async def pause_at_cut(self) -> Sequence[Checkpoint]:
+        """Let all workers reach the furthest round. Their next commits bring their states after it."""
+        cut = max(self.server.applied)
+        self.gate.close(only_for=lambda commit: commit.sequence > cut)
 
-        def reached(worker: int) -> bool:
-            if self._ledger.ends[worker] > self._cut:
-                return control.local_states.get(worker, self._cut + 1) is not None
-            return worker in self._ledger.gone or self._has_last(worker)
+        def has_reached_cut(worker: int) -> bool:
+            if self.server.ends[worker] > cut:
+                return self.local_states.get(worker, cut) is not None
+            return worker in self.server.gone or self._is_done(worker)
 
-        await control.checkpoints.until(lambda: all(map(reached, range(control.workers))))
+        await wait_until(lambda: all(map(has_reached_cut, range(self.setup.workers))))
         return ()
 
-    def holds(self, head: Delivery) -> bool:
-        """Return whether a commit is of a later round."""
-        return head.sequence > self._cut
-
-    def kept_with(self) -> Sequence[int]:
-        """Return the commits that brought the workers' states: each comes with the next one."""
-        return [applied + 1 for applied in self.server.applied]
-
-    def save(self) -> tuple[dict[str, Any], dict[str, Any]]:
+    def save(self) -> tuple[Arrays, Numbers]:
         """Return the parameters of the workers that are done, and the counts."""
-        done = filter(self._has_last, range(self.control.workers))
-        return self._saved({k: self._replicas[k][self._ledger.ends[k]] for k in done}, self._vanished)
+        done = filter(self._is_done, range(self.setup.workers))
+        replicas = {worker: self._replicas[worker][self.server.ends[worker]] for worker in done}
+        return self._save_with(replicas, self._vanished)
 
-    def load(self, arrays: Mapping[str, Any], numbers: Mapping[str, Any]) -> None:
+    def load(self, arrays: Arrays, numbers: Numbers) -> None:
         """Restore what `save` returned."""
         super().load(arrays, numbers)
         self._vanished = set(numbers["vanished"])
-        for worker, params in ((int(name), params) for name, params in arrays["replicas"].items()):
-            self._replicas[worker] = {self._ledger.ends[worker]: params}
-            self._ledger.done.add(worker)
+        for name, params in arrays["replicas"].items():
+            worker = int(name)
+            self._replicas[worker] = {self.server.ends[worker]: params}
+            self.server.done.add(worker)
 
-    def restart(self) -> None:
-        """Let workers continue from their saved positions."""
-        states, number = self.control.local_states, self.version
-        for name, position in states.save(self.kept_with()).items():
-            worker, saved = int(name), cast(WorkerState, position)
-            self._replicas[worker] = {number: saved.params}
-            self._resumed[worker] = self._at(worker, number, None, states.get(worker, number + 1))
+    def restart_workers(self) -> None:
+        """Let workers continue from their saved states."""
+        for name, state in self.local_states.save(self.server.applied).items():
+            worker = int(name)
+            self._replicas[worker] = {self.version: cast(WorkerState, state).params}
+            self._restored[worker] = self._make_assignment(worker, self.version)

@@ -6,22 +6,23 @@ is made of, and those made with a reply come after the commits that the reply is
 """
 
 import asyncio
-from collections.abc import Mapping, Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from itertools import groupby
-from typing import Any
 
 import jax
 import jax.numpy as jnp
 import numpy as np
 
-from distopt.launchers.ray.control.backend import Backend
-from distopt.launchers.ray.control.controller import Controller
-from distopt.launchers.ray.transport.link import ask
+from distopt.launchers.ray.control.backend import Arrays, Backend, Numbers, ServerParts
+from distopt.launchers.ray.modes.regions.protocol import GlobalServerApi, RegionApi
+from distopt.launchers.ray.protocol import JournalPosition, ServerSetup
+from distopt.launchers.ray.remote import Result, serves
+from distopt.launchers.ray.transport.link import Actor, Link
+from distopt.launchers.ray.transport.shared_memory import make_zeros
 from distopt.records import FINISHED, Checkpoint, Event, Row
-from distopt.rules import Params
+from distopt.rules import DistributedOptimizer, Params
 from distopt.runs.stops import Stop
 from distopt.training.pipeline.trial import trial_commit
-from distopt.training.plan.shapes import Shapes
 from distopt.training.server.messages import Delivery
 from distopt.training.server.regions import late
 from distopt.training.server.server import Server
@@ -30,156 +31,187 @@ from distopt.training.server.server import Server
 class GlobalServer(Backend):
     """Its versions count the updates of all regions."""
 
-    control: Controller
+    def __init__(self, parts: ServerParts) -> None:
+        super().__init__(parts)
+        regions = len(self.server.applied)
+        self._regions: list[RegionApi] = []
+        self._example_message, _ = trial_commit(self.server.optimizer, self.server.center)
+        self._reading = [asyncio.Lock() for _ in range(regions)]
+        self._positions = [JournalPosition()] * regions  # up to which each region's journal is read
+        self._background: dict[int | str, asyncio.Future[object]] = {}  # the last reply to each region, and broadcasts
+        self._regional_updates = 0
+        self._version_at_regional_update = 0  # of this server, at the last of them
+        self._has_remainders = False
+        self.ending.add_listener(self._stop_regions)
+
+    @classmethod
+    def make_server(cls, setup: ServerSetup, rules: DistributedOptimizer) -> Server:
+        """Return the server of the rules above the regions."""
+        assert rules.above, "else all workers have the same server"
+        return Server(rules.above.rules, make_zeros(setup.shapes.params), rules.synchrony.groups or 1)
+
+    def compile(self) -> None:
+        """Compile the update."""
+        self.server.warm_up(self._example_message)
+
+    def connect(self, servers: Sequence[Actor]) -> None:
+        """Take the actors of the regions."""
+        self._regions = [RegionApi(Link(server)) for server in servers[1:]]
+
+    def start(self, center: Params) -> None:
+        """Take the initial center."""
+        self.server.reset(jax.tree.map(jnp.array, center), len(self._positions))
 
     @property
     def version(self) -> int:
         """The number of updates of all regions."""
-        return self._version
+        return self._regional_updates
 
-    def prepare(self, layout: Shapes, kept: Any) -> None:
-        """Compile the update."""
-        above, regions = self.control.rules.above, self.control.rules.synchrony.groups or 1
-        assert above, "else all workers have the same server"
-        center = jax.tree.map(lambda p: jnp.zeros(p.shape, p.dtype), layout.params)
-        self.server = Server(above.rules, center, regions)
-        self._message, _ = trial_commit(above.rules, center)
-        self.server.warm_up(self._message)
-        self._asking = [asyncio.Lock() for _ in range(regions)]
-        self._seen = [(0, 0)] * regions  # rows of commits and of events that a region has sent
-        self._tasks: dict[Any, asyncio.Future[Any]] = {}  # the last reply to each region, and calls of all
-        self._version = self._known = 0  # known: the version of this server at the last update of a region
-        self._collected = False
-
-    def meet(self, servers: Sequence[Any]) -> None:
-        """Take the actors of all servers."""
-        self._regions = servers[1:]
-
-    def start(self, center: Params) -> None:
-        """Take the initial center."""
-        self.server.reset(jax.tree.map(jnp.array, center), len(self._seen))
-
-    async def exchange(self, commit: Delivery) -> None:
-        """Take the commit of a region's server; a retry changes nothing. Replies are sent when they are due."""
+    @serves(GlobalServerApi.deliver_commit)
+    async def deliver_commit(self, commit: Delivery) -> None:
+        """Take the commit of a region's server, and send the replies that are due."""
         region = commit.worker
-        await self.look(region)
-        if not self.control.is_new(commit) or region in self.server.pending:
+        await self.read_region(region)
+        if not self.is_new(commit) or region in self.server.pending:
             return
-        self.control.exchanges += 1
-        self._note(Event(0, self.control.clock(), -1, "reached", owner=region).row())
+        self.journal.exchanges += 1
+        self._append_event(Event(0, self.journal.read_clock(), -1, "reached", owner=region).row())
         applied = self.server.deliver(commit._replace(message=jax.tree.map(jnp.array, commit.message)))
-        for each, center in applied.replies.items() if applied else ():
-            reply = self.server.applied[each], jax.tree.map(np.asarray, center)
-            self._tasks[each] = asyncio.create_task(self._ask(each, "backend.merge", *reply))
+        for receiver, reply in applied.replies.items() if applied else ():
+            on_host = jax.tree.map(np.asarray, reply)
+            merging = self._regions[receiver].merge_reply.call_async(self.server.applied[receiver], on_host)
+            self._background[receiver] = asyncio.ensure_future(_await_region(receiver, merging))
 
-    async def look(self, region: int) -> None:
-        """Append what has happened in a region since it was last asked to all that is known."""
-        async with self._asking[region]:
-            rows, events, _, ended, *_ = await self._ask(region, "backend.news", *self._seen[region])
-            commits, others = self._seen[region]
-            self._seen[region] = commits + len(rows), others + len(events)
-            for (_, between), told in groupby(sorted([*rows, *events], key=_when), _when):
-                for each in told if between else ():
-                    self._note(each)
-                if not between:
-                    self._count(list(told))
-        if ended is not None:
-            if ended.status not in FINISHED:
-                ended = ended._replace(reason=f"region {region}: {ended.reason}")
-            self.control.halt(ended)
-        elif stop := self.stop_policy.check_update(self._version, time_s=0.0):  # the regions watch the time
-            self.control.halt(stop)
+    @serves(GlobalServerApi.read_region)
+    async def read_region(self, region: int) -> None:
+        """Append what has happened in a region since it was last asked, and end training if it is over."""
+        async with self._reading[region]:
+            report = await _await_region(region, self._regions[region].fetch_rows.call_async(self._positions[region]))
+            self._positions[region] = report.position
+            self._append_rows(sorted([*report.commits, *report.events], key=_locate_row))
+        if report.stop is None:
+            stop = self.setup.stop_policy.check_update(self.version, time_s=0.0)  # the regions watch the time
+        elif report.stop.status in FINISHED:
+            stop = report.stop
+        else:
+            stop = report.stop._replace(reason=f"region {region}: {report.stop.reason}")
+        if stop:
+            self.ending.halt(stop)
 
-    def _note(self, event: Row) -> None:
-        """Take an event as the next thing that happened."""
-        time_s = self.control.time_s = max(self.control.time_s, event["time_s"])
-        self.control.members.events.append(event | {"update": self._version, "time_s": time_s})
+    def _append_rows(self, rows: list[Row]) -> None:
+        for (_, are_events), group in groupby(rows, _locate_row):
+            if are_events:
+                for event in group:
+                    self._append_event(event)
+            else:
+                self._append_update(list(group))
 
-    def _count(self, rows: list[Row]) -> None:
-        """Take the rows of a region's update as the next thing that happened."""
-        control, self._version, self._known = self.control, self._version + 1, self.server.version
-        control.time_s = max(control.time_s, rows[0]["time_s"])
-        control.samples += sum(row["samples"] for row in rows)
-        control.rows += [row | {"update": self._version, "time_s": control.time_s} for row in rows]
-        if control.cadence.due(self._version, control.time_s):
-            self.snapshot()
+    def _append_event(self, event: Row) -> None:
+        time_s = self._advance_time(event["time_s"])
+        self.journal.events.append(event | {"update": self.version, "time_s": time_s})
 
-    async def poll(self) -> None:
-        """Ask all regions what is new. Raises what went wrong between servers."""
-        await asyncio.gather(*map(self.look, range(len(self._regions))))
-        for task in self._tasks.values():
+    def _append_update(self, rows: list[Row]) -> None:
+        self._regional_updates += 1
+        self._version_at_regional_update = self.server.version
+        time_s = self._advance_time(rows[0]["time_s"])
+        self.journal.samples += sum(row["samples"] for row in rows)
+        self.journal.add_commits([row | {"update": self.version, "time_s": time_s} for row in rows])
+        if self.journal.cadence.due(self.version, time_s):
+            self.take_snapshot()
+
+    def _advance_time(self, time_s: float) -> float:
+        """Return the time of the next row, which must not be before that of the last one."""
+        self.journal.update_time_s = max(self.journal.update_time_s, time_s)
+        return self.journal.update_time_s
+
+    @serves(GlobalServerApi.read_regions)
+    async def read_regions(self) -> None:
+        """Ask all regions what is new; raises what went wrong between servers."""
+        await asyncio.gather(*map(self.read_region, range(len(self._regions))))
+        for task in self._background.values():
             if task.done():
                 task.result()
 
-    def halted(self, ending: Stop) -> None:
-        """End training in all regions."""
-        self._tasks["end"] = asyncio.ensure_future(self._all("end", ending))
-
+    @serves(GlobalServerApi.settle)
     async def settle(self) -> None:
         """Wait until no message between servers is under way."""
-        await self._all("backend.settle")
-        await asyncio.shield(asyncio.gather(*self._tasks.values()))
+        await self._call_regions(lambda region: region.wait_for_commit.call_async())
+        await asyncio.shield(asyncio.gather(*self._background.values()))
 
-    async def quiesce(self) -> Sequence[Checkpoint]:
+    def _stop_regions(self, stop: Stop) -> None:
+        stopping = self._call_regions(lambda region: region.request_stop.call_async(stop))
+        self._background["stop"] = asyncio.ensure_future(stopping)
+
+    @serves(GlobalServerApi.collect_remainders)
+    async def collect_remainders(self) -> None:
+        """Take, when training is over, what the regions have not sent."""
+        if self.ending.is_sound and not self._has_remainders:
+            remainders = await self._call_regions(lambda region: region.commit_remainder.call_async())
+            for region in late(self.server, [remainder.steps for remainder in remainders]):
+                self.server.deliver(remainders[region])
+            if self.server.version > self._version_at_regional_update:
+                self._regional_updates += 1
+        self._has_remainders = True
+
+    def flush_rule(self) -> None:
+        """Do nothing more: `collect_remainders` has ended the exchanges."""
+
+    async def pause_at_cut(self) -> Sequence[Checkpoint]:
         """Pause all regions, let the messages between servers arrive, and return the regions' states."""
         await self.settle()  # also the end of the last pause
-        await self._all("checkpoints.pause")
+        await self._call_regions(lambda region: region.pause.call_async())
         await self.settle()
-        states = await self._all("checkpoints.state")
-        await self.poll()
+        states = await self._call_regions(lambda region: region.copy_state.call_async())
+        await self.read_regions()
         return states
 
-    def resume(self) -> None:
+    def resume_after_cut(self) -> None:
         """Let the regions continue; the end of training does that by itself."""
-        if self.control.ended is None:
-            self._tasks["resume"] = asyncio.ensure_future(self._all("checkpoints.resume"))
+        if not self.ending.has_ended:
+            resuming = self._call_regions(lambda region: region.resume.call_async())
+            self._background["resume"] = asyncio.ensure_future(resuming)
 
-    def restart(self) -> None:
-        """Do nothing: workers ask their regions."""
-
-    def like(self, numbers: Mapping[str, Any]) -> dict[str, Any]:
-        """Return the shapes of what `save` returned."""
-        return self.server.save()[0] | {"pending": [self._message for _ in numbers["pending"]]}
-
-    def save(self) -> tuple[dict[str, Any], dict[str, Any]]:
+    def save(self) -> tuple[Arrays, Numbers]:
         """Return the server, and the commits that wait for their quorum."""
-        (arrays, server), pending = self.server.save(), self.server.pending.values()
-        heads = [[each.worker, each.sequence, each.steps, each.last] for each in pending]
-        numbers = {"server": server, "pending": heads, "version": self._version, "known": self._known}
-        return arrays | {"pending": [each.message for each in pending]}, numbers
+        arrays, server_numbers = self.server.save()
+        pending = self.server.pending.values()
+        numbers = {
+            "server": server_numbers,
+            "pending": [[commit.worker, commit.sequence, commit.steps, commit.last] for commit in pending],
+            "version": self._regional_updates,
+            "known": self._version_at_regional_update,
+        }
+        return arrays | {"pending": [commit.message for commit in pending]}, numbers
 
-    def load(self, arrays: Mapping[str, Any], numbers: Mapping[str, Any]) -> None:
+    def describe_arrays(self, numbers: Numbers) -> Arrays:
+        """Return the shapes of what `save` returned."""
+        return self.server.save()[0] | {"pending": [self._example_message for _ in numbers["pending"]]}
+
+    def load(self, arrays: Arrays, numbers: Numbers) -> None:
         """Restore what `save` returned."""
         self.server.load(arrays, numbers["server"])
-        self._version, self._known = numbers["version"], numbers["known"]
+        self._regional_updates = numbers["version"]
+        self._version_at_regional_update = numbers["known"]
         for (region, sequence, steps, last), message in zip(numbers["pending"], arrays["pending"], strict=True):
             self.server.deliver(Delivery(region, sequence, message, steps, 0, {}, 0.0, 0.0, 0, last))
 
-    async def collect(self) -> None:
-        """Take, when training is over, what the regions have not sent; a retry changes nothing."""
-        if self.control.sound and not self._collected:
-            rests: list[Delivery] = await self._all("backend.rest")
-            for region in late(self.server, [rest.steps for rest in rests]):
-                self.server.deliver(rests[region])
-            self._version += self.server.version > self._known
-        self._collected = True
+    def restart_workers(self) -> None:
+        """Do nothing: workers ask their regions."""
 
-    def finish(self) -> None:
-        """Do nothing more: `collect` has ended the exchanges."""
-
-    async def _all(self, method: str, *arguments: Any) -> list[Any]:
-        return await asyncio.gather(*[self._ask(region, method, *arguments) for region in range(len(self._regions))])
-
-    async def _ask(self, region: int, method: str, *arguments: Any) -> Any:
-        """Call a region's server; raises ConnectionError if it is gone."""
-        from ray.exceptions import RayActorError
-
-        try:
-            return await ask(self._regions[region], method, *arguments)
-        except RayActorError:
-            raise ConnectionError(f"the server of region {region} is gone") from None
+    async def _call_regions(self, call: Callable[[RegionApi], Awaitable[Result]]) -> list[Result]:
+        return await asyncio.gather(*(_await_region(index, call(region)) for index, region in enumerate(self._regions)))
 
 
-def _when(told: Row) -> tuple[int, bool]:
-    """Return where a row of a region belongs in its order: events come after the update of their number."""
-    return told["update"], "kind" in told
+async def _await_region(region: int, call: Awaitable[Result]) -> Result:
+    """Return the result of a call of a region's server; raises ConnectionError if that is gone."""
+    from ray.exceptions import RayActorError
+
+    try:
+        return await call
+    except RayActorError:
+        raise ConnectionError(f"the server of region {region} is gone") from None
+
+
+def _locate_row(row: Row) -> tuple[int, bool]:
+    """Return a row's update and whether it is an event: events come after the update of their number."""
+    return row["update"], "kind" in row

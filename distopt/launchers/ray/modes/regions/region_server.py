@@ -1,120 +1,153 @@
 """The server of a region: a parameter server for the workers there, and a worker of the global server."""
 
 import asyncio
-from collections.abc import Mapping, Sequence
-from typing import Any
+from collections.abc import Sequence
 
 import jax
 import jax.numpy as jnp
 import numpy as np
 
-from distopt.launchers.ray.control.controller import Controller, Report
+from distopt.launchers.ray.control.backend import Arrays, Numbers, ServerParts
+from distopt.launchers.ray.control.server_state import copy_state
+from distopt.launchers.ray.modes.regions.protocol import GlobalServerApi, RegionApi
 from distopt.launchers.ray.modes.server.backend import ParameterServer
-from distopt.launchers.ray.transport.link import ask
-from distopt.records import Event
+from distopt.launchers.ray.protocol import JournalPosition, Report
+from distopt.launchers.ray.remote import serves
+from distopt.launchers.ray.transport.link import Actor, Link
+from distopt.records import Checkpoint, Event
 from distopt.rules import Params, Reply
 from distopt.runs.stops import Cause
 from distopt.training.server.messages import Applied, Delivery
-from distopt.training.server.regions import SAVED, Programs, Region, members_of
+from distopt.training.server.regions import SAVED, Programs, Region
 from distopt.training.server.trips import Trips
 
 
 class RegionServer(ParameterServer):
     """Carries the messages of a `Region` to the global server and back."""
 
-    def __init__(self, number: int, control: Controller) -> None:
-        super().__init__(control)
-        self._number, self.members = number, members_of(control.rules, control.workers)[number]
-        self._counts = self.stop_policy.max_updates is not None  # the global server does, so it has to know soon
-        self.stop_policy.max_updates = None
-        self._counting: asyncio.Task[None] | None = None
-        self._sending: asyncio.Task[None] | None = None
-        self._merged = 0  # the number of the last commit whose reply was adopted
-
-    def meet(self, servers: Sequence[Any]) -> None:
-        """Take the actors of all servers, and compile what is exchanged with the global one."""
-        assert self.control.rules.above, "else all workers have the same server"
-        self._global, self._above = servers[0], self.control.rules.above
+    def __init__(self, parts: ServerParts) -> None:
+        super().__init__(parts)
+        assert parts.rules.above, "else all workers have the same server"
+        self._above = parts.rules.above
         self._programs = Programs.of(self._above)
-        trial = self._region()
-        trial.commit()
-        trial.merge(self.server.center)
+        self._number = parts.setup.rank - 1
+        self._region = self._make_region()
+        self._servers: Sequence[Actor] = ()
+        # With `stop.updates`, the global server must learn of every update soon.
+        self._announces_updates = parts.setup.config["stop"]["updates"] is not None
+        self._announcing: asyncio.Task[None] | None = None
+        self._committing: asyncio.Task[None] | None = None
+        self._merged_sequence = 0  # of the last commit whose reply was adopted
+        self.members.add_wait_condition(lambda worker: worker in self._region.held)
 
-    def _region(self) -> Region:
+    def _make_region(self) -> Region:
         trips = Trips(self._number + 1, self._above.period)
         return Region(self._number, self.server, self._above, self._programs, trips)
+
+    @property
+    def _global_server(self) -> GlobalServerApi:
+        return GlobalServerApi(Link(self._servers[0]))
+
+    def compile(self) -> None:
+        """Compile the update, and the exchange with the global server."""
+        super().compile()
+        self._region.commit()
+        self._region.merge(self.server.center)
+
+    def connect(self, servers: Sequence[Actor]) -> None:
+        """Take the actors of all servers."""
+        self._servers = servers
 
     def start(self, center: Params) -> None:
         """Take the initial center."""
         super().start(center)
-        self.region = self._region()
+        self._region = self._make_region()
 
-    def snapshot(self) -> None:
+    def take_snapshot(self) -> None:
         """Keep nothing: the global center is evaluated."""
 
-    def waits(self, worker: int) -> bool:
-        """Return whether a worker waits for its quorum, or for the global server."""
-        return worker in self.region.held or super().waits(worker)
-
-    def reply(self, applied: Applied) -> Applied:
+    def write_replies(self, applied: Applied) -> Applied:
         """Answer the workers, and commit to the global server if it is time to."""
-        if self._counts and (self._counting is None or self._counting.done()):
-            self._counting = asyncio.create_task(ask(self._global, "backend.look", self._number))
-        applied, commits = self.region.updated(applied)
-        if commits:
-            self._sending = asyncio.create_task(self._send(self.region.delivery))
-        return super().reply(applied)
+        if self._announces_updates and (self._announcing is None or self._announcing.done()):
+            self._announcing = asyncio.create_task(self._global_server.read_region.call_async(self._number))
+        applied, has_committed = self._region.updated(applied)
+        if has_committed:
+            self._committing = asyncio.create_task(self._send_commit(self._region.delivery))
+        return super().write_replies(applied)
 
-    async def _send(self, commit: Delivery) -> None:
-        """Send a commit to the global server, unless it is of an update that diverged."""
-        self.control.read()
-        if self.control.ended is None or self.control.ended.cause is not Cause.DIVERGENCE:
-            await ask(self._global, "backend.exchange", _on_host(commit))
+    async def _send_commit(self, commit: Delivery) -> None:
+        """Send a commit to the global server, unless its update has diverged."""
+        self.record_last_update()
+        if not self.ending.is_caused_by(Cause.DIVERGENCE):
+            await self._global_server.deliver_commit.call_async(_move_to_host(commit))
 
-    def merge(self, sequence: int, reply: Reply) -> None:
-        """Adopt the reply to a commit, and answer the workers that waited for it; a retry changes nothing."""
-        if sequence <= self._merged:
+    @serves(RegionApi.merge_reply)
+    def merge_reply(self, sequence: int, reply: Reply) -> None:
+        """Adopt the reply to a commit, and answer the workers that waited for it."""
+        if sequence <= self._merged_sequence:
             return
-        self._merged, control = sequence, self.control
-        control.read()
-        self._lay(self.region.merge(jax.tree.map(jnp.array, reply)))
-        control.members.events.append(Event(self.version, control.clock(), -1, "merged", owner=self._number).row())
-        control.wake()
-        control.members.offer()
+        self._merged_sequence = sequence
+        self.record_last_update()
+        self._fill_reply_slots(self._region.merge(jax.tree.map(jnp.array, reply)))
+        event = Event(self.version, self.journal.read_clock(), -1, "merged", owner=self._number)
+        self.journal.events.append(event.row())
+        self.members.release_answered()
+        self.members.offer_assignments()
 
-    def news(self, seen: int, events: int) -> Report:
-        """Return what is new; see `Controller.news`. Raises what went wrong with the last commit."""
-        if self._sending and self._sending.done():
-            self._sending.result()
-        return self.control.news(seen, events)
+    @serves(RegionApi.fetch_rows)
+    def fetch_rows(self, position: JournalPosition) -> Report:
+        """Return the rows after a position; raises what went wrong with the last commit."""
+        if self._committing and self._committing.done():
+            self._committing.result()
+        self.record_last_update()
+        return self.journal.make_report(position, self.ending.stop)
 
-    async def settle(self) -> None:
+    @serves(RegionApi.wait_for_commit)
+    async def wait_for_commit(self) -> None:
         """Wait until the last commit has reached the global server."""
-        if self._sending:
-            await self._sending
+        if self._committing:
+            await self._committing
 
-    def save(self) -> tuple[dict[str, Any], dict[str, Any]]:
+    @serves(RegionApi.pause)
+    def pause(self) -> None:
+        """Let new commits wait."""
+        self.gate.close()
+
+    @serves(RegionApi.copy_state)
+    def copy_state(self) -> Checkpoint:
+        """Return this server's state."""
+        return copy_state(self)
+
+    @serves(RegionApi.resume)
+    def resume(self) -> None:
+        """Let commits pass again."""
+        self.gate.open()
+
+    @serves(RegionApi.commit_remainder)
+    def commit_remainder(self) -> Delivery:
+        """Return a commit of what the global server has not got."""
+        self._region.commit()
+        return _move_to_host(self._region.delivery)
+
+    def save(self) -> tuple[Arrays, Numbers]:
         """Return the server, and the state of its exchanges with the global one."""
-        own = ({field: getattr(self.region, field) for field in fields.values()} for fields in SAVED)
-        arrays, numbers = (whole | {"region": part} for whole, part in zip(super().save(), own, strict=True))
-        return arrays, numbers | {
-            "held": [*self.region.held],
-            "trips": self.region.trips.save(),
-            "merged": self._merged,
-        }
+        arrays, numbers = super().save()
+        array_fields, number_fields = SAVED
+        arrays["region"] = {field: getattr(self._region, field) for field in array_fields.values()}
+        numbers["region"] = {field: getattr(self._region, field) for field in number_fields.values()}
+        numbers["held"] = [*self._region.held]
+        numbers["trips"] = self._region.trips.save()
+        numbers["merged"] = self._merged_sequence
+        return arrays, numbers
 
-    def load(self, arrays: Mapping[str, Any], numbers: Mapping[str, Any]) -> None:
+    def load(self, arrays: Arrays, numbers: Numbers) -> None:
         """Restore what `save` returned."""
         super().load(arrays, numbers)
-        vars(self.region).update(arrays["region"], **numbers["region"], held=[*numbers["held"]])
-        self.region.trips.load(numbers["trips"])
-        self._merged = numbers["merged"]
-
-    def rest(self) -> Delivery:
-        """Return, when training is over, a commit of what the global server has not got."""
-        self.region.commit()
-        return _on_host(self.region.delivery)
+        vars(self._region).update(arrays["region"], **numbers["region"])
+        self._region.held = [*numbers["held"]]
+        self._region.trips.load(numbers["trips"])
+        self._merged_sequence = numbers["merged"]
 
 
-def _on_host(commit: Delivery) -> Delivery:
+def _move_to_host(commit: Delivery) -> Delivery:
     return commit._replace(message=jax.tree.map(np.asarray, commit.message))

@@ -3,19 +3,40 @@
 import math
 from collections import deque
 from collections.abc import Sequence
-from functools import partial
-from typing import Any
 
-from distopt.launchers.ray.control.controller import Report
-from distopt.launchers.ray.control.mode import Mode, ServerSpec
+from distopt.launchers.ray.control.mode import Mode, NodeMap, ServerSpec
 from distopt.launchers.ray.modes.shards.backend import FollowerShard, LeaderShard
-from distopt.launchers.ray.modes.shards.client import ShardClient
+from distopt.launchers.ray.modes.shards.client import ShardClient, find_shard_shapes
+from distopt.launchers.ray.modes.shards.protocol import LeaderApi
+from distopt.launchers.ray.protocol import JournalPosition, Report, ServerApi, ServerSetup, Snapshot
+from distopt.launchers.ray.remote import Pending
 from distopt.optimizers.parts import probes
 from distopt.records import Row
-from distopt.rules import modes
-from distopt.runs.stops import Cause
+from distopt.rules import Params, modes
+from distopt.runs.stops import Cause, Stop
+from distopt.training.evaluation.stopping import StopPolicy
+from distopt.training.plan.experiment import Experiment
 from distopt.training.plan.shapes import shapes
 from distopt.training.server.parts import join
+
+
+class FollowerLog:
+    """What the driver has read of a follower's journal."""
+
+    def __init__(self, server: ServerApi) -> None:
+        self._server = server
+        self.rows: dict[tuple[int, int], Row] = {}  # by worker and sequence number, until they are joined
+        self.position = JournalPosition()
+        self.snapshots = 0
+        self.stop: Stop | None = None
+
+    def refresh(self) -> None:
+        """Fetch what is new."""
+        report = self._server.fetch_report(self.position, checkpointed_update=0)
+        self.rows |= {_identify_commit(row): row for row in report.commits}
+        self.position = report.position
+        self.snapshots = report.snapshots
+        self.stop = report.stop
 
 
 class Sharded(Mode):
@@ -24,75 +45,94 @@ class Sharded(Mode):
     client = ShardClient
     restarts = True  # a follower may lack its shard of a lost worker's last commit
 
-    def servers(self, here: str, workers: Sequence[str], nodes: Sequence[str]) -> list[ServerSpec]:
+    def __init__(self, experiment: Experiment, servers: Sequence[ServerApi]) -> None:
+        super().__init__(experiment, servers)
+        self._followers = [FollowerLog(server) for server in servers[1:]]
+        self._unmatched_rows: deque[Row] = deque()  # of the leader, until all followers have sent theirs
+        self._is_settled = False
+
+    @classmethod
+    def plan_servers(cls, experiment: Experiment, setup: ServerSetup, nodes: NodeMap) -> list[ServerSpec]:
         """Return the leader on the driver's node, and the followers on all nodes in turn."""
-        count, turns = modes.servers(self.experiment.config), [here, *sorted(set(nodes) - {here})]
-        self._rows: deque[Row] = deque()  # of the leader, until all followers have sent theirs
-        self._found: list[dict[tuple[int, int], Row]] = [{} for _ in range(1, count)]
-        self._seen, self._settled = [0] * (count - 1), False
-        backends = [partial(FollowerShard if i else LeaderShard, i) for i in range(count)]
-        return [ServerSpec(backend, turns[i % len(turns)]) for i, backend in enumerate(backends)]
+        node_cycle = [nodes.driver, *sorted(set(nodes.alive) - {nodes.driver})]
+        specs = [ServerSpec(LeaderShard, setup._replace(shapes=find_shard_shapes(experiment, 0)), nodes.driver)]
+        for index in range(1, modes.servers(experiment.config)):
+            follower_setup = setup._replace(
+                rank=index, shapes=find_shard_shapes(experiment, index), state_shapes=(), stop_policy=StopPolicy({})
+            )
+            specs.append(ServerSpec(FollowerShard, follower_setup, node_cycle[index % len(node_cycle)]))
+        return specs
 
-    def complete(self, report: Report) -> Report:
+    def fetch_report(self, checkpointed_update: int) -> Report:
         """Return the commits that all shards have applied, and the number of snapshots that all have."""
-        self._rows.extend(report.commits)
-        others = [self.ask(actor, "news", seen, 0) for actor, seen in zip(self.actors[1:], self._seen, strict=True)]
-        for i, each in enumerate(others):
-            self._seen[i] += len(each.commits)
-            self._found[i] |= {_key(row): row for row in each.commits}
-        ready = []
-        while self._rows and all(_key(self._rows[0]) in found for found in self._found):
-            row = self._rows.popleft()
-            ready.append(self._joined(row, [found.pop(_key(row)) for found in self._found]))
-        self._settled = all(each.ended for each in others) if report.ended else not self._rows
-        self._follow_divergence(report, others)
-        return report._replace(commits=ready, snapshots=min(each.snapshots for each in (report, *others)))
+        report = super().fetch_report(checkpointed_update)
+        self._unmatched_rows.extend(report.commits)
+        for follower in self._followers:
+            follower.refresh()
+        commits = self._join_complete_rows()
+        if report.stop:
+            self._is_settled = all(follower.stop for follower in self._followers)
+        else:
+            self._is_settled = not self._unmatched_rows
+        self._adopt_divergence(report.stop)
+        snapshots = min([report.snapshots, *(follower.snapshots for follower in self._followers)])
+        return report._replace(commits=commits, snapshots=snapshots)
 
-    def _follow_divergence(self, leader: Report, followers: Sequence[Report]) -> None:
-        """End training as the follower did that diverged first, since only it sees its shard of the center."""
-        endings = [
-            (seen, each.ended)
-            for seen, each in zip(self._seen, followers, strict=True)
-            if each.ended and _diverged(each)
-        ]
-        if not endings or (_diverged(leader) and not self._rows):
-            return
-        _, ending = min(endings, key=lambda pair: (pair[0], pair[1].reason or ""))
-        if ending != leader.ended:
-            self.ask(self.actors[0], "overrule", ending)
-            self._settled = False
+    def _join_complete_rows(self) -> list[Row]:
+        rows = []
+        while self._unmatched_rows:
+            commit = _identify_commit(self._unmatched_rows[0])
+            if not all(commit in follower.rows for follower in self._followers):
+                break
+            follower_rows = [follower.rows.pop(commit) for follower in self._followers]
+            rows.append(self._join_row(self._unmatched_rows.popleft(), follower_rows))
+        return rows
 
-    def _joined(self, first: Row, others: Sequence[Row]) -> Row:
-        row = {name: value for name, value in first.items() if name not in probes.COLUMNS}  # they are of one shard
-        row["distance"] = math.sqrt(sum(each["distance"] ** 2 for each in (first, *others)))
+    def _join_row(self, leader_row: Row, follower_rows: Sequence[Row]) -> Row:
+        row = {name: value for name, value in leader_row.items() if name not in probes.COLUMNS}  # they see one shard
+        row["distance"] = math.sqrt(sum(shard["distance"] ** 2 for shard in (leader_row, *follower_rows)))
         if self.experiment.config["launcher"]["consistency"] == "per_shard":
-            for i, each in enumerate(others, 1):
-                row |= {f"update_{i}": each["update"], f"staleness_{i}": each["staleness"]}
+            for index, shard in enumerate(follower_rows, 1):
+                row |= {f"update_{index}": shard["update"], f"staleness_{index}": shard["staleness"]}
         return row
 
-    def settled(self) -> bool:
+    def _adopt_divergence(self, leaders_stop: Stop | None) -> None:
+        """End training as the follower did that diverged first, since only it sees its shard of the center."""
+        divergences = [
+            (follower.position.commits, follower.stop)
+            for follower in self._followers
+            if follower.stop and _is_divergence(follower.stop)
+        ]
+        leader_was_first = _is_divergence(leaders_stop) and not self._unmatched_rows
+        if not divergences or leader_was_first:
+            return
+        _, stop = min(divergences, key=lambda pair: (pair[0], pair[1].reason or ""))
+        if stop != leaders_stop:
+            LeaderApi(self.first_server.link).overrule_stop(stop)
+            self._is_settled = False
+
+    def check_settled(self) -> bool:
         """Return whether all followers have applied what the leader did, and have ended if it has."""
-        return self._settled
+        return self._is_settled
 
     def close(self) -> int:
         """Take a last snapshot, and return how many all shards have: after a failure some may be ahead."""
-        updates = [self.ask(actor, "close") for actor in self.actors]
-        same = [len(set(each)) == 1 for each in zip(*updates, strict=False)]
-        return [*same, False].index(False)
+        updates_by_shard = [server.close() for server in self.servers]
+        agreements = [len(set(updates)) == 1 for updates in zip(*updates_by_shard, strict=False)]
+        return [*agreements, False].index(False)
 
-    def snapshot(self, index: int) -> list[Any]:
-        """Return references to the shards of a snapshot."""
-        return [actor.call.remote("snapshot", index) for actor in self.actors]
+    def request_snapshot(self, index: int) -> list[Pending[Snapshot]]:
+        """Ask for the shards of a snapshot."""
+        return [server.fetch_snapshot.submit(index) for server in self.servers]
 
-    def final(self) -> Any:
-        """Close, and return the last snapshot."""
-        last = self.close() - 1
-        return join([self.ask(actor, "final", last) for actor in self.actors], shapes(self.experiment).params)
-
-
-def _diverged(report: Report) -> bool:
-    return report.ended is not None and report.ended.cause is Cause.DIVERGENCE
+    def fetch_center(self, index: int) -> Params:
+        """Return the whole center of a snapshot."""
+        return join([server.fetch_center(index) for server in self.servers], shapes(self.experiment).params)
 
 
-def _key(row: Row) -> tuple[int, int]:
+def _is_divergence(stop: Stop | None) -> bool:
+    return stop is not None and stop.cause is Cause.DIVERGENCE
+
+
+def _identify_commit(row: Row) -> tuple[int, int]:
     return row["worker"], row["sequence"]

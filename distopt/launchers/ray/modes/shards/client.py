@@ -1,71 +1,89 @@
 """The workers' side of exchanges with sharded parameter servers."""
 
 import math
-from collections.abc import Sequence
-from typing import Any
 
 import jax
-import jax.numpy as jnp
 import numpy as np
 
 from distopt.errors import DistoptError
-from distopt.launchers.ray.control.membership import Start
-from distopt.launchers.ray.modes.server.backend import Ack, wires
+from distopt.launchers.ray.control.client import ClientParts, make_state_wire
 from distopt.launchers.ray.modes.server.client import ServerClient
-from distopt.launchers.ray.transport.shared_memory import Wire, nearby
+from distopt.launchers.ray.modes.server.connection import CommitOutcome
+from distopt.launchers.ray.modes.server.protocol import Wires
+from distopt.launchers.ray.protocol import Assignment
+from distopt.launchers.ray.transport.channel import Channel
+from distopt.launchers.ray.transport.shared_memory import Wire, make_zeros, nearby
 from distopt.optimizers.parts.carried import Sent
-from distopt.rules import Message, Reply, modes
+from distopt.rules import Message, Params, modes
+from distopt.training.plan.experiment import Experiment
+from distopt.training.plan.shapes import Shapes, shapes
 from distopt.training.server.messages import Delivery
 from distopt.training.server.parts import cut, divide, join, part_of
 from distopt.trees import norms
 
 
+def find_shard_shapes(experiment: Experiment, index: int) -> Shapes:
+    """Return the shapes of what one shard receives and sends."""
+    whole = shapes(experiment)
+    return part_of(whole, divide(whole.params, modes.servers(experiment.config))[index])
+
+
 class ShardClient(ServerClient):
     """Workers send each server its shard of a commit at the same time, and join the replies."""
 
-    def _routes(self) -> dict[int, Sequence[int]]:
-        return dict.fromkeys(range(modes.servers(self._experiment.config)), self._workers)
+    def __init__(self, parts: ClientParts) -> None:
+        super().__init__(parts)
+        self._parts = divide(self._shapes.params, len(parts.setup.servers))
+        measure_norm(make_zeros(self._shapes.message))
 
-    def _sizes(self, server: int) -> list[int]:
-        return [wire.buffer_bytes for wire in (*self._shards[server], Wire(()) if server else self.kept)]
+    @classmethod
+    def _find_shapes(cls, experiment: Experiment, server: int) -> Shapes:
+        return find_shard_shapes(experiment, server)
 
-    def connect(self, servers: Sequence[Any], incarnation: int, epoch: int) -> None:
-        """Connect to all shards."""
-        super().connect(servers, incarnation, epoch)
-        self._parts = divide(self._layout.params, len(servers))
-        layouts = [part_of(self._layout, part) for part in self._parts]
-        self._shards, self._centers = [wires(each) for each in layouts], [Wire(each.params) for each in layouts]
-        _norm(jax.tree.map(lambda leaf: jnp.zeros(leaf.shape, leaf.dtype), self._layout.message))
+    @classmethod
+    def _open_channels(cls, parts: ClientParts) -> dict[int, Channel]:
+        channels = {}
+        for server in range(len(parts.setup.servers)):
+            state_wire = Wire(()) if server else make_state_wire(parts.experiment)  # only the leader keeps states
+            slot_sizes = Wires(find_shard_shapes(parts.experiment, server)).list_slot_sizes(state_wire)
+            channels[server] = parts.open_channel(server, parts.setup.workers, slot_sizes)
+        return channels
 
-    def go_on(self, worker: int, sequence: int) -> Start | None:
+    def request_assignment(self, worker: int, sequence: int) -> Assignment | None:
         """Ask all shards for the center that a worker restarts from."""
-        starts: list[Any] = [self._start_at(channel.link, worker, sequence) for channel in self._channels.values()]
-        if not all(starts):
+        answers = [self._download_assignment(channel, worker, sequence) for channel in self._channels.values()]
+        assignments = [assignment for assignment in answers if assignment]
+        if len(assignments) < len(answers):
             return None
-        return starts[0]._replace(center=join([start.center for start in starts], self._layout.params))
+        shards: list[Params] = [assignment.center for assignment in assignments]
+        return assignments[0]._replace(center=join(shards, self._shapes.params))
 
-    def _commit(self, head: Delivery, message: Message, kept: np.ndarray | None) -> tuple[bool, Reply]:
-        norm, whole = float(_norm(message)), jax.tree.map(np.asarray, nearby(message))
-        head = head._replace(columns={**head.columns, "commit_norm": norm})
+    def _send_commit(self, commit: Delivery, message: Message, local_state: np.ndarray | None) -> CommitOutcome:
+        norm = float(measure_norm(message))
+        commit = commit._replace(columns={**commit.columns, "commit_norm": norm})
         if self._experiment.guarded and not math.isfinite(norm):  # some shards may see finite numbers alone
-            head = head._replace(flaw="it is not finite")
+            commit = commit._replace(flaw="it is not finite")
+        on_host = jax.tree.map(np.asarray, nearby(message))
 
-        def send(i: int) -> tuple[Ack, Reply]:
-            return self._send(self._channels[i], self._shards[i], head, cut(whole, self._parts[i]), None if i else kept)
+        def send_shard(server: int) -> CommitOutcome:
+            shard = cut(on_host, self._parts[server])
+            return self._connections[server].exchange(commit, shard, None if server else local_state)
 
-        others = [self._pool.submit(send, i) for i in range(1, len(self._parts))]
-        acks, replies = zip(send(0), *(other.result() for other in others), strict=True)
-        if len({ack.refused for ack in acks}) > 1:
-            raise DistoptError(f"commit {head.sequence} of worker {head.worker} overflowed in only some shards")
-        self.progress[head.worker] = acks[0].progress
-        if acks[0].refused:
-            centers = [wire.read(ack.payload) for wire, ack in zip(self._centers, acks, strict=True)]
-            return True, join(centers, self._layout.params)
-        return False, join(replies, self._layout.reply) if self._synchrony.answered(head.sequence) else None
+        sending = [self._senders.submit(send_shard, server) for server in range(1, len(self._parts))]
+        outcomes = [send_shard(0), *(future.result() for future in sending)]
+        first = outcomes[0]
+        if any(outcome.is_refused != first.is_refused for outcome in outcomes):
+            raise DistoptError(f"commit {commit.sequence} of worker {commit.worker} overflowed in only some shards")
+        if first.reply is None:
+            return first
+        reply_shapes = self._shapes.params if first.is_refused else self._shapes.reply
+        return first._replace(reply=join([outcome.reply for outcome in outcomes], reply_shapes))
 
 
 @jax.jit
-def _norm(message: Message) -> jax.Array:
+def measure_norm(message: Message) -> jax.Array:
     """Return the norm of a commit as a single server records it: without statistics, unless they are not finite."""
-    one = jax.tree.map(lambda leaf: leaf[None], message)
-    return (norms(one.rule) + 0 * norms(one.statistics) if isinstance(one, Sent) else norms(one))[0]
+    stacked = jax.tree.map(lambda leaf: leaf[None], message)
+    if isinstance(stacked, Sent):
+        return (norms(stacked.rule) + 0 * norms(stacked.statistics))[0]
+    return norms(stacked)[0]

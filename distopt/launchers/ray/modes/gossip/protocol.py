@@ -1,0 +1,75 @@
+"""The calls of gossip: those that workers make of their registry, and of each other."""
+
+from collections.abc import Mapping, Sequence
+from typing import NamedTuple
+
+import numpy as np
+
+from distopt.launchers.ray.protocol import SenderId, ServerApi
+from distopt.launchers.ray.remote import ActorApi, remote_call
+from distopt.launchers.ray.transport.link import Actor
+from distopt.rules import Params
+from distopt.training.server.ledger import Turn
+from distopt.training.server.messages import Delivery
+
+
+class Permit(NamedTuple):
+    """The answer to a worker."""
+
+    must_stop: bool
+    turn: Turn | None = None  # None: its commit does not count
+    #: by neighbour, the actor that has a message which the worker cannot read in shared memory; None: the registry
+    sources: Mapping[int, Actor | None] = {}
+    is_evaluated: bool = False  # whether the worker sends its parameters after this round
+
+
+class Parcel(NamedTuple):
+    """A message or a value, for one of a worker's buffers."""
+
+    worker: int
+    buffer: int
+    payload: np.ndarray
+
+
+class MessageApi(ActorApi):
+    """The call of every actor that holds messages: the registry, and each worker actor."""
+
+    @remote_call
+    def read_message(self, worker: int, buffer: int) -> np.ndarray:
+        """Return what one of a worker's buffers holds."""
+
+
+class PeerApi(MessageApi):
+    """What the driver asks of a gossip worker."""
+
+    @remote_call
+    def connect_peers(self, peers: Sequence[Actor]) -> None:
+        """Connect to the worker actors from which messages may be fetched."""
+
+
+class RegistryApi(ServerApi):
+    """The registry gives workers their turns, and records their commits."""
+
+    @remote_call
+    def register_workers(self, workers: Sequence[int], actor: Actor, has_shared_memory: bool) -> None:
+        """Note the actor that hosts some workers, and whether it can open the registry's slots."""
+
+    @remote_call
+    def write_messages(self, sender: SenderId, worker: int, sequence: int, parcels: Sequence[Parcel]) -> None:
+        """Write into buffers for a worker that cannot open the shared memory, before its commit counts."""
+
+    @remote_call
+    def request_turn(self, commit: Delivery, local_state: np.ndarray | None = None) -> Permit:
+        """Take a commit without its message, and wait for its turn. Without `local_state`, that is in its slot."""
+
+    @remote_call
+    def store_replica(self, worker: int, round_number: int, payload: np.ndarray) -> None:
+        """In rounds: take a worker's parameters after a round that is evaluated, or after its last one."""
+
+    @remote_call
+    def end_meeting(self, sender: SenderId, worker: int, sequence: int) -> Permit:
+        """In meetings: note that the meeting after a worker's commit has written both values."""
+
+    @remote_call
+    def fetch_mean_replica(self, index: int) -> Params:
+        """For the driver: return the mean of the replicas in a snapshot."""

@@ -1,0 +1,257 @@
+"""The remote calls that servers and workers answer in every exchange mode, and the records that these calls carry.
+
+Each mode declares its own calls in `modes/MODE/protocol.py`. Once training has started, every call must be idempotent,
+since links repeat a call whose outcome is unknown.
+"""
+
+from collections.abc import Mapping, Sequence
+from typing import Any, NamedTuple
+
+import numpy as np
+
+from distopt.datasets import Dataset
+from distopt.launchers.ray.remote import ActorApi, Stored, remote_call
+from distopt.launchers.ray.team.members import Membership
+from distopt.launchers.ray.transport.channel import Endpoint
+from distopt.launchers.ray.transport.link import Actor
+from distopt.launchers.ray.transport.pieces import Piece
+from distopt.records import Checkpoint, Row
+from distopt.rules import Params
+from distopt.runs.stops import Stop
+from distopt.tasks.converted import Converted
+from distopt.training.evaluation.stopping import StopPolicy
+from distopt.training.pipeline.stages import Source
+from distopt.training.plan.cadence import Cadence
+from distopt.training.plan.progress import NO_PROGRESS, Progress
+from distopt.training.plan.shapes import Shapes
+from distopt.training.plan.weights import Weights
+from distopt.training.server.messages import Delivery
+from distopt.training.worker.state import LocalState, WorkerState
+
+#: the shapes of the state that a server keeps of each worker; () if it keeps none
+StateShapes = LocalState | WorkerState | tuple[()]
+NO_COMMIT = -1  # the sequence number with which a new process asks for its first assignment
+
+
+class SenderId(NamedTuple):
+    """Identifies the process behind a worker's call, so that late calls of lost processes can be refused."""
+
+    incarnation: int = 0  # how many processes of this worker were given up before
+    epoch: int = 0  # how many sets of servers the run has had before
+
+    @classmethod
+    def read(cls, commit: Delivery) -> "SenderId":
+        """Return the sender of a commit."""
+        return cls(commit.incarnation, commit.epoch)
+
+    @property
+    def is_restarted(self) -> bool:
+        """Whether the process replaces a lost one, or its servers were restored from a checkpoint."""
+        return self.incarnation > 0 or self.epoch > 0
+
+
+class ServerSetup(NamedTuple):
+    """All that a server-side actor is made from."""
+
+    source: Source  # of the rules
+    shapes: Shapes  # of what this server receives and sends
+    state_shapes: StateShapes
+    step_limits: Sequence[int]  # the most local steps of each worker
+    stop_policy: StopPolicy  # with the limits that this server checks
+    last_round_sizes: Sequence[int] = ()  # see `Budget.list_last_round_sizes`
+    epoch: int = 0
+    rank: int = 0  # among the run's servers
+    own_workers: Sequence[int] | None = None  # that commit to this server; None: all
+
+    @property
+    def config(self) -> Mapping[str, Any]:
+        """The run's configuration."""
+        return self.source.config
+
+    @property
+    def workers(self) -> int:
+        """The number of the run's workers."""
+        return len(self.step_limits)
+
+
+class WorkerSetup(NamedTuple):
+    """All that a worker actor or an evaluator is made from."""
+
+    config: Mapping[str, Any]
+    dataset: Stored[Dataset | None]
+    weights: Stored[Weights | None]
+    converted: Stored[Converted | None]
+    all_workers: int  # the number of the run's workers
+    workers: Sequence[int] = ()  # that it hosts
+    servers: Sequence[Actor] = ()
+    sender: SenderId = SenderId()
+    team: Membership = Membership()
+
+
+class StepRange(NamedTuple):
+    """Steps `first_step` to `end` of the budget of worker `owner`. Checkpoints store the fields in this order."""
+
+    owner: int
+    first_step: int
+    end: int
+    is_inherited: bool = False  # whether it is one window of a lost worker, perhaps of this one before its restart
+
+    @property
+    def steps(self) -> int:
+        """The local steps that are left."""
+        return self.end - self.first_step
+
+
+class Assignment(NamedTuple):
+    """The steps that a worker takes next, and the state that it starts them from."""
+
+    sequence: int  # of its last commit that was applied
+    step_range: StepRange
+    center: Params | None = None  # None: it continues from its own parameters
+    local_state: np.ndarray | None = None  # at that commit, as a flat buffer; None: its own, or a fresh one
+    progress: Progress = NO_PROGRESS  # of all workers, for its schedule
+
+
+class JournalPosition(NamedTuple):
+    """How many rows of a server's journal precede some point."""
+
+    commits: int = 0
+    events: int = 0
+
+
+class Report(NamedTuple):
+    """What a server has recorded after a `JournalPosition`."""
+
+    commits: list[Row]
+    events: list[Row]
+    position: JournalPosition  # after these rows
+    snapshots: int  # in all
+    stop: Stop | None  # once training has ended
+    checkpoint: Checkpoint | None = None  # of the state after exactly these rows, without its arrays
+    checkpoint_messages: int = 0  # in which `read_checkpoint_message` has those
+
+
+class Snapshot(NamedTuple):
+    """A center that waits for its evaluation, or one shard of it."""
+
+    head: Row  # its `update`, `time_s` and `samples`
+    center: Params
+
+
+class DeviceReport(NamedTuple):
+    """What a worker actor computes on."""
+
+    kind: str  # such as `NVIDIA H100 80GB HBM3`
+    warnings: list[str]
+
+
+class ServerApi(ActorApi):
+    """The calls of every server-side actor. The driver makes them, except for the two that are marked."""
+
+    @remote_call
+    def compile(self) -> None:
+        """Compile every program, so that no update has to."""
+
+    @remote_call
+    def open_endpoint(self, spans_nodes: bool) -> Endpoint:
+        """Return where workers reach the server's slots; with `spans_nodes`, also from other nodes."""
+
+    @remote_call
+    def connect(self, servers: Sequence[Actor]) -> None:
+        """Connect to the run's other servers."""
+
+    @remote_call
+    def write_checkpoint_message(self, message: Sequence[Piece]) -> None:
+        """Take a part of the arrays of the checkpoint that `start` restores."""
+
+    @remote_call
+    def start(self, center: Params, cadence: Cadence, checkpoint: Checkpoint | None) -> None:
+        """Take the initial center, restore a checkpoint if there is one, and start the clock."""
+
+    @remote_call
+    def next_assignment(self, sender: SenderId, worker: int, sequence: int) -> Assignment | None:
+        """For workers: return the assignment after a commit, with the first piece of its state; None: it stops."""
+
+    @remote_call
+    def read_local_state(self, worker: int, sequence: int, offset: int) -> np.ndarray | None:
+        """For workers: return the piece of an assignment's state from a byte on; None if it is no longer kept."""
+
+    @remote_call
+    def fetch_report(self, position: JournalPosition, checkpointed_update: int) -> Report:
+        """Confirm the rows before a position, and return those after it. A newer checkpoint ends the report."""
+
+    @remote_call
+    def lose_workers(self, workers: Sequence[int], incarnation: int, reason: str) -> bool:
+        """Give up an incarnation of some workers; return whether they leave work undone."""
+
+    @remote_call
+    def request_checkpoint(self, then: Stop | None = None) -> None:
+        """Begin a checkpoint unless one is under way; a report brings it. With `then`, training ends there."""
+
+    @remote_call
+    def read_checkpoint_message(self, index: int) -> list[Piece]:
+        """Return a part of the arrays of the reported checkpoint."""
+
+    @remote_call
+    def request_stop(self, stop: Stop) -> None:
+        """End training as soon as the mode can."""
+
+    @remote_call
+    def close(self) -> list[int]:
+        """Take a last snapshot, and return the updates of all snapshots."""
+
+    @remote_call
+    def fetch_snapshot(self, index: int) -> Snapshot:
+        """Return a snapshot, and forget those before it."""
+
+    @remote_call
+    def fetch_center(self, index: int) -> Params:
+        """Return the center of a snapshot; earlier snapshots can still be evaluated."""
+
+    @remote_call
+    def describe(self) -> Row:
+        """Return what `run.json` says about the server."""
+
+
+class EvaluatorApi(ActorApi):
+    """The calls of every actor that has the model and the data."""
+
+    @remote_call
+    def evaluate(self, *shards: Snapshot) -> list[Row]:
+        """Return the rows of one evaluation of a snapshot, which is whole or in the shards of several servers."""
+
+
+class WorkerApi(EvaluatorApi):
+    """The calls that the driver makes of a worker actor."""
+
+    @remote_call
+    def compile(self) -> DeviceReport:
+        """Wait until every program is compiled, so that no window has to."""
+
+    @remote_call
+    def fetch_initial_center(self) -> Params:
+        """Return the initial parameters."""
+
+    @remote_call
+    def time_steps(self) -> dict[int, float]:
+        """Return each hosted worker's seconds per local step, measured while all of them compute."""
+
+    @remote_call
+    def connect(self, endpoints: Sequence[Endpoint], speeds: tuple[float, ...]) -> None:
+        """Open the servers' slots, and set the workers' relative speeds."""
+
+    @remote_call
+    def probe_links(self) -> None:
+        """Measure the links to servers on other nodes."""
+
+    @remote_call
+    def train(self) -> None:
+        """Run all hosted workers to the end of training; raises what the first failing one raised."""
+
+    @remote_call
+    def train_as_replacement(self, speeds: tuple[float, ...]) -> None:
+        """Compile and train in place of a lost actor. Messages travel by value, as slots can no longer be opened."""
+
+    @remote_call
+    def describe(self) -> Row:
+        """Return what `run.json` says about the actor."""

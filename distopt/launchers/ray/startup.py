@@ -1,0 +1,259 @@
+"""The start of a run on Ray: place the actors, compile, connect, and start the clock.
+
+Every stage raises DistoptError if an actor fails or does not answer in time, and Stopped if the user interrupts.
+"""
+
+from collections.abc import Mapping, Sequence
+from contextlib import ExitStack, closing
+from types import ModuleType
+from typing import NamedTuple
+
+from distopt.launchers.ray.actor_memory import count_fitting_actors
+from distopt.launchers.ray.actors import ActorPool, list_packages
+from distopt.launchers.ray.control import local_state
+from distopt.launchers.ray.control.mode import Mode, NodeMap
+from distopt.launchers.ray.control.server_state import split_states
+from distopt.launchers.ray.hosts import local_cluster
+from distopt.launchers.ray.hosts.calls import StartupWaiter
+from distopt.launchers.ray.hosts.idle import Idle
+from distopt.launchers.ray.hosts.layout import Layout, layout, nvidia_gpus, unlike, unused
+from distopt.launchers.ray.hosts.liveness import ActorTeam, WorkerMonitor
+from distopt.launchers.ray.hosts.nodes import lacking_cuda, require_same_versions
+from distopt.launchers.ray.hosts.placement import Placement, require_room
+from distopt.launchers.ray.modes import MODES
+from distopt.launchers.ray.protocol import DeviceReport, EvaluatorApi, SenderId, ServerApi, ServerSetup, WorkerApi
+from distopt.launchers.ray.remote import Pending
+from distopt.launchers.ray.transport.pieces import Messages
+from distopt.records import Checkpoint, Interrupted, Watch
+from distopt.rules import Params
+from distopt.rules.windows import plan_of
+from distopt.runs.checkpoints import wanted
+from distopt.system import preload
+from distopt.training.evaluation.stopping import StopPolicy
+from distopt.training.plan.cadence import Cadence
+from distopt.training.plan.experiment import Experiment
+from distopt.training.plan.module_device import select_framework
+from distopt.training.plan.shapes import shapes
+
+CHECKPOINT_S = 60.0  # between checkpoints where replacing a worker needs them, and none are asked for
+
+
+class PlacedActors(NamedTuple):
+    """A run's actors, on the nodes that `launcher.placement` promises."""
+
+    pool: ActorPool
+    mode: Mode  # has the servers
+    teams: list[ActorTeam]
+    evaluator: EvaluatorApi | None  # if evaluations are needed during training
+    placement: Placement
+    epoch: int  # how many sets of servers the run has had before
+    warnings: list[str]
+
+    @property
+    def workers(self) -> list[WorkerApi]:
+        """All worker actors."""
+        return [actor for team in self.teams for actor in team.actors]
+
+
+class CompiledActors(NamedTuple):
+    """What is known once all actors have compiled their programs."""
+
+    experiment: Experiment  # with the workers' speeds
+    center: Pending[Params]  # the initial one, which does not pass through the driver
+    warnings: list[str]
+
+
+class RunningActors(NamedTuple):
+    """A run's actors while its clock runs."""
+
+    experiment: Experiment  # with the workers' speeds
+    actors: PlacedActors
+    monitor: WorkerMonitor
+    warnings: list[str]
+
+
+def start_actors(
+    ray: ModuleType,
+    idle: Idle,
+    experiment: Experiment,
+    epoch: int,
+    watch: Watch,
+    interrupted: Interrupted,
+    resources: ExitStack,
+) -> RunningActors:
+    """Take a run through all stages. Its actors end with `resources`, also if a stage fails."""
+    waiter = StartupWaiter(experiment.config["launcher"]["timeout"], interrupted)
+    placed = place_actors(ray, idle, experiment, epoch, waiter, resources)
+    watch.enter("compile")
+    compiled = compile_actors(placed, experiment, waiter)
+    connect_actors(placed, compiled, waiter)
+    watch.enter("train")  # before the servers' clock starts, so that no commit is later than training
+    return start_training(placed, compiled, waiter)
+
+
+def plan_checkpoints(experiment: Experiment) -> Mapping[str, float | None]:
+    """Return the group `checkpoint`, with a default where a worker is replaced by restarting all actors."""
+    replaces = experiment.config["launcher"]["on_worker_loss"] == "replace"
+    if replaces and MODES[experiment.mode].restarts and not wanted(experiment.config):
+        return {"every": None, "seconds": CHECKPOINT_S}
+    return experiment.config["checkpoint"]
+
+
+def takes_checkpoints(experiment: Experiment) -> bool:
+    """Return whether a run takes checkpoints, asked for or not."""
+    return wanted({"checkpoint": plan_checkpoints(experiment)})
+
+
+def place_actors(
+    ray: ModuleType, idle: Idle, experiment: Experiment, epoch: int, waiter: StartupWaiter, resources: ExitStack
+) -> PlacedActors:
+    """Reserve resources, and create all actors; raises ConfigError if the cluster lacks CPUs or GPUs."""
+    planned, warnings = _plan_layout(ray, experiment, waiter)
+    pool = resources.enter_context(closing(ActorPool(ray, experiment, planned, idle)))
+    waiter.resolve([pool.reserve()], "free resources on the cluster")
+    team_nodes = pool.list_team_nodes()
+    nodes = NodeMap(
+        driver=ray.get_runtime_context().get_node_id(),
+        of_workers=[own[0] for own, workers in zip(team_nodes, planned.hosted, strict=True) for _ in workers],
+        alive=[node["NodeID"] for node in ray.nodes() if node["Alive"]],
+    )
+    mode_class = MODES[experiment.mode]
+    specs = mode_class.plan_servers(experiment, make_server_setup(experiment, epoch), nodes)
+
+    other_worker_nodes = {node for own in team_nodes for node in own} - {nodes.driver}
+    other_server_nodes = {spec.node for spec in specs} - {nodes.driver}
+    require_same_versions(ray, other_worker_nodes | other_server_nodes, waiter.resolve)
+    if packages := list_packages(experiment):
+        require_same_versions(ray, other_worker_nodes, waiter.resolve, more=packages)
+
+    servers = [pool.create_server(spec) for spec in specs]
+    sender = SenderId(epoch=epoch)
+    teams = [pool.create_team(workers, mode_class.client, servers, sender) for workers in planned.hosted]
+    evaluator = None
+    if experiment.evaluation.goals or takes_checkpoints(experiment):
+        evaluator = teams[0].actors[0] if planned.evaluates_on_worker else pool.create_evaluator()
+    waiter.resolve(pool.end_reuse())
+    placement = _check_placement(experiment, nodes.driver, servers, teams, waiter)
+    return PlacedActors(pool, mode_class(experiment, servers), teams, evaluator, placement, epoch, warnings)
+
+
+def make_server_setup(experiment: Experiment, epoch: int) -> ServerSetup:
+    """Return the setup of a run's only server."""
+    budget = experiment.budget
+    assert experiment.source is not None, "actors build their rules from the configuration"
+    return ServerSetup(
+        source=experiment.source,
+        shapes=shapes(experiment),
+        state_shapes=local_state.layout(experiment),
+        step_limits=budget.own_limits.steps.tolist(),
+        stop_policy=StopPolicy(experiment.config["stop"], shared_steps=budget.shared_steps),
+        last_round_sizes=budget.list_last_round_sizes(),
+        epoch=epoch,
+    )
+
+
+def _plan_layout(ray: ModuleType, experiment: Experiment, waiter: StartupWaiter) -> tuple[Layout, list[str]]:
+    """Deal the workers to actors that the cluster has room for; return these, and warnings of unused GPUs."""
+    settings = experiment.config["launcher"]
+    available = ray.cluster_resources()
+    gpus = available.get("GPU", 0)
+    framework = select_framework(experiment.config, experiment.problem.model)
+    gpu_problems = lacking_cuda(ray, waiter.resolve, framework) if gpus else None
+    most_actors = count_fitting_actors(experiment) if local_cluster.running() else None
+    planned = layout(experiment, available.get("CPU", 0), gpus, gpu_problems, most_actors)
+    require_room(settings["placement"], planned, ray.nodes())
+    return planned, unused(planned, settings, nvidia_gpus(ray.nodes()), gpu_problems or (), framework)
+
+
+def _check_placement(
+    experiment: Experiment,
+    driver_node: str,
+    servers: Sequence[ServerApi],
+    teams: Sequence[ActorTeam],
+    waiter: StartupWaiter,
+) -> Placement:
+    """Wait until all actors answer, and return their nodes; raises DistoptError if these break a promise."""
+    pings = [server.ping.submit() for server in servers]
+    server_nodes = [location.node for location in waiter.gather(pings, "the server to start on the driver's node")]
+    preload.now()
+    pings = [actor.ping.submit() for team in teams for actor in team.actors]
+    worker_nodes = [location.node for location in waiter.gather(pings)]
+    strategy = experiment.config["launcher"]["placement"]
+    placement = Placement(strategy, driver_node, server_nodes[0], worker_nodes, server_nodes[1:])
+    placement.check()
+    return placement
+
+
+def compile_actors(placed: PlacedActors, experiment: Experiment, waiter: StartupWaiter) -> CompiledActors:
+    """Let all actors compile at the same time, and measure the workers' speeds if their windows depend on them."""
+    workers = placed.workers
+    server_calls = [server.compile.submit() for server in placed.mode.servers]
+    worker_calls = [worker.compile.submit() for worker in workers]
+    waiter.gather(server_calls, "the servers to compile")
+    device_reports = waiter.gather(worker_calls, "a silent worker to compile", busy=workers)
+    center = workers[0].fetch_initial_center.submit()
+    if plan_of(experiment.method.optimizer.worker.steps.until):
+        speeds = experiment.start.numbers["speeds"] if experiment.start else _measure_speeds(workers, waiter)
+        experiment = experiment.with_budget(speeds=tuple(speeds))
+    warnings = _warn_of_devices(placed.teams, device_reports) if placed.pool.layout.gpus else []
+    return CompiledActors(experiment, center, warnings)
+
+
+def _measure_speeds(workers: Sequence[WorkerApi], waiter: StartupWaiter) -> list[float]:
+    """Let all workers compute at the same time, and return how fast each is relative to the fastest one."""
+    calls = [worker.time_steps.submit() for worker in workers]
+    step_s: dict[int, float] = {}
+    for of_actor in waiter.gather(calls, "the workers' speeds", busy=workers):
+        step_s |= of_actor
+    shortest_s = min(step_s.values())
+    return [shortest_s / step_s[worker] for worker in sorted(step_s)]
+
+
+def _warn_of_devices(teams: Sequence[ActorTeam], reports: Sequence[DeviceReport]) -> list[str]:
+    """Return the actors' own warnings about their GPUs, or else one if these are of different kinds."""
+    own_warnings = dict.fromkeys(warning for report in reports for warning in report.warnings)
+    workers_by_actor = [team.workers for team in teams for _ in team.actors]
+    return list(own_warnings) or unlike(workers_by_actor, [report.kind for report in reports])
+
+
+def connect_actors(placed: PlacedActors, compiled: CompiledActors, waiter: StartupWaiter) -> None:
+    """Open every connection and all shared memory that training needs."""
+    servers = placed.mode.servers
+    placement = placed.placement
+    spans_nodes = {placement.server, *placement.shards, *placement.workers} != {placement.driver}
+    endpoints = waiter.gather([server.open_endpoint.submit(spans_nodes) for server in servers])
+    speeds = compiled.experiment.budget.speeds
+    waiter.gather([worker.connect.submit(endpoints, speeds) for worker in placed.workers])
+    if spans_nodes:
+        placed.mode.connect_across_nodes(placed.workers, waiter)
+    server_actors = [server.link.actor for server in servers]
+    waiter.gather([server.connect.submit(server_actors) for server in servers])
+
+
+def start_training(placed: PlacedActors, compiled: CompiledActors, waiter: StartupWaiter) -> RunningActors:
+    """Give the servers the initial center or their checkpoints, start their clocks, and let the workers train."""
+    experiment = compiled.experiment
+    servers = placed.mode.servers
+    states: list[Checkpoint | None] = [None] * len(servers)
+    if experiment.start:
+        pairs = zip(servers, split_states(experiment.start), strict=True)
+        states = [_upload_arrays(server, state, waiter) for server, state in pairs]
+    # The first server alone decides which updates are evaluated.
+    cadences = [experiment.evaluation.make_cadence(), *(Cadence(None) for _ in servers[1:])]
+    center = compiled.center.as_argument()
+    waiter.gather(
+        server.start.submit(center, cadence, state)
+        for server, cadence, state in zip(servers, cadences, states, strict=True)
+    )
+    monitor = WorkerMonitor(placed.placement.driver, experiment.config["launcher"]["timeout"])
+    for team in placed.teams:
+        monitor.start_team(team, lambda actor: actor.train.submit())
+    return RunningActors(experiment, placed, monitor, placed.warnings + compiled.warnings)
+
+
+def _upload_arrays(server: ServerApi, state: Checkpoint, waiter: StartupWaiter) -> Checkpoint:
+    """Send a server the arrays of its state, and return the rest."""
+    messages = Messages(state.arrays)
+    for index in range(len(messages)):
+        waiter.gather([server.write_checkpoint_message.submit(messages[index])], "the server to take its checkpoint")
+    return state._replace(arrays={})

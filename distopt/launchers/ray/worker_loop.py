@@ -1,0 +1,192 @@
+"""The life cycle of the workers of one process: get an assignment, then compute, commit and adopt until it is done."""
+
+import threading
+import time
+from collections.abc import Sequence
+
+import jax
+import jax.numpy as jnp
+import numpy as np
+
+from distopt.launchers.ray.control.client import Client, ClientParts, Ended, PendingReply
+from distopt.launchers.ray.protocol import NO_COMMIT, Assignment, StepRange
+from distopt.launchers.ray.team.members import DECISIONS
+from distopt.rules.windows import WhenFree
+from distopt.training.plan.shapes import shapes, traffic
+from distopt.training.server.messages import Delivery
+from distopt.training.worker.batches import Batches, Itinerary
+from distopt.training.worker.state import FinishedWindow, WorkerState
+from distopt.trees import fetched
+
+TIMED_WINDOWS = 5  # by which a worker's speed is measured
+
+
+class WorkerLoop:
+    """Each hosted worker calls it from a thread of its own. JAX releases the interpreter lock while it computes."""
+
+    def __init__(self, parts: ClientParts, client: Client) -> None:
+        self.client = client
+        self._experiment = parts.experiment
+        self._replica = parts.replica
+        self._team = parts.team
+        self._sender = parts.setup.sender
+        self._rule = parts.experiment.method.optimizer.worker
+        self._traffic = traffic(shapes(parts.experiment), parts.experiment.method.optimizer.synchrony)
+        self._has_failed = threading.Event()
+        #: of the workers that do not train right now; in a variable, an old state would stay alive during a window
+        self.idle_states: dict[int, WorkerState] = {}
+        if not self._sender.is_restarted:
+            self.idle_states = {worker: self._replica.start() for worker in parts.setup.workers}
+
+    def set_speeds(self, speeds: Sequence[float]) -> None:
+        """Set the workers' relative speeds, by which some optimizers size their windows."""
+        self._experiment = self._experiment.with_budget(speeds=speeds)
+
+    def time_step(self, worker: int) -> float:
+        """Take a window several times, adopt nothing, and return the median seconds of a step."""
+        batches = Itinerary(self._experiment, worker).next()
+        seconds = []
+        for _ in range(TIMED_WINDOWS):
+            began = time.perf_counter()
+            jax.block_until_ready(self._replica.compute_window(self._replica.start(), batches))
+            seconds.append(time.perf_counter() - began)
+        return float(np.median(seconds)) / int(batches.steps)
+
+    def run_worker(self, worker: int) -> None:
+        """Train one worker until the server has no further assignment for it. Its failure stops the others."""
+        try:
+            self._work_off_assignments(worker)
+        except Ended as ended:
+            self._team.end(ended)
+        except BaseException:
+            self._has_failed.set()
+            raise
+
+    def _work_off_assignments(self, worker: int) -> None:
+        budget = self._experiment.budget
+        inherits_steps = self._experiment.config["launcher"]["on_worker_loss"] == "continue"
+        starts_late = worker > 0 and budget.synchrony.start_after
+        assignment: Assignment | None = Assignment(0, StepRange(worker, 0, int(budget.own_limits.steps[worker])))
+        waited_s = 0.0
+        if self._sender.is_restarted or starts_late:
+            assignment, waited_s = self._request_assignment(worker, NO_COMMIT)
+        while assignment is not None:
+            self.idle_states[worker] = self._restore_state(worker, assignment)
+            assignment = assignment._replace(center=None, local_state=None)  # frees their memory
+            sequence = self._train_windows(worker, assignment, waited_s)
+            if not inherits_steps or self._has_failed.is_set():
+                return
+            assignment, waited_s = self._request_assignment(worker, sequence)
+
+    def _request_assignment(self, worker: int, sequence: int) -> tuple[Assignment | None, float]:
+        """Ask the server what to train on, and return the answer and the seconds waited for it."""
+        asked = time.perf_counter()
+        assignment = self.client.request_assignment(worker, sequence) if self._team.leads else None
+        return self._team.broadcast(DECISIONS, assignment), time.perf_counter() - asked
+
+    def _restore_state(self, worker: int, assignment: Assignment) -> WorkerState:
+        """Return the state from which a worker starts: its own, or what follows from the assignment."""
+        if assignment.center is None and assignment.local_state is None:
+            return self.idle_states.get(worker) or self._replica.start()
+        self.idle_states.pop(worker, None)
+        local_state = None if assignment.local_state is None else self.client.state_wire.read(assignment.local_state)
+        if assignment.center is None:  # gossip in rounds keeps the whole state from before the lost window
+            return self._replica.devices.own(jax.tree.map(jnp.array, local_state))
+        return self._replica.restart(assignment.center, local_state)
+
+    def _train_windows(self, worker: int, assignment: Assignment, waited_s: float) -> int:
+        """Compute, commit and adopt until an assignment's steps are taken; return the number of the last commit."""
+        step_range = assignment.step_range
+        sequence = assignment.sequence
+        exchange_s = waited_s
+        state = self.idle_states.pop(worker)
+        itinerary = Itinerary(self._experiment, step_range.owner, step_range.first_step, sequence)
+        itinerary.progress = assignment.progress
+        fixed_steps = step_range.steps if step_range.is_inherited else 0
+        is_done = step_range.steps <= 0
+        while not (is_done or self._has_failed.is_set()):
+            sequence += 1
+            self.client.begin_window(worker, sequence, state)
+            late_reply = self.client.pending.pop(worker, None)
+            began = time.perf_counter()
+            finished = self._compute_window(worker, state, itinerary, fixed_steps, late_reply)
+            jax.block_until_ready(finished.measured["loss"])
+            computed = time.perf_counter()
+
+            commit = self._describe_commit(worker, sequence, finished, itinerary, late_reply)
+            waited_s = late_reply.waited_s if late_reply else 0.0
+            commit = commit._replace(
+                compute_s=computed - began - waited_s,
+                exchange_s=exchange_s + waited_s,
+                last=step_range.is_inherited or commit.last,  # an inherited window stands alone
+            )
+            if self._rule.pull:
+                finished = self.client.pull(worker, sequence, finished)
+            finished = finished._replace(message=self._team.gather(finished.message))
+            state, must_stop = self.client.exchange(commit, finished)
+            del finished  # the next window needs its memory
+            if self._experiment.method.schedule or self._experiment.budget.is_shared:
+                itinerary.progress = self._team.broadcast(DECISIONS, self.client.progress[worker])
+            is_done = commit.last or must_stop
+            exchange_s = time.perf_counter() - computed
+        if not self._has_failed.is_set():
+            self.client.finish(worker, sequence, state.params)
+        self.idle_states[worker] = state
+        return sequence
+
+    def _describe_commit(
+        self,
+        worker: int,
+        sequence: int,
+        finished: FinishedWindow,
+        itinerary: Itinerary,
+        late_reply: PendingReply | None,
+    ) -> Delivery:
+        """Return what the server is told of a window, without its message and its seconds."""
+        budget = self._experiment.budget
+        columns = fetched(self._replica.measure_window(finished))
+        if budget.synchrony.overlap:
+            columns["hidden_s"] = late_reply.hidden_s if late_reply else 0.0
+        return Delivery(
+            worker=worker,
+            sequence=sequence,
+            message=None,
+            steps=itinerary.last,
+            samples=itinerary.last * budget.batch_size if self._experiment.problem.dataset else 0,
+            measured={name: float(value) for name, value in finished.measured.items()},
+            compute_s=0.0,
+            exchange_s=0.0,
+            bytes_up=self._traffic.sent(sequence),
+            bytes_down=self._traffic.down(sequence),
+            last=itinerary.remaining <= 0,
+            columns=columns,
+            incarnation=self._sender.incarnation,
+            epoch=self._sender.epoch,
+        )
+
+    def _compute_window(
+        self, worker: int, state: WorkerState, itinerary: Itinerary, steps: int, late_reply: PendingReply | None
+    ) -> FinishedWindow:
+        """Compute a worker's next window, of `steps` steps unless that is 0; the rule may end it earlier."""
+        batches = itinerary.next(steps)
+        if late_reply is not None:
+            return self._replica.compute_overlapped_window(state, batches, late_reply)
+        if isinstance(self._rule.steps.until, WhenFree):
+            return self._compute_until_server_is_free(worker, state, itinerary, batches)
+        finished = self._replica.compute_window(state, batches)
+        if finished.ended is not None:
+            itinerary.stop(int(finished.window.steps))
+        return finished
+
+    def _compute_until_server_is_free(
+        self, worker: int, state: WorkerState, itinerary: Itinerary, batches: Batches
+    ) -> FinishedWindow:
+        progress = self._replica.open_window(state)
+        batches = self._replica.devices.deal(batches)
+        for steps in range(1, itinerary.last + 1):
+            progress = self._replica.take_steps(state, progress, batches._replace(steps=np.int32(steps)))
+            jax.block_until_ready(progress.loss)
+            if self._team.broadcast(DECISIONS, self._team.leads and self.client.is_server_free(worker)):
+                break
+        itinerary.stop(steps)
+        return self._replica.close_window(state, progress, batches)

@@ -19,7 +19,15 @@ from distopt.search.tuning.journal import JOURNAL
 from scripts import snapshot
 from tests.compat.snapshots import FIRST, RELEASES, SECOND
 
-NUMBERS = {FIRST: "0.1", SECOND: "0.2", "f9d0c71": "0.3", "e12a176": "0.4", "9518bdf": "0.5", "78ea888": "0.6"}
+NUMBERS = {
+    FIRST: "0.1",
+    SECOND: "0.2",
+    "f9d0c71": "0.3",
+    "e12a176": "0.4",
+    "9518bdf": "0.5",
+    "78ea888": "0.6",
+    "30bd817": "0.7",
+}
 #: old parameters of functions that `distopt.compat` translates; test_spellings.py calls them
 RENAMED = {"metric": "better", "commits": "sent"}
 

@@ -162,11 +162,15 @@ class ServerApi(ActorApi):
 
     @remote_call
     def write_checkpoint_message(self, message: Sequence[Piece]) -> None:
-        """Take a part of the arrays of the checkpoint that `start` restores."""
+        """Take a part of the arrays of the checkpoint that `initialize` restores."""
 
     @remote_call
-    def start(self, center: Params, cadence: Cadence, checkpoint: Checkpoint | None) -> None:
-        """Take the initial center, restore a checkpoint if there is one, and start the clock."""
+    def initialize(self, center: Params, cadence: Cadence, checkpoint: Checkpoint | None) -> None:
+        """Take the initial center, restore a checkpoint if there is one, and keep the first snapshot."""
+
+    @remote_call
+    def start_clock(self) -> None:
+        """Start the clock, once all servers are initialized."""
 
     @remote_call
     def next_assignment(self, sender: SenderId, worker: int, sequence: int) -> Assignment | None:

@@ -1,4 +1,4 @@
-"""The start of a run on Ray: place the actors, compile, connect, and start the clock.
+"""The start of a run on Ray: place the actors, compile, connect, initialize the servers, and start the clock.
 
 Every stage raises DistoptError if an actor fails or does not answer in time, and Stopped if the user interrupts.
 """
@@ -87,6 +87,7 @@ def start_actors(
     watch.enter("compile")
     compiled = compile_actors(placed, experiment, waiter)
     connect_actors(placed, compiled, waiter)
+    initialize_servers(placed.mode.servers, compiled, waiter)
     watch.enter("train")  # before the servers' clock starts, so that no commit is later than training
     return start_training(placed, compiled, waiter)
 
@@ -230,10 +231,9 @@ def connect_actors(placed: PlacedActors, compiled: CompiledActors, waiter: Start
     waiter.gather([server.connect.submit(server_actors) for server in servers])
 
 
-def start_training(placed: PlacedActors, compiled: CompiledActors, waiter: StartupWaiter) -> RunningActors:
-    """Give the servers the initial center or their checkpoints, start their clocks, and let the workers train."""
+def initialize_servers(servers: Sequence[ServerApi], compiled: CompiledActors, waiter: StartupWaiter) -> None:
+    """Give the servers the initial center, and their states if the run continues from a checkpoint."""
     experiment = compiled.experiment
-    servers = placed.mode.servers
     states: list[Checkpoint | None] = [None] * len(servers)
     if experiment.start:
         pairs = zip(servers, split_states(experiment.start), strict=True)
@@ -242,9 +242,15 @@ def start_training(placed: PlacedActors, compiled: CompiledActors, waiter: Start
     cadences = [experiment.evaluation.make_cadence(), *(Cadence(None) for _ in servers[1:])]
     center = compiled.center.as_argument()
     waiter.gather(
-        server.start.submit(center, cadence, state)
+        server.initialize.submit(center, cadence, state)
         for server, cadence, state in zip(servers, cadences, states, strict=True)
     )
+
+
+def start_training(placed: PlacedActors, compiled: CompiledActors, waiter: StartupWaiter) -> RunningActors:
+    """Start the servers' clocks, and let the workers train."""
+    experiment = compiled.experiment
+    waiter.gather([server.start_clock.submit() for server in placed.mode.servers])
     monitor = WorkerMonitor(placed.placement.driver, experiment.config["launcher"]["timeout"])
     for team in placed.teams:
         monitor.start_team(team, lambda actor: actor.train.submit())

@@ -195,6 +195,17 @@ class Replica:
         finished = jax.block_until_ready(finished)._replace(message=None)  # the reply takes its memory
         reply = jax.tree.map(lambda leaf: jnp.zeros(leaf.shape, leaf.dtype), shapes(self.experiment).reply)
         jax.block_until_ready(self.adopt_reply(reply, finished))
+        self.warm_up_overlap(reply)
+
+    def warm_up_overlap(self, reply: Reply) -> None:
+        """Compile and run the programs of a window that adopts a late reply, if the optimizer has such windows."""
+        if not self.experiment.budget.synchrony.overlap:
+            return
+        batches = Itinerary(self.experiment, 0).next()._replace(steps=np.int32(1))
+        state = self.continue_without_reply(self.compute_window(self.start(), batches))
+        finished = self.compute_overlapped_window(state, batches, lambda: reply)
+        self.measure_window(finished)
+        jax.block_until_ready(self.continue_without_reply(finished))
 
     def trace_window(self) -> Any:
         """Return the program of a window, traced for its shapes; its compiler options rule out `jax.eval_shape`."""

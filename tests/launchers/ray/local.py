@@ -28,7 +28,8 @@ def start_controller(overrides, every=5):
     """Return an experiment, and the controller of its only server, ready for commits."""
     experiment = build(validate(compose(overrides)))
     (controller,) = make_controllers(experiment)
-    controller.start(jax.tree.map(np.asarray, Replica(experiment).params), Cadence(every), None)
+    controller.initialize(jax.tree.map(np.asarray, Replica(experiment).params), Cadence(every), None)
+    controller.start_clock()
     return experiment, controller
 
 

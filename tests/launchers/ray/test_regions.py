@@ -63,7 +63,8 @@ async def trained(experiment: Experiment) -> tuple[list[Row], list[Row], Any]:
     for each in (above, *regions):
         each.guest.backend.connect([above, *regions])
     for each in (above, *regions):
-        each.guest.start({"x": np.zeros(2, np.float32)}, Cadence(10), None)
+        each.guest.initialize({"x": np.zeros(2, np.float32)}, Cadence(10), None)
+        each.guest.start_clock()
 
     wire = Wire(message(0, 1))
 

@@ -16,6 +16,7 @@ from distopt.launchers.ray.control.local_state import LocalStates
 from distopt.launchers.ray.control.membership import Members
 from distopt.launchers.ray.protocol import Assignment, SenderId, ServerSetup
 from distopt.launchers.ray.transport.channel import Endpoint
+from distopt.launchers.ray.transport.direct import Dispatch
 from distopt.launchers.ray.transport.link import Actor
 from distopt.records import Checkpoint, Row
 from distopt.rules import DistributedOptimizer, Params
@@ -71,8 +72,8 @@ class Backend:
     def compile(self) -> None:
         """Compile the programs of updates."""
 
-    def open_endpoint(self, node: str, spans_nodes: bool) -> Endpoint:
-        """Return where workers reach this server's slots, if it has any."""
+    def open_endpoint(self, node: str, dispatch: Dispatch | None) -> Endpoint:
+        """Return where workers reach this server's slots. `dispatch` serves calls of other nodes, if there are any."""
         return Endpoint(node)
 
     def connect(self, servers: Sequence[Actor]) -> None:

@@ -13,7 +13,7 @@ from distopt.launchers.ray.protocol import Assignment, ServerApi, WorkerSetup
 from distopt.launchers.ray.team.members import Solo
 from distopt.launchers.ray.transport.channel import Channel, Endpoint
 from distopt.launchers.ray.transport.link import Link
-from distopt.launchers.ray.transport.shared_memory import Wire
+from distopt.launchers.ray.transport.shared_memory import KEPT, Wire
 from distopt.records import Row
 from distopt.rules import Params, Reply
 from distopt.training.plan.experiment import Experiment
@@ -110,9 +110,14 @@ class Client:
             channel.attach(endpoints[server], self._experiment.workers, timeout_s)
 
     def probe_links(self) -> None:
-        """Measure the links to the servers, if there are streams."""
-        for channel in self._channels.values():
-            channel.probe()
+        """Measure the link to the first server, which `describe` reports, if there are streams."""
+        self._channels[self._first_servers[self._workers[0]]].probe()
+
+    def _write_local_state(self, state: object, worker: int, sequence: int) -> np.ndarray | None:
+        """Send the state that a worker's first server keeps, if it keeps any; see `Channel.write`."""
+        if not self.state_wire.payload_bytes:
+            return None
+        return self._channels[self._first_servers[worker]].write(KEPT, self.state_wire, state, worker, sequence)
 
     def request_assignment(self, worker: int, sequence: int) -> Assignment | None:
         """Ask what a worker trains on after a commit; None: it stops."""

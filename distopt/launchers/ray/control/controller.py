@@ -65,7 +65,7 @@ class Controller(Service):
     @serves(ServerApi.open_endpoint)
     def open_endpoint(self, spans_nodes: bool) -> Endpoint:
         """Return where workers reach the backend's slots."""
-        return self.backend.open_endpoint(self.locate().node, spans_nodes)
+        return self.backend.open_endpoint(self.locate().node, self.dispatch if spans_nodes else None)
 
     @serves(ServerApi.connect)
     async def connect(self, servers: Sequence[Actor]) -> None:
@@ -74,18 +74,21 @@ class Controller(Service):
             await asyncio.gather(*(ServerApi(Link(server)).ping.call_async() for server in servers))
         self.backend.connect(servers)
 
-    @serves(ServerApi.start)
-    def start(self, center: Params, cadence: Cadence, checkpoint: Checkpoint | None) -> None:
-        """Take the initial center, restore a checkpoint if there is one, and start the clock."""
+    @serves(ServerApi.initialize)
+    def initialize(self, center: Params, cadence: Cadence, checkpoint: Checkpoint | None) -> None:
+        """Take the initial center, restore a checkpoint if there is one, and keep the first snapshot."""
         self._journal.cadence = cadence
         self.backend.start(center)
         if checkpoint:
             self._checkpointer.restore(checkpoint)
-        process.hand_back_memory()
-        self._journal.start_clock()
-        if checkpoint:
             self.backend.restart_workers()
         self.backend.take_snapshot()
+        process.hand_back_memory()
+
+    @serves(ServerApi.start_clock)
+    def start_clock(self) -> None:
+        """Start the clock."""
+        self._journal.start_clock()
 
     @serves(ServerApi.next_assignment)
     async def next_assignment(self, sender: SenderId, worker: int, sequence: int) -> Assignment | None:

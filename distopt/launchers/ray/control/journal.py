@@ -22,14 +22,16 @@ class Journal:
         self.exchanges = 0  # retries included
         self._commits: list[Row] = []  # that are not confirmed
         self._confirmed = 0
-        self._clock_origin = time.perf_counter()
+        self._clock_origin: float | None = None
 
     def start_clock(self) -> None:
         """Let the clock run from the time of the last update, which is 0 unless a checkpoint was restored."""
         self._clock_origin = time.perf_counter() - self.update_time_s
 
     def read_clock(self) -> float:
-        """Return the seconds since training began."""
+        """Return the seconds since training began. Until `start_clock`, the clock stands still."""
+        if self._clock_origin is None:
+            return self.update_time_s
         return time.perf_counter() - self._clock_origin
 
     @property

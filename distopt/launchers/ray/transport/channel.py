@@ -1,14 +1,15 @@
 """How arrays travel between a process's workers and one server: in shared memory, over streams, or by value."""
 
-from collections.abc import Mapping, Sequence
-from contextlib import suppress
-from typing import NamedTuple
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import contextmanager, suppress
+from typing import Any, NamedTuple
 
 import numpy as np
 
-from distopt.launchers.ray.transport.link import Link
-from distopt.launchers.ray.transport.shared_memory import KEPT, Files, Slots, Wire
-from distopt.launchers.ray.transport.stream import Address, Stream
+from distopt.launchers.ray.transport.direct import Broken
+from distopt.launchers.ray.transport.link import Link, Request
+from distopt.launchers.ray.transport.shared_memory import Files, Slots, Wire
+from distopt.launchers.ray.transport.stream import Address, SlotPart, Stream
 
 
 class Endpoint(NamedTuple):
@@ -51,48 +52,81 @@ class Channel:
                 }
 
     def probe(self) -> None:
-        """Measure the link to the server in both directions, if there are streams."""
-        for worker, stream in list(self.streams.items()):
+        """Measure the link to the server in both directions, if there are streams. They all share it."""
+        worker = self.workers[0]
+        if stream := self.streams.get(worker):
             try:
                 self.transfer_times = stream.probe()
             except OSError:
-                self._close_stream(worker)
+                self.close_stream(worker)
 
     def uses_slots(self, worker: int) -> bool:
         """Return whether a worker's arrays go through the server's slots, and not by value."""
         return self.slots is not None or worker in self.streams
 
     def write(self, kind: int, wire: Wire, tree: object, worker: int, sequence: int) -> np.ndarray | None:
-        """Write a tree into the server's slot; return it as a buffer if it must travel by value."""
-        if kind == KEPT and not wire.payload_bytes:
-            return None
+        """Write a tree into the server's slot, if the worker uses slots.
+
+        Return it as a buffer in case it must travel by value; None in shared memory, where that cannot happen.
+        """
         if self.slots:
             wire.write(tree, self.slots.get(kind, worker, sequence))
             return None
         if stream := self.streams.get(worker):
-            written = wire.writing(tree, stream.slot(kind, sequence))
+            part = SlotPart(kind, sequence, wire.buffer_bytes)
+            written = wire.writing(tree, stream.view(part))
             try:
-                stream.send(kind, sequence, written, wire.buffer_bytes)
-                return None
+                stream.upload(part, written, confirm=not self.calls_on_streams)
+                return stream.view(part)
             except OSError:
-                self._close_stream(worker)
+                self.close_stream(worker)
         return wire.pack(tree)
 
-    def read(
-        self, kind: int, worker: int, sequence: int, payload: np.ndarray | None, size: int | None = None
-    ) -> np.ndarray | None:
-        """Return what the server has written into a slot, or the `payload` that it sent by value.
+    def route_call(self, worker: int, then_read: SlotPart) -> Link:
+        """Return the link for a worker's call, after which it reads a part of its slots. The call may raise Broken."""
+        return StreamLink(self, worker, then_read) if worker in self.streams else self.link
 
-        With a `size`, a stream fetches only so many bytes. None means that it must be asked for again, by value.
-        """
+    def read(self, worker: int, part: SlotPart) -> np.ndarray:
+        """Return a part of a worker's slot, after the call that was routed for it."""
         if self.slots:
-            return self.slots.get(kind, worker, sequence)
-        if payload is None and (stream := self.streams.get(worker)):
-            try:
-                return stream.fetch(kind, sequence, size)
-            except OSError:
-                self._close_stream(worker)
-        return payload
+            return self.slots.get(part.kind, worker, part.sequence)
+        return self.streams[worker].view(part)
 
-    def _close_stream(self, worker: int) -> None:
+    @property
+    def calls_on_streams(self) -> bool:
+        """Whether calls follow their arrays. Injected faults reorder calls, which a stream cannot."""
+        return self.link.chaos is None
+
+    def close_stream(self, worker: int) -> None:
+        """Let a worker send by value from now on."""
         self.streams.pop(worker).close()
+
+
+class StreamLink(Link):
+    """The link for one call of a worker with a stream. It does not retry: a broken stream may have lost arrays."""
+
+    def __init__(self, channel: Channel, worker: int, then_read: SlotPart) -> None:
+        super().__init__(channel.link.actor)
+        self._channel = channel
+        self._worker = worker
+        self._then_read = then_read
+
+    def call(self, request: Request) -> Any:
+        """Make the call and download the part; raises Broken, after which the worker sends by value."""
+        stream = self._channel.streams[self._worker]
+        if self._channel.calls_on_streams:
+            self._channel.link.count_call()
+            with self._closing_if_broken():
+                return stream.call(request.name, request.arguments, self._then_read)
+        result = self._channel.link.call(request)
+        with self._closing_if_broken():
+            stream.download(self._then_read)
+        return result
+
+    @contextmanager
+    def _closing_if_broken(self) -> Iterator[None]:
+        try:
+            yield
+        except OSError:
+            self._channel.close_stream(self._worker)
+            raise Broken from None

@@ -34,8 +34,31 @@ class Broken(Exception):
     """The connection has ended; the call may have taken effect or not."""
 
 
-def _framed(message: Any) -> bytes:
-    content = pickle.dumps(message, pickle.HIGHEST_PROTOCOL)
+Dispatch = Callable[..., Coroutine[Any, Any, Any]]  # takes the name of a call and its arguments
+
+
+async def answer_call(dispatch: Dispatch, message: bytes) -> bytes:
+    """Carry out a pickled call, and return its pickled answer. Errors go as text, since not all can be pickled."""
+    try:
+        name, arguments = pickle.loads(message)
+        result = None if name == GREETING else await dispatch(name, *arguments)
+        return pickle.dumps((True, result), pickle.HIGHEST_PROTOCOL)
+    except Exception as error:
+        return pickle.dumps((False, (f"{type(error).__name__}: {error}", traceback.format_exc())))
+
+
+def read_answer(answer: tuple[bool, Any]) -> Any:
+    """Return the result in an unpickled answer; raises RuntimeError with the text of the call's error."""
+    has_succeeded, content = answer
+    if has_succeeded:
+        return content
+    message, remote_traceback = content
+    error = RuntimeError(message)
+    error.add_note(remote_traceback)
+    raise error
+
+
+def _frame(content: bytes) -> bytes:
     return LENGTH.pack(len(content)) + content
 
 
@@ -50,7 +73,7 @@ class Entrance:
         OSError: the system has no such sockets.
     """
 
-    def __init__(self, call: Callable[..., Coroutine[Any, Any, Any]], loop: asyncio.AbstractEventLoop) -> None:
+    def __init__(self, call: Dispatch, loop: asyncio.AbstractEventLoop) -> None:
         self._call = call
         self.address = Address(f"\0distopt-{secrets.token_hex(16)}", secrets.token_bytes(KEY_BYTES))
         with socket.socket(socket.AF_UNIX) as listener:
@@ -66,15 +89,7 @@ class Entrance:
                 return
             while True:
                 (length,) = LENGTH.unpack(await reader.readexactly(LENGTH.size))
-                writer.write(await self._answer(await reader.readexactly(length)))
-
-    async def _answer(self, message: bytes) -> bytes:
-        try:
-            method, arguments = pickle.loads(message)
-            result = None if method == GREETING else await self._call(method, *arguments)
-            return _framed((True, result))
-        except Exception as error:  # told as text: not every error can be sent
-            return _framed((False, (f"{type(error).__name__}: {error}", traceback.format_exc())))
+                writer.write(_frame(await answer_call(self._call, await reader.readexactly(length))))
 
 
 class Connection:
@@ -88,7 +103,7 @@ class Connection:
 
     def send(self, message: Any) -> None:
         """Send a message."""
-        self._socket.sendall(_framed(message))
+        self._socket.sendall(_frame(pickle.dumps(message, pickle.HIGHEST_PROTOCOL)))
 
     def recv(self) -> Any:
         """Wait for a message."""
@@ -142,13 +157,8 @@ class Caller:
         if connection is None:
             raise Broken
         try:
-            done, answer = connection.recv()
+            answer = connection.recv()
         except (OSError, EOFError):
             raise Broken from None
         self._idle.append(connection)
-        if done:
-            return answer
-        told, where = answer
-        error = RuntimeError(told)
-        error.add_note(where)
-        raise error
+        return read_answer(answer)

@@ -90,14 +90,18 @@ class Link:
         from ray.exceptions import ActorUnavailableError
 
         for attempt, wait_s in enumerate(_list_waits()):
-            with self._counting:
-                self.calls += 1
-                self.retries += attempt > 0
+            self.count_call(is_retry=attempt > 0)
             try:
                 return self._call_once(request)
             except ActorUnavailableError:
                 time.sleep(wait_s)
         raise TimeoutError(f"the server does not answer `{request.name}`")
+
+    def count_call(self, is_retry: bool = False) -> None:
+        """Count a blocking call, for `run.json`."""
+        with self._counting:
+            self.calls += 1
+            self.retries += is_retry
 
     async def call_async(self, request: Request) -> Any:
         """Repeat a call over Ray until its outcome is known, while the caller's event loop serves other calls."""

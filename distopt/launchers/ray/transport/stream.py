@@ -2,38 +2,45 @@
 
 Ray would pickle a message, copy it into its object store, copy it from store to store in pieces, and read it there.
 Here a worker has slots like the server's on its own node. What it writes into one is sent and received straight into
-the server's, and the other way round for replies. Calls still go over Ray, and decide what a message means and whether
-it counts; so bytes that are sent twice change nothing.
+the server's, and the other way round for replies. The call that decides what the bytes mean follows them on the same
+connection, and the reply follows its result. So an exchange takes one round trip.
 
-A connection begins with the server's token, which workers get over Ray. Each request is a kind of slot, a worker, a
-sequence number, a direction and a number of bytes. A connection that breaks is given up, and messages then travel by
-value.
+A connection begins with the server's token. Calls and results are pickled, and signed with a key that never travels on
+a stream. Workers get both over Ray. A connection that breaks is given up, and messages then travel by value.
 """
 
+import asyncio
 import hmac
 import itertools
+import math
+import pickle
 import secrets
 import socket
 import struct
-import time
 import weakref
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Iterable, Sequence
+from concurrent import futures
 from contextlib import suppress
 from typing import Any, NamedTuple
 
 import numpy as np
 
+from distopt.launchers.ray.transport.direct import Dispatch, answer_call, read_answer
 from distopt.launchers.ray.transport.listening import listen
-from distopt.launchers.ray.transport.shared_memory import ALIGN, DOWN, KEPT, UP, Slots
+from distopt.launchers.ray.transport.probe import probe_link
+from distopt.launchers.ray.transport.shared_memory import DOWN, KEPT, UP, Slots
 from distopt.system.files import scratch
 
-REQUEST = struct.Struct("<BBIQQ")  # direction, kind, worker, sequence number, bytes from the beginning of the slot
-TO_SERVER, TO_WORKER = range(2)
+REQUEST = struct.Struct("<BBIQQ")  # operation, kind of slot, worker, sequence number, bytes from the slot's beginning
+#: the operations: write a slot, also with a confirmation; read it; make a call, and read the slot after it
+UPLOAD, CONFIRMED_UPLOAD, DOWNLOAD, CALL = range(4)
+SIGNED_HEAD = struct.Struct("<Q32s")  # the length and the HMAC-SHA256 of a pickle
+LONGEST_CALL = 2**24  # bytes that the server reads before it has checked a signature; arrays travel in slots
 TOKEN_BYTES = 32
-SHARES = (0.0, 0.25, 0.5, 1.0)  # of a slot: the parts by which a line is measured
-PROBES, PROBE_S = 5, 1.0  # times that each is sent, unless that takes more than some seconds
 ANSWER_S = 5.0  # seconds in which a connection is made or given up: a firewall may let it wait for ever
-DONE = b"\1"  # the answer once a slot is written
+HEARTBEAT_S = 1.0  # while a call waits, as for a barrier, so that the worker can tell that from a broken connection
+DONE = b"\1"
+WAITING = b"\0"
 
 
 class Address(NamedTuple):
@@ -42,10 +49,20 @@ class Address(NamedTuple):
     host: str
     port: int
     token: bytes
+    key: bytes
 
 
-def _push(connection: socket.socket, buffer: memoryview) -> None:
+class SlotPart(NamedTuple):
+    """The first bytes of one of a worker's slots."""
+
+    kind: int
+    sequence: int
+    size: int
+
+
+def _push(connection: socket.socket, buffer: memoryview | bytes) -> None:
     """Send a buffer; unlike with `sendall`, the connection's timeout is one of silence, however slow the line is."""
+    buffer = memoryview(buffer)
     while buffer:
         buffer = buffer[connection.send(buffer) :]
 
@@ -60,50 +77,94 @@ def _fill(connection: socket.socket, buffer: memoryview) -> None:
         done += received
 
 
+def _receive(connection: socket.socket, size: int) -> bytes:
+    buffer = bytearray(size)
+    _fill(connection, memoryview(buffer))
+    return bytes(buffer)
+
+
+def sign_pickle(content: bytes, key: bytes) -> bytes:
+    """Return a pickle with its length and signature."""
+    return SIGNED_HEAD.pack(len(content), hmac.digest(key, content, "sha256")) + content
+
+
+def _receive_signed(connection: socket.socket, key: bytes, most_bytes: float = math.inf) -> bytes:
+    """Receive a pickle; raises ConnectionError unless it is signed with the key."""
+    size, signature = SIGNED_HEAD.unpack(_receive(connection, SIGNED_HEAD.size))
+    if size > most_bytes:
+        raise ConnectionError("too long")
+    content = _receive(connection, size)
+    if not hmac.compare_digest(signature, hmac.digest(key, content, "sha256")):
+        raise ConnectionError("wrong signature")
+    return content
+
+
 def _stop(listener: socket.socket) -> None:
     with listener, suppress(OSError):
         listener.shutdown(socket.SHUT_RDWR)  # wakes the thread that waits in `accept`
 
 
 class StreamServer:
-    """Lets workers on other nodes read and write the slots; one thread for each connection.
+    """Lets workers on other nodes use the slots and make calls, as long as the slots live; a thread per connection.
 
     Args:
         host: the node's address.
         slots: the server's.
         workers: how many there are.
+        dispatch: the bound method that carries out a call.
+        loop: in which it is called.
     """
 
-    def __init__(self, host: str, slots: Slots, workers: int) -> None:
-        self._slots, self._workers = weakref.proxy(slots), workers  # it serves as long as they live
+    def __init__(
+        self, host: str, slots: Slots, workers: int, dispatch: Dispatch, loop: asyncio.AbstractEventLoop
+    ) -> None:
+        self._slots = weakref.proxy(slots)
+        self._dispatch = weakref.WeakMethod(dispatch)  # its service holds the slots
+        self._workers = workers
+        self._loop = loop
         self._listener = socket.create_server((host, 0))
         weakref.finalize(slots, _stop, self._listener)
-        self.address = Address(host, self._listener.getsockname()[1], secrets.token_bytes(TOKEN_BYTES))
+        port = self._listener.getsockname()[1]
+        self.address = Address(host, port, token=secrets.token_bytes(TOKEN_BYTES), key=secrets.token_bytes(TOKEN_BYTES))
         listen(lambda: self._listener.accept()[0], self._serve, "slots")
 
     def _serve(self, connection: socket.socket) -> None:
         """Answer the requests of one worker until it closes the connection, or sends what none of ours does."""
-        with connection, suppress(OSError, ReferenceError):
+        with connection, suppress(OSError, ReferenceError, futures.CancelledError):
             connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             connection.settimeout(ANSWER_S)  # who has no token may not keep a thread
-            token, request = bytearray(TOKEN_BYTES), bytearray(REQUEST.size)
-            _fill(connection, memoryview(token))
-            if not hmac.compare_digest(bytes(token), self.address.token):
+            if not hmac.compare_digest(_receive(connection, TOKEN_BYTES), self.address.token):
                 return
             connection.settimeout(None)
             while True:
-                _fill(connection, memoryview(request))
-                direction, kind, worker, sequence, size = REQUEST.unpack(request)
-                if direction > TO_WORKER or kind > KEPT or worker >= self._workers:
-                    return
-                asked = self._slots.get(kind, worker, sequence).data
-                if size > len(asked):
-                    return
-                asked = asked[:size]
-                if direction == TO_SERVER:
-                    _fill(connection, asked)
-                    scratch.release(self._slots.get(kind, worker, sequence))
-                _push(connection, memoryview(DONE) if direction == TO_SERVER else asked)
+                self._serve_request(connection)
+
+    def _serve_request(self, connection: socket.socket) -> None:
+        operation, kind, worker, sequence, size = REQUEST.unpack(_receive(connection, REQUEST.size))
+        if operation > CALL or kind > KEPT or worker >= self._workers:
+            raise ConnectionError("no such request")
+        slot = self._slots.get(kind, worker, sequence)
+        if size > len(slot):
+            raise ConnectionError("no such part")
+        if operation == CALL:
+            self._serve_call(connection)
+        if operation in (CALL, DOWNLOAD):
+            _push(connection, slot.data[:size])
+            return
+        _fill(connection, slot.data[:size])
+        scratch.release(slot)
+        if operation == CONFIRMED_UPLOAD:
+            _push(connection, DONE)
+
+    def _serve_call(self, connection: socket.socket) -> None:
+        message = _receive_signed(connection, self.address.key, LONGEST_CALL)
+        dispatch = self._dispatch()
+        if dispatch is None:
+            raise ConnectionError("the run is over")
+        answering = asyncio.run_coroutine_threadsafe(answer_call(dispatch, message), self._loop)
+        while not futures.wait([answering], HEARTBEAT_S).done and not answering.cancelled():
+            _push(connection, WAITING)
+        _push(connection, DONE + sign_pickle(answering.result(), self.address.key))
 
 
 class Stream:
@@ -126,65 +187,63 @@ class Stream:
         finally:
             Slots.forget(path)
         self._worker = worker
+        self._key = address.key
         self._connection = socket.create_connection(address[:2], min(timeout, ANSWER_S))
         self._connection.settimeout(timeout)
         self._connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-        _push(self._connection, memoryview(address.token))
+        _push(self._connection, address.token)
 
-    def slot(self, kind: int, sequence: int) -> np.ndarray:
-        """Return a slot on this node."""
-        return self._slots.get(kind, 0, sequence)
+    def view(self, part: SlotPart) -> np.ndarray:
+        """Return a part of a slot on this node."""
+        return self._slots.get(part.kind, 0, part.sequence)[: part.size]
 
-    def send(self, kind: int, sequence: int, written: Iterable[int] = (), size: int | None = None) -> None:
-        """Write what is in a slot here into the server's; it is there when this returns.
+    def upload(self, part: SlotPart, written: Iterable[int] = (), *, confirm: bool = False) -> None:
+        """Send a part of a slot here to the server's, where it arrives before any later request of this stream.
 
         Args:
-            kind: of the slot.
-            sequence: which of the two.
+            part: what is sent.
             written: fills the slot while it is iterated, and tells how many bytes are done: they leave meanwhile.
-            size: the bytes at its beginning that are sent; None: all.
+            confirm: return only once it has arrived.
         """
-        self._send(kind, sequence, self.slot(kind, sequence)[:size], written)
-        scratch.release(self.slot(kind, sequence))
-
-    def _send(self, kind: int, sequence: int, part: np.ndarray, written: Iterable[int] = ()) -> None:
-        self._ask(TO_SERVER, kind, sequence, len(part))
+        buffer = self.view(part)
+        _push(self._connection, self._pack_request(CONFIRMED_UPLOAD if confirm else UPLOAD, part))
         sent = 0
-        for end in itertools.chain(written, [len(part)]):
-            _push(self._connection, part.data[sent:end])
+        for end in itertools.chain(written, [part.size]):
+            _push(self._connection, buffer.data[sent:end])
             sent = end
-        _fill(self._connection, memoryview(bytearray(len(DONE))))
+        if confirm:
+            _receive(self._connection, len(DONE))
+        scratch.release(buffer)
 
-    def fetch(self, kind: int, sequence: int, size: int | None = None) -> np.ndarray:
-        """Read a slot of the server's, or its first `size` bytes, into the one here, and return that."""
-        return self._fetch(kind, sequence, self.slot(kind, sequence)[:size])
+    def download(self, part: SlotPart) -> None:
+        """Read a part of the server's slot into the one here."""
+        _push(self._connection, self._pack_request(DOWNLOAD, part))
+        _fill(self._connection, self.view(part).data)
 
-    def _fetch(self, kind: int, sequence: int, part: np.ndarray) -> np.ndarray:
-        self._ask(TO_WORKER, kind, sequence, len(part))
-        _fill(self._connection, part.data)
-        return part
+    def call(self, name: str, arguments: Sequence[object], then_download: SlotPart) -> Any:
+        """Make a call and download a part of a slot after it, in one round trip; return the call's result."""
+        message = pickle.dumps((name, arguments), pickle.HIGHEST_PROTOCOL)
+        _push(self._connection, self._pack_request(CALL, then_download) + sign_pickle(message, self._key))
+        while _receive(self._connection, len(DONE)) == WAITING:
+            pass
+        answer = _receive_signed(self._connection, self._key)
+        _fill(self._connection, self.view(then_download).data)
+        return read_answer(pickle.loads(answer))
 
-    def _ask(self, direction: int, kind: int, sequence: int, size: int) -> None:
-        _push(self._connection, memoryview(REQUEST.pack(direction, kind, self._worker, sequence, size)))
+    def _pack_request(self, operation: int, part: SlotPart) -> bytes:
+        return REQUEST.pack(operation, part.kind, self._worker, part.sequence, part.size)
 
     def probe(self) -> dict[str, list[list[float]]]:
-        """Send and fetch parts of several sizes; return pairs of bytes and least seconds, for each direction.
+        """Return `probe_link` for each direction. It overwrites slots, so it is for the time before training."""
 
-        It overwrites slots, so it is for the time before training.
-        """
-        ways: tuple[tuple[str, int, Callable[[int, int, np.ndarray], Any]], ...]
-        ways = (("up", UP, self._send), ("down", DOWN, self._fetch))
-        return {name: [self._time(move, kind, share) for share in SHARES] for name, kind, move in ways}
+        def upload(size: int) -> None:
+            self.upload(SlotPart(UP, 1, size), confirm=True)
 
-    def _time(self, move: Callable[[int, int, np.ndarray], Any], kind: int, share: float) -> list[float]:
-        whole = self.slot(kind, 1)
-        part = whole[: max(ALIGN, int(share * len(whole)))]
-        seconds: list[float] = []
-        while len(seconds) < PROBES and sum(seconds) < PROBE_S:
-            began = time.perf_counter()
-            move(kind, 1, part)
-            seconds.append(time.perf_counter() - began)
-        return [len(part), min(seconds)]  # other load only adds
+        def download(size: int) -> None:
+            self.download(SlotPart(DOWN, 1, size))
+
+        up_bytes, down_bytes = (len(self._slots.get(kind, 0, 1)) for kind in (UP, DOWN))
+        return {"up": probe_link(upload, up_bytes), "down": probe_link(download, down_bytes)}
 
     def close(self) -> None:
         """End it."""

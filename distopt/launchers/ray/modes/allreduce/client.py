@@ -62,6 +62,7 @@ class AllReduceClient(Client):
             reply = self._make_update(plan, example.message)
         self._rule.compile_rounds(example.message)
         jax.block_until_ready(self._replica.adopt_reply(reply, example))
+        self._replica.warm_up_overlap(reply)
         self._rule.reset(self._replica.params)
         self._completed = CompletedUpdate(0)
 

@@ -12,6 +12,7 @@ from distopt.launchers.ray.modes.gossip.protocol import MessageApi, Parcel, Perm
 from distopt.launchers.ray.protocol import NO_COMMIT, Assignment, SenderId, ServerSetup, StepRange
 from distopt.launchers.ray.remote import serves
 from distopt.launchers.ray.transport.channel import Endpoint
+from distopt.launchers.ray.transport.direct import Dispatch
 from distopt.launchers.ray.transport.link import Actor
 from distopt.launchers.ray.transport.shared_memory import KEPT, UP, Slots, Wire
 from distopt.rules import DistributedOptimizer, Params
@@ -57,7 +58,7 @@ class Registry(Backend):
         window = setup.config["optimizer"]["window"]
         return [count(None, window, 1.0, int(steps)) for steps in setup.step_limits]
 
-    def open_endpoint(self, node: str, spans_nodes: bool) -> Endpoint:
+    def open_endpoint(self, node: str, dispatch: Dispatch | None) -> Endpoint:
         """Return the files of the slots; workers on other nodes send by value."""
         return Endpoint(node, self._files)
 

@@ -16,7 +16,7 @@ from distopt.launchers.ray.protocol import WorkerSetup
 from distopt.launchers.ray.remote import serves
 from distopt.launchers.ray.transport.channel import Channel, Endpoint
 from distopt.launchers.ray.transport.link import Actor, Link
-from distopt.launchers.ray.transport.shared_memory import KEPT, Wire, make_zeros
+from distopt.launchers.ray.transport.shared_memory import Wire, make_zeros
 from distopt.rules import Meetings, Message, Params, Reply, Rounds
 from distopt.rules.peering import Peering
 from distopt.training.plan.experiment import Experiment
@@ -129,7 +129,7 @@ class RoundClient(GossipClient):
 
     def begin_window(self, worker: int, sequence: int, state: WorkerState) -> None:
         """Give the registry a worker's whole state, for whoever replaces the worker."""
-        payload = self._channel.write(KEPT, self.state_wire, state, worker, sequence)
+        payload = self._write_local_state(state, worker, sequence)
         self._window_starts[worker] = WindowStart(state.params, payload)
 
     def exchange(self, commit: Delivery, finished: FinishedWindow) -> tuple[WorkerState, bool]:
@@ -169,7 +169,7 @@ class MeetingClient(GossipClient):
     def exchange(self, commit: Delivery, finished: FinishedWindow) -> tuple[WorkerState, bool]:
         """Wait for a meeting, read both values, and write both anew into their other buffers."""
         commit = self._describe_message(commit, finished.message)
-        local_state = self._channel.write(KEPT, self.state_wire, finished.kept, commit.worker, commit.sequence)
+        local_state = self._write_local_state(finished.kept, commit.worker, commit.sequence)
         turn = self._registry.request_turn(commit, local_state).turn
         if turn is None:
             raise Ended

@@ -4,7 +4,7 @@ import time
 from collections.abc import Sequence
 
 import jax
-import jax.numpy as jnp
+import numpy as np
 
 from distopt.launchers.ray.control.backend import Arrays, Numbers
 from distopt.launchers.ray.control.gate import wait_until
@@ -53,7 +53,7 @@ class MeetingRegistry(Registry):
 
     def take_snapshot(self) -> None:
         """Keep the values after a meeting."""
-        stacked = jax.tree.map(lambda *leaves: jnp.stack(leaves), *self._read_values())
+        stacked = jax.tree.map(lambda *leaves: np.stack(leaves), *self._read_values())
         self.journal.add_snapshot(self.version, stacked)
 
     def _orphan(self, gone: list[int]) -> None:

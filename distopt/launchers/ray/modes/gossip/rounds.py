@@ -4,7 +4,6 @@ from collections.abc import Sequence
 from typing import cast
 
 import jax
-import jax.numpy as jnp
 import numpy as np
 
 from distopt.launchers.ray.control.backend import Arrays, Numbers, ServerParts
@@ -89,7 +88,7 @@ class RoundRegistry(Registry):
             replicas = [self._replicas[worker].get(min(number, self.server.ends[worker])) for worker in workers]
             if not replicas or any(replica is None for replica in replicas):
                 return
-            stacked = jax.tree.map(lambda *leaves: jnp.stack(leaves), *replicas)
+            stacked = jax.tree.map(lambda *leaves: np.stack(leaves), *replicas)
             self.journal.snapshots.add(number, *self._open_snapshots.pop(number), stacked)
             self._drop_replicas_before(number)
 

@@ -13,6 +13,7 @@ from distopt.launchers.ray.modes.server.protocol import ParameterServerApi, Resp
 from distopt.launchers.ray.protocol import SenderId, ServerSetup
 from distopt.launchers.ray.remote import serves
 from distopt.launchers.ray.transport.channel import Endpoint
+from distopt.launchers.ray.transport.direct import Dispatch
 from distopt.launchers.ray.transport.shared_memory import CENTER, DOWN, KEPT, UP, Slots, Wire, make_zeros
 from distopt.launchers.ray.transport.stream import StreamServer
 from distopt.rules import DistributedOptimizer, Params, Reply
@@ -55,15 +56,16 @@ class ParameterServer(Backend):
         """Compile the update for every number of commits that is planned."""
         self.server.warm_up(self.setup.shapes.message, self.setup.last_round_sizes)
 
-    def open_endpoint(self, node: str, spans_nodes: bool) -> Endpoint:
+    def open_endpoint(self, node: str, dispatch: Dispatch | None) -> Endpoint:
         """Return the files of the slots, and serve streams to them if there are other nodes."""
         import ray
 
-        if not spans_nodes:
+        if dispatch is None:
             return Endpoint(node, self._files)
         self._shares_replies = False  # a worker on another node has no slots but its own
+        host = ray.util.get_node_ip_address()
         try:
-            streams = StreamServer(ray.util.get_node_ip_address(), self._slots, self.setup.workers)
+            streams = StreamServer(host, self._slots, self.setup.workers, dispatch, asyncio.get_running_loop())
         except OSError:
             return Endpoint(node, self._files)
         return Endpoint(node, self._files, streams.address)

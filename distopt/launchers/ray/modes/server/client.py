@@ -9,7 +9,6 @@ from distopt.launchers.ray.modes.server.connection import CommitOutcome, ServerC
 from distopt.launchers.ray.modes.server.protocol import Wires
 from distopt.launchers.ray.team.members import DECISIONS, REPLIES
 from distopt.launchers.ray.transport.channel import Channel
-from distopt.launchers.ray.transport.shared_memory import KEPT
 from distopt.rules import Message, Reply
 from distopt.training.plan.experiment import Experiment
 from distopt.training.plan.shapes import Shapes, shapes
@@ -53,7 +52,7 @@ class ServerClient(Client):
 
     def exchange(self, commit: Delivery, finished: FinishedWindow) -> tuple[WorkerState, bool]:
         """Send a commit until its outcome is known, and return the state after it. Only `Ended` stops a worker."""
-        local_state = self._write_local_state(commit, finished)
+        local_state = self._gather_local_state(commit, finished)
         message = finished.message
         if self._synchrony.overlap:
             sending = self._senders.submit(lambda: self._commit_as_team(commit, message, local_state)[0])
@@ -66,15 +65,12 @@ class ServerClient(Client):
             return self._replica.continue_without_reply(finished), False
         return self._replica.adopt_reply(reply, finished), False
 
-    def _write_local_state(self, commit: Delivery, finished: FinishedWindow) -> np.ndarray | None:
-        """Write the state that the server keeps of a worker into its slot; return it if it must travel by value."""
+    def _gather_local_state(self, commit: Delivery, finished: FinishedWindow) -> np.ndarray | None:
+        """Let the team's leader send the state that the server keeps of a worker; see `Channel.write`."""
         if not self.state_wire.payload_bytes:
             return None
         local_state = self._team.gather(finished.kept)
-        if not self._team.leads:
-            return None
-        channel = self._channels[self._first_servers[commit.worker]]
-        return channel.write(KEPT, self.state_wire, local_state, commit.worker, commit.sequence)
+        return self._write_local_state(local_state, commit.worker, commit.sequence) if self._team.leads else None
 
     def _commit_as_team(self, commit: Delivery, message: Message, local_state: np.ndarray | None) -> tuple[Reply, bool]:
         """Let the team's leader send a commit; return in all its actors the reply, and whether it was refused."""

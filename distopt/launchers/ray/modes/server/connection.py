@@ -1,5 +1,6 @@
 """What a worker sends to one parameter server in an exchange, and what it waits for."""
 
+from contextlib import suppress
 from typing import NamedTuple
 
 import numpy as np
@@ -9,7 +10,9 @@ from distopt.launchers.ray.modes.server.protocol import ParameterServerApi, Resp
 from distopt.launchers.ray.protocol import SenderId
 from distopt.launchers.ray.remote import Pending
 from distopt.launchers.ray.transport.channel import Channel
+from distopt.launchers.ray.transport.direct import Broken
 from distopt.launchers.ray.transport.shared_memory import CENTER, DOWN, UP
+from distopt.launchers.ray.transport.stream import SlotPart
 from distopt.rules import Message, Params, Reply, Synchrony
 from distopt.training.plan.progress import Progress
 from distopt.training.plan.shapes import Shapes
@@ -41,9 +44,8 @@ class ServerConnection:
         self._free_queries: dict[int, Pending[bool]] = {}  # by worker, on other nodes than the server's
 
     def exchange(self, commit: Delivery, message: Message, local_state: np.ndarray | None) -> CommitOutcome:
-        """Send a commit until its outcome is known."""
+        """Send a commit until its outcome is known; `local_state` is what `Channel.write` returned for that."""
         message_wire = self._wires.message.in_round(commit.sequence)
-        reply_wire = self._wires.reply.in_round(commit.sequence)
         payload = None
         try:
             payload = self._channel.write(UP, message_wire, message, commit.worker, commit.sequence)
@@ -51,25 +53,40 @@ class ServerConnection:
                 self._channel.slots.busy[commit.worker] = 1
         except ValueError as error:
             commit = commit._replace(flaw=str(error))
+        if self._channel.uses_slots(commit.worker):
+            with suppress(Broken):
+                return self._exchange_in_slots(commit)
         response = _require_training(self._server.exchange(commit, payload, local_state))
-        if response.is_refused:
-            return CommitOutcome(self._wires.params.read(_read_payload(response)), True, response.progress)
-        if not self._synchrony.answered(commit.sequence):
-            return CommitOutcome(None, False, response.progress)
+        return self._read_outcome(commit, response, response.payload)
+
+    def _exchange_in_slots(self, commit: Delivery) -> CommitOutcome:
+        is_answered = self._synchrony.answered(commit.sequence)
+        reply_bytes = self._wires.reply.in_round(commit.sequence).buffer_bytes if is_answered else 0
+        part = SlotPart(DOWN, commit.sequence, reply_bytes)
+        server = ParameterServerApi(self._channel.route_call(commit.worker, then_read=part))
+        response = _require_training(server.exchange(commit, None))
+        if response.is_refused or not is_answered:
+            return self._read_outcome(commit, response, response.payload)
         slot = response.reply_slot or SlotId(commit.worker, commit.sequence)
-        buffer = self._channel.read(DOWN, slot.worker, slot.sequence, response.payload, reply_wire.buffer_bytes)
-        if buffer is None:  # the stream has broken, and a retry changes nothing
-            buffer = _read_payload(_require_training(self._server.exchange(commit, message_wire.pack(message))))
-        return CommitOutcome(reply_wire.read(buffer), False, response.progress)
+        buffer = self._channel.read(slot.worker, part._replace(sequence=slot.sequence))
+        return self._read_outcome(commit, response, buffer)
+
+    def _read_outcome(self, commit: Delivery, response: Response, buffer: np.ndarray | None) -> CommitOutcome:
+        wire = self._wires.params if response.is_refused else self._wires.reply.in_round(commit.sequence)
+        reply = None if buffer is None else wire.read(buffer)
+        return CommitOutcome(reply, response.is_refused, response.progress)
 
     def pull(self, sender: SenderId, worker: int, sequence: int) -> Params:
         """Fetch the center before a commit."""
-        by_value = not self._channel.uses_slots(worker)
-        response = _require_training(self._server.pull(sender, worker, sequence, by_value))
-        buffer = self._channel.read(CENTER, worker, sequence, response.payload)
-        if buffer is None:  # the stream has broken
-            buffer = _read_payload(_require_training(self._server.pull(sender, worker, sequence, by_value=True)))
-        return self._wires.center.read(buffer)
+        if self._channel.uses_slots(worker):
+            part = SlotPart(CENTER, sequence, self._wires.center.buffer_bytes)
+            server = ParameterServerApi(self._channel.route_call(worker, then_read=part))
+            with suppress(Broken):
+                _require_training(server.pull(sender, worker, sequence, by_value=False))
+                return self._wires.center.read(self._channel.read(worker, part))
+        response = _require_training(self._server.pull(sender, worker, sequence, by_value=True))
+        assert response.payload is not None, "a pull by value is answered by value"
+        return self._wires.center.read(response.payload)
 
     def is_free(self, worker: int) -> bool:
         """Return whether no commit waits at the server; from another node, False until the server has said so."""
@@ -86,8 +103,3 @@ def _require_training(response: Response) -> Response:
     if response.must_stop:
         raise Ended
     return response
-
-
-def _read_payload(response: Response) -> np.ndarray:
-    assert response.payload is not None, "this response comes by value"
-    return response.payload

@@ -1,0 +1,54 @@
+"""While a real run's clock runs, no program is compiled."""
+
+import threading
+import traceback
+
+import jax
+import pytest
+
+import distopt
+from distopt.launchers.ray.control.journal import Journal
+from distopt.records import Watch
+
+pytestmark = pytest.mark.threads
+
+TASK = "model=logistic workers=2 launcher.workers_per_actor=2 steps=24 local=sgd optimizer.window=4 evaluate.samples=8"
+COMPILED = "/jax/core/compile/backend_compile_duration"
+
+
+@pytest.fixture
+def compilations(monkeypatch):
+    """The callers of each compilation between the start of the servers' clock and the end of training."""
+    found = []
+    is_training = threading.Event()
+    start_clock = Journal.start_clock
+    enter = Watch.enter
+
+    def note(event, seconds, **details):
+        if event == COMPILED and is_training.is_set():
+            callers = [frame.name for frame in traceback.extract_stack() if "/distopt/" in frame.filename]
+            found.append((details.get("fun_name"), *callers[-3:]))
+
+    monkeypatch.setattr(Journal, "start_clock", lambda journal: is_training.set() or start_clock(journal))
+    monkeypatch.setattr(Watch, "enter", lambda watch, phase: is_training.clear() or enter(watch, phase))
+    jax.clear_caches()
+    jax.monitoring.register_event_duration_secs_listener(note)
+    yield found
+    jax.monitoring.unregister_event_duration_listener(note)
+
+
+@pytest.mark.parametrize(
+    "method",
+    [
+        "optimizer=diloco fragments.overlap=2 fragments.blend=0.5",
+        "optimizer=diloco compression=int8 evaluate.average=ema",
+        "optimizer=zealous",
+        "optimizer=adag launcher.servers=2",
+        "optimizer=halos optimizer.period=2",
+        "optimizer=sgp optimizer.overlap=1",
+        "optimizer=adpsgd",
+    ],
+)
+def test_nothing_compiles_on_the_clock(tmp_path, compilations, method):
+    assert distopt.run(f"{TASK} {method} output={tmp_path}").status == "done"
+    assert not compilations, "\n".join(map(str, compilations))

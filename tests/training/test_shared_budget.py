@@ -10,6 +10,7 @@ from distopt.errors import ConfigError, ResultsError
 from distopt.launchers.inprocess import engine_plan
 from distopt.launchers.workload import cluster, workload
 from distopt.report.ends import summary
+from distopt.runner.extension import count_shared_commits
 from distopt.runs.early_finishers import describe_early_finishers
 from distopt.runs.unconverged import describe_health
 from distopt.schema.choices import descriptions
@@ -96,6 +97,14 @@ def test_a_run_with_a_cut_round_trains_for_longer_from_before_it(tmp_path):
     assert first.commits.loc[first.commits["steps"] < WINDOW, "update"].nunique() > 0
     assert longer.info["resumed"][0]["update"] > 0
     assert longer.commits.equals(whole.commits)
+
+
+def test_no_checkpoint_after_a_cut_round_serves_a_longer_run(tmp_path):
+    overrides = f"optimizer=averaging {SHARED} {write_trace(tmp_path, '1,1,2', ROUNDS)} output={tmp_path}"
+    first = distopt.run(list_overrides(f"{overrides} checkpoint.every=1"))
+    usable = count_shared_commits(build_task(f"{overrides} steps=60"), first)
+    assert first.commits["steps"].iloc[-1] < WINDOW
+    assert set(first.commits["steps"].iloc[:usable]) == {WINDOW}
 
 
 @pytest.mark.threads

@@ -28,7 +28,8 @@ class Registered:
     def commit(self, worker: int, sequence: int, incarnation: int = 0) -> Coroutine[Any, Any, Permit]:
         columns = {"commit_norm": 1.0}
         head = Delivery(worker, sequence, None, 1, 0, {"loss": 1.0}, 0.0, 0.0, 8, last=False, columns=columns)
-        return self.registry.request_turn(head._replace(incarnation=incarnation))
+        state_before = np.full(64, sequence - 1, np.uint8)
+        return self.registry.request_turn(head._replace(incarnation=incarnation), state_before)
 
     async def round(self, number: int, workers: tuple[int, ...] = (0, 1, 2, 3)) -> list[Permit]:
         """Let workers exchange, and hand in what they have if that is wanted or they stop."""
@@ -121,7 +122,7 @@ def test_a_replaced_worker_takes_its_last_window_again_and_is_answered_the_same(
         start = await run.registry.next_assignment(SenderId(1), 0, -1)
         assert start is not None
         assert (start.sequence, start.step_range.first_step, start.center) == (1, 1, None)
-        assert start.local_state is not None
+        assert (start.local_state == 1).all(), "the state after round 1"
         assert await run.registry.next_assignment(SenderId(1), 0, -1) is start
         assert run.kinds == [(2, 0, "lost", 0), (2, 0, "replaced", 1)]
         assert (await run.commit(0, 2)).must_stop  # its former self

@@ -135,6 +135,8 @@ def place_actors(
         evaluator = teams[0].actors[0] if planned.evaluates_on_worker else pool.create_evaluator()
     waiter.resolve(pool.end_reuse())
     placement = _check_placement(experiment, nodes.driver, servers, teams, waiter)
+    if placement.spans_nodes:
+        warnings += mode_class.list_extra_traffic(experiment)
     return PlacedActors(pool, mode_class(experiment, servers), teams, evaluator, placement, epoch, warnings)
 
 
@@ -220,8 +222,7 @@ def _warn_of_devices(teams: Sequence[ActorTeam], reports: Sequence[DeviceReport]
 def connect_actors(placed: PlacedActors, compiled: CompiledActors, waiter: StartupWaiter) -> None:
     """Open every connection and all shared memory that training needs."""
     servers = placed.mode.servers
-    placement = placed.placement
-    spans_nodes = {placement.server, *placement.shards, *placement.workers} != {placement.driver}
+    spans_nodes = placed.placement.spans_nodes
     endpoints = waiter.gather([server.open_endpoint.submit(spans_nodes) for server in servers])
     speeds = compiled.experiment.budget.speeds
     waiter.gather([worker.connect.submit(endpoints, speeds) for worker in placed.workers])

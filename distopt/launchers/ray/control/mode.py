@@ -53,6 +53,11 @@ class Mode:
         """Return the actors to create, given the setup of a single server."""
         raise NotImplementedError
 
+    @classmethod
+    def list_extra_traffic(cls, experiment: Experiment) -> list[str]:
+        """Return warnings for a run across nodes: what it sends on the clock beside the method's messages, and why."""
+        return []
+
     def connect_across_nodes(self, workers: Sequence[WorkerApi], waiter: StartupWaiter) -> None:
         """Prepare the links between nodes. Workers probe theirs one after the other, so that each has them alone."""
         for worker in workers:

@@ -1,5 +1,7 @@
-"""Centers that a server keeps until they are evaluated."""
+"""Snapshots that wait for their evaluation: at a server, or on the node of the worker that took them."""
 
+from collections import deque
+from collections.abc import Callable
 from typing import Any
 
 import jax
@@ -62,3 +64,32 @@ class Snapshots:
         """Free the memory that reading the oldest and the latest snapshot has taken."""
         for leaf in jax.tree.leaves([self._kept[self._first : self._first + 1], self._kept[-1:]]):
             scratch.release(leaf)
+
+
+class SnapshotOutbox:
+    """A worker's snapshots, which stay off the network until training ends or a checkpoint needs them.
+
+    Args:
+        send: gives the server the snapshot of an update.
+        sends_at_once: for a server on the same node, or a stop criterion that needs evaluations during training.
+    """
+
+    def __init__(self, send: Callable[[int, Params], None], *, sends_at_once: bool) -> None:
+        self._send = send
+        self._sends_at_once = sends_at_once
+        self._held: deque[tuple[int, Params]] = deque()
+        self._scratch = scratch.Scratch(in_memory=SNAPSHOT_MEMORY)
+
+    def add(self, update: int, snapshot: Params) -> None:
+        """Send a snapshot, or keep a copy of it."""
+        on_host = jax.tree.map(np.asarray, snapshot)
+        if self._sends_at_once:
+            self._send(update, on_host)
+        else:
+            self._held.append((update, jax.tree.map(self._scratch.add, on_host)))
+
+    def flush(self) -> None:
+        """Send the snapshots that are held, the oldest first."""
+        while self._held:
+            update, snapshot = self._held.popleft()
+            self._send(update, jax.tree.map(scratch.loaded, snapshot))

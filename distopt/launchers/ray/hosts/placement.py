@@ -26,6 +26,11 @@ class Placement(NamedTuple):
     workers: list[str]  # of each worker actor
     shards: Sequence[str] = ()  # of the servers beside the first one
 
+    @property
+    def spans_nodes(self) -> bool:
+        """Whether a server or a worker is on another node than the driver."""
+        return {self.server, *self.shards, *self.workers} != {self.driver}
+
     def check(self) -> None:
         """Raise DistoptError if an actor is not where `strategy` promises."""
         if self.server != self.driver:

@@ -81,6 +81,12 @@ def test_pages_work_on_a_git_host(page):
             assert anchor in [re.sub(r"[^\w -]", "", each).lower().replace(" ", "-") for each in headings], link
 
 
+def test_commands_have_no_comments_which_zsh_would_take_for_arguments():
+    pages = [*PAGES, *DOCS.glob("examples/*/*.md"), ROOT / "results" / "thesis" / "claims.md"]
+    lines = [line for page in pages for block in blocks(page) for line in block.splitlines()]
+    assert [line for line in lines if re.search(r"(^| )# ", line)] == []
+
+
 def test_the_guide_names_every_optimizer():
     assert [name for name in descriptions("optimizer") if f"`{name}`" not in read(DOCS / "choosing.md")] == []
 

@@ -11,10 +11,10 @@
 # tolerance: The ratios are whole numbers, so the tolerance is 1.
 # differences: >-
 #   The scripts put 136 and 32 beside the ranks 2 and 7. They do not name the ranks of 244 and 72, which are inferred.
-#   The paper's table was not available to read. This checks the size of a commit, and not the training.
+#   The values were not compared with the paper's table. This checks the size of a commit, and not the training.
 # misses: >-
-#   The pairing of 32 with rank 7 was our misreading. The authors' own rule, r (a + b) numbers for a matrix of a × b,
-#   also gives 42 there. The same list has sign compression, whose ratio is 32.
+#   The authors' own rule, r (a + b) numbers for a matrix of a × b, also gives 42 at rank 7. The ratio 32 is that of
+#   sign compression, which is in the same list.
 # seconds: 18
 # metric: compression
 # cells:

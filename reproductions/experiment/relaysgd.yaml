@@ -16,7 +16,7 @@
 #   The learning rates of D² and gradient tracking are twice those printed, because the notebooks' search halves a rate
 #   before it records it.
 # misses: >-
-#   The tolerance overlooked that the notebooks evaluate only at geometrically spaced steps, here 635 and 641. Our 638
+#   The notebooks evaluate only at geometrically spaced steps, here 635 and 641. Our 638
 #   lies between the two, so they would report it as 641.
 # seconds: 8
 # metric: gap

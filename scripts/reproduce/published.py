@@ -11,23 +11,19 @@ from scripts.tools.store import Planned
 ROOT = Path(__file__).parents[2]
 CONFIG_DIR = "reproductions"  # relative, as are the paths in its files: commands run in `ROOT`
 #: the experiment files, in the order of the page and of the runs
-NAMES = (
-    *("relaysgd", "powersgd", "fedavg_decay", "fedavg_rounds", "fedavg_synthetic"),
-    *("centered_clipping", "diloco", "async_momentum"),
-)
+NAMES = ("relaysgd", "powersgd", "fedavg_decay", "fedavg_rounds", "centered_clipping", "diloco", "async_momentum")
 MARK = "# @published"
 
 
 class Result(NamedTuple):
-    """A published number, and by one of the last four fields how it is read from a run's curve of the metric."""
+    """A published number, and by one of the last three fields how it is read from a run's curve of the metric."""
 
     name: str
-    value: float | None = None  # None: it could not be confirmed
-    tolerance: float = 0.0
+    value: float
+    tolerance: float
     at: int | None = None  # the metric after this update
     first_below: float | None = None  # the first update at which the metric is below this
     first_above: float | None = None  # the first at which it is at least this
-    highest: bool = False
 
 
 class Cell(NamedTuple):

@@ -7,7 +7,7 @@ from typing import NamedTuple
 from scripts.reproduce.published import Cell, Reproduction, Result
 from scripts.tools.store import Store, Summary
 
-REPRODUCED, MISSED, UNFINISHED, UNCONFIRMED = "reproduced", "missed", "runs are missing", "no published value"
+REPRODUCED, MISSED, UNFINISHED = "reproduced", "missed", "runs are missing"
 
 
 class Comparison(NamedTuple):
@@ -28,8 +28,6 @@ class Comparison(NamedTuple):
         """Return the verdict, which never rests on a part of the seeds."""
         if len(self.values) < len(self.reproduction.seeds):
             return UNFINISHED
-        if self.result.value is None:
-            return UNCONFIRMED
         return REPRODUCED if abs(self.mean - self.result.value) <= self.result.tolerance else MISSED
 
 
@@ -41,7 +39,7 @@ def read_value(result: Result, summary: Summary) -> float:
         return float(min((update for update in curve if curve[update] < result.first_below), default=math.nan))
     if result.first_above is not None:
         return float(min((update for update in curve if curve[update] >= result.first_above), default=math.nan))
-    return float(max(curve.values(), default=math.nan) if result.highest else curve.get(result.at, math.nan))
+    return float(curve.get(result.at, math.nan))
 
 
 def compare_results(reproduction: Reproduction, store: Store) -> list[Comparison]:

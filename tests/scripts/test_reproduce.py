@@ -10,7 +10,6 @@ from scripts.reproduce.published import NAMES, PLAN, REPRODUCTIONS, ROOT, Cell, 
 from scripts.reproduce.verdicts import (
     MISSED,
     REPRODUCED,
-    UNCONFIRMED,
     UNFINISHED,
     Comparison,
     compare_results,
@@ -28,12 +27,13 @@ def in_the_repository(monkeypatch):
 
 
 def test_every_experiment_file_is_planned_and_says_how_to_read_each_result():
-    assert {path.stem for path in (ROOT / "reproductions" / "experiment").iterdir()} == {*NAMES, "long_training"}
+    files = {path.stem for path in (ROOT / "reproductions" / "experiment").iterdir()}
+    assert files == {*NAMES, "long_training", "fedavg_synthetic"}
     for reproduction in REPRODUCTIONS.values():
         for result in (result for cell in reproduction.cells for result in cell.results):
-            readings = [result.at, result.first_below, result.first_above, result.highest or None]
+            readings = [result.at, result.first_below, result.first_above]
             assert sum(reading is not None for reading in readings) == 1
-            assert (result.value is None) == (result.tolerance == 0)
+            assert result.tolerance > 0
     assert sum(run.seconds for run in PLAN) / 2 < 45 * 60
 
 
@@ -47,11 +47,10 @@ def test_every_experiment_file_is_planned_and_says_how_to_read_each_result():
         ({"first_below": 0.3}, 10),
         ({"first_below": 0.1}, math.nan),
         ({"first_above": 0.9}, 5),
-        ({"highest": True}, 0.9),
     ],
 )
 def test_values_are_read_from_the_curve(reading, expected):
-    assert read_value(Result("", **reading), CURVE) == pytest.approx(expected, nan_ok=True)
+    assert read_value(Result("", 0, 1, **reading), CURVE) == pytest.approx(expected, nan_ok=True)
 
 
 @pytest.mark.parametrize(
@@ -62,7 +61,6 @@ def test_values_are_read_from_the_curve(reading, expected):
         (46, [41, 42, 42], MISSED),
         (46, [46, 46, math.nan], MISSED),
         (46, [46, 46], UNFINISHED),
-        (None, [46, 46, 46], UNCONFIRMED),
     ],
 )
 def test_the_mean_of_all_seeds_decides(published, values, verdict):

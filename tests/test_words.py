@@ -4,6 +4,7 @@ import socket
 import subprocess
 import sys
 from concurrent.futures import ThreadPoolExecutor
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -36,7 +37,9 @@ def test_the_home_of_a_user_who_does_not_exist_is_a_file_that_is_not_there(tmp_p
 
 
 @pytest.mark.parametrize("host", ["127.0.0.1", "nosuchhost.invalid"])
-def test_an_address_at_which_nobody_answers_is_refused_at_once(tmp_path: Path, host: str) -> None:
+def test_an_address_at_which_nobody_answers_is_refused_at_once(tmp_path: Path, monkeypatch, host: str) -> None:
+    asks_no_name_server = partial(socket.getaddrinfo, flags=socket.AI_NUMERICHOST)
+    monkeypatch.setattr(socket, "getaddrinfo", asks_no_name_server)
     with socket.socket() as free:
         free.bind(("127.0.0.1", 0))  # bound, but nobody listens
         address = f"{host}:{free.getsockname()[1]}"

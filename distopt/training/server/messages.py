@@ -103,6 +103,11 @@ class Applied(NamedTuple):
         return sum(delivery.samples for delivery in self.all_deliveries)
 
 
+def is_finite_commit(loss: float, norm: float) -> bool:
+    """Return whether a commit may be applied, given its window's loss and its norm."""
+    return math.isfinite(loss) and math.isfinite(norm)
+
+
 def describe_divergence(update: int, worker: int, loss: float, norm: float) -> str:
     """Say which commit ended training, and what was not finite."""
     what = f"loss {loss}" if math.isfinite(norm) else f"norm of the commit {norm}"

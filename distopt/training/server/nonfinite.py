@@ -4,7 +4,6 @@ Such a commit keeps its place: versions, quorums and staleness count it as appli
 commits. An update with no commit left adds nothing to the center.
 """
 
-import math
 from collections.abc import Callable, Sequence
 from typing import Any, NamedTuple
 
@@ -13,7 +12,7 @@ import jax.numpy as jnp
 import numpy as np
 
 from distopt.rules import Message, Params, State
-from distopt.training.server.messages import CommitOrigins
+from distopt.training.server.messages import CommitOrigins, is_finite_commit
 from distopt.training.server.update import Folded
 
 
@@ -44,14 +43,14 @@ def fold_finite(
         origins: of the commits.
     """
     measured: dict[str, np.ndarray] = {"commit_norm": np.full(len(messages), np.nan)}
-    finite = [math.isfinite(value) for value in jax.device_get(list(loss))]
+    losses = jax.device_get(list(loss))
     tried = [i for i, message in enumerate(messages) if message is not None]
     while tried:
         candidates = [messages[i] for i in tried]
         folded = fold(center, jax.tree.map(jnp.array, state), candidates, *origins.select(tried))
         for name, values in {"commit_norm": folded.norm, **folded.update.metrics}.items():
             measured.setdefault(name, np.full(len(messages), np.nan))[tried] = np.asarray(values)
-        good = [i for i in tried if finite[i] and math.isfinite(measured["commit_norm"][i])]
+        good = [i for i in tried if is_finite_commit(losses[i], measured["commit_norm"][i])]
         if good == tried:
             if is_finite(folded.update.center):
                 return Sifted(folded, tried, measured)

@@ -11,6 +11,7 @@ from distopt.training.server.messages import (
     Diverged,
     describe_divergence,
     describe_server_divergence,
+    is_finite_commit,
 )
 from distopt.trees import fetched
 
@@ -38,7 +39,7 @@ def tabulate_commits(applied: Applied, time_s: float, *, requires_finite: bool) 
         values = windows[i]
         for name, column in measured.items():
             values[name] = column[i] if column.ndim else column
-        if requires_finite and not (math.isfinite(values["loss"]) and math.isfinite(values["commit_norm"])):
+        if requires_finite and not is_finite_commit(values["loss"], values["commit_norm"]):
             raise Diverged(describe_divergence(applied.version, delivery.worker, values["loss"], values["commit_norm"]))
         rows.append(_make_row(delivery, applied.version, applied.staleness[i], time_s, values))
     if requires_finite and is_center_finite is not None and not is_center_finite:

@@ -6,9 +6,10 @@ from collections.abc import Coroutine
 from typing import Any
 
 import numpy as np
+import pytest
 
 from distopt.launchers.ray.control.controller import Controller
-from distopt.launchers.ray.modes.allreduce.protocol import CompletedUpdate, Permit, UpdatePlan
+from distopt.launchers.ray.modes.allreduce.protocol import CompletedUpdate, UpdatePlan
 from distopt.launchers.ray.protocol import SenderId
 from distopt.rules import Evaluated
 from distopt.runs.stops import DONE, Cause, Stop
@@ -25,7 +26,7 @@ def coordinator(*words: str) -> Controller:
 
 def commit(
     to: Controller, worker: int, sequence: int, norm: float = 1.0, last: bool = False
-) -> Coroutine[Any, Any, Permit]:
+) -> Coroutine[Any, Any, UpdatePlan | None]:
     head = Delivery(worker, sequence, norm, 1, 0, {"loss": 1.0}, 0.0, 0.0, 8, last, bytes_down=8)
     return to.backend.announce_commit(head, CompletedUpdate(sequence - 1, {"rate": 0.5}))
 
@@ -37,9 +38,8 @@ def test_all_enter_an_update_once_the_last_one_has_told_of_its_commit() -> None:
         await asyncio.sleep(0.01)
         assert not any(each.done() for each in waiting)
         acks = [await commit(run, 2, 1), *await asyncio.gather(*waiting)]
-        assert (
-            acks == [Permit(must_stop=False, plan=UpdatePlan(1, (0, 1, 2), (1, 1, 1), progress=Progress(1, 3, 1)))] * 4
-        )
+        progress = Progress(updates=1, steps=3, round_steps=1, commits=3, round_size=3)
+        assert acks == [UpdatePlan(1, (0, 1, 2), (1, 1, 1), progress=progress)] * 4
         assert read_report(run).commits == [], "nobody has made the update yet"
         waiting = [asyncio.ensure_future(commit(run, worker, 2)) for worker in (0, 1)]
         await asyncio.sleep(0.01)
@@ -48,7 +48,7 @@ def test_all_enter_an_update_once_the_last_one_has_told_of_its_commit() -> None:
         ]
         assert run.lose_workers([2], 0, "gone")
         run.request_stop(Stop(Cause.FAILURE, "worker 2 is gone"))
-        assert [ack.plan for ack in await asyncio.gather(*waiting)] == [None, None]
+        assert await asyncio.gather(*waiting) == [None, None]
 
     asyncio.run(scene())
 
@@ -59,11 +59,10 @@ def test_a_worker_that_is_done_enters_the_updates_of_the_others() -> None:
         await asyncio.gather(*[commit(run, worker, 1, last=worker == 0) for worker in range(3)])
         done = asyncio.ensure_future(run.backend.join_next_update(SenderId(), 0, CompletedUpdate(1, {})))
         acks = await asyncio.gather(*[commit(run, worker, 2, last=True) for worker in (1, 2)])
-        assert [ack.plan for ack in (await done, *acks)] == [
-            UpdatePlan(2, (1, 2), (1, 1), progress=Progress(2, 5, 2))
-        ] * 3
-        assert await run.backend.join_next_update(SenderId(), 0, CompletedUpdate(2, {})) == Permit(must_stop=True)
-        assert run.backend.needs_snapshot(2)
+        progress = Progress(updates=2, steps=5, round_steps=2, commits=5, round_size=2)
+        assert [await done, *acks] == [UpdatePlan(2, (1, 2), (1, 1), progress=progress, is_last=True)] * 3
+        assert await run.backend.join_next_update(SenderId(), 0, CompletedUpdate(2, {})) is None
+        assert await run.backend.needs_last_snapshot(0, 2)
         run.backend.store_snapshot(2, {"x": np.ones(2)})
         assert run.close() == [0, 2]
         assert read_report(run).stop == DONE
@@ -75,11 +74,11 @@ def test_a_commit_that_is_not_finite_ends_training_before_anybody_enters_its_upd
     async def scene() -> None:
         run = coordinator()
         acks = await asyncio.gather(*[commit(run, worker, 1, norm=math.nan if worker else 1.0) for worker in range(3)])
-        assert acks == [Permit(must_stop=True)] * 3
+        assert acks == [None] * 3
         stop = read_report(run).stop
         assert stop.status == "diverged"
         assert "worker 1" in stop.reason
-        assert not run.backend.needs_snapshot(0)
+        assert not await run.backend.needs_last_snapshot(0, 0)
 
     asyncio.run(scene())
 
@@ -90,3 +89,46 @@ def test_an_average_of_the_center_is_made_by_the_workers_and_kept_as_they_hand_i
     assert isinstance(kept, Evaluated)
     assert isinstance(kept.params, dict)
     np.testing.assert_array_equal(kept.average["x"], kept.params["x"])
+
+
+def test_a_worker_without_commits_may_be_one_plan_behind():
+    async def scene():
+        run = coordinator()
+        await asyncio.gather(*[commit(run, worker, 1, last=worker == 0) for worker in range(3)])
+        for sequence in (2, 3):
+            await asyncio.gather(*[commit(run, worker, sequence) for worker in (1, 2)])
+        assert (await run.backend.join_next_update(SenderId(), 0, CompletedUpdate(1))).update == 2
+
+    asyncio.run(scene())
+
+
+def test_a_retry_after_a_stop_gets_the_plan_that_the_others_have():
+    async def scene():
+        run = coordinator()
+        plans = await asyncio.gather(*[commit(run, worker, 1) for worker in range(3)])
+        run.request_stop(DONE)
+        assert await commit(run, 0, 1) == plans[1]
+        assert not plans[1].is_last
+
+    asyncio.run(scene())
+
+
+@pytest.mark.parametrize("is_lost", [False, True])
+def test_others_send_the_last_center_only_in_place_of_a_lost_uploader(is_lost):
+    async def scene():
+        run = coordinator()
+        run.backend.register_local_worker(2)
+        plans = await asyncio.gather(*[commit(run, worker, 1, last=True) for worker in range(3)])
+        assert plans[0].uploader == 2
+        other = asyncio.ensure_future(run.backend.needs_last_snapshot(0, 1))
+        assert await run.backend.needs_last_snapshot(2, 1)
+        await asyncio.sleep(0.01)
+        assert not other.done()
+        if is_lost:
+            run.lose_workers([2], 0, "gone")
+        else:
+            run.backend.store_snapshot(1, {"x": np.ones(2)})
+            assert not await run.backend.needs_last_snapshot(2, 1)
+        assert await asyncio.wait_for(other, 60) == is_lost
+
+    asyncio.run(scene())

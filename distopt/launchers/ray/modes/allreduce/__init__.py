@@ -9,7 +9,7 @@ from distopt.training.plan.experiment import Experiment
 
 
 class AllReduce(Mode):
-    """A coordinator admits the workers to each collective."""
+    """A coordinator records the commits, and plans each update while its collective runs."""
 
     client = AllReduceClient
     deadlocks = True

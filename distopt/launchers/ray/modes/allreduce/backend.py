@@ -13,7 +13,6 @@ from distopt.launchers.ray.control.gate import wait_until
 from distopt.launchers.ray.modes.allreduce.protocol import (
     CompletedUpdate,
     CoordinatorApi,
-    Permit,
     ReplicatedState,
     UpdatePlan,
 )
@@ -25,8 +24,6 @@ from distopt.runs.stops import DONE, Cause, Stop
 from distopt.training.server.messages import Applied, Delivery, describe_server_divergence
 from distopt.training.server.server import Server
 from distopt.training.server.update import Folded
-
-STOP = Permit(must_stop=True)
 
 
 class UpdateTime(NamedTuple):
@@ -44,11 +41,13 @@ class Coordinator(Backend):
         self._address = ""  # at which the workers' processes meet
         self._has_address = asyncio.Event()
         self._replicated = ReplicatedState((), ())  # at the start, or at the last checkpoint
-        self._plan = UpdatePlan(0)
+        self._plans: dict[int, UpdatePlan] = {}  # of the last two updates: a worker without commits may be one behind
         self._plan_changed = asyncio.Event()
         self._completed_update = 0  # the last one that a worker has made
         self._unconfirmed_rows: list[Row] = []  # of the update after it
-        self._update_times: dict[int, UpdateTime] = {}  # of the last two updates
+        self._update_times: dict[int, UpdateTime] = {}  # of these, and of the updates that are evaluated
+        self._uploader = 0
+        self._uploads_ended = asyncio.Event()
         self._wants_checkpoint = False  # after the next update
         self._missing_states: set[int] | None = None  # the workers whose state a planned checkpoint lacks
         self.ending.add_listener(lambda _: self._plan_changed.set())
@@ -70,35 +69,39 @@ class Coordinator(Backend):
         await self._has_address.wait()
         return self._address
 
+    @serves(CoordinatorApi.register_local_worker)
+    def register_local_worker(self, worker: int) -> None:
+        """Make a worker of this node the uploader. A late copy of the call changes nothing."""
+        if not self._plans:
+            self._uploader = worker
+
     def start(self, center: Params) -> None:
         """Take the initial center."""
         self._replicated = ReplicatedState(center, self.rules.server.init(center, self.setup.workers))
 
     @serves(CoordinatorApi.announce_commit)
-    async def announce_commit(self, commit: Delivery, completed: CompletedUpdate) -> Permit:
-        """Take a commit, wait for the others, and return the update that all now make."""
+    async def announce_commit(self, commit: Delivery, completed: CompletedUpdate) -> UpdatePlan | None:
+        """Take a commit, wait for the others, and return the plan of their update."""
         if not await self.admit(commit):
-            return STOP
+            return None
         self._confirm_update(completed)
         if self.is_new(commit):
             await self.deliver(commit)
-        return self._make_permit(completed)
+        return self._find_next_plan(completed)
 
     @serves(CoordinatorApi.join_next_update)
-    async def join_next_update(self, sender: SenderId, worker: int, completed: CompletedUpdate) -> Permit:
-        """Wait for the next update, for a worker without a commit."""
+    async def join_next_update(self, sender: SenderId, worker: int, completed: CompletedUpdate) -> UpdatePlan | None:
+        """Wait for the next plan, for a worker without a commit."""
         if not self.members.accepts(sender, worker):
-            return STOP
+            return None
         self._confirm_update(completed)
-        while not self.ending.has_ended and self._plan.update == completed.update:
+        while not self.ending.has_ended and self.version == completed.update:
             self._plan_changed.clear()
             await self._plan_changed.wait()
-        return self._make_permit(completed)
+        return self._find_next_plan(completed)
 
-    def _make_permit(self, completed: CompletedUpdate) -> Permit:
-        """Return the update after the last one that a worker has made, if all may enter it."""
-        may_enter = self._plan.update > completed.update and not self.ending.is_caused_by(Cause.FAILURE)
-        return Permit(self.ending.has_ended, self._plan if may_enter else None)
+    def _find_next_plan(self, completed: CompletedUpdate) -> UpdatePlan | None:
+        return None if self.ending.is_caused_by(Cause.FAILURE) else self._plans.get(completed.update + 1)
 
     def record_commits(self, rows: list[Row]) -> None:
         """Hold the rows of an update back until a worker has made it."""
@@ -126,10 +129,10 @@ class Coordinator(Backend):
         is_checkpointed = self._wants_checkpoint and not self.ending.has_ended
         if is_checkpointed:
             self._wants_checkpoint = False
-            self._missing_states = {0, *(commit.worker for commit in applied.deliveries)}
+            self._missing_states = {self._uploader, *(commit.worker for commit in applied.deliveries)}
             self.gate.close()
         accepted = [commit for commit in applied.deliveries if commit.worker not in applied.refused]
-        self._plan = UpdatePlan(
+        self._plans[update] = UpdatePlan(
             update=update,
             workers=tuple(commit.worker for commit in accepted),
             steps=tuple(commit.steps for commit in accepted),
@@ -137,8 +140,12 @@ class Coordinator(Backend):
             is_checkpointed=is_checkpointed,
             refused=applied.refused,
             progress=self.server.progress,
+            is_last=self.ending.has_ended,
+            uploader=self._uploader,
         )
-        self._update_times.pop(update - 2, None)
+        outdated = self._plans.pop(update - 2, None)
+        if outdated and not outdated.is_evaluated:
+            del self._update_times[outdated.update]
         self._update_times[update] = UpdateTime(self.journal.update_time_s, self.journal.samples)
 
     def take_snapshot(self) -> None:
@@ -146,15 +153,20 @@ class Coordinator(Backend):
         if not self.journal.snapshots:
             self.journal.add_snapshot(self.version, self.rules.evaluated(*self._replicated))
 
-    @serves(CoordinatorApi.needs_snapshot)
-    def needs_snapshot(self, update: int) -> bool:
-        """Return whether nobody has sent the center of an update, or of a later one."""
-        return update > self.journal.snapshots.last
+    @serves(CoordinatorApi.needs_last_snapshot)
+    async def needs_last_snapshot(self, worker: int, update: int) -> bool:
+        """Return whether an update is later than all snapshots. The uploader goes first, as it holds earlier ones."""
+        if worker != self._uploader:
+            await self._uploads_ended.wait()
+        is_needed = update > self.journal.snapshots.last
+        if not is_needed:
+            self._uploads_ended.set()
+        return is_needed
 
     @serves(CoordinatorApi.store_snapshot)
     def store_snapshot(self, update: int, center: Params | Evaluated) -> None:
         """Take what is evaluated and kept of an update."""
-        if self.needs_snapshot(update):
+        if update > self.journal.snapshots.last:
             copy = jax.tree.map(np.array, center)  # not a view of Ray's store, which has little room
             self.journal.snapshots.add(update, *self._update_times[update], copy)
 
@@ -170,13 +182,15 @@ class Coordinator(Backend):
     @serves(CoordinatorApi.report_divergence)
     def report_divergence(self, update: int) -> None:
         """End training before an update whose center is not finite."""
-        self._plan = UpdatePlan(update - 1)
+        self._plans.pop(update, None)
         self.server.admission.version = update - 1
         self.ending.overrule(Stop(Cause.DIVERGENCE, describe_server_divergence(update)))
 
     def continue_without(self, workers: Sequence[int], newly_lost: Sequence[int]) -> bool:
         """Return whether the others needed the lost workers; they may have noticed the loss before."""
-        is_update_open = self._completed_update < self._plan.update
+        if self._uploader in workers:
+            self._uploads_ended.set()
+        is_update_open = self._completed_update < self.version
         return not self.ending.has_ended or self.ending.is_caused_by(Cause.FAILURE) or is_update_open
 
     async def pause_at_cut(self) -> Sequence[Checkpoint]:
@@ -198,7 +212,7 @@ class Coordinator(Backend):
     ) -> None:
         """Take a worker's state for a checkpoint."""
         self._confirm_update(completed)
-        if not self._missing_states or worker not in self._missing_states or completed.update != self._plan.update:
+        if not self._missing_states or worker not in self._missing_states or completed.update != self.version:
             return
         self._missing_states.discard(worker)
         self.local_states.drop(worker)
@@ -221,7 +235,6 @@ class Coordinator(Backend):
         super().load({"center": self.server.center, "state": ()}, numbers)
         self._replicated = ReplicatedState(arrays["center"], arrays["state"])
         self._completed_update = self.version
-        self._plan = UpdatePlan(self.version)
 
 
 def _fold_norms(center: Params, state: State, norms: list[float], *origins: object) -> Folded:

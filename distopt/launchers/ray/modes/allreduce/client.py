@@ -1,31 +1,37 @@
-"""A worker's half of all-reduce: it gets the coordinator's permit, and makes each update together with the others.
+"""A worker's half of all-reduce: it runs each collective, and meanwhile fetches the update's plan from the coordinator.
 
-A worker that has used up its budget stays, and adds nothing.
+No worker asks before it enters a collective. All enter the next one unless the last plan said that there is none, and
+discard its result if training has ended since. A worker that has used up its budget stays, and adds nothing.
 """
 
 import math
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
 from functools import partial
+from typing import NoReturn
 
 import jax
 import numpy as np
 
 from distopt.launchers.ray.control.client import Client, ClientParts, Ended, PendingReply
-from distopt.launchers.ray.modes.allreduce.protocol import CompletedUpdate, CoordinatorApi, Permit, UpdatePlan
+from distopt.launchers.ray.control.snapshots import SnapshotOutbox
+from distopt.launchers.ray.modes.allreduce.protocol import CompletedUpdate, CoordinatorApi, UpdatePlan
 from distopt.launchers.ray.modes.allreduce.replicated_rule import ReplicatedRule
 from distopt.launchers.ray.protocol import Assignment, WorkerSetup
+from distopt.launchers.ray.transport.channel import Endpoint
 from distopt.launchers.ray.transport.collective import Group, place
 from distopt.launchers.ray.transport.link import Link
 from distopt.launchers.ray.transport.shared_memory import make_zeros
 from distopt.rules import Message, Params, Reply, Update
-from distopt.training.server.messages import Delivery
+from distopt.training.server.messages import Delivery, is_finite_commit
 from distopt.training.worker.batches import Itinerary
 from distopt.training.worker.state import FinishedWindow, WorkerState
 
 SILENCE = 10  # times `launcher.timeout` until JAX ends processes because one is silent: the driver notices before
 
 PackState = Callable[[], np.ndarray | None]  # returns a worker's local state as a buffer
+RequestPlan = Callable[[CompletedUpdate], UpdatePlan | None]
 
 
 class AllReduceClient(Client):
@@ -36,7 +42,11 @@ class AllReduceClient(Client):
         (self._worker,) = self._workers
         self._coordinator = CoordinatorApi(self._channels[0].link)
         self._sender_thread = ThreadPoolExecutor(1, thread_name_prefix="sending")
+        self._planning_thread = ThreadPoolExecutor(1, thread_name_prefix="planning")
+        self._join_next_update = partial(self._coordinator.join_next_update, self._sender, self._worker)
+        self._outbox = SnapshotOutbox(self._coordinator.store_snapshot, sends_at_once=True)
         self._completed = CompletedUpdate(0)
+        self._has_next_collective = True
         batches = Itinerary(self._experiment, self._worker).next()
         example = self._replica.compute_window(self._replica.start(), batches)
         self._rule = ReplicatedRule(self._experiment, group, self._replica.params, example.message)
@@ -57,27 +67,38 @@ class AllReduceClient(Client):
     def _compile_updates(self, example: FinishedWindow) -> None:
         """Make an update of every planned size, and start over."""
         self._rule.measure_commit(example.message)
+        self._rule.compile_rounds(example.message)
         for size in (*self._experiment.budget.list_last_round_sizes(), self._experiment.workers):
             plan = UpdatePlan(0, workers=tuple(range(size)), steps=(1,) * size)
-            reply = self._make_update(plan, example.message)
-        self._rule.compile_rounds(example.message)
+            reply = self._apply_plan(plan, self._rule.combine_messages(example.message, 0, counts=True))
+        self._rule.take_snapshot()
         jax.block_until_ready(self._replica.adopt_reply(reply, example))
         self._replica.warm_up_overlap(reply)
         self._rule.reset(self._replica.params)
         self._completed = CompletedUpdate(0)
 
+    def attach(self, endpoints: Sequence[Endpoint]) -> None:
+        """On the coordinator's node, offer to upload the snapshots. Elsewhere hold them, unless a target needs them."""
+        import ray
+
+        if endpoints[0].node == ray.get_runtime_context().get_node_id():
+            self._coordinator.register_local_worker(self._worker)
+        elif not self._experiment.evaluation.goals:
+            self._outbox = SnapshotOutbox(self._coordinator.store_snapshot, sends_at_once=False)
+
     def request_assignment(self, worker: int, sequence: int) -> Assignment | None:
         """Return where the worker continues after a checkpoint, and take its center and the rule's state."""
         assignment = super().request_assignment(worker, sequence)
-        if assignment is None:
-            return None
         update, replicated = self._coordinator.fetch_restored_state()
         self._rule.restore(replicated)
         self._completed = CompletedUpdate(update)
+        if assignment is None:  # others may have got theirs before training ended
+            self._join_remaining_rounds()
+            return None
         return assignment._replace(center=self._rule.replicated.center)
 
     def exchange(self, commit: Delivery, finished: FinishedWindow) -> tuple[WorkerState, bool]:
-        """Announce a commit; once all workers have one, make the update with them."""
+        """Combine a commit with those of the other workers, and make their update."""
         message = finished.message
         if self._synchrony.overlap:
             # Packed now, since the next steps overwrite it.
@@ -85,79 +106,100 @@ class AllReduceClient(Client):
             sending = self._sender_thread.submit(lambda: self._commit(commit, message, lambda: local_state)[1])
             self.pending[commit.worker] = PendingReply(sending)
             return self._replica.continue_without_reply(finished), False
-        permit, reply = self._commit(commit, message, lambda: self.state_wire.pack(finished.kept))
-        if permit.plan and commit.worker in permit.plan.refused:
-            return self._replica.restart_after_refusal(self._rule.replicated.center, finished), permit.must_stop
-        return self._replica.adopt_reply(reply, finished), permit.must_stop
+        plan, reply = self._commit(commit, message, lambda: self.state_wire.pack(finished.kept))
+        if commit.worker in plan.refused:
+            return self._replica.restart_after_refusal(self._rule.replicated.center, finished), plan.is_last
+        return self._replica.adopt_reply(reply, finished), plan.is_last
 
-    def _commit(self, commit: Delivery, message: Message, pack_state: PackState) -> tuple[Permit, Reply]:
-        """Take part in the update of a commit; raises Ended if there is none."""
+    def _commit(self, commit: Delivery, message: Message, pack_state: PackState) -> tuple[UpdatePlan, Reply]:
+        """Take part in a round with a commit; raises Ended if it makes no update."""
         norm, columns = self._rule.measure_commit(message)
         sent_bytes = self._rule.count_bytes(commit.bytes_up)
         commit = commit._replace(
             message=norm, columns={**commit.columns, **columns}, bytes_up=sent_bytes, bytes_down=sent_bytes
         )
-        permit = self._coordinator.announce_commit(commit, self._completed)
-        if permit.plan is None:
-            self._join_remaining_updates()
-            raise Ended
-        self.progress[commit.worker] = permit.plan.progress
-        starts_over = commit.worker in permit.plan.refused and self._experiment.config["on_bad_commit"] == "restart"
-        return permit, self._make_update(permit.plan, message, None if starts_over else pack_state)
+        announce = partial(self._coordinator.announce_commit, commit)
+        plan, reply = self._run_round(announce, message, counts=is_finite_commit(commit.measured["loss"], norm))
+        self.progress[commit.worker] = plan.progress
+        starts_over = commit.worker in plan.refused and self._experiment.config["on_bad_commit"] == "restart"
+        self._save_update(plan, None if starts_over else pack_state)
+        return plan, reply
 
     def finish(self, worker: int, sequence: int, params: Params) -> None:
-        """Wait for the last exchange, and take part in the updates of those that are not done yet."""
+        """Wait for the last exchange, and take part in the rounds of those that are not done yet."""
         super().finish(worker, sequence, params)
-        self._join_remaining_updates()
+        self._join_remaining_rounds()
 
-    def _join_remaining_updates(self) -> None:
-        """Take part in updates without a commit, then send the last center if nobody has."""
+    def _join_remaining_rounds(self) -> None:
         zeros = make_zeros(self._shapes.message)
-        while plan := self._coordinator.join_next_update(self._sender, self._worker, self._completed).plan:
-            self._make_update(plan, zeros)
-        if self._coordinator.needs_snapshot(self._completed.update):
-            self._send_snapshot()
+        with suppress(Ended):
+            while True:
+                plan, _ = self._run_round(self._join_next_update, zeros, counts=False)
+                self._save_update(plan)
 
-    def _make_update(self, plan: UpdatePlan, message: Message, pack_state: PackState | None = None) -> Reply:
-        """Make an update together with the others, and return the reply; raises Ended if it fails."""
-        reply = None
-        completed = CompletedUpdate(plan.update)
-        if plan.workers:
-            update = self._run_collective_update(plan, message)
-            reply = self._select_reply(plan, update)
-            completed = _describe_update(plan, update)
-        self._completed = completed
-        if self._worker == 0 and plan.is_evaluated:
-            self._send_snapshot()
-        if plan.is_checkpointed:
-            replicated = jax.device_get(self._rule.replicated) if self._worker == 0 else None
-            local_state = pack_state() if pack_state else None
-            self._coordinator.store_state(self._worker, self._completed, local_state, replicated)
-        return reply
-
-    def _run_collective_update(self, plan: UpdatePlan, message: Message) -> Update:
+    def _run_round(self, request_plan: RequestPlan, message: Message, *, counts: bool) -> tuple[UpdatePlan, Reply]:
+        """Run the next collective, and make its update; raises Ended if there is none."""
+        if not self._has_next_collective:
+            self._leave_training()
+        number = self._completed.update + 1
+        planning = self._planning_thread.submit(self._fetch_plan, request_plan)
         try:
-            combined = self._rule.combine_messages(message, plan.update, counts=self._worker in plan.workers)
+            combined = self._rule.combine_messages(message, number, counts=counts)
         except (jax.errors.JaxRuntimeError, ValueError) as error:  # gloo's errors come as either
-            if plan.update == 0:  # it only compiles, and the coordinator has no training to end yet
-                raise
-            self._coordinator.report_failed_collective(plan.update, str(error).splitlines()[0])
-            self._join_remaining_updates()
-            raise Ended from None
+            self._coordinator.report_failed_collective(number, str(error).splitlines()[0])
+            planning.result()
+            self._leave_training()
+        plan = planning.result()
+        if plan is None:
+            raise Ended
+        self._has_next_collective = not plan.is_last
+        return plan, self._apply_plan(plan, combined)
+
+    def _fetch_plan(self, request_plan: RequestPlan) -> UpdatePlan | None:
+        """Return the next plan. Without one, upload the snapshots now: the collective may wait for a lost worker."""
+        plan = request_plan(self._completed)
+        if plan is None:
+            self._upload_last_snapshots()
+        return plan
+
+    def _leave_training(self) -> NoReturn:
+        """Confirm the last update to a coordinator at which training has ended, and raise Ended."""
+        self._join_next_update(self._completed)
+        self._upload_last_snapshots()
+        raise Ended
+
+    def _upload_last_snapshots(self) -> None:
+        self._outbox.flush()
+        while self._coordinator.needs_last_snapshot(self._worker, self._completed.update):
+            self._coordinator.store_snapshot(self._completed.update, self._rule.take_snapshot())
+
+    def _apply_plan(self, plan: UpdatePlan, combined: Message) -> Reply:
+        """Make an update from the result of its collective, and return the reply; raises Ended if it diverges."""
+        if not plan.workers:  # all commits were refused
+            self._completed = CompletedUpdate(plan.update)
+            return None
         update = self._rule.apply_update(plan, combined)
         if update is None:
             self._coordinator.report_divergence(plan.update)
-            self._join_remaining_updates()
-            raise Ended
-        return update
+            self._leave_training()
+        self._completed = _describe_update(plan, update)
+        return self._select_reply(plan, update)
+
+    def _save_update(self, plan: UpdatePlan, pack_state: PackState | None = None) -> None:
+        """Take the snapshot, and send the state for the checkpoint, that a plan asks for."""
+        is_uploader = self._worker == plan.uploader
+        if plan.is_evaluated and is_uploader:
+            self._outbox.add(plan.update, self._rule.take_snapshot())
+        if plan.is_checkpointed:
+            self._outbox.flush()
+            replicated = jax.device_get(self._rule.replicated) if is_uploader else None
+            local_state = pack_state() if pack_state else None
+            self._coordinator.store_state(self._worker, self._completed, local_state, replicated)
 
     def _select_reply(self, plan: UpdatePlan, update: Update) -> Reply:
         replies = update.replies or [update.center]
         has_own_reply = len(replies) > 1 and self._worker in plan.workers
         return replies[plan.workers.index(self._worker)] if has_own_reply else replies[0]
-
-    def _send_snapshot(self) -> None:
-        self._coordinator.store_snapshot(self._completed.update, self._rule.take_snapshot())
 
 
 def _describe_update(plan: UpdatePlan, update: Update) -> CompletedUpdate:

@@ -14,6 +14,7 @@ from distopt.training.server.update import Folded, fold
 from distopt.trees import tree_bytes
 
 BUCKET_BYTES = 2**25  # beyond it, copying arrays into one buffer costs more than a collective for each
+PADDED_TO = 4  # elements of a gathered array, so that dtypes such as int4 fill whole bytes
 
 
 def gathered_leaves(message: Message, *, every: bool) -> Any:
@@ -33,29 +34,44 @@ def total(told: tuple[Message, jax.Array], gathered: Any, bucket_bytes: int = BU
     """
     message, counts = told
     leaves, structure = jax.tree.flatten(message)
-    is_gathered, results = jax.tree.leaves(gathered), {}
+    is_gathered = jax.tree.leaves(gathered)
+    results: dict[int, jax.Array] = {}
     for bucket in fill_buckets(leaves, is_gathered, bucket_bytes):
-        flat = jnp.concatenate([leaves[i].ravel() for i in bucket])
-        if is_gathered[bucket[0]]:
-            flat = jax.lax.all_gather(flat, AXIS)
-        else:
-            flat = jax.lax.psum(jnp.where(counts > 0, flat, jnp.zeros_like(flat)), AXIS)
-        parts = jnp.split(flat, np.cumsum([leaves[i].size for i in bucket])[:-1], axis=-1)
-        for i, part in zip(bucket, parts, strict=True):
-            results[i] = part.reshape(flat.shape[:-1] + leaves[i].shape)
+        own = [leaves[i] for i in bucket]
+        combined = _gather_bucket(own) if is_gathered[bucket[0]] else _sum_bucket(own, counts)
+        results.update(zip(bucket, combined, strict=True))
     return jax.tree.unflatten(structure, [results[i] for i in range(len(leaves))])
+
+
+def _sum_bucket(leaves: Sequence[jax.Array], counts: jax.Array) -> list[jax.Array]:
+    flat = jnp.concatenate([leaf.ravel() for leaf in leaves])
+    summed = jax.lax.psum(jnp.where(counts > 0, flat, jnp.zeros_like(flat)), AXIS)
+    parts = jnp.split(summed, np.cumsum([leaf.size for leaf in leaves])[:-1])
+    return [part.reshape(leaf.shape) for part, leaf in zip(parts, leaves, strict=True)]
+
+
+def _gather_bucket(leaves: Sequence[jax.Array]) -> list[jax.Array]:
+    """All-gather arrays of any dtypes as one buffer of bytes."""
+    buffers = [jnp.pad(leaf.ravel(), (0, -leaf.size % PADDED_TO)).view(jnp.uint8) for leaf in leaves]
+    gathered = jax.lax.all_gather(jnp.concatenate(buffers), AXIS)
+    parts = jnp.split(gathered, np.cumsum([buffer.size for buffer in buffers])[:-1], axis=1)
+    return [
+        part.view(leaf.dtype)[:, : leaf.size].reshape(len(part), *leaf.shape)
+        for part, leaf in zip(parts, leaves, strict=True)
+    ]
 
 
 def fill_buckets(leaves: Sequence[jax.Array], is_gathered: Sequence[bool], most_bytes: int) -> list[list[int]]:
     """Return the indices of the leaves that travel in each collective, which costs milliseconds however small it is.
 
-    Those of a bucket have one dtype, and are all summed or all gathered. A leaf above `most_bytes` travels alone.
+    Those of a bucket are all gathered, or all summed and of one dtype. A leaf above `most_bytes` travels alone.
     """
     buckets: list[list[int]] = []
-    filling: dict[tuple[Any, bool], list[int]] = {}
-    room: dict[tuple[Any, bool], int] = {}
+    filling: dict[str, list[int]] = {}
+    room: dict[str, int] = {}
     for i, leaf in enumerate(leaves):
-        kind, size = (leaf.dtype, is_gathered[i]), tree_bytes(leaf)
+        kind = "gathered" if is_gathered[i] else leaf.dtype.name
+        size = tree_bytes(leaf)
         if size > room.get(kind, -1):
             filling[kind], room[kind] = [], most_bytes
             buckets.append(filling[kind])

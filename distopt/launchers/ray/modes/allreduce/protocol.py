@@ -13,7 +13,7 @@ from distopt.training.server.messages import Delivery
 
 
 class UpdatePlan(NamedTuple):
-    """An update that all workers now make together."""
+    """The update that every worker makes from the result of a collective."""
 
     update: int
     workers: tuple[int, ...] = ()  # whose commits it takes, ordered
@@ -22,6 +22,8 @@ class UpdatePlan(NamedTuple):
     is_checkpointed: bool = False  # whether all send their states after it
     refused: tuple[int, ...] = ()  # whose commits are left out
     progress: Progress = NO_PROGRESS  # of all workers after it
+    is_last: bool = False  # else every worker enters the next collective, even if training ends meanwhile
+    uploader: int = 0  # the worker that takes the snapshots, and sends the replicated state for a checkpoint
 
 
 class CompletedUpdate(NamedTuple):
@@ -32,13 +34,6 @@ class CompletedUpdate(NamedTuple):
     commit_metrics: Mapping[int, dict[str, float]] = {}  # by worker, if the update has seen each commit
 
 
-class Permit(NamedTuple):
-    """The answer to a worker."""
-
-    must_stop: bool
-    plan: UpdatePlan | None = None  # None: there is no further update
-
-
 class ReplicatedState(NamedTuple):
     """What every worker has a copy of. Checkpoints store it under the names of these fields."""
 
@@ -47,23 +42,27 @@ class ReplicatedState(NamedTuple):
 
 
 class CoordinatorApi(ServerApi):
-    """All workers enter an update together, or none does. An update counts once a worker has completed it."""
+    """Workers ask for the plan of an update while its collective runs. It counts once a worker has completed it."""
 
     @remote_call
     def share_address(self, address: str | None) -> str:
         """Return where the workers' processes meet, once the first of them has given that address."""
 
     @remote_call
-    def announce_commit(self, commit: Delivery, completed: CompletedUpdate) -> Permit:
-        """Take a commit whose message is its norm, wait for the others, and return the update that all now make."""
+    def register_local_worker(self, worker: int) -> None:
+        """Note that a worker is on the coordinator's node, so that its uploads need no network."""
 
     @remote_call
-    def join_next_update(self, sender: SenderId, worker: int, completed: CompletedUpdate) -> Permit:
-        """Wait for the next update, for a worker that is done and takes part without a commit."""
+    def announce_commit(self, commit: Delivery, completed: CompletedUpdate) -> UpdatePlan | None:
+        """Take a commit whose message is its norm, wait for the others, and return the plan; None: training is over."""
 
     @remote_call
-    def needs_snapshot(self, update: int) -> bool:
-        """Return whether nobody has sent the center of an update, or of a later one."""
+    def join_next_update(self, sender: SenderId, worker: int, completed: CompletedUpdate) -> UpdatePlan | None:
+        """Wait for the next plan, for a worker that is done and takes part without a commit."""
+
+    @remote_call
+    def needs_last_snapshot(self, worker: int, update: int) -> bool:
+        """Return whether a worker's last update is later than all snapshots. The others wait for the uploader."""
 
     @remote_call
     def store_snapshot(self, update: int, center: Params | Evaluated) -> None:
@@ -73,7 +72,7 @@ class CoordinatorApi(ServerApi):
     def store_state(
         self, worker: int, completed: CompletedUpdate, local_state: np.ndarray | None, shared: ReplicatedState | None
     ) -> None:
-        """Take a worker's state for a checkpoint, and from worker 0 the replicated state."""
+        """Take a worker's state for a checkpoint, and from the uploader the replicated state."""
 
     @remote_call
     def fetch_restored_state(self) -> tuple[int, ReplicatedState]:

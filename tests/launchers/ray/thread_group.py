@@ -1,0 +1,44 @@
+"""Collectives between the threads that stand in for Ray's actors; `jax.vmap` computes them."""
+
+import threading
+from collections import Counter
+
+import jax
+import numpy as np
+
+from distopt.launchers.ray.modes.allreduce import client
+from distopt.launchers.ray.transport.collective import AXIS
+
+LIMIT_S = 60  # after which a collective that somebody does not enter fails
+
+
+def replace_group(monkeypatch, workers):
+    """Let all-reduce run in threads; return the number of collectives that each worker has entered."""
+    import ray
+
+    barrier = threading.Barrier(workers, timeout=LIMIT_S)
+    contributions = [None] * workers
+    entered = Counter()
+
+    class ThreadGroup:
+        def __init__(self, address, rank, size, **timeouts):
+            self.rank = rank
+            self.size = size
+
+        def program(self, function):
+            batched = jax.jit(jax.vmap(function, axis_name=AXIS))
+
+            def run_collective(tree):
+                entered[self.rank] += 1
+                contributions[self.rank] = tree
+                barrier.wait()
+                stacked = jax.tree.map(lambda *leaves: np.stack(leaves), *contributions)
+                barrier.wait()
+                own = jax.tree.map(lambda leaf: np.asarray(leaf)[self.rank], batched(stacked))
+                return jax.device_put(own, jax.local_devices()[0])
+
+            return run_collective
+
+    monkeypatch.setattr(client, "Group", ThreadGroup)
+    monkeypatch.setattr(ray.util, "get_node_ip_address", lambda: "127.0.0.1")
+    return entered

@@ -129,7 +129,8 @@ def place_actors(
 
     servers = [pool.create_server(spec) for spec in specs]
     sender = SenderId(epoch=epoch)
-    teams = [pool.create_team(workers, mode_class.client, servers, sender) for workers in planned.hosted]
+    client = mode_class.choose_client(experiment, nodes)
+    teams = [pool.create_team(workers, client, servers, sender) for workers in planned.hosted]
     evaluator = None
     if experiment.evaluation.goals or takes_checkpoints(experiment):
         evaluator = teams[0].actors[0] if planned.evaluates_on_worker else pool.create_evaluator()

@@ -33,6 +33,20 @@ class Turn(NamedTuple):
     places: tuple[int, ...] = ()
 
 
+def make_turn(number: int, heard: Heard, worker: int) -> Turn:
+    """Return a worker's turn in a round, given whom all workers hear in it."""
+    row = int(np.searchsorted(heard.sources[:, 0], worker))
+    sources = heard.sources[row].tolist()
+    weights = heard.weights[row].tolist()
+    heard_of = [(k, w) for i, (k, w) in enumerate(zip(sources, weights, strict=True)) if i == 0 or k != worker]
+    return Turn(number, tuple(k for k, _ in heard_of), tuple(w for _, w in heard_of))
+
+
+def list_committers(number: int, ends: Sequence[int]) -> tuple[int, ...]:
+    """Return the workers that commit in a round, given the last round of each."""
+    return tuple(worker for worker, end in enumerate(ends) if number <= end)
+
+
 class Ledger(Server):
     """What both ways of exchanging have in common.
 
@@ -178,7 +192,7 @@ class RoundLedger(Ledger):
         for turn in turns:
             del self.pending[turn.workers[0]]
         number = self.version + 1
-        there = self._there(number)
+        there = list_committers(number, self.ends)
         if not there or min(self.applied[k] for k in there) < number:
             return self._effect([], [], None, turns)
         self.admission.version = number
@@ -191,16 +205,12 @@ class RoundLedger(Ledger):
     def _due(self, worker: int) -> Turn | None:
         """Return a worker's turn, or None if it has to wait."""
         number = self.applied[worker]
-        there, heard = self._heard_in(number)
-        row = there.index(worker)
-        sources = heard.sources[row].tolist()
-        weights = heard.weights[row].tolist()
-        heard_of = [(k, w) for i, (k, w) in enumerate(zip(sources, weights, strict=True)) if i == 0 or k != worker]
-        if any(self.applied[k] < number - self.peering.lag for k, _ in heard_of[1:]):
+        turn = make_turn(number, self._heard_in(number)[1], worker)
+        if any(self.applied[k] < number - self.peering.lag for k in turn.workers[1:]):
             return None
         if number < self.ends[worker] and not self._room(worker, number + 1):
             return None
-        return Turn(number, tuple(k for k, _ in heard_of), tuple(w for _, w in heard_of))
+        return turn
 
     def _room(self, worker: int, number: int) -> bool:
         """Return whether the place of a worker's message of some round is free."""
@@ -212,16 +222,40 @@ class RoundLedger(Ledger):
         hearers = [k for k, sources in zip(there, heard.sources, strict=True) if k != worker and worker in sources]
         return all(self.applied[k] >= read or k in self.done or k in self.gone for k in hearers)
 
-    def _there(self, number: int) -> tuple[int, ...]:
-        """Return the workers that commit in a round."""
-        return tuple(k for k, end in enumerate(self.ends) if number <= end)
-
     def _heard_in(self, number: int) -> tuple[tuple[int, ...], Heard]:
         """Return who commits in a round, and whom they hear."""
         if number not in self._known:
-            there = self._there(number)
+            there = list_committers(number, self.ends)
             self._known[number] = there, self.peering.heard(number, there, gone=self.gone)
         return self._known[number]
+
+
+class ReportLedger(RoundLedger):
+    """Rounds without turns: workers report each round once they have mixed it, and go on.
+
+    A commit counts only once its whole round is reported. So training can end at the present version at any time.
+    """
+
+    def deliver(self, delivery: Delivery) -> None:
+        """Keep a report for `advance`. Reports may arrive in any order, and more than once."""
+        if delivery.sequence > self.version:
+            self._taken.setdefault(delivery.sequence, {})[delivery.worker] = delivery
+
+    def lose(self, workers: Sequence[int]) -> list[Applied]:
+        """End training at the present version: nobody knows who has mixed the later messages of lost workers."""
+        super().lose(workers)
+        self.stop_after()
+        return []
+
+    def advance(self) -> Applied | None:
+        """Complete the next round if all have reported it."""
+        number = self.version + 1
+        committers = list_committers(number, self.ends)
+        if not self._taken.get(number, {}).keys() >= set(committers):
+            return None
+        for worker in committers:
+            self.applied[worker] = number
+        return super().advance()
 
 
 class MeetingLedger(Ledger):

@@ -15,7 +15,7 @@ from distopt.training.building import build
 from scripts.chaos.disturb import recorded
 from scripts.chaos.node import Node
 from scripts.tools.processes import ACCESS, Cluster, Launched
-from tests.launchers.ray.threads import command
+from tests.launchers.ray.gossip import evaluated, replayed, same_center
 from tests.launchers.records import assert_complete, assert_same
 from tests.marks import repetition, threads
 
@@ -28,46 +28,6 @@ LONG = [*SINGLE, "workers=4", "name=run", "batch_size=8", "optimizer.window=4", 
 ENDLESS = [*LONG, "epochs=null", "stop.seconds=200", "evaluate.every=20"]
 CHAOS = "launcher.chaos={seed:1,request:0.03,reply:0.03,late:0.03,twice:0.03}"
 ROUNDS, MEETINGS = "optimizer=dpsgd", "optimizer=adpsgd"
-
-
-def replayed(run: Run, folder: Path) -> Run:
-    """Repeat a run in one process with all its evaluations, and check that center and evaluations have the same bits.
-
-    Where something happened, the repetition tells of it so that it can be repeated itself.
-    """
-    told = command("replay", str(run.folder), cwd=folder)
-    assert told.returncode == 0, told.stdout + told.stderr
-    trace = {"name": "replay", "trace": str(run.folder.resolve())}
-    free = {"launcher": trace, "stop": dict.fromkeys(run.config["stop"]), "output": str(folder / "again"), "name": None}
-    timed = run.config["stop"]["seconds"] is not None  # the wall clock chose the updates to evaluate
-    every = run.config["evaluate"] | {"every": 1 if timed else build(run.config).evaluation.every}
-    again = distopt.run({**run.config, **free, "evaluate": every})
-    evals = again.evals[again.evals["update"].isin(run.evals["update"])] if timed else again.evals
-    assert_same(evals, run.evals, ["update", "samples", "split", "loss", "accuracy", "consensus_distance"])
-    assert_same(again.commits, run.commits, ["worker", "loss", "sequence", "bytes_up", "bytes_down"])
-    if len(run.events):
-        once_more = command("replay", str(again.folder), cwd=folder)
-        assert once_more.returncode == 0, once_more.stdout + once_more.stderr
-    return again
-
-
-def same_center(a: Run, b: Run) -> None:
-    with np.load(a.folder / "model.npz") as ours, np.load(b.folder / "model.npz") as theirs:
-        for name in ours.files:
-            np.testing.assert_array_equal(ours[name], theirs[name])
-
-
-def evaluated(run: Run) -> None:
-    """Check that a run is evaluated from its begin to its end, in order."""
-    updates = run.evals.loc[run.evals["split"] == "validation", "update"]
-    assert updates.iloc[0] == 0
-    assert updates.iloc[-1] == run.commits["update"].max()
-    assert updates.is_monotonic_increasing
-    assert updates.is_unique
-    after = run.commits.groupby("update").agg({"time_s": "last", "samples": "sum"})
-    for row in run.evals[run.evals["update"] > 0].itertuples():
-        assert row.time_s == after["time_s"][row.update]
-        assert row.samples == after["samples"][: row.update].sum()
 
 
 def whole(run: Run, workers: Sequence[int] = (0, 1, 2, 3)) -> None:
@@ -263,7 +223,9 @@ def test_messages_reach_other_nodes(tmp_path: Path, optimizer: str, loss: str) -
         launched = stack.enter_context(Launched("run", *settings, cwd=tmp_path, **ACCESS))
         assert launched.end() == 0, launched.output
     run = results.load(tmp_path / "results" / "run")
-    assert sorted(actor["shared_memory"] for actor in run.info["actors"]) == [False, True]
+    is_pushed = (optimizer, loss) == (ROUNDS, "fail")
+    assert sorted(actor["shared_memory"] for actor in run.info["actors"]) == [False, not is_pushed]
+    assert not is_pushed or [actor["streams"] for actor in run.info["actors"]] == [1, 1]
     assert_complete(run.commits, 4)
     evaluated(run)
     replayed(run, tmp_path)

@@ -102,7 +102,7 @@ def test_actors_are_where_they_are_told_and_the_run_is_repeated_bit_by_bit(
     assert len({placement["driver"], *placement["workers"]}) == 3
     assert sorted(actor["node"] for actor in actors) == sorted(placement["workers"])
     assert [actor["shared_memory"] for actor in actors] == [False, False]
-    assert [actor["streams"] for actor in actors] == ([1, 1] if optimizer == "adag" else [0, 0])
+    assert [actor["streams"] for actor in actors] == [1, 1]
     assert_replayed(tmp_path)
 
 

@@ -7,7 +7,6 @@ from typing import Any
 import numpy as np
 import pytest
 
-from distopt.launchers.ray.modes.gossip.peers import WorkerHome, find_sources
 from distopt.launchers.ray.modes.gossip.protocol import Parcel, Permit
 from distopt.launchers.ray.protocol import SenderId
 from distopt.runs.stops import Cause, Stop
@@ -23,7 +22,6 @@ class Registered:
     def __init__(self, *overrides: str) -> None:
         self.experiment, self.control = start_controller([*TASK, *overrides])
         self.registry = self.control.backend
-        self.registry.register_workers(range(4), None, has_shared_memory=True)
 
     def commit(self, worker: int, sequence: int, incarnation: int = 0) -> Coroutine[Any, Any, Permit]:
         columns = {"commit_norm": 1.0}
@@ -162,17 +160,3 @@ def test_meetings_under_way_at_the_end_do_not_count() -> None:
         assert len(read_report(run.control).commits) == 1
 
     asyncio.run(scene())
-
-
-def test_messages_are_asked_of_those_that_have_them() -> None:
-    homes = {
-        0: WorkerHome(0, "a", True),
-        1: WorkerHome(0, "a", True),
-        2: WorkerHome(2, "b", True),
-        3: WorkerHome(3, "c", False),
-    }
-    homes |= {4: WorkerHome(3, "c", False)}
-    assert find_sources(homes, 0, (0, 1, 2, 3), at_registry=False) == {3: "c"}
-    assert find_sources(homes, 3, (3, 4, 0, 2), at_registry=False) == {0: "a", 2: "b"}
-    assert find_sources(homes, 0, (0, 1, 2, 3), at_registry=True) == {}
-    assert find_sources(homes, 3, (3, 4, 0, 2), at_registry=True) == dict.fromkeys((3, 4, 0, 2))

@@ -12,7 +12,7 @@ from distopt.config import compose, validate
 from distopt.launchers import ray as ray_launcher
 from distopt.launchers.ray.modes import MODES
 from distopt.launchers.ray.modes.allreduce.protocol import CoordinatorApi
-from distopt.launchers.ray.modes.gossip.protocol import MessageApi, RegistryApi
+from distopt.launchers.ray.modes.gossip.protocol import RegistryApi
 from distopt.launchers.ray.modes.regions.protocol import GlobalServerApi, RegionApi
 from distopt.launchers.ray.modes.server.protocol import ParameterServerApi
 from distopt.launchers.ray.modes.shards.protocol import FollowerApi, LeaderApi
@@ -76,7 +76,7 @@ def list_calls(*apis):
     return {call.name for base in classes for call in vars(base).values() if isinstance(call, remote_call)}
 
 
-REGISTRY = list_calls(RegistryApi, MessageApi)
+REGISTRY = list_calls(RegistryApi)
 SERVERS = {  # the calls of each server of a run
     "optimizer=adag": [list_calls(ParameterServerApi)],
     "optimizer=adag launcher.servers=2": [list_calls(ParameterServerApi, api) for api in (LeaderApi, FollowerApi)],

@@ -49,6 +49,11 @@ class Mode:
         self._position = JournalPosition()
 
     @classmethod
+    def choose_client(cls, experiment: Experiment, nodes: NodeMap) -> type[Client]:
+        """Return the client of the actors with which a run starts on some nodes. Replacements have `client`."""
+        return cls.client
+
+    @classmethod
     def plan_servers(cls, experiment: Experiment, setup: ServerSetup, nodes: NodeMap) -> list[ServerSpec]:
         """Return the actors to create, given the setup of a single server."""
         raise NotImplementedError

@@ -7,13 +7,12 @@ import jax
 import numpy as np
 
 from distopt.launchers.ray.control.backend import Arrays, Backend, Numbers, ServerParts
-from distopt.launchers.ray.modes.gossip.peers import MessageBuffers, WorkerHome
-from distopt.launchers.ray.modes.gossip.protocol import MessageApi, Parcel, Permit, RegistryApi
+from distopt.launchers.ray.modes.gossip.peers import MessageBuffers
+from distopt.launchers.ray.modes.gossip.protocol import Parcel, Permit, RegistryApi
 from distopt.launchers.ray.protocol import NO_COMMIT, Assignment, SenderId, ServerSetup, StepRange
 from distopt.launchers.ray.remote import serves
 from distopt.launchers.ray.transport.channel import Endpoint
 from distopt.launchers.ray.transport.direct import Dispatch
-from distopt.launchers.ray.transport.link import Actor
 from distopt.launchers.ray.transport.shared_memory import KEPT, UP, Slots, Wire
 from distopt.rules import DistributedOptimizer, Params
 from distopt.rules.windows import count
@@ -40,7 +39,6 @@ class Registry(Backend):
         slot_sizes = self._buffers.list_slot_sizes(Wire(setup.state_shapes))
         self._files = Slots.create(setup.workers, *slot_sizes)
         self._slots = Slots(self._files, setup.workers, *slot_sizes)
-        self._homes: dict[int, WorkerHome] = {}
         self._assignments: dict[tuple[int, int], Assignment] = {}  # by worker and incarnation
         self._unreplaced: set[int] = set()  # lost workers without a new process yet
 
@@ -61,11 +59,6 @@ class Registry(Backend):
     def open_endpoint(self, node: str, dispatch: Dispatch | None) -> Endpoint:
         """Return the files of the slots; workers on other nodes send by value."""
         return Endpoint(node, self._files)
-
-    @serves(RegistryApi.register_workers)
-    def register_workers(self, workers: Sequence[int], actor: Actor, has_shared_memory: bool) -> None:
-        """Note the actor that hosts some workers."""
-        self._homes |= dict.fromkeys(workers, WorkerHome(workers[0], actor, has_shared_memory))
 
     def start(self, center: Params) -> None:
         """Close the slots to further processes."""
@@ -106,7 +99,7 @@ class Registry(Backend):
         if not self._is_aborted and (applied := self.server.advance()) is not None:
             self.publish(applied, began)
 
-    @serves(MessageApi.read_message)
+    @serves(RegistryApi.read_message)
     def read_message(self, worker: int, buffer: int) -> np.ndarray:
         """Return a copy of what one of a worker's buffers holds."""
         return np.array(self._buffers.get(self._slots, worker, buffer))

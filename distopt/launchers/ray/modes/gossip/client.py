@@ -1,6 +1,5 @@
-"""A worker's half of exchanges with neighbours: messages in shared memory, or from actor to actor between nodes."""
+"""A worker's half of exchanges with neighbours: it takes turns, and messages lie in the registry's slots."""
 
-import asyncio
 from collections.abc import Callable, Mapping, Sequence
 from typing import NamedTuple
 
@@ -8,19 +7,17 @@ import jax
 import jax.numpy as jnp
 import numpy as np
 
-from distopt.errors import DistoptError
 from distopt.launchers.ray.control.client import Client, ClientParts, Ended, make_state_wire
-from distopt.launchers.ray.modes.gossip.peers import MessageBuffers, keeps_messages_at_registry
-from distopt.launchers.ray.modes.gossip.protocol import MessageApi, Parcel, PeerApi, RegistryApi
+from distopt.launchers.ray.modes.gossip.peers import MessageBuffers
+from distopt.launchers.ray.modes.gossip.protocol import Parcel, RegistryApi
 from distopt.launchers.ray.protocol import WorkerSetup
-from distopt.launchers.ray.remote import serves
-from distopt.launchers.ray.transport.channel import Channel, Endpoint
-from distopt.launchers.ray.transport.link import Actor, Link
+from distopt.launchers.ray.transport.channel import Channel
 from distopt.launchers.ray.transport.shared_memory import Wire, make_zeros
 from distopt.rules import Meetings, Message, Params, Reply, Rounds
 from distopt.rules.peering import Peering
 from distopt.training.plan.experiment import Experiment
 from distopt.training.plan.shapes import Shapes, shapes
+from distopt.training.server.ledger import Turn, list_committers
 from distopt.training.server.messages import Delivery
 from distopt.training.worker.state import FinishedWindow, WorkerState
 from distopt.trees import norms
@@ -35,9 +32,6 @@ class GossipClient(Client):
         self._channel = self._channels[0]
         self._registry = RegistryApi(self._channel.link)
         self._buffers = MessageBuffers(self._peering, self._shapes)
-        self._uses_registry_buffers = keeps_messages_at_registry(parts.experiment.config, self._peering)
-        self._private_buffers: dict[tuple[int, int], np.ndarray] = {}  # by worker and buffer, without shared memory
-        self._peers: list[PeerApi] = []
         self._measure_norm = _compile_norm(decode, self._shapes)
 
     @classmethod
@@ -51,30 +45,6 @@ class GossipClient(Client):
         slot_sizes = buffers.list_slot_sizes(make_state_wire(parts.experiment))
         return {0: parts.open_channel(0, parts.setup.workers, slot_sizes)}
 
-    def attach(self, endpoints: Sequence[Endpoint]) -> None:
-        """Open the shared memory if possible, and tell the registry where the hosted workers' messages are."""
-        import ray
-
-        super().attach(endpoints)
-        own_actor = ray.get_runtime_context().current_actor
-        self._registry.register_workers(self._workers, own_actor, self._channel.slots is not None)
-
-    @serves(PeerApi.connect_peers)
-    async def connect_peers(self, peers: Sequence[Actor]) -> None:
-        """Ping the actors from which messages may be fetched. Ray stays connected as long as their handles live."""
-        if not self._uses_registry_buffers:
-            self._peers = [PeerApi(Link(peer)) for peer in peers]
-            await asyncio.gather(*(peer.ping.call_async() for peer in self._peers))
-
-    @serves(MessageApi.read_message)
-    def read_message(self, worker: int, buffer: int) -> np.ndarray:
-        """Return a copy of a hosted worker's buffer, for a neighbour on another node."""
-        return np.array(self._get_buffer(worker, buffer))
-
-    def _get_buffer(self, worker: int, buffer: int) -> np.ndarray:
-        slots = self._channel.slots
-        return self._buffers.get(slots, worker, buffer) if slots else self._private_buffers[worker, buffer]
-
     def _describe_message(self, commit: Delivery, message: Message) -> Delivery:
         """Return a commit with the norm and the size of its message."""
         columns = {**commit.columns, "commit_norm": float(self._measure_norm(message))}
@@ -86,23 +56,15 @@ class GossipClient(Client):
         if slots := self._channel.slots:
             for (worker, buffer), tree in contents.items():
                 wire.write(tree, self._buffers.get(slots, worker, buffer))
-        elif self._uses_registry_buffers:
+        else:
             parcels = [Parcel(worker, buffer, wire.pack(tree)) for (worker, buffer), tree in contents.items()]
             self._registry.write_messages(self._sender, commit.worker, commit.sequence, parcels)
-        else:
-            self._private_buffers |= {key: wire.pack(tree) for key, tree in contents.items()}
 
-    def _read_buffer(self, worker: int, buffer: int, sources: Mapping[int, Actor | None]) -> Message:
-        """Return the contents of a worker's buffer; see `Permit.sources`. Raises DistoptError if they are lost."""
-        from ray.exceptions import ActorDiedError
-
-        if worker not in sources:
-            return self._buffers.wire.read(self._get_buffer(worker, buffer))
-        holder = MessageApi(Link(sources[worker] or self._registry.link.actor))
-        try:
-            return self._buffers.wire.read(holder.read_message(worker, buffer))
-        except ActorDiedError:
-            raise DistoptError(f"the messages of worker {worker} are gone with its process") from None
+    def _read_buffer(self, worker: int, buffer: int) -> Message:
+        """Return the contents of a worker's buffer; the registry reads it for a process without shared memory."""
+        slots = self._channel.slots
+        payload = self._buffers.get(slots, worker, buffer) if slots else self._registry.read_message(worker, buffer)
+        return self._buffers.wire.read(payload)
 
 
 class WindowStart(NamedTuple):
@@ -112,20 +74,32 @@ class WindowStart(NamedTuple):
     state_payload: np.ndarray | None  # its whole state, if that goes to the registry by value
 
 
-class RoundClient(GossipClient):
+class MixingClient(GossipClient):
     """In each round a worker mixes its message with those of its neighbours."""
 
     def __init__(self, parts: ClientParts) -> None:
         rules = parts.experiment.method.optimizer.peers
         assert isinstance(rules, Rounds)
         super().__init__(parts, rules.decode)
-        self._window_starts: dict[int, WindowStart] = {}  # by worker
         self._params_wire = Wire(self._shapes.params)
         self._mix = make_mixer(rules, self._shapes)
         message = make_zeros(self._shapes.message)
-        for count in _list_message_counts(self._peering):
+        for count in list_message_counts(self._peering, parts.experiment.budget.windows, self._workers):
             own = jax.tree.map(jnp.copy, message)
             jax.block_until_ready(self._mix(own, [message] * (count - 1), np.zeros(count, np.float32)))
+
+    def _adopt_mix(self, finished: FinishedWindow, others: list[Message], turn: Turn) -> WorkerState:
+        """Return a worker's state after its turn. The buffers of the messages may then be reused."""
+        reply = self._mix(_copy_needed_leaves(finished), others, np.array(turn.weights, np.float32))
+        return jax.block_until_ready(self._replica.adopt_reply(reply, finished))
+
+
+class RoundClient(MixingClient):
+    """The registry tells a worker when the messages of its neighbours are there."""
+
+    def __init__(self, parts: ClientParts) -> None:
+        super().__init__(parts)
+        self._window_starts: dict[int, WindowStart] = {}  # by worker
 
     def begin_window(self, worker: int, sequence: int, state: WorkerState) -> None:
         """Give the registry a worker's whole state, for whoever replaces the worker."""
@@ -143,9 +117,8 @@ class RoundClient(GossipClient):
             self.finish(worker, commit.sequence - 1, window_start.params)
             raise Ended
         buffer = (commit.sequence - self._peering.lag) % self._buffers.count
-        others = [self._read_buffer(neighbour, buffer, permit.sources) for neighbour in permit.turn.workers[1:]]
-        reply = self._mix(_copy_needed_leaves(finished), others, np.array(permit.turn.weights, np.float32))
-        state = jax.block_until_ready(self._replica.adopt_reply(reply, finished))  # the buffers may then be reused
+        others = [self._read_buffer(neighbour, buffer) for neighbour in permit.turn.workers[1:]]
+        state = self._adopt_mix(finished, others, permit.turn)
         if permit.is_evaluated:
             self.finish(worker, commit.sequence, state.params)
         return state, permit.must_stop
@@ -174,8 +147,7 @@ class MeetingClient(GossipClient):
         if turn is None:
             raise Ended
         buffers = list(zip(turn.workers, turn.places, strict=True))
-        sources: dict[int, Actor | None] = {} if self._channel.slots else dict.fromkeys(turn.workers)
-        values = [self._read_buffer(worker, buffer, sources) for worker, buffer in buffers]
+        values = [self._read_buffer(worker, buffer) for worker, buffer in buffers]
         new_values = self._meet(values[0], values[-1], finished.message, np.float32(turn.weights[-1]))
         jax.block_until_ready(new_values)
         other_buffers = [(worker, 1 - buffer) for worker, buffer in buffers]
@@ -204,17 +176,19 @@ def _copy_needed_leaves(finished: FinishedWindow) -> Message:
     return jax.tree.map(lambda leaf: jnp.copy(leaf) if id(leaf) in needed else leaf, finished.message)
 
 
-def _list_message_counts(peering: Peering) -> set[int]:
-    """Return how many messages a worker may mix in a round while all workers are there, its own included."""
+def list_message_counts(peering: Peering, ends: Sequence[int], hosted: Sequence[int]) -> set[int]:
+    """Return how many messages some workers may mix in a round, their own included, given everybody's last round."""
     undelayed = peering._replace(lag=0)
-    everybody = range(peering.topology.workers)
-    rounds = list(range(1, 1 + (peering.topology.period or 1)))
+    topology = peering.topology
+    rounds = [(undelayed._replace(whole=None), number) for number in range(1, 1 + (topology.period or 0))]
     if peering.whole:
-        rounds.append(peering.whole)
-    counts = {1}
-    for number in rounds:
-        _, received = undelayed.messages(undelayed.heard(number, everybody))
-        counts.update(1 + int(count) for count in received)
+        rounds.append((undelayed, peering.whole))
+    counts = {1} if topology.period else set(range(1, topology.width + 1))
+    for end in set(ends):
+        committers = list_committers(end, ends)
+        for graphs, number in rounds:
+            _, received = graphs.messages(graphs.heard(number, committers))
+            counts.update((1 + received[np.isin(committers, hosted)]).tolist())
     return counts
 
 

@@ -1,46 +1,11 @@
-"""Where gossip messages are kept, and from which actor a neighbour gets them."""
-
-from collections.abc import Mapping, Sequence
-from typing import Any, NamedTuple
+"""Where the registry keeps gossip messages."""
 
 import numpy as np
 
-from distopt.launchers.ray.transport.link import Actor
 from distopt.launchers.ray.transport.shared_memory import DOWN, UP, Slots, Wire
 from distopt.rules.peering import Peering
-from distopt.runs.checkpoints import wanted
 from distopt.training.plan.shapes import Shapes
 from distopt.training.server.ledger import PLACES
-
-
-class WorkerHome(NamedTuple):
-    """The actor that hosts a worker."""
-
-    first_worker: int  # of that actor, which identifies it
-    actor: Actor
-    has_shared_memory: bool  # whether it can open the registry's slots
-
-
-def keeps_messages_at_registry(config: Mapping[str, Any], peering: Peering) -> bool:
-    """Return whether messages must outlive their sender, or be part of a checkpoint."""
-    is_checkpointed = peering.lag > 0 and (wanted(config) or bool(config["resume"]))
-    return peering.meetings or is_checkpointed or config["launcher"]["on_worker_loss"] != "fail"
-
-
-def find_sources(
-    homes: Mapping[int, WorkerHome], receiver: int, senders: Sequence[int], *, at_registry: bool
-) -> dict[int, Actor | None]:
-    """Return, by sender, the actors that a receiver must ask for messages; None stands for the registry."""
-    own = homes[receiver]
-    if at_registry:
-        return {} if own.has_shared_memory else dict.fromkeys(senders)
-    sources: dict[int, Actor | None] = {}
-    for sender in senders:
-        other = homes[sender]
-        shares_memory = other.first_worker == own.first_worker or (other.has_shared_memory and own.has_shared_memory)
-        if not shares_memory:
-            sources[sender] = other.actor
-    return sources
 
 
 class MessageBuffers:

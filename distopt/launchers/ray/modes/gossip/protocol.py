@@ -1,13 +1,12 @@
-"""The calls of gossip: those that workers make of their registry, and of each other."""
+"""The calls that gossip workers make of their registry."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from typing import NamedTuple
 
 import numpy as np
 
 from distopt.launchers.ray.protocol import SenderId, ServerApi
-from distopt.launchers.ray.remote import ActorApi, remote_call
-from distopt.launchers.ray.transport.link import Actor
+from distopt.launchers.ray.remote import remote_call
 from distopt.rules import Params
 from distopt.training.server.ledger import Turn
 from distopt.training.server.messages import Delivery
@@ -18,8 +17,6 @@ class Permit(NamedTuple):
 
     must_stop: bool
     turn: Turn | None = None  # None: its commit does not count
-    #: by neighbour, the actor that has a message which the worker cannot read in shared memory; None: the registry
-    sources: Mapping[int, Actor | None] = {}
     is_evaluated: bool = False  # whether the worker sends its parameters after this round
 
 
@@ -31,28 +28,12 @@ class Parcel(NamedTuple):
     payload: np.ndarray
 
 
-class MessageApi(ActorApi):
-    """The call of every actor that holds messages: the registry, and each worker actor."""
-
-    @remote_call
-    def read_message(self, worker: int, buffer: int) -> np.ndarray:
-        """Return what one of a worker's buffers holds."""
-
-
-class PeerApi(MessageApi):
-    """What the driver asks of a gossip worker."""
-
-    @remote_call
-    def connect_peers(self, peers: Sequence[Actor]) -> None:
-        """Connect to the worker actors from which messages may be fetched."""
-
-
 class RegistryApi(ServerApi):
     """The registry gives workers their turns, and records their commits."""
 
     @remote_call
-    def register_workers(self, workers: Sequence[int], actor: Actor, has_shared_memory: bool) -> None:
-        """Note the actor that hosts some workers, and whether it can open the registry's slots."""
+    def read_message(self, worker: int, buffer: int) -> np.ndarray:
+        """Return what one of a worker's buffers holds."""
 
     @remote_call
     def write_messages(self, sender: SenderId, worker: int, sequence: int, parcels: Sequence[Parcel]) -> None:

@@ -9,7 +9,6 @@ import numpy as np
 from distopt.launchers.ray.control.backend import Arrays, Numbers, ServerParts
 from distopt.launchers.ray.control.gate import wait_until
 from distopt.launchers.ray.modes.gossip.backend import Registry
-from distopt.launchers.ray.modes.gossip.peers import find_sources, keeps_messages_at_registry
 from distopt.launchers.ray.modes.gossip.protocol import Permit, RegistryApi
 from distopt.launchers.ray.protocol import Assignment, ServerSetup
 from distopt.launchers.ray.remote import serves
@@ -28,7 +27,6 @@ class RoundRegistry(Registry):
 
     def __init__(self, parts: ServerParts) -> None:
         super().__init__(parts)
-        self._keeps_messages = keeps_messages_at_registry(parts.setup.config, self.server.peering)
         self._replicas: list[dict[int, Params]] = [{} for _ in range(parts.setup.workers)]  # by worker and round
         self._open_snapshots: dict[int, tuple[float, int]] = {}  # by round, its time and samples
         self._requested_stop: Stop | None = None  # takes effect once all workers have reached one round
@@ -54,7 +52,6 @@ class RoundRegistry(Registry):
         return Permit(
             must_stop=turn.sequence >= self.server.ends[worker],
             turn=turn,
-            sources=find_sources(self._homes, worker, turn.workers, at_registry=self._keeps_messages),
             is_evaluated=self.journal.cadence.due(turn.sequence, self.journal.read_clock()),
         )
 
@@ -121,12 +118,13 @@ class RoundRegistry(Registry):
         """Return the requested stop, once every worker has done what it may do."""
         return None if self.server.active else self._requested_stop
 
-    def _orphan(self, gone: list[int]) -> None:
+    def _orphan(self, gone: list[int], reason: str = "") -> None:
         for worker in gone:
             last_round = self.server.applied[worker]  # it may be ahead of the others
             if last_round not in self._replicas[worker]:
                 self._vanished.add(worker)
-            self.members.record_event(worker, "orphaned", update=last_round, has_state=worker not in self._vanished)
+            has_replica = worker not in self._vanished
+            self.members.record_event(worker, "orphaned", reason, update=last_round, has_state=has_replica)
         self.server.lose(gone)
         self._complete_snapshots()
 
@@ -143,6 +141,11 @@ class RoundRegistry(Registry):
         """Let all workers reach the furthest round. Their next commits bring their states after it."""
         cut = max(self.server.applied)
         self.gate.close(only_for=lambda commit: commit.sequence > cut)
+        await self._wait_for_states(cut)
+        return ()
+
+    async def _wait_for_states(self, cut: int) -> None:
+        """Wait until every worker's state after a round is here, or its last parameters if it is done by then."""
 
         def has_reached_cut(worker: int) -> bool:
             if self.server.ends[worker] > cut:
@@ -150,7 +153,6 @@ class RoundRegistry(Registry):
             return worker in self.server.gone or self._is_done(worker)
 
         await wait_until(lambda: all(map(has_reached_cut, range(self.setup.workers))))
-        return ()
 
     def save(self) -> tuple[Arrays, Numbers]:
         """Return the parameters of the workers that are done, and the counts."""

@@ -192,7 +192,7 @@ def test_checkpoints_resume_bit_for_bit_on_one_node_and_on_several(tmp_path, mon
             run = train(tmp_path, f"{PAIRS} {words} checkpoint.seconds=600 name=run")
         update = run.commits["update"].max()
     assert [resumed["lost_commits"] for resumed in run.info["resumed"]] == [0] * 4
-    print(run.info["resumed"], run.commits.groupby("worker").size())
+    assert run.commits.groupby("worker").size().min() < run.info["resumed"][2]["update"], "one was done before"
     assert_as_simulated(run, tmp_path, words)
 
 

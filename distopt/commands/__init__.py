@@ -39,7 +39,7 @@ def count(text: str) -> int:
 
 def add_runs(parser: argparse.ArgumentParser, reference: str) -> None:
     """Declare which runs a command reads, and what it compares of them; `reference` says what is relative to one."""
-    parser.add_argument("paths", nargs="+", metavar="DIR", help="the folder of a run or tuning, or one above such")
+    parser.add_argument("paths", nargs="+", metavar="DIR", help="a run's or tuning's folder, or a parent folder")
     parser.add_argument("--reference", help=f"run, configuration or optimizer that {reference} relative to")
     parser.add_argument(
         "--target",

@@ -27,12 +27,12 @@ HELP = "choose an optimizer for a model and a cluster: by predicted utilisation,
 ABOUT = """\
 settings of the measurement, anywhere among the overrides:
   target=0.95       the value of the metric to reach; without it nothing is trained
-  target=0.95,0.9   also easier ones, which the runs for the first answer without further training
-  metric=loss       of the held-out samples; default: the primary one of the data
-  minutes=10        of real time, after which no further trial starts; the same command resumes
-  trials=8          at most, in a search of the learning rate at one window
-  seeds=1           of every trial
-  final_seeds=6     other ones, with which the finalists run on your cluster
+  target=0.95,0.9   also easier targets, which the runs for the first answer without further training
+  metric=loss       the held-out metric of the target; default: the task's primary metric
+  minutes=10        the wall-clock time after which no further trial starts; the same command resumes
+  trials=8          the most trials in a search of the learning rate at one window
+  seeds=1           seeds for each trial
+  final_seeds=6     new seeds, with which the finalists run on your cluster
   processes=4       parallel processes; or address=auto, for a Ray cluster
 
 `optimizer=agn,diloco` replaces the candidates, and `optimizer.window=10,100` the windows.

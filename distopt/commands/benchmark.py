@@ -24,10 +24,10 @@ ABOUT = """\
 settings, anywhere among the overrides:
   optimizer=./mine.py     the method to search, with its own settings; without it the baselines are printed
   optimizer.window=16,64  fewer windows than the baselines have, for a first look
-  workload=mnist          or text; default: all
-  cluster=stragglers      or homogeneous, or single_server; default: the first two
-  target=0.9              an easier one for a workload, answered from the learning curves
-  searches=1              fewer than the baselines have, for a first look; only their first ones are then compared
+  workload=mnist          the workload: mnist or text; default: all
+  cluster=stragglers      the cluster: homogeneous, stragglers or single_server; default: the first two
+  target=0.9              an easier target for a workload, answered from the learning curves
+  searches=1              fewer searches, for a first look; the baselines then count equally few
   dataset.root=DIR        where the files of the data are, if they cannot be downloaded
   output=benchmark        the folder of runs, table and figure; the same command resumes
   processes=2             parallel processes, by default one per GPU or core; or address=auto, for a Ray cluster

@@ -123,7 +123,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "--format", choices=("table", "csv", "markdown", "latex", "json"), default="table", help="default: table"
     )
     parser.add_argument(
-        "--columns", metavar="A,B", help="only these, named as in --format csv, such as final,time_to_target_s"
+        "--columns", metavar="A,B", help="only these columns, named as in --format csv, such as final,time_to_target_s"
     )
     add_labels(parser)
 

@@ -31,9 +31,9 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "--network", action="store_true", help="measure latency and bandwidth, and write a cluster file"
     )
     network.add_argument(
-        "--address", metavar="HOST:PORT", help="of a Ray cluster: one process on each node; default: this machine alone"
+        "--address", metavar="HOST:PORT", help="a Ray cluster, with one process on each node; default: this machine"
     )
-    network.add_argument("--processes", type=_several, metavar="N", help="how many on this machine; default: 2")
+    network.add_argument("--processes", type=_several, metavar="N", help="processes on this machine; default: 2")
 
 
 def _several(text: str) -> int:

@@ -35,7 +35,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         " `compare`, such as time_to_target_s; repeatable",
     )
     for axis in "xy":
-        parser.add_argument(f"--{axis}scale", choices=("linear", "log"), help="default: what suits the values")
+        parser.add_argument(f"--{axis}scale", choices=("linear", "log"), help="the axis's scale; default: automatic")
     parser.add_argument(
         "--animate",
         action="store_true",

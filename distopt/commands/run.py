@@ -60,10 +60,10 @@ EXIT_CODES = {"done": 0, "stopped": 0, "interrupted": 130, "not started": 130}
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     """Add the arguments that distopt reads; Hydra answers the others, such as `--info`, itself."""
     parser.add_argument("overrides", nargs="*", metavar="KEY=VALUE", help="Hydra overrides, anywhere on the line")
-    parser.add_argument("-r", "--run", action="store_true", help="one run, as without it")
+    parser.add_argument("-r", "--run", action="store_true", help="make a single run (the default)")
     parser.add_argument("-m", "--multirun", action="store_true", help="one run per combination of the values given")
     parser.add_argument("-cd", "--config-dir", metavar="DIR", help="a folder with your own configuration files")
-    parser.add_argument("-cn", "--config-name", metavar="NAME", default="config", help="of the primary configuration")
+    parser.add_argument("-cn", "--config-name", metavar="NAME", default="config", help="the primary configuration file")
 
 
 def main(arguments: list[str]) -> int:
@@ -107,7 +107,7 @@ def main(arguments: list[str]) -> int:
         plugin = None if chosen is None else Plugin(chosen, given.config_dir, given.config_name)
         return _run_several(runs, arguments, resources, plugin)
     if own:
-        raise ConfigError(f"{own[-1]}: is for several runs, and this is one; leave it out")
+        raise ConfigError(f"{own[-1]}: applies only to a sweep, and this is a single run; add -m, or leave it out")
     from distopt.runner import run as runner
     from distopt.runner.display import Terminal
     from distopt.runs import checkpoints, commands

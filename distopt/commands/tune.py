@@ -20,20 +20,20 @@ TRAINS = True
 HELP = "tune the hyperparameters of several optimizers with equal trial budgets, and compare them"
 ABOUT = """\
 settings of the tuning, anywhere among the overrides:
-  trials=30         of every optimizer, the first with its defaults
-  seeds=2           of every trial
-  final_seeds=6     other ones, with which the chosen settings are reported
+  trials=30         settings to try for each optimizer, starting with its defaults
+  seeds=2           seeds for each trial
+  final_seeds=6     new seeds, with which the chosen settings are trained again and reported
   searches=3        repeat the whole search, so that intervals cover its variance; default: 1
-  sampler_seed=0    of the quasi-random points
-  restarts=1        of the coordinate search, from other quasi-random trials than the best
-  metric=accuracy   of the held-out samples; default: the primary one of the data
-  target=0.9        tune for the time to reach it; 95% is a share of the reference's best
+  sampler_seed=0    the seed of the quasi-random trials
+  restarts=1        further starts of the coordinate search, from other trials than the best
+  metric=accuracy   the held-out metric to optimize; default: the task's primary metric
+  target=0.9        tune for the time to reach this value; 95% is a share of the reference's best
   within=60         give every run so many seconds; reference: the time of its runs at its best setting
-  reference=adag    default: the first optimizer
+  reference=adag    the baseline optimizer; default: the first
   processes=4       parallel processes, in simulation
   address=auto      simulate on a Ray cluster, or HOST:PORT; with cpus_per_trial=1 and gpus_per_trial=1
-  sampler=tpe       or quasi_random; default: coordinate, which brackets the learning rate, samples 4
-                    settings per inner optimizer, and refines the best
+  sampler=tpe       the search: tpe, quasi_random or coordinate (default), which brackets the learning rate,
+                    samples 4 settings per inner optimizer, and refines the best
   pruner=halving    prune two thirds of the trials after 1/9 of the budget, and again after 1/3
 
 `workers=4,8,16` and `cluster=wan,stragglers` tune on each of them; worker counts give a scaling figure.
@@ -41,11 +41,11 @@ settings of the tuning, anywhere among the overrides:
 `held_out=validation` reports on the half that chose the settings, instead of the test half.
 
 `distopt tune FILE.yaml` tunes on several workloads; overrides after the file take precedence:
-  optimizers: [adag, diloco local=sgd]           each with settings of its own, if it has any
-  workloads: {digits: dataset=digits workers=8}  by name, each with its overrides
+  optimizers: [adag, diloco local=sgd]           the methods, each with optional overrides
+  workloads: {digits: dataset=digits workers=8}  named workloads, each with its overrides
   settings: launcher=sim epochs=4                overrides for all workloads
   transfer: [digits_*]                           groups of workloads that try each other's best settings
-  target: null                                   for the final value; default: 95%. Likewise all settings above
+  target: null                                   tune the final value; default: 95%. Any setting above fits here
 """
 HEADERS = {
     "time_to_target_s": "time to\ntarget (s)",

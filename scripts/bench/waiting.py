@@ -42,7 +42,7 @@ def command(name: str, data: Path) -> Iterator[Measure]:
 
 
 def measure_first_sweep(data: Path) -> Iterator[Measure]:
-    """Measure the README's sweep in simulation with nothing cached, beside the engine that compiles least."""
+    """Measure a first sweep in simulation with nothing cached, beside the engine that compiles least."""
     default = _time_cold_start(data.parent, FIRST_SWEEP)
     one_by_one = _time_cold_start(data.parent, FIRST_SWEEP, "launcher.width=1")
     yield Measure("processor time of a first sweep of 18 runs", "s", [default], "`launcher.width=1`", [one_by_one])

@@ -38,7 +38,7 @@ class Example(NamedTuple):
 
 
 EXAMPLES = {
-    "overview": Example("../README", "results/sweep", "results/sweep/plots/overview.png"),
+    "overview": Example("../README", "tun", "tuning/plots/tuning.png"),
     "comparison": Example("quickstart", "results/wan", "paper/convergence_time.png"),
     "report": Example("quickstart", "results/wan", "wan.html"),
     "clients": Example("federated", "results/clients", "results/clients/plots/clients.png"),

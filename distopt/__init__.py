@@ -44,7 +44,8 @@ def run(
 ) -> TrainedRun:
     """Run one experiment and return its results. Its warnings are printed on stderr.
 
-        >>> run = distopt.run("launcher=sim model=logistic epochs=2", optimizer="agn", name="first")
+        >>> short = "launcher=sim model=logistic epochs=2"
+        >>> run = distopt.run(short, optimizer="agn", name="first")
         >>> run.status, run.summary["updates"], len(run.commits)
         ('done', 12, 12)
 
@@ -71,7 +72,8 @@ def sweep(*overrides: Overrides, config_dir: str | Path | None = None, progress:
     Finished runs are not repeated. Runs that fail give a warning; those that could not start are not in the list.
 
         >>> settings = {"optimizer": ["agn", "adag"], "optimizer.gamma": [1e-4, 1e-2]}
-        >>> runs = distopt.sweep("launcher=sim model=logistic epochs=2", settings, progress=False)
+        >>> short = "launcher=sim model=logistic epochs=2"
+        >>> runs = distopt.sweep(short, settings, progress=False)
         >>> runs.table["configuration"].tolist()
         ['adag gamma=0.0001', 'adag gamma=0.01', 'agn']
 
@@ -98,7 +100,8 @@ def tune(
     The result's `table` is a DataFrame with the columns of `--format json`. Repeat an interrupted call to resume it.
 
         >>> search = {"trials": 2, "seeds": 1, "final_seeds": 1}
-        >>> tuning = distopt.tune("launcher=sim model=logistic epochs=2", search, optimizer="agn", progress=False)
+        >>> short = "launcher=sim model=logistic epochs=2"
+        >>> tuning = distopt.tune(short, search, optimizer="agn", progress=False)
         >>> tuning.table["optimizer"].tolist()
         ['agn']
 
@@ -143,7 +146,7 @@ def load(folder: str | Path, *, trust_code: bool = False) -> TrainedRun:
         (4, (5,))
 
     Args:
-        folder: of the run.
+        folder: the run's folder.
         trust_code: let the model of a foreign folder run the unpackaged code that it names.
     """
     from distopt.runs import results

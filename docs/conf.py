@@ -6,13 +6,18 @@ from sphinx.application import Sphinx
 
 project = "distopt"
 extensions = ["myst_parser"]
-myst_enable_extensions = ["dollarmath"]
 myst_heading_anchors = 4
 highlight_language = "text"
 html_theme = "furo"
 html_title = "distopt"
+html_show_copyright = False
+# The theme's default on Linux, Liberation Mono, draws the tilde of θ̃ beside the letter.
+html_theme_options = {
+    "light_css_variables": {"font-stack--monospace": "'DejaVu Sans Mono', Menlo, Consolas, monospace"}
+}
 root_doc = "docs/index"
-include_patterns = ["docs/*.md", "docs/reference/*.md", "docs/tutorials/*.md", "CHANGELOG.md", "CONTRIBUTING.md"]
+include_patterns = ["docs/*.md", "docs/reference/**.md", "docs/tutorials/*.md"]
+include_patterns += ["README.md", "CHANGELOG.md", "CONTRIBUTING.md"]
 include_patterns += ["results/faults.md", "results/performance/table.md", "results/thesis/claims.md"]
 include_patterns += ["results/benchmark/*.md", "results/reproductions/**.md"]
 exclude_patterns = [".*", "build", "site", "study", "tuning"]
@@ -21,9 +26,12 @@ exclude_patterns = [".*", "build", "site", "study", "tuning"]
 def _navigation(app: Sphinx, name: str, source: list[str]) -> None:
     """Make the sidebar from the links of the index, so that the pages need no Sphinx directives."""
     if name == root_doc:
+        source[0] = source[0].replace("\n## ", "\n```{toctree}\n:hidden:\n\nOverview <../README>\n```\n\n## ", 1)
         for part in source[0].split("\n## ")[1:]:
             title, pages = part.partition("\n")[0], "\n".join(re.findall(r"\]\((\S+)\.md\)", part))
             source[0] += f"\n```{{toctree}}\n:hidden:\n:caption: {title}\n\n{pages}\n```\n"
+    elif name == "docs/reference/optimizers":
+        source[0] += "\n```{toctree}\n:hidden:\n:glob:\n\noptimizers/*\n```\n"
     elif name.startswith("results/"):
         source[0] = f"---\norphan: true\n---\n{source[0]}"
 

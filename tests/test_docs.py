@@ -29,6 +29,7 @@ from distopt.search.tune import build_workloads, plan_study
 from scripts import references
 from scripts.images.__main__ import NAMES
 from scripts.images.examples import EXAMPLES, TRAINING
+from scripts.tools import browser
 from scripts.tools.manual import BLOCK, DOCS, blocks, commands, read, write_sources
 from tests.marks import repetition
 
@@ -36,6 +37,7 @@ ROOT = DOCS.parent
 README, QUICKSTART = ROOT / "README.md", DOCS / "quickstart.md"
 TUTORIALS, GUIDES, REFERENCE = (sorted(DOCS.glob(f"{folder}*.md")) for folder in ("tutorials/", "", "reference/"))
 PAGES = [README, *TUTORIALS, *GUIDES, *REFERENCE, ROOT / "CHANGELOG.md", ROOT / "CONTRIBUTING.md"]
+METHODS = sorted(DOCS.glob("reference/optimizers/*.md"))
 OWN, PAPER = DOCS / "own-model.md", DOCS / "paper.md"
 #: the commands of the other pages are run, here or in the tests of the tutorials
 COMPOSED = [page for page in (README, *GUIDES, *REFERENCE) if commands(page) and page not in (OWN, PAPER, QUICKSTART)]
@@ -60,13 +62,41 @@ def test_the_references_are_fresh():
     assert not stale, "run `python -m scripts.references`"
 
 
-def test_the_site_builds_without_a_warning_and_links_every_page(tmp_path):
+@pytest.fixture(scope="module")
+def site(tmp_path_factory):
+    folder = tmp_path_factory.mktemp("site")
     built = subprocess.run(
-        [sys.executable, "-m", "sphinx", "-W", "-q", "-c", DOCS, ROOT, tmp_path], capture_output=True, text=True
+        [sys.executable, "-m", "sphinx", "-W", "-q", "-c", DOCS, ROOT, folder], capture_output=True, text=True
     )
     assert built.returncode == 0, built.stderr
-    sidebar = read(tmp_path / "docs" / "security.html")
-    assert [page.stem for page in PAGES[1:] if f'{page.stem}.html"' not in sidebar] == ["security"]
+    return folder
+
+
+def test_the_site_builds_without_a_warning_and_links_every_page(site):
+    sidebar = read(site / "docs" / "security.html")
+    assert [page.stem for page in (*PAGES, *METHODS) if f'{page.stem}.html"' not in sidebar] == ["security"]
+
+
+def test_the_site_loads_nothing_from_other_hosts(site):
+    remote = re.compile(r'<(script|link|img|iframe)\b[^>]*(src|href)="(https?:)?//')
+    assert [file.name for file in site.rglob("*.html") if remote.search(read(file))] == []
+
+
+def test_no_equation_or_signature_is_clipped_in_a_browser(site):
+    if not (executable := browser.executable()):
+        pytest.skip(f"no browser: none of {', '.join(browser.NAMES)} is installed")
+    methods = [read((site / named(page)).with_suffix(".html")) for page in METHODS]
+    articles = "".join(re.search(r"<article.*?>(.*)</article>", html, re.DOTALL)[1] for html in methods)
+    with browser.launched(executable) as chromium:
+        tab = chromium.new_page(viewport={"width": 1400, "height": 900}, offline=True)
+        tab.set_default_timeout(browser.TIMEOUT_MS)
+        tab.goto((site / "docs" / "reference" / "api.html").as_uri())
+        # All pages have the same column, and loading each would take a second.
+        tab.locator("article").evaluate("(article, html) => article.insertAdjacentHTML('beforeend', html)", articles)
+        boxes = tab.locator("article pre, article .table-wrapper")
+        overflows = boxes.evaluate_all("boxes => boxes.map(box => [box.innerText, box.scrollWidth - box.clientWidth])")
+    assert sum("←" in text for text, _ in overflows) >= len(METHODS) > 0
+    assert [text for text, pixels in overflows if pixels > 0] == []
 
 
 @pytest.mark.parametrize("page", PAGES, ids=named)
@@ -85,10 +115,6 @@ def test_commands_have_no_comments_which_zsh_would_take_for_arguments():
     pages = [*PAGES, *DOCS.glob("examples/*/*.md"), ROOT / "results" / "thesis" / "claims.md"]
     lines = [line for page in pages for block in blocks(page) for line in block.splitlines()]
     assert [line for line in lines if re.search(r"(^| )# ", line)] == []
-
-
-def test_the_guide_names_every_optimizer():
-    assert [name for name in descriptions("optimizer") if f"`{name}`" not in read(DOCS / "choosing.md")] == []
 
 
 @pytest.fixture
@@ -211,6 +237,21 @@ def test_predictions_are_what_the_command_prints(capsys, command, shown):
 def test_the_first_run_of_the_readme_has_its_accuracy(tmp_path):
     run = distopt.run([*commands(README)[0][1:], "launcher=sim", f"output={tmp_path}"])
     assert run.summary["validation_accuracy_final"] == pytest.approx(0.97, abs=0.01)
+
+
+def test_the_optimizer_of_the_readme_is_local_sgd_with_a_median(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    write_sources(README)
+    short = "launcher=sim model=logistic workers=5 steps=30"
+    own, packaged = distopt.run(short, "optimizer=./median.py"), distopt.run(short, "optimizer=averaging fold=median")
+    for name, array in packaged.params.items():
+        np.testing.assert_allclose(own.params[name], array, atol=1e-5)
+
+
+def test_the_readme_counts_the_methods_and_the_citation_has_the_version():
+    assert f"[{len(descriptions('optimizer'))} methods]" in read(README)
+    version = re.search(r'^version = "(.*)"', read(ROOT / "pyproject.toml"), re.MULTILINE)[1]
+    assert f"\nversion: {version}\n" in read(ROOT / "CITATION.cff")
 
 
 def test_the_published_results_are_listed():

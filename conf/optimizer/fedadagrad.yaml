@@ -5,7 +5,7 @@ defaults:
 name: fedadagrad
 window: 10  # as averaging; clients.epochs takes its place
 server:
-  learning_rate: 0.1  # the paper tunes it
+  learning_rate: 0.1  # ηₛ, the learning rate of the server; the paper tunes it
   b1: 0.0  # momentum of the server; Flower has none either
   eps: 1.0e-3  # adaptivity: the size of a weight's movement below which it is no longer scaled up
   initial_accumulator_value: 1.0e-6  # eps squared; Flower has 0

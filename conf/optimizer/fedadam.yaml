@@ -5,7 +5,7 @@ defaults:
 name: fedadam
 window: 10  # as averaging; clients.epochs takes its place
 server:
-  learning_rate: 0.01  # the paper tunes it
+  learning_rate: 0.01  # ηₛ, the learning rate of the server; the paper tunes it
   b1: 0.9  # momentum of the server
   b2: 0.99  # decay of the second moment
   eps: 1.0e-3  # adaptivity: the size of a weight's movement below which it is no longer scaled up

@@ -36,10 +36,10 @@ def equinox_task(
 
     Args:
         make: builds the module from a key.
-        shape: of one example.
-        kind: of the data; `distopt.adapters.make_task` says what the outputs are, which have no batch axis here.
-        loss: minimized instead of the kind's.
-        metrics: measured beside `loss`.
+        shape: the shape of one example.
+        kind: the kind of data; `distopt.adapters.make_task` describes the outputs, which have no batch axis here.
+        loss: a loss to minimize instead of the kind's default.
+        metrics: further metrics to measure beside `loss`.
     """
     build = eqx.nn.make_with_state(make)
     model, state = build(jax.random.key(0))

@@ -39,11 +39,11 @@ def linen_task(
 
     Args:
         module: maps a batch to outputs.
-        shape: of one example.
-        kind: of the data; `distopt.adapters.make_task` says what the outputs are.
-        loss: minimized instead of the kind's.
-        metrics: measured beside `loss`.
-        dtype: of the examples, unless they are tokens.
+        shape: the shape of one example.
+        kind: the kind of data; `distopt.adapters.make_task` describes the outputs.
+        loss: a loss to minimize instead of the kind's default.
+        metrics: further metrics to measure beside `loss`.
+        dtype: the type of the examples, unless they are tokens.
     """
     own = loss if isinstance(loss, Loss) else None
 

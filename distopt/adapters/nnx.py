@@ -32,10 +32,10 @@ def nnx_task(
 
     Args:
         make: builds the module, which maps a batch to outputs.
-        shape: of one example.
-        kind: of the data; `distopt.adapters.make_task` says what the outputs are.
-        loss: minimized instead of the kind's.
-        metrics: measured beside `loss`.
+        shape: the shape of one example.
+        kind: the kind of data; `distopt.adapters.make_task` describes the outputs.
+        loss: a loss to minimize instead of the kind's default.
+        metrics: further metrics to measure beside `loss`.
     """
     module = nnx.eval_shape(lambda: make(nnx.Rngs(0)))
     graph, *abstract, streams, _ = _split(module)

@@ -25,10 +25,10 @@ def plain_task(
     Args:
         init: makes a pytree of float32 arrays.
         apply: maps a batch to outputs; `key` is None when the model is evaluated.
-        shape: of one example.
-        kind: of the data; `distopt.adapters.make_task` says what the outputs are.
-        loss: minimized instead of the kind's.
-        metrics: measured beside `loss`.
+        shape: the shape of one example.
+        kind: the kind of data; `distopt.adapters.make_task` describes the outputs.
+        loss: a loss to minimize instead of the kind's default.
+        metrics: further metrics to measure beside `loss`.
     """
 
     def call(params: Params, state: ModelState, x: jax.Array, key: Key) -> tuple[Any, ModelState]:

@@ -1,6 +1,7 @@
 """ADAG: AGN's commits, scaled by how far the center has moved since the worker pulled it.
 
-    θ̃ ← θ̃ + s ⊙ Δθᵏ / λ,      θᵏ ← θ̃
+    θ̃ ← θ̃ + s ⊙ Δθᵏ / λ
+    θᵏ ← θ̃
 
 | form | s | source |
 |---|---|---|
@@ -20,7 +21,11 @@ pᵏ is the center that worker k pulled. A weight whose center did not move keep
 traffic. With `worker`, s may be out of date when the commit arrives. The next window then starts without the worker's
 own commit, which later counts as movement: one worker alone is not AGN.
 
-Source: Hermans 2017, chapter 4, algorithms 11 to 13.
+Family: staleness-aware.
+Use: Asynchronous training in which workers outnumber the steps of a window, where `agn` oscillates. Start with the
+default `optimizer.gamma`, and divide it by 100 until the validation curve is smooth.
+Source: J. Hermans, "On Scalable Deep Learning and Parallelizing Gradient Descent", 2017
+(https://cds.cern.ch/record/2276711), chapter 4, algorithms 11 to 13.
 Differences: the thesis writes a norm but scales per weight, as does dist-keras, whose class `Experimental` is this
 method (its class `ADAG` is AGN). γ is a squared distance per weight in `weight`, a squared distance of all weights
 together in `norm`, and a distance per weight in `squared`: no value suits all three. A norm per tensor, between

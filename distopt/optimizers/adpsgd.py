@@ -7,6 +7,8 @@
 `staleness` counts these meetings. The sum of all θᵏ changes by local steps alone. The neighbour, the column `partner`,
 is drawn from (seed, worker, window).
 
+Family: decentralized.
+Use: Training without a server, on workers of unequal speeds.
 Source: X. Lian, W. Zhang, C. Zhang, J. Liu, "Asynchronous Decentralized Parallel Stochastic Gradient Descent", 2018
 (arXiv:1710.06952); the other order as in the code of M. Assran et al. for stochastic gradient push, there
 `gossip/ad_psgd.py`.

@@ -1,9 +1,13 @@
 """AEASGD, asynchronous elastic averaging: each worker exchanges with the center whenever its window ends.
 
-    Eᵏ = α (θᵏ − θ̃),   θ̃ ← θ̃ + Eᵏ,   θᵏ ← θᵏ − Eᵏ
+    Eᵏ = α (θᵏ − θ̃)
+    θ̃ ← θ̃ + Eᵏ
+    θᵏ ← θᵏ − Eᵏ
 
-    atomic=true:   the worker commits θᵏ; the server computes Eᵏ from its center and replies with it
-    atomic=false:  the worker pulls θ̃, computes Eᵏ itself and commits it: two messages, as in the thesis
+    atomic=true:   the worker commits θᵏ;
+                   the server computes Eᵏ from its center and replies with it
+    atomic=false:  the worker pulls θ̃, computes Eᵏ itself and commits it:
+                   two messages, as in the thesis
 
 On a quadratic with 0 ≤ ηh ≤ 2 the atomic exchange is stable for 0 ≤ α ≤ 1, for any number and order of workers: steps
 and exchanges are matrices of norm at most 1. With two messages q exchanges may overlap. If all q use the same center,
@@ -12,7 +16,10 @@ as soon as two overlap. If they overlap as in a pipeline, each using the center 
 lower. For q = n workers in round robin it is about that of Downpour, 2 s with s = sin(π / (2 (2n − 1))). Small learning
 rates lower it a little, to 2 s / (1 + s) at least: 0.0395 for n = 40. Either way θ̃ + Σₖ θᵏ changes only by gradients.
 
-Source: Zhang, Choromanska, LeCun 2015, algorithm 1; Hermans 2017, equations 2.15 and 2.16, algorithm 9.
+Family: asynchronous.
+Use: Asynchronous training with rare exchanges, in which workers keep their own parameters.
+Source: S. Zhang, A. Choromanska, Y. LeCun, "Deep learning with Elastic Averaging SGD", 2015 (arXiv:1412.6651),
+algorithm 1; Hermans 2017, equations 2.15 and 2.16, algorithm 9.
 Differences: in dist-keras pull and commit are two messages, `atomic=false`. Large ρ pulls harder towards the center;
 dist-keras's documentation says the opposite. The paper applies gradient and exchange at once, which is stable in round
 robin iff α ≤ (4 − 2a) / (4 − a) with a = ηh.
@@ -41,7 +48,7 @@ def aeasgd(
 
     Args:
         rho: ρ ≥ 0, elasticity; small values let workers explore further from the center.
-        elastic_learning_rate: η of the elastic force, > 0; α = ηρ. Not the local optimizer's rate.
+        elastic_learning_rate: η of the elastic force, > 0; α = ηρ. Not the inner optimizer's rate.
         atomic: exchange in one message and its reply; False: pull, then commit.
         equilibrium: test that ends a window early where gradient and elastic force cancel, `thesis` or `relative`;
             `none`: after λ steps. Needs `atomic`.

@@ -6,10 +6,12 @@
 The worker finds a direction in λ steps and moves the center by the length of one step. In round robin AGN is stable for
 every a = ηh ≤ 1 if λ ≥ 1 / (2 sin(π / (2 (2n − 1)))), about (2n − 1) / π.
 
+Family: asynchronous.
+Use: Asynchronous training with long windows, whose summed updates would make `downpour` diverge.
 Source: J. Hermans, G. Spanakis, R. Möckel, "Accumulated Gradient Normalization", 2017 (arXiv:1710.02368); Hermans 2017,
 equation 3.1, algorithm 10. The bound is derived on a quadratic; it is sufficient, not necessary.
 Differences: the class that dist-keras calls `ADAG` is `commit=delta`; TensorFlow's contrib `AGNOptimizer` is
-`commit=gradient`, where the local optimizer runs a second time, at the server. The two agree for plain SGD only.
+`commit=gradient`, where the inner optimizer runs a second time, at the server. The two agree for plain SGD only.
 Equation 3.1 sums one term too many: λ terms are meant. The last window of a shard is divided by the number of steps it
 took.
 """
@@ -27,7 +29,7 @@ def agn(*, local: optax.GradientTransformation | None = None, commit: str = "del
     """Build AGN.
 
     Args:
-        local: the configured local optimizer; with `commit=gradient` the server applies it to the mean gradient.
+        local: the configured inner optimizer; with `commit=gradient` the server applies it to the mean gradient.
         commit: what a worker sends, `delta` (its mean local update) or `gradient` (its mean gradient).
     """
     send = require_choice("commit", commit, {"delta": commit_mean_delta, "gradient": commit_gradient})

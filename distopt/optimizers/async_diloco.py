@@ -1,9 +1,11 @@
 """Asynchronous DiLoCo with delayed Nesterov: the server applies commits at once and refreshes momentum every N commits.
 
-    every commit, P = −Δθᵏ:     B ← B + P
-    N-th commit:                v ← μ v + B / N,   θ̃ ← θ̃ − ηₛ ((1 − c N + c) μ v + P / N),   B ← 0
-    other commits:                                 θ̃ ← θ̃ − ηₛ (c μ v + P / N)
-    θᵏ ← θ̃
+    every commit:    P = −Δθᵏ,   B ← B + P
+    N-th commit:     v ← μ v + B / N
+                     θ̃ ← θ̃ − ηₛ ((1 − c N + c) μ v + P / N)
+                     B ← 0
+    other commits:   θ̃ ← θ̃ − ηₛ (c μ v + P / N)
+    then:            θᵏ ← θ̃
 
 Asynchronous Nesterov fails because its momentum takes stale updates one by one; the mean of N is less noisy. c =
 `spread` / N is the part of the momentum's step that each of the other commits takes: nothing at `spread=0`, an equal
@@ -14,10 +16,12 @@ Dynamic local updates give slower workers shorter windows, so that all workers c
 
     λₖ = max(1, ⌊λ vₖ / max v⌋),      vₖ the worker's local steps per second
 
+Family: asynchronous.
+Use: DiLoCo's slow links, with workers of such different speeds that a barrier would waste time.
 Source: B. Liu et al., "Asynchronous Local-SGD Training for Language Modeling", 2024 (arXiv:2401.09135).
 Differences: the paper treats commits that arrive almost together as one, and lets each worker train next on the shard
 least visited so far; here a worker keeps its shard. The weight √n / n · (1 + τ)^(−1/2) of a commit, an option in the
-authors' notebook, is left out. Speeds are measured before training; in virtual time they come from the cluster model.
+authors' notebook, is left out. Speeds are measured before training; in simulation they come from the cluster model.
 Measured speeds are never exactly equal, so windows of equally fast workers may differ by a step.
 When training ends between two momentum updates, B is discarded: its commits have already moved the center.
 """
@@ -48,8 +52,8 @@ def async_diloco(
     """Build asynchronous DiLoCo.
 
     Args:
-        learning_rate: ηₛ > 0 of the outer optimizer.
-        momentum: 0 ≤ μ < 1 of the outer optimizer.
+        learning_rate: ηₛ > 0, the learning rate of the outer optimizer.
+        momentum: 0 ≤ μ < 1, the momentum of the outer optimizer.
         period: N ≥ 1, commits per refreshment of the momentum; None: the number of workers.
         spread: 0 ≤ c N ≤ 1, the part of the momentum's step that is spread over all N commits.
         dynamic: give slower workers shorter windows (dynamic local updates); λ is then the window of the fastest

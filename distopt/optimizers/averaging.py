@@ -1,10 +1,14 @@
 """Model averaging: workers train by themselves for a window, then all continue from the mean.
 
-    θ̃ ← (1/n) Σₖ θᵏ,      θᵏ ← θ̃
+    θ̃ ← (1/n) Σₖ θᵏ
+    θᵏ ← θ̃
 
 Also known as local SGD. `fedavg` weights the workers by their samples.
 
-Source: Hermans 2017, equations 2.2 and 2.3, algorithm 3.
+Family: local steps.
+Use: Networks that are too slow to average gradients after every step.
+Source: J. Hermans, "On Scalable Deep Learning and Parallelizing Gradient Descent", 2017
+(https://cds.cern.ch/record/2276711), equations 2.2 and 2.3, algorithm 3.
 Differences: dist-keras's `AveragingTrainer` averages once per epoch and never clears its buffer, so that from the
 second epoch on it averages over the previous mean as well. Only parameters are averaged: at every pull a worker's local
 optimizer keeps or resets its state (`local.on_pull`); the states are not averaged.

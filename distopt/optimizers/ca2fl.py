@@ -1,6 +1,7 @@
 """CA²FL, cached update calibration: a buffered mean whose commits are corrected by what everybody sent last.
 
-    B ← B + (Δθᵏ − hᵏ),   hᵏ ← Δθᵏ;      at the K-th commit:   θ̃ ← θ̃ + ηₛ (B / K + h̄),   B ← 0,   h̄ ← (1/n) Σⱼ hʲ
+    every commit:   B ← B + (Δθᵏ − hᵏ),   hᵏ ← Δθᵏ
+    K-th commit:    θ̃ ← θ̃ + ηₛ (B / K + h̄),   B ← 0,   h̄ ← (1/n) Σⱼ hʲ
 
 hʲ is the last update of worker j, zero before its first, and h̄ the mean at the last move of the center. A fast worker
 changes the center only by the difference to what it sent before, and h̄ weighs all workers alike. K = 1 is the step of
@@ -12,8 +13,10 @@ updates as moves. The rest of a buffer is applied when training ends. A refused 
 adds nothing. A worker that is lost, or whose budget has ended, leaves its last update in h̄, which moves the center for
 ever: let all workers train to the end (epochs=null stop.seconds=...).
 
+Family: asynchronous on non-IID data.
+Use: The setting of `fedbuff` with non-IID clients, if the server can store an update for each client.
 Source: Y. Wang et al., "Tackling the Data Heterogeneity in Asynchronous Federated Learning with Cached Update
-Calibration", 2024 (ICLR), read in a port to flgo.
+Calibration", 2024 (https://openreview.net/forum?id=4aywmeb97I), as implemented in FLGo.
 Differences: a worker that commits twice between two moves corrects its second commit by its first.
 """
 
@@ -42,7 +45,7 @@ def ca2fl(*, buffer: int, learning_rate: float) -> DistributedOptimizer:
 
     Args:
         buffer: K ≥ 1, commits per move of the center.
-        learning_rate: ηₛ > 0 of the server.
+        learning_rate: ηₛ > 0, the learning rate of the server.
     """
     require_whole("buffer", buffer)
     require_number("learning_rate", learning_rate)

@@ -1,7 +1,12 @@
 """CHOCO-SGD: workers send compressed differences, from which their neighbours keep an estimate of where they are.
 
-    averaging last (`paper`):   h = θᵏ + uᵏ;   qᵏ = C(h − θ̂ᵏ);   θ̂ʲ ← θ̂ʲ + qʲ for all j;   θᵏ ← h + γ Σⱼ Wₖⱼ (θ̂ʲ − θ̂ᵏ)
-    averaging first (`code`):   θᵏ ← θᵏ + uᵏ + γ Σⱼ Wₖⱼ (θ̂ʲ − θ̂ᵏ);   qᵏ = C(θᵏ − θ̂ᵏ);   θ̂ʲ ← θ̂ʲ + qʲ for all j
+    averaging last (`paper`):   h = θᵏ + uᵏ
+                                qᵏ = C(h − θ̂ᵏ)
+                                θ̂ʲ ← θ̂ʲ + qʲ for all j
+                                θᵏ ← h + γ Σⱼ Wₖⱼ (θ̂ʲ − θ̂ᵏ)
+    averaging first (`code`):   θᵏ ← θᵏ + uᵏ + γ Σⱼ Wₖⱼ (θ̂ʲ − θ̂ᵏ)
+                                qᵏ = C(θᵏ − θ̂ᵏ)
+                                θ̂ʲ ← θ̂ʲ + qʲ for all j
 
 uᵏ = Σ U(θᵏ, g) is what worker k's window adds. C is the `encoder`, a method of compression; what it leaves out stays
 in θᵏ − θ̂ᵏ and travels later, so no other error feedback is needed. A worker keeps two vectors, θ̂ᵏ and sᵏ = Σⱼ Wₖⱼ
@@ -9,15 +14,17 @@ in θᵏ − θ̂ᵏ and travels later, so no other error feedback is needed. A 
 leaves out.
 
 The mean of all workers moves by their u alone, whatever C and γ. With an exact C and γ = 1 `paper` is `dpsgd` in the
-order `atc`, and `code` is that in the order `cta`: a comparison with `dpsgd` should take the same order. γ = 0 is
-`ensemble` without the ensemble: nobody hears anybody.
+order `atc`, and `code` is that in the order `cta`: a comparison with `dpsgd` should take the same order. With γ = 0
+the workers train independently.
 
 W must be symmetric and the same in each round. A worker that is done leaves its share in s of its neighbours as it
 was: from then on the mean of the others moves by what they still expect of it as well.
 
+Family: decentralized.
+Use: Gossip over links with little bandwidth.
 Source: A. Koloskova, S. U. Stich, M. Jaggi, "Decentralized Stochastic Optimization and Gossip Algorithms with
 Compressed Communication", 2019 (arXiv:1902.00340); the order `code` as in their repository epfml/ChocoSGD.
-Differences: that code's estimates begin at 0 for deep networks; here, as in its convex part, at the initial
+Differences: the authors' estimates begin at 0 for deep networks; here, as in their convex code, at the initial
 parameters.
 """
 

@@ -1,6 +1,8 @@
 """D²: averaging with neighbours, and a correction that removes the bias that unequal data leave in D-PSGD.
 
-    θᵏ ← Σⱼ Wₖⱼ (θʲ + uʲ + cʲ),      cᵏ ← θᵏ − (end of the window, θᵏ + uᵏ before the exchange),      cᵏ = 0 at first
+    θᵏ ← Σⱼ Wₖⱼ (θʲ + uʲ + cʲ)
+    cᵏ ← θᵏ − (end of the window, θᵏ + uᵏ before the exchange)
+    cᵏ = 0 at first
 
 uᵏ = Σ U(θᵏ, g) is what worker k's window adds. For u = −η g this is θ(t+1) = W (2θ(t) − θ(t−1) − η g(t) + η g(t−1)).
 The mean of all workers moves by the mean of their u alone, and with a constant rate and exact gradients a window of 1
@@ -14,6 +16,8 @@ length is on that bound, and runs with a warning: one oscillation of c is then d
 A worker that is done takes its c along. The c of the others then sum to −c of that worker, and their mean moves by this
 share in each round as well; where corrections have settled, −c is the update that the worker made last.
 
+Family: decentralized.
+Use: Gossip on non-IID data, with the traffic of `dpsgd`.
 Source: H. Tang, X. Lian, M. Yan, C. Zhang, J. Liu, "D²: Decentralized Training over Decentralized Data", 2018
 (arXiv:1803.07068); in this form, for any local method, as `d2` in the code of epfml/relaysgd.
 Differences: the correction keeps updates instead of gradients, so a rate that changes is taken as it was.

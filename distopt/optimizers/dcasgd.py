@@ -1,6 +1,8 @@
 """DC-ASGD, delay-compensated asynchronous SGD: stale gradients are corrected to the present center, to first order.
 
-    g̃ = g + Λ ⊙ g ⊙ g ⊙ (θ̃ − pᵏ),   θ̃ ← θ̃ + U(θ̃, g̃),   θᵏ ← θ̃
+    g̃ = g + Λ ⊙ g ⊙ g ⊙ (θ̃ − pᵏ)
+    θ̃ ← θ̃ + U(θ̃, g̃)
+    θᵏ ← θ̃
 
     constant:   Λ = Λ₀
     adaptive:   v ← m v + (1 − m) g²,   Λ = Λ₀ / √(v + ε)
@@ -8,8 +10,10 @@
 g is the worker's gradient at pᵏ, the center it pulled, or with a window of λ > 1 the mean gradient of λ batches there.
 g ⊙ g stands for the diagonal of the Hessian.
 
+Family: staleness-aware.
+Use: Correcting moderately stale gradients instead of damping them.
 Source: S. Zheng et al., "Asynchronous Stochastic Gradient Descent with Delay Compensation", 2017 (arXiv:1609.08326).
-Differences: the local optimizer (`local=`) runs at the server on the compensated gradient; the paper's is plain SGD.
+Differences: the inner optimizer (`local=`) runs at the server on the compensated gradient; the paper's is plain SGD.
 MXNet remembers one earlier center for all workers, which compensates a single step; Multiverso keeps one v per worker.
 """
 
@@ -29,10 +33,10 @@ def dcasgd(
     """Build DC-ASGD.
 
     Args:
-        local: the configured local optimizer, here applied by the server to the compensated gradient.
+        local: the configured inner optimizer, here applied by the server to the compensated gradient.
         compensation: Λ₀ ≥ 0; 0 gives asynchronous SGD.
         adaptive: divide Λ₀ by the gradients' root mean square.
-        decay: 0 ≤ m < 1 of that mean square.
+        decay: 0 ≤ m < 1, the decay of that mean square.
         eps: ε > 0 under the root.
     """
     require_number("compensation", compensation, positive=False)

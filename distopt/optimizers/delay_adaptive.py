@@ -1,11 +1,14 @@
 """Delay-adaptive asynchronous SGD: only commits staler than n updates count less.
 
-    θ̃ ← θ̃ + n / max(n, τ) · Δθᵏ,   θᵏ ← θ̃,      τ the staleness of the commit
+    θ̃ ← θ̃ + n / max(n, τ) · Δθᵏ      τ is the staleness of the commit
+    θᵏ ← θ̃
 
 With n busy workers the mean staleness is n − 1, so that equal workers with constant step times train as with Downpour.
 If step times vary, some commits are staler than n although no worker is slow: with 16 equal workers a fifth of the
 commits at a coefficient of variation of 0.1, a third if step times are exponential.
 
+Family: staleness-aware.
+Use: Rare, very long delays, which should not force a lower learning rate on all commits.
 Source: K. Mishchenko et al., "Asynchronous SGD Beats Minibatch SGD Under Arbitrary Delays", 2022 (arXiv:2206.07638);
 A. Koloskova, S. Stich, M. Jaggi, "Sharper Convergence Guarantees for Asynchronous SGD", 2022, theorem 8.
 Differences: the papers scale the learning rate of a gradient (window 1); here the weight multiplies a window's local

@@ -1,9 +1,14 @@
 """DiLoCo: workers train by themselves for a long window; their mean update is a gradient for Nesterov momentum.
 
-    P = −(1/n) Σₖ Δθᵏ,   v ← μ v + P,   θ̃ ← θ̃ − ηₛ (P + μ v),   θᵏ ← θ̃
+    P = −(1/n) Σₖ Δθᵏ
+    v ← μ v + P
+    θ̃ ← θ̃ − ηₛ (P + μ v)
+    θᵏ ← θ̃
 
 ηₛ = 1 and μ = 0 give model averaging.
 
+Family: local steps.
+Use: Long training over slow links, such as that of language models across data centers.
 Source: A. Douillard et al., "DiLoCo: Distributed Low-Communication Training of Language Models", 2023
 (arXiv:2311.08105), algorithm 1.
 Differences: the paper's inner optimizer is AdamW with 500 steps per window (`local=adamw optimizer.window=500`), whose
@@ -22,8 +27,8 @@ def diloco(*, learning_rate: float, momentum: float) -> DistributedOptimizer:
     """Build DiLoCo.
 
     Args:
-        learning_rate: ηₛ > 0 of the outer optimizer.
-        momentum: 0 ≤ μ < 1 of the outer optimizer.
+        learning_rate: ηₛ > 0, the learning rate of the outer optimizer.
+        momentum: 0 ≤ μ < 1, the momentum of the outer optimizer.
     """
     require_number("learning_rate", learning_rate)
     require_number("momentum", momentum, positive=False, most=1, below=True)

@@ -1,8 +1,11 @@
 """Downpour SGD: workers add their accumulated updates to the center and continue from it.
 
-    server=null:   θ̃ ← θ̃ + Δθᵏ,                θᵏ ← θ̃,      Δθᵏ = Σ U(θ, g) over the λ local steps of the window
-    server={...}:  θ̃ ← θ̃ + Uₛ(θ̃, Σ g),         θᵏ ← θ̃,      Σ g the gradients of the window, Uₛ the server's optimizer
-    fetch=f:       θᵏ ← θ̃ only after every f-th commit; after the others a worker goes on from its own θᵏ
+    server=null:   Δθᵏ = Σ U(θ, g) over the λ local steps of the window
+                   θ̃ ← θ̃ + Δθᵏ,   θᵏ ← θ̃
+    server={...}:  θ̃ ← θ̃ + Uₛ(θ̃, Σ g),   θᵏ ← θ̃
+                   with the window's gradients g, and the server's optimizer Uₛ
+    fetch=f:       θᵏ ← θ̃ only after every f-th commit;
+                   after the others a worker continues from its own θᵏ
 
 DistBelief's server runs Adagrad, a learning rate per weight: Uₛ = −η₀ G / √(v₀ + Σ G² + ε) with G = Σ g of a commit and
 Σ G² over all commits so far. v₀ is `initial_accumulator_value`, 0.1 by default and 0 in DistBelief; ε is `eps`, 1e-7 by
@@ -12,12 +15,15 @@ the parameters leave the region of large gradients before the other workers mult
 
 On a quadratic in round robin Downpour is stable iff the gain of a window is below 2 sin(π / (2 (2n − 1))).
 
-Source: J. Dean et al., "Large Scale Distributed Deep Networks", 2012, section 4.1 and algorithm 1.1; Hermans 2017,
+Family: asynchronous.
+Use: The baseline of asynchronous training. With a window of 1 and `local=sgd` it is plain asynchronous SGD.
+Source: J. Dean et al., "Large Scale Distributed Deep Networks", 2012
+(https://papers.nips.cc/paper/4687-large-scale-distributed-deep-networks), section 4.1 and algorithm 1.1; Hermans 2017,
 equations 2.11 and 2.12, algorithm 5; I. Mitliagkas et al., "Asynchrony begets momentum", 2016.
 Differences: n_push = λ and n_fetch = fetch · λ, so that a fetch always comes with a push. DistBelief's are any two
 numbers of steps, and both run in the background while a worker computes. Every window has λ steps; dist-keras tests for
 the end of a window before the step, so that its first window is one step short. Without an optimizer at the server a
-commit is a sum of local updates, not of gradients: adaptive local optimizers keep their scale. With one, workers still
+commit is a sum of local updates, not of gradients: adaptive inner optimizers keep their scale. With one, workers still
 take local steps inside their windows.
 """
 

@@ -7,6 +7,8 @@
 constant rate and unequal data neither form ends at the optimum of the mean loss. Where W averages over everybody, `atc`
 is `averaging`; `cta` is not, because replicas differ by their last steps.
 
+Family: decentralized.
+Use: The baseline of training without a server. A worker's traffic depends only on its number of neighbours.
 Source: X. Lian et al., "Can Decentralized Algorithms Outperform Centralized Algorithms?", 2017 (arXiv:1705.09056); the
 orders as in Bluefog, `torch/optimizers.py`.
 """

@@ -1,6 +1,7 @@
 """DynSGD: Downpour whose commits count less the staler they are.
 
-    θ̃ ← θ̃ + w(τ) Δθᵏ,   θᵏ ← θ̃,      τ the staleness of the commit
+    θ̃ ← θ̃ + w(τ) Δθᵏ      τ is the staleness of the commit
+    θᵏ ← θ̃
 
 | weighting | w(τ) | source |
 |---|---|---|
@@ -8,8 +9,10 @@
 | `delay` | 1 / max(τ, 1) | Hermans 2017, equation 2.13 |
 | `constant` | 1 / n | Jiang et al. 2017, the baseline ConSGD |
 
-Source: J. Jiang et al., "Heterogeneity-aware Distributed Parameter Servers", 2017; Hermans 2017, equation 2.13,
-algorithms 7 and 8.
+Family: staleness-aware.
+Use: Workers of unequal speeds, whose stale commits would disturb `downpour`.
+Source: J. Jiang et al., "Heterogeneity-aware Distributed Parameter Servers", 2017
+(https://doi.org/10.1145/3035918.3035933); Hermans 2017, equation 2.13, algorithms 7 and 8.
 Differences: equation 2.13 prints 1/τ, which is not defined for a fresh commit; here such a commit counts in full. Jiang
 et al. define the delay by summaries per version inside a stale-synchronous server.
 """

@@ -1,13 +1,19 @@
 """EAMSGD, elastic averaging with Nesterov momentum: workers look ahead; the elastic exchange does not change momentum.
 
-    local step:  vᵏ ← μ vᵏ + U(xᵏ + μ vᵏ),   xᵏ ← xᵏ + vᵏ,      U(x) = −η ∇L(x) for local SGD
-    exchange:    Eᵏ = α (xᵏ − θ̃),            θ̃ ← θ̃ + Σₖ Eᵏ,     xᵏ ← xᵏ − Eᵏ
+    local step:  vᵏ ← μ vᵏ + U(xᵏ + μ vᵏ)      U(x) = −η ∇L(x) for plain SGD
+                 xᵏ ← xᵏ + vᵏ
+    exchange:    Eᵏ = α (xᵏ − θ̃)
+                 θ̃ ← θ̃ + Σₖ Eᵏ
+                 xᵏ ← xᵏ − Eᵏ
 
 A worker's parameters are the point it looks ahead to, θᵏ = xᵏ + μ vᵏ, where the gradient is taken; it sends xᵏ = θᵏ − μ
 vᵏ. In terms of θᵏ a local step is θᵏ ← θᵏ + U(θᵏ) + μ vᵏ with the new vᵏ. μ = 0 gives EASGD and AEASGD.
 
-Source: Zhang, Choromanska, LeCun 2015, section 3.
-Differences: the gradient step U is that of the configured local optimizer; the paper's is plain SGD. The asynchronous
+Family: asynchronous.
+Use: Elastic averaging on problems that need momentum.
+Source: S. Zhang, A. Choromanska, Y. LeCun, "Deep learning with Elastic Averaging SGD", 2015 (arXiv:1412.6651), section
+3.
+Differences: the gradient step U is that of the configured inner optimizer; the paper's is plain SGD. The asynchronous
 exchange is one message and its reply after λ steps; AEASGD's two messages and its stop at equilibrium are not available
 with momentum. dist-keras's `EAMSGDWorker` looks ahead in the wrong direction and multiplies by the learning rate twice.
 `local.on_pull=reset` is refused, because θᵏ means nothing without vᵏ.
@@ -25,7 +31,7 @@ from distopt.settings import require_flag, require_number
 
 
 class Momentum(NamedTuple):
-    """State of a local optimizer with Nesterov momentum on top."""
+    """State of a inner optimizer with Nesterov momentum on top."""
 
     velocity: Params  # v
     inner: optax.OptState
@@ -42,7 +48,7 @@ def eamsgd(
     """Build EAMSGD.
 
     Args:
-        local: the configured local optimizer; it takes the gradient steps U.
+        local: the configured inner optimizer; it takes the gradient steps U.
         rho: ρ ≥ 0, elasticity.
         elastic_learning_rate: η of the elastic force, > 0; α = ηρ.
         momentum: 0 ≤ μ < 1.
@@ -66,7 +72,7 @@ def eamsgd(
 
 
 def nesterov(local: optax.GradientTransformation, momentum: float) -> optax.GradientTransformation:
-    """Return a local optimizer with Nesterov momentum on top: v ← μ v + U, θ ← θ + U + μ v."""
+    """Return a inner optimizer with Nesterov momentum on top: v ← μ v + U, θ ← θ + U + μ v."""
 
     def init(params: Params) -> Momentum:
         return Momentum(zeros(params), local.init(params))

@@ -1,12 +1,16 @@
 """EASGD, synchronous elastic averaging: workers and center attract each other at the end of every window.
 
-    Eᵏ = α (θᵏ − θ̃),   θ̃ ← θ̃ + Σₖ Eᵏ,   θᵏ ← θᵏ − Eᵏ      for all k from the same old θ̃
+    Eᵏ = α (θᵏ − θ̃)      for all k from the same old θ̃
+    θ̃ ← θ̃ + Σₖ Eᵏ
+    θᵏ ← θᵏ − Eᵏ
 
 On a quadratic of curvature h with a = 1 − (1 − ηh)^λ between 0 and 1 the exchange is stable iff
 α ≤ (4 − 2a) / (2 (n + 1) − (n + 2) a), which is at least 2 / (n + 1).
 
-Source: S. Zhang, A. Choromanska, Y. LeCun, "Deep learning with Elastic Averaging SGD", 2015, equations 5 and 6; Hermans
-2017, equations 2.4 and 2.5, algorithm 4.
+Family: local steps.
+Use: Letting workers explore apart from each other, while the center follows their average.
+Source: S. Zhang, A. Choromanska, Y. LeCun, "Deep learning with Elastic Averaging SGD", 2015 (arXiv:1412.6651),
+equations 5 and 6; Hermans 2017, equations 2.4 and 2.5, algorithm 4.
 Differences: a worker takes λ steps and then exchanges, as in the thesis. The paper evaluates the gradient before the
 exchange and applies both at once, which is stable iff α ≤ (4 − 2a) / (2 (n + 1) − n a) with a = ηh; dist-keras
 exchanges first. TensorFlow's contrib `ElasticAverageOptimizer` also adds ρ ‖θᵏ − θ̃‖² / 2 to the loss of every step;
@@ -26,7 +30,7 @@ def easgd(
 
     Args:
         rho: ρ ≥ 0, elasticity; small values let workers explore further from the center.
-        elastic_learning_rate: η of the elastic force, > 0; α = ηρ. Not the local optimizer's rate.
+        elastic_learning_rate: η of the elastic force, > 0; α = ηρ. Not the inner optimizer's rate.
         equilibrium: test that ends a window early where gradient and elastic force cancel, `thesis` or `relative`;
             `none`: after λ steps.
         tolerance: ε ≥ 0 of the relative test.

@@ -1,11 +1,12 @@
 """Ensemble training: every worker trains its own model, and the mean of their predictions is evaluated.
 
-    θᵏ ← θᵏ + Σ U(θᵏ, g)      for each worker by itself;      p(y | x) = (1/n) Σₖ p(y | x; θᵏ)
+    θᵏ ← θᵏ + Σ U(θᵏ, g)      for each worker by itself
+    p(y | x) = (1/n) Σₖ p(y | x; θᵏ)
 
 Members do not exchange parameters. A commit sends a member's parameters to the server, which evaluates and saves the
 ensemble: one copy of the parameters up per window, nothing down. These bytes are counted although training does not
 need them; a longer window has fewer. Evaluations are of the mean of the members' probabilities, with further columns
-for the mean of their logits and the best single member (see `training.evaluation`). `model.npz` holds all members, each
+for the mean of their logits and the best single member. `model.npz` holds all members, each
 array with a leading axis of n. The center stays at the initial parameters. Members start from the same parameters and
 differ by their batches: each has its own shard, or with `dataset.partition=shared` its own order of all samples.
 
@@ -13,7 +14,9 @@ In simulation, a member that fails continues from its last commit. On Ray, a rep
 initial parameters with the rest of its budget. A commit that is not finite is not stored: the server keeps the member's
 last finite parameters.
 
-Source: J. Hermans, dist-keras, class `EnsembleTrainer`.
+Family: baselines.
+Use: Measuring what workers achieve without communication, and training a teacher for distillation.
+Source: J. Hermans, dist-keras (https://github.com/cerndb/dist-keras), class `EnsembleTrainer`.
 Differences: dist-keras's trainer reads settings that it never sets, and cannot run. Its members also start from common
 parameters and see one partition each, although its documentation says that each sees all data.
 """

@@ -1,12 +1,16 @@
 """Exact diffusion: D² with half of the weight on the worker itself, which takes every graph.
 
-    θᵏ ← ½ (mᵏ + Σⱼ Wₖⱼ mʲ),   mᵏ = θᵏ + uᵏ + cᵏ,      cᵏ ← θᵏ − (θᵏ + uᵏ before the exchange),      cᵏ = 0 at first
+    mᵏ = θᵏ + uᵏ + cᵏ      cᵏ = 0 at first
+    θᵏ ← ½ (mᵏ + Σⱼ Wₖⱼ mʲ)
+    cᵏ ← θᵏ − (θᵏ + uᵏ before the exchange)
 
 uᵏ = Σ U(θᵏ, g) is what worker k's window adds. This is `d2` with (I + W) / 2 instead of W, whose eigenvalues are not
 negative where W is symmetric. The mean of all workers moves by the mean of their u alone; with a constant rate and
 exact gradients a window of 1 ends at the optimum of the mean loss. A worker that is done takes its c along, as in
 `d2`.
 
+Family: decentralized.
+Use: Gossip on non-IID data, on graphs that `d2` refuses.
 Source: K. Yuan, B. Ying, X. Zhao, A. H. Sayed, "Exact Diffusion for Distributed Optimization and Learning", 2017
 (arXiv:1702.05122); as in the examples of Bluefog.
 Differences: the correction keeps updates instead of gradients. Directed graphs and graphs that change from round to

@@ -1,11 +1,14 @@
 """FedAdagrad: `fedopt` with Adagrad at the server, local SGD, and clients weighted by their samples.
 
-    Δ = Σₖ nₖ Δθᵏ / Σₖ nₖ,   m ← β₁ m + (1 − β₁) Δ,   v ← v + Δ²,   θ̃ ← θ̃ + ηₛ m / (√v + ε)
+    Δ = Σₖ nₖ Δθᵏ / Σₖ nₖ
+    m ← β₁ m + (1 − β₁) Δ
+    v ← v + Δ²
+    θ̃ ← θ̃ + ηₛ m / (√v + ε)
 
-`optimizer=fedadagrad` also sets `local=sgd` and `clients.weighting=samples`.
-
+Family: federated.
+Use: Federated tasks with sparse gradients. The server's effective learning rate can only fall.
 Source: S. Reddi et al., "Adaptive Federated Optimization", 2021 (arXiv:2003.00295).
-Differences: see `fedopt`.
+Differences: as for `fedopt`, except that clients are weighted by their samples.
 """
 
 from collections.abc import Mapping

@@ -1,7 +1,9 @@
 """FedAsync: the server mixes each worker's parameters into the center, with less weight the staler they are.
 
-    θ̃ ← (1 − A) θ̃ + A θᵏ,   A = A₀ w(τ),   θᵏ ← θ̃
-    local steps on   L(θ) + (ρ/2) ‖θ − p‖²,   p the center at the start of the window
+    local steps on   L(θ) + (ρ/2) ‖θ − p‖²,   p the center at the window's start
+    A = A₀ w(τ)
+    θ̃ ← (1 − A) θ̃ + A θᵏ
+    θᵏ ← θ̃
 
 | weighting | w(τ) |
 |---|---|
@@ -11,6 +13,8 @@
 
 The center moves as in AEASGD with α = A, but the worker goes on from the center instead of staying where it is.
 
+Family: staleness-aware.
+Use: Federated clients that report at any time, without rounds.
 Source: C. Xie, S. Koyejo, I. Gupta, "Asynchronous Federated Optimization", 2019 (arXiv:1903.03934).
 Differences: Plato's version multiplies the stored mixing rate itself by the weight, so that the rate decays for ever.
 The form of the proximal term was not checked against the paper. The recorded loss is L alone.

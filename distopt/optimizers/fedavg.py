@@ -1,11 +1,13 @@
 """FedAvg, federated averaging: clients take local SGD steps, and the server averages them by their numbers of samples.
 
-    θ̃ ← θ̃ + Σₖ nₖ Δθᵏ / Σₖ nₖ,      θᵏ ← θ̃,      k over the clients of the round
+    θ̃ ← θ̃ + Σₖ nₖ Δθᵏ / Σₖ nₖ      over the clients k of the round
+    θᵏ ← θ̃
 
-`optimizer=fedavg` also sets `local=sgd` and `clients.weighting=samples`. The paper's C, E and B are `clients.share`,
-`clients.epochs` and `batch_size`. With equal shards and all clients it is `averaging`, by updates, which can be
-compressed.
+The paper's C, E and B are `clients.share`, `clients.epochs` and `batch_size`. With equal shards and all clients it is
+`averaging`, but it sends updates, which can be compressed.
 
+Family: federated.
+Use: The baseline of federated learning, with sampled clients that hold unequal amounts of data.
 Source: H. B. McMahan et al., "Communication-Efficient Learning of Deep Networks from Decentralized Data", 2017
 (arXiv:1602.05629), algorithm 1.
 Differences: without `clients.epochs` every client takes `window` steps. Batches are always full: the last one of a

@@ -1,6 +1,8 @@
 """FedBuff, buffered asynchronous aggregation: the center moves by the mean of every K commits, and no worker waits.
 
-    B ← B + Δθᵏ / (1 + τ)ᵃ;      at the K-th commit:   θ̃ ← θ̃ + ηₛ B / K,   B ← 0;      θᵏ ← θ̃ at once
+    every commit:   B ← B + Δθᵏ / (1 + τ)ᵃ
+    K-th commit:    θ̃ ← θ̃ + ηₛ B / K,   B ← 0
+    then, at once:  θᵏ ← θ̃
 
 τ counts moves of the center since the worker's last reply (column `delay`); the column `staleness` counts commits.
 `update` also counts every commit, even one that only fills the buffer: K updates are one move of the center, and as
@@ -12,6 +14,8 @@ K = n with workers in lock step is model averaging in the first round only. No w
 first n − 1 committers go on from the center before its move, so that from then on n − 1 of n commits are one move late
 (τ = 1).
 
+Family: buffered.
+Use: Federated training with many concurrent clients, where rounds would wait for stragglers.
 Source: J. Nguyen et al., "Federated Learning with Buffered Asynchronous Aggregation", 2022 (arXiv:2106.06639).
 Differences: FLSim adds the sum instead of the mean by default and normalizes the weights so that a fresh commit counts
 more than once; Plato's version has no staleness weight. Secure aggregation is left out. When
@@ -28,7 +32,7 @@ def fedbuff(*, buffer: int, learning_rate: float, exponent: float) -> Distribute
 
     Args:
         buffer: K ≥ 1, commits per move of the center.
-        learning_rate: ηₛ > 0 of the server.
+        learning_rate: ηₛ > 0, the learning rate of the server.
         exponent: a ≥ 0 of the staleness weight; 0 weights all commits equally.
     """
     require_whole("buffer", buffer)

@@ -1,6 +1,8 @@
-"""FedNova: averaging that takes windows of unequal length for what they are, normalized by their own length.
+"""FedNova: each client's update is normalized by its number of local steps before the server averages them.
 
-    θ̃ ← θ̃ + ā (1/n) Σₖ Δθᵏ / aᵏ,   ā = (1/n) Σₖ aᵏ,      θᵏ ← θ̃
+    ā = (1/n) Σₖ aᵏ
+    θ̃ ← θ̃ + ā (1/n) Σₖ Δθᵏ / aᵏ
+    θᵏ ← θ̃
 
 aᵏ is how much a window of λₖ steps weighs the gradients along it: λₖ for plain SGD, and for SGD with momentum ρ that
 starts from zero
@@ -13,10 +15,12 @@ averaging. The drift within windows stays (see `scaffold`).
 `dynamic` gives slower workers shorter windows, λₖ = max(1, ⌊λ vₖ / max v⌋) with vₖ their local steps per second, so
 that all reach the barrier at about the same time.
 
+Family: federated.
+Use: Clients that take different numbers of local steps, because their speeds or amounts of data differ.
 Source: J. Wang et al., "Tackling the Objective Inconsistency Problem in Heterogeneous Federated Optimization", 2020
 (arXiv:2007.07481), and its code.
 Differences: all workers have equal weights, unless `clients.weighting=samples` puts the share of their samples in the
-place of 1/n. ρ is a setting and not read from the local optimizer; use it with local.on_pull=reset, as the authors'
+place of 1/n. ρ is a setting and not read from the inner optimizer; use it with local.on_pull=reset, as the authors'
 code clears momentum at every average. The form for a proximal term is left out.
 """
 
@@ -33,7 +37,7 @@ def fednova(*, momentum: float, dynamic: bool) -> DistributedOptimizer:
     """Build FedNova with a barrier at the end of every window.
 
     Args:
-        momentum: 0 ≤ ρ < 1 of the local optimizer; 0: plain SGD.
+        momentum: 0 ≤ ρ < 1, the momentum of the inner optimizer; 0: plain SGD.
         dynamic: give slower workers shorter windows; λ is then the window of the fastest worker.
     """
     require_number("momentum", momentum, positive=False, most=1, below=True)

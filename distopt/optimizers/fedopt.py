@@ -1,6 +1,9 @@
 """FedOpt, adaptive federated optimization: the mean of the workers' updates is a gradient for Adam, Yogi or Adagrad.
 
-    Δ = (1/n) Σₖ Δθᵏ,   m ← β₁ m + (1 − β₁) Δ,   θ̃ ← θ̃ + ηₛ m / (√v + ε),   θᵏ ← θ̃
+    Δ = (1/n) Σₖ Δθᵏ
+    m ← β₁ m + (1 − β₁) Δ
+    θ̃ ← θ̃ + ηₛ m / (√v + ε)
+    θᵏ ← θ̃
 
     adam:     v ← β₂ v + (1 − β₂) Δ²
     yogi:     v ← v − (1 − β₂) Δ² sign(v − Δ²)
@@ -14,6 +17,9 @@ As in the paper, there is no bias correction by default. With `bias_correction`,
 Flower's strategies start at v = 0 (`initial_accumulator_value=0`), and call ηₛ `eta` and ε `tau`. Its FedAdam is
 `bias_correction=flower`, its FedYogi `name=yogi`, and its FedAdagrad `name=adagrad b1=0`.
 
+Family: federated.
+Use: Adaptive server optimizers with any inner optimizer and weighting. `fedadam`, `fedyogi` and `fedadagrad` are its
+presets.
 Source: S. Reddi et al., "Adaptive Federated Optimization", 2021 (arXiv:2003.00295), algorithm 2.
 Differences: sampling and weights are those of the group `clients`, by default all workers, equally. v starts at
 `initial_accumulator_value`: the paper takes ε² or more, Flower 0.

@@ -1,11 +1,14 @@
 """FedYogi: `fedopt` with Yogi at the server, local SGD, and clients weighted by their samples.
 
-    Δ = Σₖ nₖ Δθᵏ / Σₖ nₖ,   m ← β₁ m + (1 − β₁) Δ,   v ← v − (1 − β₂) Δ² sign(v − Δ²),   θ̃ ← θ̃ + ηₛ m / (√v + ε)
+    Δ = Σₖ nₖ Δθᵏ / Σₖ nₖ
+    m ← β₁ m + (1 − β₁) Δ
+    v ← v − (1 − β₂) Δ² sign(v − Δ²)
+    θ̃ ← θ̃ + ηₛ m / (√v + ε)
 
-`optimizer=fedyogi` also sets `local=sgd` and `clients.weighting=samples`.
-
+Family: federated.
+Use: The same tasks as `fedadam`. Its second moment changes more slowly, and so does the effective learning rate.
 Source: S. Reddi et al., "Adaptive Federated Optimization", 2021 (arXiv:2003.00295).
-Differences: see `fedopt`.
+Differences: as for `fedopt`, except that clients are weighted by their samples.
 """
 
 from collections.abc import Mapping

@@ -1,11 +1,17 @@
 """Gap-Aware: every weight of a commit is divided by how far the center moved since the pull, in usual commits.
 
-    v ← β v + (1 − β) (Δθᵏ)²,   C = √(v / (1 − βᵗ)) + ε,   θ̃ ← θ̃ + Δθᵏ / (1 + |θ̃ − pᵏ| / C),   θᵏ ← θ̃
+    v ← β v + (1 − β) (Δθᵏ)²
+    C = √(v / (1 − βᵗ)) + ε
+    θ̃ ← θ̃ + Δθᵏ / (1 + |θ̃ − pᵏ| / C)
+    θᵏ ← θ̃
 
-elementwise; pᵏ is the center that worker k pulled, C the size of a usual commit, so that no distance has to be
+All operations are elementwise.
+pᵏ is the center that worker k pulled, C the size of a usual commit, so that no distance has to be
 configured. A fresh commit counts in full; a commit whose center moved by one usual commit counts half. Scaling all
 steps by a common factor does not change the penalty. ADAG is the same idea with a squared distance and a fixed γ.
 
+Family: staleness-aware.
+Use: Damping stale commits by distance, as `adag` does, without a distance scale to tune.
 Source: S. Barkai, I. Hakimi, A. Schuster, "Gap-Aware Mitigation of Gradient Staleness", 2020 (arXiv:1909.10802), as
 implemented in FTPipe.
 Differences: the original divides gradients, and C is the largest learning rate so far times the root mean square of
@@ -34,7 +40,7 @@ def gap_aware(*, decay: float, eps: float) -> DistributedOptimizer:
     """Build Gap-Aware.
 
     Args:
-        decay: 0 ≤ β < 1 of the mean square of commits.
+        decay: 0 ≤ β < 1, the decay of the mean square of commits.
         eps: ε > 0, the least C; far below the size of any commit.
     """
     require_number("decay", decay, positive=False, most=1, below=True)

@@ -1,9 +1,15 @@
 """GEM, gradient energy matching: workers together move the center as fast as one process with momentum would.
 
-    worker:  D = Δθᵏ,   m ← μ m + D,   θ̃ ← pull,   π = (κ |m| − |θ̃ − sᵏ|) / (|D| + ε),   commit π ⊙ D,   sᵏ ← θ̃
+    worker:  D = Δθᵏ
+             m ← μ m + D
+             θ̃ ← pull
+             π = (κ |m| − |θ̃ − sᵏ|) / (|D| + ε)
+             commit π ⊙ D
+             sᵏ ← θ̃
     server:  θ̃ ← θ̃ + π ⊙ D
 
-elementwise; sᵏ is the center that worker k pulled last. κ |m| is the velocity of the sequential process that is to be
+All operations are elementwise, and sᵏ is the center that worker k pulled last.
+κ |m| is the velocity of the sequential process that is to be
 matched. The movement of the center since the last pull counts towards it, and the worker commits only the rest:
 nothing, with π ≥ 0, where the other workers were fast enough.
 
@@ -14,9 +20,11 @@ nothing, with π ≥ 0, where the other workers were fast enough.
 
 A negative π reverses a step where the other workers were too fast; several workers that brake at once may diverge.
 
+Family: staleness-aware.
+Use: Keeping many asynchronous workers as stable as one worker with momentum.
 Source: J. Hermans, G. Louppe, "Gradient Energy Matching for Distributed Asynchronous Gradient Descent", 2018
 (arXiv:1805.08469), algorithm 1; the authors' code.
-Differences: D is the local optimizer's update over a window; the paper's is −ηg, plain SGD and a window of 1. The
+Differences: D is the inner optimizer's update over a window; the paper's is −ηg, plain SGD and a window of 1. The
 authors' server handles pull and commit of a worker together; here others may commit in between, which is staleness.
 Their code adds ε = 1e-12 to D before it takes the absolute value; the paper's ε is 1e-16. Between two pulls the center
 also moves by the worker's own commit, and |θ̃ − sᵏ| contains that, as in the original.
@@ -46,7 +54,7 @@ def gem(*, kappa: float, momentum: float, eps: float, most: float | None, ahead:
     Args:
         kappa: κ ≥ 0, the velocity to match, in units of the velocity of momentum SGD; 1 to 3 work in the paper, 4
             diverges.
-        momentum: 0 ≤ μ < 1 of the process to be matched.
+        momentum: 0 ≤ μ < 1, the momentum of the process to be matched.
         eps: ε > 0, against division by zero.
         most: the largest π, > 0; the smallest is then 0. None does not clamp π.
         ahead: take the next gradients at the pulled center plus the worker's own commit.

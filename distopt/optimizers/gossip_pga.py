@@ -1,11 +1,14 @@
 """Gossip-PGA: D-PSGD in which, every H rounds, everybody averages with everybody.
 
-    θᵏ ← Σⱼ Wₖⱼ (θʲ + uʲ)      in the rounds H, 2H, …:  θᵏ ← (1/n) Σⱼ (θʲ + uʲ)
+    rounds H, 2H, …:   θᵏ ← (1/n) Σⱼ (θʲ + uʲ)
+    other rounds:      θᵏ ← Σⱼ Wₖⱼ (θʲ + uʲ)
 
 uᵏ = Σ U(θᵏ, g) is what worker k's window adds. H = 1 is `averaging`, H = null is `dpsgd` in the order `atc`, and a
 topology without edges would be `averaging` with a window of H λ. Replicas agree after an exact average, but for
 rounding: each adds in its own order.
 
+Family: decentralized.
+Use: Large, sparse graphs, on which gossip alone lets the workers drift apart.
 Source: Y. Chen, K. Yuan, Y. Zhang, P. Pan, Y. Xu, W. Yin, "Accelerating Gossip SGD with Periodic Global Averaging",
 2021 (arXiv:2105.09080).
 Differences: H does not adapt. In the exact rounds every worker sends to every other one: n − 1 messages, not those of

@@ -1,6 +1,9 @@
 """Gradient tracking: a second vector is averaged with neighbours as well, and follows the mean update of all workers.
 
-    vᵏ ← ṽᵏ + uᵏ − uᵏ of the window before,      then θᵏ ← Σⱼ Wₖⱼ (θʲ + vʲ),   ṽᵏ ← Σⱼ Wₖⱼ vʲ,      ṽ = u = 0 at first
+    vᵏ ← ṽᵏ + uᵏ − uᵏ of the window before
+    θᵏ ← Σⱼ Wₖⱼ (θʲ + vʲ)
+    ṽᵏ ← Σⱼ Wₖⱼ vʲ
+    ṽ = u = 0 at first
 
 uᵏ = Σ U(θᵏ, g) is what worker k's window adds to its θᵏ; it is not applied, v is in its place. With SGD and a window
 of 1 v is −η times the tracked gradient: θ ← W (θ − η y), y ← W y + g(t+1) − g(t), y(0) = g(0). Both vectors travel in
@@ -10,6 +13,8 @@ one message, and parameters are combined after they are adapted (ATC), the track
 the mean loss. Where W averages over everybody, it is `averaging`, at every step. A worker that is done takes its v
 along: Σ v of the others is then Σ u of the others, and u − v of its last window, in every round that follows.
 
+Family: decentralized.
+Use: Gossip on non-IID data, also on changing graphs, with twice the traffic of `dpsgd`.
 Source: A. Nedić, A. Olshevsky, W. Shi, "Achieving Geometric Convergence for Distributed Optimization over
 Time-Varying Graphs", 2017 (arXiv:1607.03218), and the examples of Bluefog, both with CTA for both vectors; updates
 instead of gradients as in epfml/relaysgd.

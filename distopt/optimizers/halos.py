@@ -1,18 +1,21 @@
 """HALoS: asynchronous at two levels, with momentum at the servers of the regions and at the one above them.
 
-    a worker's commit:             yʳ ← DN(yʳ, −Δθᵏ),      θᵏ ← yʳ
-    the K-th since the last merge: Γ = zʳ − yʳ goes to the server above, and region r does not wait for the reply
+    a worker's commit:             yʳ ← DN(yʳ, −Δθᵏ),   θᵏ ← yʳ
+    the K-th since the last merge: Γ = zʳ − yʳ goes to the global server,
+                                   and region r does not wait for the reply
     it arrives there:              θ̃ ← DN(θ̃, Γ), which goes back
-    the reply arrives in region r: yʳ ← (1 − α) yʳ + α θ̃,      zʳ ← yʳ
+    the reply arrives in region r: yʳ ← (1 − α) yʳ + α θ̃,   zʳ ← yʳ
 
 yʳ is the center of region r, zʳ what it was after the last merge, and DN a step of delayed Nesterov momentum as in
 `async_diloco`, with a state at each server. What a region learns while its commit is on its way is in no Γ: it stays
 in yʳ, with the weight 1 − α. With one region and messages that take no time, α = K = N = 1, learning rates of 1 and no
 momentum are `downpour`.
 
-Source: the authors' code, utnslab/halos, there `simulation/exec_halos.py`, `opt.py` and `examples/run_halos.sh`, of
-"HALoS: Hierarchical Asynchronous Local SGD over Slow Networks for Geo-Distributed Large Language Model Training", ICML
-2025.
+Family: hierarchical.
+Use: Geo-distributed regions, whose workers should never wait for the slow links between them.
+Source: Kim et al., "HALoS: Hierarchical Asynchronous Local SGD over Slow Networks for Geo-Distributed Large Language
+Model Training", 2025 (arXiv:2506.04531), as in the authors' code: `simulation/exec_halos.py`, `opt.py` and
+`examples/run_halos.sh` in utnslab/halos.
 Differences: learning rates are those that the code's optimizer gets; the script multiplies the ones it names by N. What
 regions have not sent when training ends is sent then. There slower workers may take shorter windows, here all take λ
 steps. The code's help on α has its two centers exchanged.
@@ -46,12 +49,12 @@ def halos(
         regions: at least 1, and at most as many as workers.
         period: K ≥ 1, commits of workers between two merges and the next commit of their region's server.
         merge: 0 ≤ α ≤ 1, the share of the global center that a region adopts.
-        learning_rate: of the servers of regions, > 0.
-        momentum: of the servers of regions, 0 ≤ μ < 1.
+        learning_rate: the learning rate of the regional servers, > 0.
+        momentum: the momentum of the regional servers, 0 ≤ μ < 1.
         refresh: N ≥ 1, commits per refreshment of that momentum.
-        global_learning_rate: of the server above.
-        global_momentum: of the server above.
-        global_refresh: N of the server above.
+        global_learning_rate: the learning rate of the global server.
+        global_momentum: the momentum of the global server.
+        global_refresh: N of the global server.
         workers: n.
     """
     sizes(regions, workers)

@@ -1,6 +1,7 @@
 """Averaging at two levels: often inside regions of workers, more rarely over all regions.
 
-    every window:             yʳ ← mean of θᵏ over the workers k of region r,      θᵏ ← yʳ
+    every window:             yʳ ← mean of θᵏ over the workers k of region r
+                              θᵏ ← yʳ
     every K windows, then:    θ̃ ← Σᵣ nᵣ yʳ / Σᵣ nᵣ,      yʳ ← θ̃,      θᵏ ← yʳ
 
 yʳ is the center of region r, which has nᵣ workers and a server of its own; θ̃ that of the server above, which is what is
@@ -8,6 +9,8 @@ evaluated. So workers wait for those of their region after every window, and for
 `averaging` in two steps, one region is `averaging` whatever K, and regions of one worker each are `averaging` with a
 window of K λ.
 
+Family: hierarchical.
+Use: Groups of workers with fast links inside a group, and slow links between groups.
 Source: T. Lin, S. U. Stich, K. K. Patel, M. Jaggi, "Don't Use Large Mini-Batches, Use Local SGD", 2018
 (arXiv:1808.07217), there hierarchical local SGD.
 Differences: the mean over regions is made by a server. Regions have workers with neighbouring numbers.

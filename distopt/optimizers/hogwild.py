@@ -1,20 +1,24 @@
 """Hogwild!: no locks; what a worker reads may be torn between two versions of the center.
 
     write:  θ̃ ← θ̃ + Δθᵏ
-    read:   θᵏ ← the first share `torn` of the coordinates from before the write, the others from after it
+    read:   θᵏ ← the first share `torn` of the coordinates from before the write,
+                 the others from after it
 
 A worker reads at two moments. The first coordinates come from a center that it pulls before it commits, plus its own
 commit, because a worker sees its own writes; the others come from the reply. Other workers may write in between. Writes
 are additions per coordinate, which commute: shards of the center that apply them in any order end the same, so only
 reads can be torn. One worker alone is sequential SGD for any `torn`; `torn=0` is Downpour.
 
+Family: asynchronous.
+Use: Studying what lock-free, inconsistent reads do to convergence.
 Source: F. Niu, B. Recht, C. Ré, S. Wright, "Hogwild!: A Lock-Free Approach to Parallelizing Stochastic Gradient
-Descent", 2011. Independently read and written shards of a parameter server: J. Dean et al. 2012, section 4.1.
+Descent", 2011 (arXiv:1106.5730). Independently read and written shards of a parameter server: J. Dean et al. 2012,
+section 4.1.
 Differences: in the paper memory is shared, and gradients are sparse and touch few coordinates, on which the theory
 rests; here gradients are dense. Every read has one tear, always at the same coordinate. Both reads travel whole, so
 that `bytes_down` is twice that of a real read. `staleness`, `distance` and gap count from the read right before the
 commit, as with every rule that pulls before it commits, although the gradient was taken at the reply before: with
-`torn` > 0 they are about 0 where Downpour's staleness is n − 1. In virtual time no commit can come between two messages
+`torn` > 0 they are about 0 where Downpour's staleness is n − 1. In simulation no commit can come between two messages
 that take no time: choose a cluster with latency. Model parallelism as in DistBelief, where each member of a group of
 devices exchanges its part of the parameters with a shard of the center that has its own version, is not available; torn
 reads are the nearest to it.

@@ -1,6 +1,8 @@
 """IAG, incremental aggregated gradient: every step takes the mean of the last gradients of all workers.
 
-    Gᵏ ← g,   θ̃ ← θ̃ + U(θ̃, (1/n) Σⱼ Gʲ),      θᵏ ← θ̃
+    Gᵏ ← g
+    θ̃ ← θ̃ + U(θ̃, (1/n) Σⱼ Gʲ)
+    θᵏ ← θ̃
 
 g is worker k's gradient at the center that it pulled, or with a window of λ > 1 the mean gradient of λ batches there;
 Gʲ is the last one of worker j, zero before its first. Every step weighs all workers alike, however often they commit:
@@ -11,9 +13,12 @@ applied at every update until the next one arrives, which bounds the learning ra
 budget has ended, leaves its last gradient in the table. It pulls the center until `forget_after`; with budgets in time
 (epochs=null stop.seconds=...) all workers train to the end.
 
-Source: D. Blatt, A. O. Hero, H. Gauchman, "A Convergent Incremental Gradient Method with a Constant Step Size", 2007,
-where workers take turns; public code of comparisons of asynchronous methods has the same with any order (IA²SGD).
-Differences: the local optimizer (`local=`) runs at the server on the mean; a table that starts with zeros instead of
+Family: asynchronous on non-IID data.
+Use: Removing the bias towards fast workers' data, if the server can store a gradient for each worker.
+Source: D. Blatt, A. O. Hero, H. Gauchman, "A Convergent Incremental Gradient Method with a Constant Step Size", 2007
+(https://doi.org/10.1137/040615961), where workers take turns; public code of comparisons of asynchronous methods has
+the same with any order (IA²SGD).
+Differences: the inner optimizer (`local=`) runs at the server on the mean; a table that starts with zeros instead of
 waiting for everybody.
 """
 
@@ -30,7 +35,7 @@ def iag(*, local: optax.GradientTransformation, forget_after: int | None) -> Dis
     """Build incremental aggregated gradient.
 
     Args:
-        local: the configured local optimizer, here applied by the server to the mean of the table.
+        local: the configured inner optimizer, here applied by the server to the mean of the table.
         forget_after: A ≥ 1, updates after which the row of a worker that commits no more counts as zero; None: never.
             If it is less than the updates between two commits of the slowest worker, the data of this one count less.
     """

@@ -1,6 +1,8 @@
 """NoLoCo: DiLoCo whose outer step averages over a random pair instead of over everybody.
 
-    mᵏ ← μ mᵏ + ηₒ Σⱼ Wₖⱼ Δʲ + ηₒ (Σⱼ Wₖⱼ φʲ − φᵏ),      φᵏ ← φᵏ + mᵏ,      θᵏ = φᵏ
+    mᵏ ← μ mᵏ + ηₒ Σⱼ Wₖⱼ Δʲ + ηₒ (Σⱼ Wₖⱼ φʲ − φᵏ)
+    φᵏ ← φᵏ + mᵏ
+    θᵏ = φᵏ
 
 φᵏ is worker k's slow copy, where its window begins, and Δᵏ what the window adds to it. With `topology=pairs` W
 averages over pairs that are drawn anew in each round. Any other graph may take their place, with its weights. Where W
@@ -8,6 +10,8 @@ averages over everybody, this is `diloco` with heavy ball momentum; without mome
 `averaging`. Without Δ and μ, φᵏ comes nearer to the mean of its pair by the factor 1 − ηₒ. Nothing is conserved: each
 worker keeps its own momentum.
 
+Family: decentralized.
+Use: DiLoCo's slow links, if even a rare all-reduce over all workers takes too long.
 Source: J. Kolehmainen et al., "NoLoCo: No-all-reduce Low Communication Training Method for Large Models", 2025
 (arXiv:2506.10911); as in the code of gensyn-ai/noloco, `sparse_optimizer_c.py`.
 Differences: the form is that of the code, with one ηₒ for both terms and no look-ahead.
@@ -39,7 +43,7 @@ def noloco(*, learning_rate: float, momentum: float) -> DistributedOptimizer:
     """Build NoLoCo.
 
     Args:
-        learning_rate: ηₒ > 0, of the outer step.
+        learning_rate: ηₒ > 0, the learning rate of the outer step.
         momentum: 0 ≤ μ < 1.
     """
     require_number("learning_rate", learning_rate)

@@ -1,6 +1,8 @@
 """Omnivore's compute groups: synchronous inside a group of workers, asynchronous between groups.
 
-    θ̃ ← θ̃ + u,      u ← μ u + U(θ̃, mean gᵏ of one group's workers)      θᵏ ← θ̃ for all workers of that group
+    u ← μ u + U(θ̃, mean gᵏ of one group's workers)
+    θ̃ ← θ̃ + u
+    θᵏ ← θ̃      for all workers of that group
 
 Asynchrony itself adds a momentum of 1 − 1/g if the times of groups are exponential. They are if every worker is its own
 group (g = n) and step times are exponential. A group of several workers waits for its slowest one. That time varies
@@ -8,6 +10,8 @@ less, and the momentum is smaller: with exponential step times 0.71 for 4 groups
 The explicit μ adds what is missing to the wanted momentum, and may be negative. g = 1 is synchronous SGD, g = n
 asynchronous SGD.
 
+Family: synchronous.
+Use: Clusters too large for one barrier, where full asynchrony would be too stale.
 Source: S. Hadjis et al., "Omnivore: An Optimizer for Multi-device Deep Learning on CPUs and GPUs", 2016
 (arXiv:1606.04487); I. Mitliagkas et al., "Asynchrony begets momentum", 2016 (arXiv:1605.09774).
 Differences: the paper's optimizer chooses g and μ by trial runs; here both are settings. There is also no controller
@@ -31,7 +35,7 @@ def omnivore(*, groups: int, momentum: float, local: optax.GradientTransformatio
     Args:
         groups: g ≥ 1; numbers above n count as n.
         momentum: −1 < μ < 1, explicit momentum at the server.
-        local: the configured local optimizer, here applied by the server to a group's mean gradient.
+        local: the configured inner optimizer, here applied by the server to a group's mean gradient.
     """
     require_whole("groups", groups)
     require_number("momentum", momentum, least=-1, most=1, below=True)

@@ -6,9 +6,11 @@
 Early on, while parameters move fast, the workers stay together; later the noise of local steps helps to find minima
 that generalize. With plain SGD the first phase is synchronous SGD. W = ∞ is then `synchronous`; W = 0 is `averaging`.
 
+Family: local steps.
+Use: Large total batches, at which synchronous SGD generalizes badly.
 Source: T. Lin, S. U. Stich, K. K. Patel, M. Jaggi, "Don't Use Large Mini-Batches, Use Local SGD", 2018
 (arXiv:1808.07217), section 3.
-Differences: every worker keeps its own state of the local optimizer in both phases (the paper's local momentum);
+Differences: every worker keeps its own state of the inner optimizer in both phases (the paper's local momentum);
 PyTorch's `PostLocalSGDOptimizer` averages gradients in the first phase, so that the states are equal there. Steps are
 counted per worker.
 """

@@ -1,6 +1,8 @@
 """Rescaled asynchronous SGD: commits are weighted so that all workers count alike, however often they commit.
 
-    θ̃ ← θ̃ + wᵏ Δθᵏ,   wᵏ = min(T / (n Nᵏ), L),      θᵏ ← θ̃
+    wᵏ = min(T / (n Nᵏ), L)
+    θ̃ ← θ̃ + wᵏ Δθᵏ
+    θᵏ ← θ̃
 
 T counts all commits so far, this one included, and Nᵏ those of worker k; Nᵏ/T is its share. Plain asynchronous SGD
 (`downpour`) minimizes Σ rᵏ fᵏ with rᵏ the commits of worker k per second: the data of fast workers count more. Here a
@@ -11,9 +13,12 @@ The weight is a function of the order of commits alone, so that a replay repeats
 a fast one's, which bounds the learning rate: the slowest takes T / (n Nᵏ) times Downpour's step. A worker that commits
 late for the first time would take a step of T / n, unless L bounds it; bounded commits count too little.
 
-Source: "Rescaled asynchronous SGD", 2026 (arXiv:2605.13434), of which the abstract is known: step sizes in proportion
+Family: asynchronous on non-IID data.
+Use: Removing the bias towards fast workers' data, without storing an update for each worker.
+Source: "Rescaled asynchronous SGD", 2026 (arXiv:2605.13434), whose step sizes are in proportion
 to the workers' computation times.
-Differences: the times are not given or measured, they follow from the counts; the paper's constants were not checked.
+Differences: the times are not given or measured, they follow from the counts; the method follows the paper's abstract,
+and its constants were not checked.
 """
 
 from typing import NamedTuple

@@ -1,10 +1,12 @@
-"""Ringleader ASGD: asynchronous steps that wait until every worker has something in the table.
+"""Ringleader ASGD: asynchronous steps that wait until every worker has contributed a gradient.
 
-    collecting:   Gᵏ gathers worker k's gradients, all of this round, until every worker has at least one
-    moving:       θ̃ ← θ̃ + U(θ̃, (1/n) Σⱼ mean Gʲ)   once when the last worker has come, and then once when each of
-                  the others comes next; its gradient joins Gᵏ before. Gradients of those who have had their step wait
-                  for the next round
-    θᵏ ← θ̃ at once, whoever comes
+    collecting:   Gᵏ gathers all of worker k's gradients of this round,
+                  until every worker has at least one
+    moving:       θ̃ ← θ̃ + U(θ̃, (1/n) Σⱼ mean Gʲ)
+                  once when the last worker has committed, and then once at each
+                  other worker's next commit, whose gradient first joins Gᵏ;
+                  a worker's further gradients wait for the next round
+    always:       θᵏ ← θ̃ at once
 
 A round makes n moves, and every move weighs all workers alike, however often they commit: where gradients are exact,
 the only point that does not move is the minimum of Σ fᵏ. A gradient in the table is at most 2 n − 2 moves old (`iag`
@@ -16,10 +18,13 @@ has no such bound), and what fast workers compute meanwhile is not lost but lowe
 copies of the parameters. A worker that is lost, or whose budget has ended, would be waited for in vain: nothing moves
 any more, until `forget_after`. With budgets in time (epochs=null stop.seconds=...) all workers train to the end.
 
+Family: asynchronous on non-IID data.
+Use: Non-IID data on workers of such different speeds that the gradients of `iag` would grow too old.
 Source: A. Maranjyan, P. Richtárik, "Ringleader ASGD: The First Asynchronous SGD with Optimal Time Complexity under Data
-Heterogeneity", 2025 (arXiv:2509.22860), read in notes on the paper and in code of experiments.
+Heterogeneity", 2025 (arXiv:2509.22860). The method follows notes on the paper and public code of experiments, and was
+not compared with the paper's text.
 Differences: the notes give a worker a new center once per round; here, as in that code, it goes on from the present one
-at every commit, under the same bound of the delay. The local optimizer (`local=`) runs at the server. What is gathered
+at every commit, under the same bound of the delay. The inner optimizer (`local=`) runs at the server. What is gathered
 when training ends is not applied.
 """
 
@@ -60,7 +65,7 @@ class Gathered(NamedTuple):
 
 
 class Round(NamedTuple):
-    """State of the server, besides that of the local optimizer."""
+    """State of the server, besides that of the inner optimizer."""
 
     now: Gathered  # what this round's moves take
     later: Gathered  # for the next round
@@ -75,7 +80,7 @@ def ringleader(*, local: optax.GradientTransformation, forget_after: int | None)
     """Build Ringleader ASGD.
 
     Args:
-        local: the configured local optimizer, here applied by the server.
+        local: the configured inner optimizer, here applied by the server.
         forget_after: A ≥ 1, updates after which a worker that commits no more is not waited for; None: never. If it is
             less than the updates between two commits of the slowest worker, this one counts less.
     """

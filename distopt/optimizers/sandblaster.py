@@ -1,7 +1,9 @@
 """Sandblaster L-BFGS: a batch method whose gradients free workers compute in small portions.
 
-    f(x) = (1/P) Σₚ fₚ(x),   g = ∇f(x)      over P portions of λ mini-batches each
-    x ← x + α d,   d = −H g      H from the last m pairs of s = Δx and y = Δg;   α by a line search (strong Wolfe)
+    f(x) = (1/P) Σₚ fₚ(x)   over P portions of λ mini-batches each
+    g = ∇f(x)
+    d = −H g                H from the last m pairs of s = Δx and y = Δg
+    x ← x + α d             α by a line search (strong Wolfe)
 
 The center is the trial point x + α d. Workers compute gradients there, without moving, and commit sums of gradients and
 losses; the server is the coordinator. It replies with the center and the next portion of the pass. Near the end of a
@@ -16,7 +18,11 @@ budget of steps is divided. H is from `optax.scale_by_lbfgs`, which has the two-
 workers. A pair with s·y ≤ 1e-10 ‖y‖² is not used, and the method restarts with the steepest descent. It also restarts
 after `trials` steps without success, which happens where single precision shows no more progress.
 
-Source: J. Dean et al., "Large Scale Distributed Deep Networks", 2012, section 4.2 and algorithm 1.2 of its appendix.
+Family: buffered.
+Use: Full-batch training of a deterministic loss, on workers that may be slow or fail.
+Source: J. Dean et al., "Large Scale Distributed Deep Networks", 2012
+(https://papers.nips.cc/paper/4687-large-scale-distributed-deep-networks), section 4.2 and algorithm 1.2 of its
+appendix.
 Differences: in the paper a worker fetches the parameters once per pass, adds up gradients locally and sends them now
 and then, and the servers hold the history in shards; here each portion is an exchange of gradients and parameters. The
 paper does not say which line search it uses. A trial whose loss is not finite ends the run as diverged. Dropout and

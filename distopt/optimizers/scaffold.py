@@ -1,17 +1,22 @@
 """SCAFFOLD: local steps with control variates, so that windows on different data do not drift apart.
 
     local steps with   g + c − cᵏ   in place of g
-    cᵏ ← (1/λ) Σ g,   c ← mean cᵏ,   θ̃ ← θ̃ + ηₛ mean Δθᵏ,      θᵏ ← θ̃
+    cᵏ ← (1/λ) Σ g
+    c ← mean cᵏ
+    θ̃ ← θ̃ + ηₛ mean Δθᵏ
+    θᵏ ← θ̃
 
 g are the gradients along the window, without the correction; cᵏ is worker k's mean gradient of its last window, and c
 the mean over the workers: g + c − cᵏ points downhill for all of them. For any window, equal or not, the only point that
 does not move is the minimum of Σ fᵏ, where `averaging` ends between the minima of the fᵏ. With n = 1 it is local
 training alone. Both ways carry twice the parameters: Δθᵏ and cᵏ up, θ̃ and c down.
 
+Family: federated.
+Use: Removing client drift on non-IID data, if clients can keep state and send twice the bytes.
 Source: S. P. Karimireddy et al., "SCAFFOLD: Stochastic Controlled Averaging for Federated Learning", 2020
 (arXiv:1910.06378), option II.
 Differences: the paper's cᵏ − c + (θᵏ_start − θᵏ_end)/(λ η) is the mean gradient of plain SGD; the mean is taken
-directly, so that any local optimizer may run and η is not needed. If all workers take part in every round, c is the
+directly, so that any inner optimizer may run and η is not needed. If all workers take part in every round, c is the
 mean of what arrives and the server keeps nothing. Workers whose budget has ended, or that are lost, are in that mean no
 longer; one that starts over without state takes one window without correction. With `clients.share` < 1 clients send
 the changes of cᵏ, and c ← c + Σ pₖ Δcᵏ as in the paper, where pₖ is 1/n or the client's share of all samples. So
@@ -53,7 +58,7 @@ def scaffold(*, learning_rate: float) -> DistributedOptimizer:
     """Build SCAFFOLD with a barrier at the end of every window.
 
     Args:
-        learning_rate: ηₛ > 0 of the server.
+        learning_rate: ηₛ > 0, the learning rate of the server.
     """
     require_number("learning_rate", learning_rate)
 

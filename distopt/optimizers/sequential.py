@@ -3,8 +3,10 @@
     θ̃ ← θ̃ + Σ U(θ, g)      over the λ local steps of a window
 
 With `local.on_pull=keep` the window only sets how often the center is updated: any λ gives the same parameters at the
-same step. With `reset` the local optimizer starts afresh in every window.
+same step. With `reset` the inner optimizer starts afresh in every window.
 
+Family: baselines.
+Use: Measuring whether distributed training pays at all.
 Differences: dist-keras's `SingleTrainer` stops after one mini-batch, because its worker calls a method that only
 network workers have, and the error is swallowed.
 """

@@ -1,13 +1,17 @@
-"""Stochastic gradient push: averaging along directed edges, where nobody needs to know who hears it.
+"""Stochastic gradient push: gossip along directed edges, with push-sum weights that remove the bias of unequal degrees.
 
-    xᵏ ← Σⱼ Pₖⱼ (xʲ + uʲ),   wᵏ ← Σⱼ Pₖⱼ wʲ,      θᵏ = xᵏ / wᵏ,      w = 1 and x = θ at first
+    xᵏ ← Σⱼ Pₖⱼ (xʲ + uʲ)
+    wᵏ ← Σⱼ Pₖⱼ wʲ
+    θᵏ = xᵏ / wᵏ
+    w = 1 and x = θ at first
 
 uᵏ = Σ U(θᵏ, g) is what worker k's window adds to its θᵏ = xᵏ / wᵏ; it is added to x as it is. P is column-stochastic:
 a worker sends equal shares of what it has to those who hear it and to itself. w makes up for what a worker hears more
 or less than others, and is 1 for ever where the rows of P sum to 1 as well; with `overlap=0` it is then `dpsgd` in
 the order `atc`.
 
-    overlap = V > 0:   a worker keeps its own share at once, and hears what its neighbours sent V rounds ago
+    overlap = V > 0:   a worker keeps its own share at once,
+                       and receives what its neighbours sent V rounds ago
 
 It then waits for nobody who is at most V rounds behind. This is overlap SGP (OSGP). In the first V rounds nothing
 arrives, so w falls to Pₖₖ to the power V and the steps of θ = x / w grow by as much: keep V small on dense graphs.
@@ -15,6 +19,8 @@ arrives, so w falls to Pₖₖ to the power V and the steps of θ = x / w grow b
 Counting what is in flight, Σ x changes by the u alone and Σ w stays n, so θ moves at the nominal learning rate. A
 worker that is done takes its share of both along, so that the mean of the others is that of what they have.
 
+Family: decentralized.
+Use: Gossip on directed or changing graphs, with as little as one message per worker and round.
 Source: M. Assran, N. Loizou, N. Ballas, M. Rabbat, "Stochastic Gradient Push for Distributed Deep Learning", 2019
 (arXiv:1811.10792); the form of the delay as `synch_freq` in their code, `gossip/distributed.py`.
 Differences: every message is heard exactly V rounds late; there `synch_freq` is for how many updates a worker does

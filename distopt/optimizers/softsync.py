@@ -1,11 +1,15 @@
 """n-softsync with staleness-aware rates: the server collects q commits of any workers and divides each by its delay.
 
-    θ̃ ← θ̃ + (1/q) Σⱼ Δθʲ / max(τⱼ, 1),      q = ⌊n / s⌋,      θᵏ ← θ̃ at once, without waiting for the others
+    q = ⌊n / s⌋
+    θ̃ ← θ̃ + (1/q) Σⱼ Δθʲ / max(τⱼ, 1)
+    θᵏ ← θ̃ at once, without waiting for the others
 
 s = 1 collects as many commits as there are workers; s = n applies each at once. τ counts moves of the center, not
 commits (column `delay`); its mean is about s. The columns `staleness` and `update` count every commit, even one that
 only fills the buffer: q updates are one move of the center, and a target takes q times as many updates as moves.
 
+Family: buffered.
+Use: Choosing the mean delay, between that of synchronous and of asynchronous SGD.
 Source: W. Zhang, S. Gupta, X. Lian, J. Liu, "Staleness-aware Async-SGD for Distributed Deep Learning", 2016
 (arXiv:1511.05950).
 Differences: the paper divides the learning rate of a gradient (window 1); here the weight multiplies a window's local

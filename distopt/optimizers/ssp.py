@@ -1,12 +1,17 @@
 """SSP, stale-synchronous parallel: Downpour in which a worker too far ahead of the slowest waits.
 
-    θ̃ ← θ̃ + Δθᵏ;      worker k goes on, θᵏ ← θ̃, as soon as cₖ − min c ≤ B      (c: commits applied, of each worker)
+    θ̃ ← θ̃ + Δθᵏ
+    cₖ = the number of worker k's commits that were applied
+    θᵏ ← θ̃      as soon as cₖ − min c ≤ B
 
 The server applies every commit at once and holds back only the reply. The θᵏ with which a worker starts its window c +
 1 contains the commits of all others up to c − B. B = 0 is a barrier whose updates are summed, not averaged: the stable
 learning rate falls with n as for Downpour, which is B = ∞.
 
-Source: Q. Ho et al., "More Effective Distributed ML via a Stale Synchronous Parallel Parameter Server", 2013.
+Family: asynchronous.
+Use: Asynchronous training with a bound on staleness. It also keeps fast workers from dominating on non-IID data.
+Source: Q. Ho et al., "More Effective Distributed ML via a Stale Synchronous Parallel Parameter Server", 2013
+(https://papers.nips.cc/paper/4894-more-effective-distributed-ml-via-a-stale-synchronous-parallel-parameter-server.pdf).
 Differences: the paper's workers read through a cache that may be older than the server's center, by the same bound;
 here a worker that goes on gets the center itself. Whether the paper's inequality is strict was not confirmed: here a
 worker is at most B windows ahead when it starts a window, B + 1 when it has finished it. No worker waits for one that

@@ -1,12 +1,16 @@
 """Synchronous data-parallel SGD: the mean of all workers' gradients, one optimizer at the server.
 
-    θ̃ ← θ̃ + U(θ̃, (1/n) Σₖ gᵏ),      gᵏ the gradient of worker k's batch at θ̃
+    gᵏ = the gradient of worker k's batch at θ̃
+    θ̃ ← θ̃ + U(θ̃, (1/n) Σₖ gᵏ)
 
 With a window of λ > 1 each worker averages λ batches at the same θ̃ before it commits, as if its batch were λ times as
 large.
 
-Source: J. Hermans, "On Scalable Deep Learning and Parallelizing Gradient Descent", 2017, section 1.2 (figure 1.3).
-Differences: the gradients are averaged, not summed; the local optimizer (`local=`) runs at the server, on the mean
+Family: synchronous.
+Use: Fast networks with equally fast workers. It is what PyTorch's DDP computes, and the baseline of most comparisons.
+Source: J. Hermans, "On Scalable Deep Learning and Parallelizing Gradient Descent", 2017
+(https://cds.cern.ch/record/2276711), section 1.2 (figure 1.3).
+Differences: the gradients are averaged, not summed; the inner optimizer (`local=`) runs at the server, on the mean
 gradient. TensorFlow's early `SyncReplicasOptimizer` summed.
 """
 
@@ -20,6 +24,6 @@ def synchronous(*, local: optax.GradientTransformation) -> DistributedOptimizer:
     """Build synchronous SGD.
 
     Args:
-        local: the configured local optimizer, here applied by the server to the mean gradient.
+        local: the configured inner optimizer, here applied by the server to the mean gradient.
     """
     return DistributedOptimizer(GRADIENT, additive(local, mean), BARRIER)

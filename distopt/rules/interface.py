@@ -80,7 +80,7 @@ __all__ = [
 
 
 class Above(NamedTuple):
-    """A server above those of regions: each group of workers (`Synchrony.groups`) has a server and a center of its own.
+    """The global server of a hierarchical method, in which each of `Synchrony.groups` is a region with a server.
 
     The servers of regions are the workers of this one. What it makes of their commits is evaluated and kept.
     """
@@ -106,19 +106,20 @@ def _no_warnings(workers: int, window: int) -> list[str]:
 
 @compat.old_fields
 class DistributedOptimizer(NamedTuple):
-    """A distributed optimizer: who computes what, and when commits make an update.
+    """What a factory returns. Most methods set only the first three fields.
 
-    If the synchrony may hold workers back, every reply is the center: `Update.replies` is None. If it may drop commits,
-    that is so, or an update replies the same to all; who is dropped gets the reply of the last update.
+    If the synchrony can block workers, `Update.replies` must be None. If it can drop commits, all replies of an update
+    must be equal, because a worker whose commit is dropped gets the reply of the last update.
     """
 
-    worker: WorkerRule
-    server: ServerRule
-    synchrony: Synchrony = ASYNCHRONOUS
-    local: optax.GradientTransformation | None = None  # what its workers run; None: the configured one
+    worker: WorkerRule  # what workers send, and how they continue
+    server: ServerRule  # how the server updates the center
+    synchrony: Synchrony = ASYNCHRONOUS  # when it does so; `BARRIER` waits for all workers
+    local: optax.GradientTransformation | None = None  # the workers' inner optimizer; None: the configured one
     workers: int | None = None  # the most workers the method can use; None: any number
-    warnings: Callable[[int, int], list[str]] = _no_warnings  # n, λ → which known bounds of stability are exceeded
-    result: Result | None = None  # None: the center is evaluated and kept
+    warnings: Callable[[int, int], list[str]] = _no_warnings
+    """`warnings(workers, window)` returns a warning for each known stability bound that is exceeded."""
+    result: Result | None = None  # the parameters to evaluate and save; None: the center
     carried: Carried | None = None  # set by `model.statistics`, see `optimizers.parts.carried`
     average: Callable[[State], Params] | None = None  # set by `evaluate.average`, see `optimizers.parts.averaged`
     peers: Rounds | Meetings | None = None
@@ -127,10 +128,10 @@ class DistributedOptimizer(NamedTuple):
     `server` is then the same exchange as one rule, for launchers that hold all workers in one process. The mean of the
     workers' parameters, in meetings of their values, is evaluated and kept."""
 
-    above: Above | None = None  # the workers' servers are those of regions, and exchange with one above them
+    above: Above | None = None  # the global server of a hierarchical method
 
-    weighs: bool = False  # its server rule weights commits by `Commits.share` itself
-    sampled: "DistributedOptimizer | None" = None  # its rules where clients are sampled, if these are others
+    weighs: bool = False  # whether the server rule applies the weights `Commits.share` itself
+    sampled: "DistributedOptimizer | None" = None  # other rules to use if clients are sampled
     visits: Visits | None = None  # set by the group `clients`, see `distopt.training.pipeline.visits`
     after_loss: str | None = None
     """How a worker that has left still distorts training, in words for a warning; None: the others forget it."""
@@ -149,7 +150,7 @@ class DistributedOptimizer(NamedTuple):
 
     @property
     def evaluated_words(self) -> str:
-        """What is evaluated and kept, in words that follow `the`."""
+        """The name of what is evaluated and saved, such as "center"."""
         if self.peers is not None:
             return "workers' mean"
         return "ensemble" if self.result and self.result.members else "center"

@@ -14,7 +14,7 @@ NOBODY = 2**31 - 1
 
 
 class Links(NamedTuple):
-    """Whom each of q committers hears among the neighbours: D messages, its own first.
+    """The neighbours from which each of q workers receives: D messages, its own first.
 
     A shorter list is filled up with the worker itself, at weight 0.
     """
@@ -24,38 +24,38 @@ class Links(NamedTuple):
 
 
 class Commits(NamedTuple):
-    """The q commits of one update, ordered by worker."""
+    """The q commits of one update, ordered by worker; q is 1 if asynchronous, and all workers behind a barrier."""
 
-    worker: jax.Array  # int32, shape (q,)
-    staleness: jax.Array  # τ, updates applied since each worker's last pull; int32, shape (q,)
-    message: Message  # every leaf has a leading axis q
-    pulled: Params  # the center each worker pulled last; every leaf has a leading axis q
-    steps: Any = None  # λ, local steps in the window of each commit; int32, shape (q,)
-    links: Links | None = None  # whom each committer hears, if workers exchange with neighbours
-    share: Any = None  # pₖ of each, see `Client`, if clients are sampled or weighted; `worker` then has the clients
+    worker: jax.Array  # the senders' ranks; int32, shape (q,)
+    staleness: jax.Array  # the number of updates since each sender's last pull; int32, shape (q,)
+    message: Message  # the messages, stacked: every array has a leading axis q
+    pulled: Params  # the center that each sender pulled last, stacked likewise
+    steps: Any = None  # the number of local steps of each commit; int32, shape (q,)
+    links: Links | None = None  # each sender's neighbours, in gossip
+    share: Any = None  # each client's weight, if clients are sampled or weighted; `worker` then has the clients
 
 
 class Update(NamedTuple):
     """The result of one update: the new center and state, and the replies to the committers."""
 
-    center: Params
-    state: State
-    replies: Reply | None = None  # leading axis q; None: every committer adopts the new center
-    metrics: Mapping[str, jax.Array] = {}  # scalars, or one value per commit, shape (q,)
-    norm: jax.Array | None = None  # ‖commit‖₂ of each, shape (q,), if messages are encoded; None: of the message
+    center: Params  # the new global parameters
+    state: State  # the server rule's new state
+    replies: Reply | None = None  # a reply for each commit, with a leading axis q; None: the new center for all
+    metrics: Mapping[str, jax.Array] = {}  # quantities to log: scalars, or one value per commit, shape (q,)
+    norm: jax.Array | None = None  # the L2 norm to record for each encoded commit, shape (q,); None: the message's
 
 
 @compat.old_fields
 class ServerRule(NamedTuple):
-    """The server's half: fold the commits of a quorum into the center.
+    """The server's half of an optimizer: how it aggregates commits, and updates the center.
 
     An update whose messages are all zero counts as an update. It moves the center only by what the rule has kept from
     earlier ones. The server uses such updates to keep the place of refused commits within a `period`, and to apply the
     rest of a `period` at the end. Their worker is `NOBODY`.
     """
 
-    init: Callable[[Params, int], State]  # θ̃₀, number of workers
-    update: Callable[[Commits, State, Params], Update]
+    init: Callable[[Params, int], State]  # `init(center, workers)` returns the rule's first state
+    update: Callable[[Commits, State, Params], Update]  # `update(commits, state, center)` returns an `Update`
 
     def declare(self, *, mean_only: bool | None = None, elementwise: bool | None = None) -> "ServerRule":
         """Return the rule with what it promises about its update; `distopt.testing.check` verifies both.

@@ -16,8 +16,8 @@ class Synchrony(NamedTuple):
     The default is asynchronous: every commit is an update, and its worker goes on at once.
     """
 
-    quorum: int = 1  # commits folded into one update: 1 asynchronous, `ALL` a barrier, between them K of n
-    groups: int | None = None  # split the workers into that many groups of neighbours; a quorum is of one group
+    quorum: int = 1  # the commits per update: 1 is asynchronous, `ALL` a barrier, and others are K of n
+    groups: int | None = None  # split the workers into this many groups of consecutive ranks, each with its quorum
     period: int = 1  # every `period`-th update moves the center; the others only change the rule's state
     max_staleness: int | None = None  # drop commits if the center moved more often since their worker's pull
     bound: int | None = None  # a worker more commits than that ahead of the slowest waits before it continues
@@ -26,7 +26,7 @@ class Synchrony(NamedTuple):
     overlap: int = 0  # local steps that a worker takes between a commit and the adoption of its reply; 0: it waits
     fetch: int = 1  # the server replies to every `fetch`-th commit; after the others a worker continues from θᵏ
     grace: float = 0.0  # seconds on the run's clock in which more commits may join an update that has its quorum
-    rejoins: bool = False  # who comes too late (max_staleness) goes on when the next update is made, not at once
+    rejoins: bool = False  # a worker whose commit was too stale continues at the next update, not at once
 
     @property
     def direct(self) -> bool:

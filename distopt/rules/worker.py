@@ -38,7 +38,7 @@ CommitKind = Literal[
 
 
 class Client(NamedTuple):
-    """For whom a worker takes a window, where clients are sampled or weighted."""
+    """The client whose data a worker trains on, if clients are sampled or weighted."""
 
     number: Any  # int32, shape ()
     share: Any  # pₖ, its weight; those of all clients add up to 1; float32, shape ()
@@ -49,29 +49,29 @@ class Seat(NamedTuple):
     """The parameters and the stored states with which a sampled client starts its window."""
 
     params: Params
-    local: Any  # the state of the local method; None if it is not kept
+    local: Any  # the state of the inner optimizer; None if it is not kept
     rule: State
 
 
 class Window(NamedTuple):
-    """What a worker did since it last adopted a reply."""
+    """The local steps that a worker has taken since it last adopted a reply."""
 
-    start: Params  # θᵏ when the window opened
-    end: Params  # θᵏ now
-    steps: jax.Array  # λ, local steps really taken; int32, shape ()
-    gradient: Params | None = None  # Σ of the window's mini-batch gradients, if the worker rule asks for it
-    local: Any = None  # θᵏ's state of the local method, if `DistributedOptimizer.local` is set; also in `adopt`
-    key: Any = None  # for random numbers in `commit`; a function of (seed, worker, step)
-    center: Params | None = None  # θ̃ fetched after the last step, if the worker rule pulls before it commits
-    loss: Any = None  # Σ of the window's mini-batch losses, each before its step; shape ()
-    statistics: Mapping[str, jax.Array] | None = None  # of θᵏ's model by name, if commits carry them
-    client: Client | None = None  # if clients are sampled or weighted
-    rate: Any = None  # η, the learning rate of its first step, with the schedule; shape ()
-    number: Any = None  # i = 1, 2, … among the worker's windows, if messages are `periodic`; int32, shape ()
+    start: Params  # the worker's parameters before these steps
+    end: Params  # its parameters after them
+    steps: jax.Array  # the number of steps taken; an int32 scalar
+    gradient: Params | None = None  # the sum of the mini-batch gradients, if `Steps.takes` asks for it
+    local: Any = None  # the inner optimizer's state, if `DistributedOptimizer.local` is set; also in `adopt`
+    key: Any = None  # a JAX random key for `commit`; a function of seed, worker and step
+    center: Params | None = None  # the center, fetched after the last step, with `WorkerRule.pull`
+    loss: Any = None  # the sum of the mini-batch losses, each before its step; a scalar
+    statistics: Mapping[str, jax.Array] | None = None  # the model's running statistics, if commits carry them
+    client: Client | None = None  # the client that trains, if clients are sampled or weighted
+    rate: Any = None  # the learning rate of the first step, with the schedule; a scalar
+    number: Any = None  # the window's number, from 1, if messages are `periodic`; an int32 scalar
 
 
 class Adopted(NamedTuple):
-    """What `adopt` returns in place of the parameters, to replace the state of the local method as well."""
+    """What `adopt` returns in place of the parameters, to replace the state of the inner optimizer as well."""
 
     params: Params
     local: Any  # like `Window.local`
@@ -83,7 +83,7 @@ class Step(NamedTuple):
     params: Params  # θᵏ now
     start: Params  # θᵏ when the window opened
     gradient_at: Callable[[Params], Params]  # from any point to the gradient there, on this step's batch and dropout
-    local: Any  # the state of the local method
+    local: Any  # the state of the inner optimizer
     rate: Any  # η of this step, with the schedule; shape ()
     key: Any  # for random numbers; a function of (seed, worker, step)
 
@@ -111,11 +111,11 @@ class Steps(NamedTuple):
     """What a worker does inside its window."""
 
     takes: Literal["local", "gradients", "both"] = "local"
-    """`local`: steps of the local method. `gradients`: none, θᵏ stays; gradients are summed into `Window.gradient`.
+    """`local`: steps of the inner optimizer. `gradients`: no steps; gradients are summed into `Window.gradient`.
     `both`: steps, and the sum of the gradients along them."""
     until: Until = None  # when the window ends; None: after λ steps
     correct: Callable[[Params, Params, Params, State], Params] | None = None
-    """From g, θ, θᵏ at the start of the window and the rule's state to what the local method gets for g."""
+    """From g, θ, θᵏ at the start of the window and the rule's state to what the inner optimizer gets for g."""
     passes: Pass | None = None  # None: each worker draws from its own shard
     gradient: Callable[[Step, State], Params] | None = None
     """From a step and the rule's state to its gradient g; None: `step.gradient_at(step.params)`.
@@ -142,15 +142,19 @@ class Steps(NamedTuple):
 
 @compat.old_fields
 class WorkerRule(NamedTuple):
-    """The worker's half: what it sends at the end of a window, and how it goes on from the reply."""
+    """The worker's half of an optimizer: what it sends after its local steps, and how it continues from the reply."""
 
     commit: Callable[[Window, State], tuple[Message, State]]
-    adopt: Callable[[Reply, Window, State], tuple[Params, State]]  # or `Adopted` in place of the parameters
-    init: Callable[[Params], State] = _no_state
-    sends: CommitKind | None = None  # what a message is; None: unknown, so nothing else may change messages
-    steps: Steps = Steps()
-    pull: bool = False  # fetch the center before each commit: `Window.center`; staleness counts from there
-    rejoin: Callable[[Params, State], State] = _unchanged  # θ̃ pulled without a commit, state → state
+    """`commit(window, state)` returns the message for the server, and the rule's new state."""
+    adopt: Callable[[Reply, Window, State], tuple[Params, State]]
+    """`adopt(reply, window, state)` returns the worker's next parameters, or an `Adopted`, and the rule's new state."""
+    init: Callable[[Params], State] = _no_state  # `init(params)` returns the rule's first state
+    sends: CommitKind | None = None
+    """The kind of message, such as `delta`, `gradient` or `parameters`; with None it cannot be compressed."""
+    steps: Steps = Steps()  # how the worker takes its local steps
+    pull: bool = False  # fetch the center into `Window.center` before each commit; staleness counts from there
+    rejoin: Callable[[Params, State], State] = _unchanged
+    """`rejoin(center, state)` returns the state of a worker that pulls without a commit, as after a failure."""
 
     @property
     def conserves(self) -> bool:

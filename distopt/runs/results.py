@@ -153,7 +153,7 @@ class Run:
 
     @property
     def evaluated(self) -> str:
-        """What was evaluated and kept, in words that follow `the`; see `DistributedOptimizer.evaluated`."""
+        """The name of what was evaluated and saved, such as "center"; see `DistributedOptimizer.evaluated`."""
         told = self.info.get("evaluated")
         return str(told) if told else "ensemble" if "best_member_loss" in self.columns else "center"
 

@@ -26,7 +26,8 @@ def buffered(
 ) -> DistributedOptimizer:
     """Collect K local updates, then add their mean; no worker waits: each goes on from the present center.
 
-        B ← B + w(τ) Δθᵏ;      at the K-th commit:   θ̃ ← θ̃ + η B / K,   B ← 0
+        B ← B + w(τ) Δθᵏ
+        at the K-th commit:   θ̃ ← θ̃ + η B / K,   B ← 0
 
     τ counts moves of the center since the worker's last reply. When training ends, the commits in the buffer are added
     with the same weight η / K each. A refused commit takes a place in the buffer and adds nothing.

@@ -90,7 +90,8 @@ def staleness_weighted(weight: Callable[[jax.Array, jax.Array], jax.Array]) -> S
 def elastic(rho: float, elastic_learning_rate: float) -> tuple[WorkerRule, ServerRule]:
     """Build the two halves of an atomic elastic exchange, shared by EASGD, AEASGD and EAMSGD.
 
-        Eᵏ = α (θᵏ − θ̃),   θ̃ ← θ̃ + Σₖ Eᵏ,   θᵏ ← θᵏ − Eᵏ,   α = `elastic_learning_rate` · `rho`
+        Eᵏ = α (θᵏ − θ̃),   θ̃ ← θ̃ + Σₖ Eᵏ,   θᵏ ← θᵏ − Eᵏ
+        α = `elastic_learning_rate` · `rho`
 
     The worker sends θᵏ. The server computes Eᵏ from its present center and replies with it, so that workers in separate
     updates never use the same center. θ̃ + Σₖ θᵏ changes only by gradients.

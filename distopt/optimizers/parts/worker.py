@@ -54,6 +54,10 @@ def zeros(params: Params) -> State:
 
 
 DELTA = WorkerRule(commit_delta, adopt_center, sends="delta")
+"""The worker rule that sends the change of its parameters, as in DiLoCo, and continues from the center."""
 MEAN_DELTA = WorkerRule(commit_mean_delta, adopt_center, sends="delta")
+"""The worker rule that sends the change of its parameters divided by the number of local steps, as in AGN."""
 GRADIENT = WorkerRule(commit_gradient, adopt_center, sends="gradient", steps=Steps("gradients"))
+"""The worker rule that takes no local steps and sends its mean gradient, as in synchronous SGD."""
 PARAMETERS = WorkerRule(commit_params, adopt_center, sends="parameters")
+"""The worker rule that sends its parameters, as in local SGD."""

@@ -1,0 +1,173 @@
+"""A page for each optimizer, and their index.
+
+The docstring of an optimizer's module has a summary, the update rule, and then the sections `Family:`, `Use:` and, if
+they apply, `Source:` and `Differences:`. The `Args:` of its factory say what its settings mean.
+"""
+
+import ast
+import re
+from collections.abc import Iterator, Sequence
+from typing import NamedTuple
+
+from distopt.schema.choices import aliases, descriptions, read_presets
+from scripts import evidence
+from scripts.references.config_files import read_config_file, render_search_space
+from scripts.references.markdown import capitalize, escape, join_code, render_docstring, render_table, split_items
+from scripts.references.source import find_definition, parse_module
+
+
+class Family(NamedTuple):
+    """A section of the index."""
+
+    description: str
+    example: str = ""  # overrides of the command on its methods' pages
+
+
+FAMILIES = {
+    "synchronous": Family("Workers send gradients and wait for each other. The server takes the steps."),
+    "local steps": Family("Workers take several steps of their own between two synchronous exchanges.", "cluster=wan"),
+    "federated": Family(
+        "Rounds of local steps, designed for [clients with non-IID data](../federated.md).",
+        "dataset.partition=dirichlet",
+    ),
+    "asynchronous": Family("The server applies each commit as it arrives.", "cluster=stragglers"),
+    "staleness-aware": Family("Asynchronous methods that damp, correct or drop stale commits.", "cluster=stragglers"),
+    "buffered": Family("The server collects several commits for each step, but no worker waits.", "cluster=stragglers"),
+    "asynchronous on non-IID data": Family(
+        "These remove [the bias towards the data of fast workers](../federated.md#non-iid-data).",
+        "dataset.partition=dirichlet",
+    ),
+    "decentralized": Family("There is no server: workers [gossip with their neighbours](../decentralized.md)."),
+    "hierarchical": Family("Each region has [a server](../decentralized.md), below a global one.", "cluster=regions"),
+    "baselines": Family("No worker learns from another."),
+}
+INTRODUCTION = f"""\
+Each has a page with its use, equations, settings and paper. [Concepts](../concepts.md) explains center, window,
+commit and staleness, and [Choosing an optimizer](../choosing.md) translates common names such as DDP.
+
+The last column is the strongest evidence that a method is the published one. Tests of *its equations* find
+mistakes in the code, but not a misreading of the paper. A *published result* may also have been missed:
+[the reproductions]({evidence.PAGE}) show both values."""
+NOTATION = """\
+## Notation
+
+| symbol | meaning |
+|---|---|
+| θ̃ | the center, which is the global model |
+| θᵏ, Δθᵏ | the parameters of worker k, and their change during a window |
+| n, nₖ | the number of workers, and of worker k's samples |
+| λ | the window: the number of local steps between two commits |
+| τ | a commit's staleness: the number of updates since its worker pulled the center |
+| L, fᵏ, g | the loss, the loss on worker k's data, and a mini-batch gradient |
+| U(θ, g) | a step of the inner optimizer, which is −η g for plain SGD |
+| η, ηₛ | the learning rates of the inner optimizer and of the server |
+| W | the mixing matrix of a gossip topology |
+| h | in stability bounds, the curvature of a quadratic loss |
+| ⊙ | the elementwise product |
+
+*Hermans 2017*, or *the thesis*, is [J. Hermans's thesis](../../README.md#citing), and dist-keras is its library."""
+LEGEND = """\
+θ̃ is the center (the global model), and θᵏ are the parameters of worker k. See the
+[notation](../optimizers.md#notation) for the other symbols."""
+
+
+class Method(NamedTuple):
+    """An optimizer, as its module's docstring describes it."""
+
+    name: str
+    summary: str
+    rule: str
+    family: str
+    use: str
+    source: str = ""
+    differences: str = ""
+
+
+def read_methods() -> list[Method]:
+    """Return all packaged optimizers."""
+    trees = {name: parse_module(f"distopt.optimizers.{name}")[0] for name in descriptions("optimizer")}
+    return [parse_method(name, ast.get_docstring(tree) or "") for name, tree in trees.items()]
+
+
+def parse_method(name: str, docstring: str) -> Method:
+    """Split a docstring into its sections; raise ValueError if the method could not be listed."""
+    start, *parts = re.split(r"^(Family|Use|Source|Differences): ", docstring, flags=re.MULTILINE)
+    sections = {title.lower(): text.strip() for title, text in zip(parts[::2], parts[1::2], strict=True)}
+    family = sections.pop("family", "").removesuffix(".")
+    if family not in FAMILIES or "use" not in sections:
+        raise ValueError(f"the docstring of {name} needs `Use:`, and `Family:` with one of: {', '.join(FAMILIES)}")
+    summary, _, rule = start.rstrip().partition("\n\n")
+    return Method(name, summary, rule, family, **sections)
+
+
+def render_index(methods: Sequence[Method]) -> Iterator[str]:
+    """Yield the blocks of the index."""
+    yield from ("# Optimizer reference", f"distopt has {len(methods)} methods.\n{INTRODUCTION}")
+    for title, family in FAMILIES.items():
+        rows = [_list_cells(method.name) for method in methods if method.family == title]
+        yield from (f"## {capitalize(title)}", family.description)
+        yield render_table(("`optimizer=`", "method", "checked against"), rows)
+    yield from (NOTATION, "## Compression and aggregation")
+    yield "Compressors and aggregation rules that are not listed here were checked against their equations only."
+    rows = [(f"`{setting}`", check, differences) for setting, check, differences in evidence.PARTS]
+    yield render_table(("setting", "checked against", "differences from the authors' code"), rows)
+
+
+def _list_cells(name: str) -> tuple[str, str, str]:
+    return f"[`{name}`](optimizers/{name}.md)", escape(descriptions("optimizer")[name]), evidence.find_level(name) or ""
+
+
+def render_page(method: Method) -> Iterator[str]:
+    """Yield the blocks of a method's page."""
+    for block in _render_sections(method):
+        yield block if block.startswith("```") else _link_methods(block, method.name)
+
+
+def _render_sections(method: Method) -> Iterator[str]:
+    title = re.split("[,:]", descriptions("optimizer")[method.name])[0]
+    command = f"distopt run launcher=sim optimizer={method.name} {FAMILIES[method.family].example}"
+    yield from (f"# {capitalize(title)}", escape(method.summary), f"**What it is for.** {escape(method.use)}")
+    yield f"```\n{command.strip()}\n```"
+    family = f"Family: [{method.family}](../optimizers.md#{method.family.lower().replace(' ', '-')})."
+    other_names = ", ".join(aliases("optimizer")[method.name])
+    yield f"{family} Aliases: {other_names}." if other_names else family
+    yield from ("## Update rule", LEGEND, *render_docstring(method.rule))
+    yield from ("## Settings", *_render_settings(method.name))
+    if method.source:
+        yield from ("## Source", _link_papers(escape(method.source)))
+    yield "## Differences from the paper and other code"
+    yield _link_papers(escape(capitalize(method.differences))) or "None is known."
+    yield "## How it was checked"
+    yield evidence.describe_evidence(method.name).replace("](", "](../")  # its links are relative to the index
+
+
+def _render_settings(name: str) -> Iterator[str]:
+    file = read_config_file(f"optimizer/{name}")
+    arguments = find_definition(f"distopt.optimizers.{name}", name).docstring.partition("Args:\n")[2]
+    meanings = {"window": "λ, the mini-batches per commit"}
+    for item in split_items(arguments.partition("\n\n")[0]):
+        key, _, meaning = item.partition(": ")
+        meanings[key] = escape(meaning.removesuffix(".").replace("None", "null").replace("False", "false"))
+    rows = []
+    for setting in file.settings:
+        key, default, notes = setting.cells
+        texts = (meanings[setting.key], notes) if setting.key in meanings else (notes, "")
+        rows.append((key, default, *texts))
+    yield "Override a setting as in `optimizer.window=20`."
+    yield render_table(("key", "default", "meaning", "notes"), rows)
+    plain = read_presets("sequential")
+    if presets := [f"{key}={value}" for key, value in read_presets(name).items() if value != plain.get(key)]:
+        overrides = [re.sub(r"^/(\w+)@", r"\1@optimizer.", preset) for preset in presets]  # a group within the method
+        yield f"It also selects {join_code(overrides)}."
+    yield from render_search_space(file, "optimizer.")
+
+
+def _link_papers(text: str) -> str:
+    text = re.sub(r"\((https://([^/]+)[^)]*)\)", r"([\2](\1))", text)
+    return re.sub(r"arXiv:(\d+\.\d+)", r"[\g<0>](https://arxiv.org/abs/\1)", text)
+
+
+def _link_methods(text: str, own_name: str) -> str:
+    """Link the names of other optimizers to their pages, except in a table's first column, which has keys."""
+    others = "|".join(name for name in descriptions("optimizer") if name != own_name)
+    return re.sub(rf"(?<!^\| )`({others})`", r"[`\1`](\1.md)", text, flags=re.MULTILINE)

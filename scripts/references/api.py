@@ -3,10 +3,9 @@
 import ast
 from collections.abc import Iterator
 
-from scripts.references.markdown import capitalize, escape, render_docstring
+from scripts.references.markdown import CODE_WIDTH, capitalize, escape, render_docstring
 from scripts.references.source import Definition, find_definition, list_public_names, read_string_after
 
-WIDTH = 80  # characters of code that fit the site's column
 INTRODUCTION = """\
 # Python API
 
@@ -106,7 +105,9 @@ def _format_signature(function: ast.FunctionDef) -> str:
         parameters.append(f"**{ast.unparse(arguments.kwarg)}")
     start, end = f"def {function.name}(", f") -> {ast.unparse(function.returns)}" if function.returns else ")"
     line = start + ", ".join(parameters) + end
-    return line if len(line) <= WIDTH else "\n".join([start, *(f"    {parameter}," for parameter in parameters), end])
+    return (
+        line if len(line) <= CODE_WIDTH else "\n".join([start, *(f"    {parameter}," for parameter in parameters), end])
+    )
 
 
 def _format_parameter(parameter: ast.AST, default: ast.expr | None) -> str:

@@ -4,6 +4,8 @@ import re
 from collections.abc import Iterable, Iterator, Sequence
 from textwrap import dedent
 
+CODE_WIDTH = 80  # characters that fit the site's column
+
 
 def render_docstring(docstring: str) -> Iterator[str]:
     """Yield the blocks of a docstring: indented ones are code or equations, and sections such as `Args:` lists."""

@@ -6,13 +6,22 @@ they apply, `Source:` and `Differences:`. The `Args:` of its factory say what it
 
 import ast
 import re
+import textwrap
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
 from distopt.schema.choices import aliases, descriptions, read_presets
 from scripts import evidence
 from scripts.references.config_files import read_config_file, render_search_space
-from scripts.references.markdown import capitalize, escape, join_code, render_docstring, render_table, split_items
+from scripts.references.markdown import (
+    CODE_WIDTH,
+    capitalize,
+    escape,
+    join_code,
+    render_docstring,
+    render_table,
+    split_items,
+)
 from scripts.references.source import find_definition, parse_module
 
 
@@ -23,19 +32,20 @@ class Family(NamedTuple):
     example: str = ""  # overrides of the command on its methods' pages
 
 
+STRAGGLERS = "cluster=stragglers budget=shared"
 FAMILIES = {
     "synchronous": Family("Workers send gradients and wait for each other. The server takes the steps."),
     "local steps": Family("Workers take several steps of their own between two synchronous exchanges.", "cluster=wan"),
     "federated": Family(
         "Rounds of local steps, designed for [clients with non-IID data](../federated.md).",
-        "dataset.partition=dirichlet",
+        "dataset.partition=dirichlet clients.weighting=samples budget=shared",
     ),
-    "asynchronous": Family("The server applies each commit as it arrives.", "cluster=stragglers"),
-    "staleness-aware": Family("Asynchronous methods that damp, correct or drop stale commits.", "cluster=stragglers"),
-    "buffered": Family("The server collects several commits for each step, but no worker waits.", "cluster=stragglers"),
+    "asynchronous": Family("The server applies each commit as it arrives.", STRAGGLERS),
+    "staleness-aware": Family("Asynchronous methods that damp, correct or drop stale commits.", STRAGGLERS),
+    "buffered": Family("The server collects several commits for each step, but no worker waits.", STRAGGLERS),
     "asynchronous on non-IID data": Family(
         "These remove [the bias towards the data of fast workers](../federated.md#non-iid-data).",
-        "dataset.partition=dirichlet",
+        "dataset.partition=dirichlet epochs=null stop.updates=1000",
     ),
     "decentralized": Family("There is no server: workers [gossip with their neighbours](../decentralized.md)."),
     "hierarchical": Family("Each region has [a server](../decentralized.md), below a global one.", "cluster=regions"),
@@ -126,8 +136,9 @@ def render_page(method: Method) -> Iterator[str]:
 def _render_sections(method: Method) -> Iterator[str]:
     title = re.split("[,:]", descriptions("optimizer")[method.name])[0]
     command = f"distopt run launcher=sim optimizer={method.name} {FAMILIES[method.family].example}"
+    lines = textwrap.wrap(command, CODE_WIDTH)
     yield from (f"# {capitalize(title)}", escape(method.summary), f"**What it is for.** {escape(method.use)}")
-    yield f"```\n{command.strip()}\n```"
+    yield "\n".join(["```", " \\\n    ".join(lines), "```"])
     family = f"Family: [{method.family}](../optimizers.md#{method.family.lower().replace(' ', '-')})."
     other_names = ", ".join(aliases("optimizer")[method.name])
     yield f"{family} Aliases: {other_names}." if other_names else family

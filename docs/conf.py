@@ -1,6 +1,7 @@
 """Sphinx settings. The source folder is the repository, so relative links work as they do on a git host."""
 
 import re
+from typing import Any
 
 from sphinx.application import Sphinx
 
@@ -11,10 +12,6 @@ highlight_language = "text"
 html_theme = "furo"
 html_title = "distopt"
 html_show_copyright = False
-# The theme's default on Linux, Liberation Mono, draws the tilde of θ̃ beside the letter.
-html_theme_options = {
-    "light_css_variables": {"font-stack--monospace": "'DejaVu Sans Mono', Menlo, Consolas, monospace"}
-}
 root_doc = "docs/index"
 include_patterns = ["docs/*.md", "docs/reference/**.md", "docs/tutorials/*.md"]
 include_patterns += ["README.md", "CHANGELOG.md", "CONTRIBUTING.md"]
@@ -36,6 +33,16 @@ def _navigation(app: Sphinx, name: str, source: list[str]) -> None:
         source[0] = f"---\norphan: true\n---\n{source[0]}"
 
 
+def _place_accents(app: Sphinx, name: str, template: str, context: dict[str, Any], doctree: object) -> None:
+    """Set letters such as θ̃ in the text's font, because monospace fonts on Linux draw the accent beside them."""
+    if "body" in context:
+        accented = r"\w[\u0300-\u036f](?![^<]*>)"  # outside tags
+        context["body"] = re.sub(
+            accented, r'<span style="font-family: var(--font-stack)">\g<0></span>', context["body"]
+        )
+
+
 def setup(app: Sphinx) -> None:
-    """Register the hook."""
+    """Register the hooks."""
     app.connect("source-read", _navigation)
+    app.connect("html-page-context", _place_accents)

@@ -1,6 +1,5 @@
 """A worker's windows against plain Python loops, and what its random numbers depend on."""
 
-from collections import OrderedDict
 from typing import Any
 
 import jax
@@ -8,10 +7,8 @@ import numpy as np
 import optax
 import pytest
 
-from distopt.training.plan import program_cache
 from distopt.training.plan.experiment import Experiment
 from distopt.training.plan.shapes import shapes
-from distopt.training.worker import worker
 from distopt.training.worker.batches import Batches, Itinerary
 from distopt.training.worker.state import FinishedWindow, LocalState
 from distopt.training.worker.worker_programs import Replica
@@ -42,10 +39,7 @@ def identical(a: Any, b: Any) -> bool:
     return all(jax.tree.leaves(jax.tree.map(lambda x, y: np.array_equal(x, y), a, b)))
 
 
-@pytest.mark.parametrize("counts", [False, True], ids=["as on a CPU", "as on a GPU"])
-def test_a_window_is_a_loop_of_optax_steps(monkeypatch: pytest.MonkeyPatch, counts: bool) -> None:
-    monkeypatch.setattr(worker, "prefers_fixed_loops", lambda: counts)
-    monkeypatch.setattr(program_cache, "_programs", OrderedDict())
+def test_a_window_is_a_loop_of_optax_steps() -> None:
     it = small()
     replica, batches = Replica(it), Itinerary(it, 1).next()
     flight = fly(replica, batches)

@@ -74,7 +74,7 @@ class ProgramSizes(NamedTuple):
 
     @property
     def shares_programs(self) -> bool:
-        """Whether few programs matter more than fast ones. A GPU would compute the unread batches too."""
+        """Whether few programs matter more than fast ones. Those few have no batches, which a GPU needs."""
         return bool(self.config["launcher"].get("share_programs")) and jax.default_backend() == "cpu"
 
     @property

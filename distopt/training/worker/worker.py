@@ -3,7 +3,6 @@
 Everything random is a function of (seed, worker, step): batches come from the sampler, keys are folded from the three.
 """
 
-from functools import partial
 from typing import Any, NamedTuple
 
 import jax
@@ -26,11 +25,6 @@ from distopt.training.worker.batches import Batches, portion_indices
 from distopt.training.worker.devices import make_value_and_grad
 from distopt.training.worker.mislabeling import mislabeled
 from distopt.training.worker.state import FinishedWindow, OpenWindow, WorkerState
-
-
-def prefers_fixed_loops() -> bool:
-    """Return whether loops are to have a fixed number of rounds: else a GPU asks the host before each of them."""
-    return jax.default_backend() != "cpu"
 
 
 class Resident(NamedTuple):
@@ -167,13 +161,8 @@ class Worker:
             left = progress.steps < batches.steps
             return left if progress.ended is None else left & ~progress.ended
 
-        def take_step_if_left(_: Any, progress: OpenWindow) -> OpenWindow:
-            return jax.tree.map(partial(jnp.where, has_steps_left(progress)), take_step(progress), progress)
-
         if whole and takes == "gradients" and len(indices) == 1:  # a loop would add the one gradient to zeros
             return take_step(progress)
-        if whole and until is None and prefers_fixed_loops() and not self._model.eager:
-            return jax.lax.fori_loop(0, len(indices), take_step_if_left, progress)  # only a last window is shorter
         return jax.lax.while_loop(has_steps_left, take_step, progress)
 
     def adopt_in_window(

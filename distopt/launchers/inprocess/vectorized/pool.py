@@ -63,6 +63,17 @@ def chunks(items: list[Any], most: int) -> Iterator[tuple[list[Any], int]]:
         items = items[size:]
 
 
+def split_exactly(queues: Sequence[list[Any]], most: int) -> Iterator[tuple[list[Any], int]]:
+    """Split the queues of some devices into batches without padding, and return each with its size on a device.
+
+    That is `most` or a power of two. A device whose queue is shorter sits the batch out.
+    """
+    while longest := max(map(len, queues)):
+        size = most if longest >= most else 2 ** (longest.bit_length() - 1)
+        yield [item for queue in queues if len(queue) >= size for item in queue[:size]], size
+        queues = [queue[size:] if len(queue) >= size else queue for queue in queues]
+
+
 class Recorded(NamedTuple):
     """What is recorded of a stretch of a run's turns; it may not be computed yet."""
 
@@ -131,7 +142,7 @@ class Pool:
         self._step_numbers = joined(tuple(numbers.of(experiment.source, names).values for experiment in experiments))
         self._flights: list[Request] = []
         # Whether windows of other lengths are computed together: where every worker has another one.
-        self._varied = isinstance(experiments[0].method.optimizer.worker.steps.until, WhenFree)
+        self._varied = on_devices.pads_batches and isinstance(self._rules.worker.steps.until, WhenFree)
         self._stretches = Stretches(experiments)
         self._served: dict[int, Recorded] = {}
         self._keys = jnp.stack([replica.step_key for replica in replicas])
@@ -265,6 +276,12 @@ class Pool:
         queues: list[list[Request]] = [[] for _ in range(self._devices.count)]
         for flight in flights:
             queues[flight[0] // self._devices.each].append(flight)
+        return self._split_queues(queues)
+
+    def _split_queues(self, queues: Sequence[list[Any]]) -> Iterator[tuple[list[Any], int]]:
+        if not self._devices.pads_batches:
+            yield from split_exactly(queues, min(self._most, self._devices.each))
+            return
         first = 0
         for _, size in chunks(max(queues, key=len), self._most):
             yield [flight for queue in queues for flight in queue[first : first + size]], size
@@ -306,7 +323,7 @@ class Pool:
         runs, data, numbers = len(self._replicas), self._data, self._numbers
         initial = [[each] * runs for each in experiment.problem.model.initial]
         fleet, central = jax.eval_shape(self._programs.begin.jitted, numbers, *initial)
-        _, w = next(chunks([None] * runs * self._workers, self._most))
+        _, w = next(self._split_queues([[None] * runs * self._workers]))
         one = Itinerary(experiment, 0).next()
         batches: Batches = jax.tree.map(lambda leaf: jax.ShapeDtypeStruct((w, *leaf.shape), leaf.dtype), one)
         batches, rows = batches._replace(steps=jax.ShapeDtypeStruct((w,) * self._varied, np.int32)), batches.worker

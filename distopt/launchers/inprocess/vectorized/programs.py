@@ -44,6 +44,7 @@ class LocalSteps:
 
     def __init__(self, experiment: Experiment, names: tuple[str, ...], devices: OneDevice) -> None:
         self._experiment, self._names, self._devices = experiment.without_samples, names, devices
+        self._may_sit_out = devices.count > 1 and not devices.pads_batches  # a device may get no window of a batch
         self.take = Program(devices.by_rows(self._take, 1, 2, 3))
 
     def _take(
@@ -65,6 +66,8 @@ class LocalSteps:
             keys: one per run.
             data: the training samples.
         """
+        if self._may_sit_out:
+            batches = batches._replace(steps=jnp.where(rows[0] < self._devices.rows, batches.steps, 0))
         run = rows // self._experiment.workers
         return self.windows(numbers[run], _rows(position, self._devices.own(rows)), batches, keys[run], data)
 
@@ -87,7 +90,7 @@ class LocalSteps:
     ) -> OpenWindow:
         worker = Worker(self._experiment.with_numbers(self._names, numbers))
         opened = worker.open_window(start.params, start.local, start.model)
-        return worker.take_steps(opened, start.params, start.rule, batches, key, data, whole=True)
+        return worker.take_steps(opened, start.params, start.rule, batches, key, data, whole=not self._may_sit_out)
 
 
 class Programs:

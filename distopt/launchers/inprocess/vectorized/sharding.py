@@ -28,6 +28,8 @@ class OneDevice:
     def __init__(self, rows: int) -> None:
         self.rows = rows
         self.each = -(-rows // self.count)  # rows on a device
+        # A CPU batches only cheap windows, whose padding costs less than programs of more sizes. A GPU batches any.
+        self.pads_batches = jax.default_backend() == "cpu"
 
     def own(self, rows: jax.Array) -> jax.Array:
         """Return the places of some rows on their device, in a function of `by_rows`."""

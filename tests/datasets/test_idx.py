@@ -4,9 +4,11 @@ import gzip
 import hashlib
 import io
 import urllib.error
+import urllib.request
 from collections.abc import Callable
 from functools import partial
 from pathlib import Path
+from urllib.response import addinfourl
 
 import numpy as np
 import pytest
@@ -153,11 +155,12 @@ def serve(monkeypatch: pytest.MonkeyPatch, pages: dict[str, bytes]) -> list[str]
     """Puts pages on the network and returns the list of addresses asked for."""
     asked = []
 
-    def answer(url: str, timeout: float) -> io.BytesIO:
+    def answer(request: urllib.request.Request, timeout: float) -> addinfourl:
+        url = request.full_url
         asked.append(url)
         if url not in pages:
             raise urllib.error.URLError("gone")
-        return io.BytesIO(pages[url])
+        return addinfourl(io.BytesIO(pages[url]), {}, url, 200)
 
     monkeypatch.setattr("urllib.request.urlopen", answer)
     return asked

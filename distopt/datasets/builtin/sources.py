@@ -1,20 +1,15 @@
 """Where the well-known data sets are found, or downloaded from."""
 
-import hashlib
 import os
-import tempfile
-import urllib.request
 from collections.abc import Callable, Mapping
-from http.client import HTTPException
 from pathlib import Path
 from typing import Any, NamedTuple, TypeVar
-from urllib.parse import urlsplit
 
+from distopt.datasets.builtin.downloads import download_file
 from distopt.errors import DataError
 from distopt.system.files.folders import cache
 
 Found = TypeVar("Found")
-TIMEOUT = 20  # seconds without data before the next mirror is tried
 
 
 class Source(NamedTuple):
@@ -59,8 +54,8 @@ SOURCES = {
     "cifar10": Source(
         {"cifar-10-binary.tar.gz": "c4a38c50a1bc5f3a1c5537f2155ab9d68f9f25eb1ed8d9ddda3db29a59bca1dd"},
         (
-            "https://www.cs.toronto.edu/~kriz/",
             "https://storage.googleapis.com/s4tf-hosted-binaries/datasets/CIFAR10/",
+            "https://www.cs.toronto.edu/~kriz/",  # often very slow
         ),
     ),
     "austen": Source(
@@ -129,28 +124,9 @@ def download(name: str) -> None:
     source = SOURCES[name]
     for file, digest in source.files.items():
         target = cache(name) / file
-        failures: list[str] = []
-        while not target.exists():
-            if len(failures) == len(source.mirrors):
-                reasons = "; ".join(failures)
-                raise DataError(f"dataset.name={name}: download failed ({reasons})\n{_missing(name, None)}")
-            url = source.mirrors[len(failures)] + file
-            try:
-                _fetch(url, digest, target)
-            except (OSError, HTTPException, DataError) as error:
-                failures.append(f"{urlsplit(url).netloc}: {error}")
-
-
-def _fetch(url: str, digest: str, target: Path) -> None:
-    """Copy a file from the network; it appears under its name only when its SHA-256 is right."""
-    target.parent.mkdir(parents=True, exist_ok=True)
-    checksum = hashlib.sha256()
-    with tempfile.TemporaryDirectory(dir=target.parent) as folder:
-        partial = Path(folder) / target.name
-        with urllib.request.urlopen(url, timeout=TIMEOUT) as response, partial.open("wb") as file:
-            while block := response.read(1 << 20):
-                checksum.update(block)
-                file.write(block)
-        if checksum.hexdigest() != digest:
-            raise DataError(f"wrong SHA-256 {checksum.hexdigest()}")
-        os.replace(partial, target)
+        if target.exists():
+            continue
+        try:
+            download_file([mirror + file for mirror in source.mirrors], digest, target)
+        except DataError as error:
+            raise DataError(f"dataset.name={name}: {error}\n{_missing(name, None)}") from None

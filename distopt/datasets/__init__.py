@@ -1,7 +1,7 @@
 """Data sets by name: samples in memory, divided among the workers and drawn in a fixed order."""
 
 import os
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Collection, Mapping
 from functools import partial
 from importlib import import_module
 from pathlib import Path
@@ -25,6 +25,7 @@ def load(
     tokenizer: Preprocessor | None = None,
     source: Source | None = None,
     release: str = RELEASE,
+    on_disk: Collection[str] | None = None,
 ) -> Dataset | None:
     """Return the data set of the configuration group `dataset`; None for `none`.
 
@@ -33,13 +34,14 @@ def load(
         tokenizer: of a pretrained model, or its image processor; text becomes its tokens instead of bytes.
         source: the preprocessing of a trained model, which is applied instead of one fitted to these data.
         release: of the run, which readers find among their settings; see `distopt.compat.corrections`.
+        on_disk: the keys, such as `file`, whose tables stay on disk; None: those too large for this machine.
 
     Raises:
         DataError: invalid settings, or a file that is missing or damaged.
     """
     if problems := check_settings(settings, tokenized=tokenizer is not None):
         raise DataError(problems)
-    module, settings = LOADERS[settings["name"]], {**settings, "release": release}
+    module, settings = LOADERS[settings["name"]], {**settings, "release": release, "on_disk": on_disk}
     if tokenizer:
         settings, module = reading_with(settings, tokenizer), "language.texts" if module == "tables" else module
     settings = {**settings, SOURCE: source} if source else settings

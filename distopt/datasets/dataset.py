@@ -50,6 +50,7 @@ class Dataset(NamedTuple):
     on_demand: bool = False  # whether samples are decoded or computed whenever they are read
     augmented: bool = False  # whether training samples are random, see `distopt.datasets.mapped.DRAW`
     collate: Any = None  # makes the user's batches, where samples are only their numbers; see `objects.collated`
+    origin: Any = None  # how samples that stay in files were read; see `copies`
 
     def encoded(self, **parts: Any) -> "Dataset":
         """Return the data set with more parts of its encoding."""

@@ -1,7 +1,7 @@
 """Arrays that stay in their files: what is asked for is read, by rows, and nothing else.
 
 They have the shape and type of an array, and are indexed by a slice or by an array of rows, which gives a NumPy array.
-Between processes they travel as the name of their file.
+Between processes they travel as the name of their file; `copies` serves nodes that do not see that file.
 """
 
 import os
@@ -88,6 +88,14 @@ class Mapped(Lazy):
     def _map(self) -> np.ndarray:
         return np.memmap(self.path, self.dtype, "r", self.offset, self.shape)
 
+    @property
+    def is_unchanged(self) -> bool:
+        """Whether this process sees the file as it was when the array was made."""
+        try:
+            return _state(self.path) == self._found
+        except OSError:
+            return False
+
     def __getitem__(self, rows: Any) -> np.ndarray:
         try:
             same = _state(self.path) == self._found
@@ -143,6 +151,17 @@ class Scaled(Lazy):
 
     def __getitem__(self, rows: Any) -> np.ndarray:
         return ((self._array[rows] - self._mean) / self._spread).astype(self.dtype)
+
+
+def list_mapped(arrays: Any) -> list[Mapped]:
+    """Return the files behind an array, or behind nested sequences of arrays."""
+    if isinstance(arrays, Mapped):
+        return [arrays]
+    if isinstance(arrays, Lazy):
+        return list_mapped(list(vars(arrays).values()))
+    if isinstance(arrays, list | tuple):
+        return [mapped for part in arrays for mapped in list_mapped(part)]
+    return []
 
 
 def extent(array: Rowed) -> tuple[np.ndarray, np.ndarray]:

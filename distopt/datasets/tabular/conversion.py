@@ -41,6 +41,8 @@ class Columns(NamedTuple):
 
 def large(settings: Mapping[str, Any], key: str) -> bool:
     """Return whether the table that a setting names needs too much memory; of what cannot be read, False."""
+    if (on_disk := settings.get("on_disk")) is not None:
+        return key in on_disk
     most = SHARE * memory.free()
 
     def needed(path: Path) -> int:

@@ -13,6 +13,7 @@ from typing import NamedTuple
 import jax
 import numpy as np
 
+from distopt.datasets.copies import localize_samples
 from distopt.launchers.ray.control.client import Client, ClientParts
 from distopt.launchers.ray.memory import count_device_bytes
 from distopt.launchers.ray.protocol import DeviceReport, EvaluatorApi, Snapshot, WorkerApi, WorkerSetup
@@ -61,7 +62,8 @@ class EvaluatorService(Service):
         setup = self._setup
         self._team.join(setup.config)
         devices.choose_default(setup.config)
-        experiment = building.build(setup.config, setup.dataset.fetch(), setup.weights.fetch(), setup.converted.fetch())
+        dataset = localize_samples(setup.dataset.fetch())
+        experiment = building.build(setup.config, dataset, setup.weights.fetch(), setup.converted.fetch())
         devices.claim(experiment, self._team.size)
         device_warnings = module_device.place(setup.config, experiment.problem.model)
         placement = self._team.open_devices(experiment, self._measure_center)

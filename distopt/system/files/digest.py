@@ -75,7 +75,7 @@ def _of_file(path: Path) -> str:
     return _hashed(path.absolute(), told.st_ino, told.st_size, told.st_mtime_ns)
 
 
-@lru_cache(maxsize=256)
+@lru_cache(maxsize=4096)  # a corpus may have a thousand shards
 def _hashed(path: Path, *changes: int) -> str:
     """Hash a file; once in a process unless it changes."""
     del changes

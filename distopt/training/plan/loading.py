@@ -4,12 +4,14 @@ import json
 from collections.abc import Callable, Hashable, Iterator, Mapping
 from contextlib import contextmanager, suppress
 from contextvars import ContextVar
+from functools import partial
 from pathlib import Path
 from typing import Any, TypeVar
 
 from distopt import datasets
 from distopt.compat import corrections
 from distopt.datasets import Dataset
+from distopt.datasets.copies import note_origin
 from distopt.datasets.encoding import Encoding
 from distopt.datasets.inherited import Source, differences
 from distopt.datasets.pretrained import Preprocessor, preprocessor
@@ -105,8 +107,21 @@ def require_preprocessing(data: Dataset, teacher: str) -> None:
 
 
 def _load(config: Mapping[str, Any]) -> Dataset | None:
-    data = datasets.load(_as_recorded(config), tokenizer(config), _source(config), config["release"])
-    return data and datasets.divided(data, config["held_out"])
+    settings = _as_recorded(config)
+    read = partial(
+        _read_samples,
+        held_out=config["held_out"],
+        tokenizer=tokenizer(config),
+        source=_source(config),
+        release=config["release"],
+    )
+    data = read(settings)
+    return data and note_origin(data, settings, read)
+
+
+def _read_samples(settings: Mapping[str, Any], held_out: str | None, **options: Any) -> Dataset | None:
+    data = datasets.load(settings, **options)
+    return data and datasets.divided(data, held_out)
 
 
 def _as_recorded(config: Mapping[str, Any]) -> Mapping[str, Any]:

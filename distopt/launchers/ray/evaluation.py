@@ -1,11 +1,13 @@
 """Evaluations of the center on Ray actors, seen from the driver: during training if wanted, the rest after it."""
 
 import time
-from collections.abc import Callable, Generator, Iterator, Sequence
+from collections.abc import Callable, Generator, Sequence
+from contextlib import suppress
 from typing import NamedTuple
 
 from distopt.launchers.ray.control.mode import Mode
 from distopt.launchers.ray.hosts.calls import Stopped, wait_while_alive
+from distopt.launchers.ray.memory import count_storable_snapshots
 from distopt.launchers.ray.protocol import EvaluatorApi, Snapshot
 from distopt.launchers.ray.remote import Pending, wait_for_all
 from distopt.launchers.ray.transport.link import Lost
@@ -21,13 +23,14 @@ ATTEMPTS = 3  # evaluators that may be lost in a row
 class EvaluationJob(NamedTuple):
     """An evaluation under way."""
 
+    actor: EvaluatorApi
     shards: list[Pending[Snapshot]]
     rows: Pending[list[Row]]
     began: float
 
 
 class Evaluation:
-    """Lets actors evaluate the servers' snapshots, one after the other.
+    """Lets actors evaluate the servers' snapshots.
 
     Args:
         mode: whose servers have the snapshots.
@@ -46,7 +49,7 @@ class Evaluation:
         self._mode = mode
         self._create_evaluator = create_evaluator
         self._timeout_s = experiment.config["launcher"]["timeout"]
-        self._job: EvaluationJob | None = None
+        self._jobs: dict[int, EvaluationJob] = {}  # by snapshot, from the first that is not evaluated
         self._losses = 0  # of evaluators in a row
         if checkpoint := experiment.start:
             saved = LoopState.read(checkpoint)
@@ -67,10 +70,11 @@ class Evaluation:
         new_rows: list[Row] = []
         deadline = time.monotonic() + SLICE_S
         while self.evaluator is not None and self.evaluated_snapshots < snapshots and not interrupted():
-            if not (self._poll_job(self.evaluator, deadline) or wait):
+            self._deal_jobs([self.evaluator], snapshots)
+            if not (self._poll_job(deadline) or wait):
                 break
             try:
-                rows = self._complete_job(self.evaluator, interrupted)
+                rows = self._complete_job(interrupted)
             except Stopped:
                 break
             except Lost as error:
@@ -84,48 +88,69 @@ class Evaluation:
         return new_rows
 
     def finish(self, workers: Sequence[EvaluatorApi]) -> Generator[News, None, None]:
-        """Take the last snapshot, and evaluate all that are left on the first actor that can.
+        """Take the last snapshot, and evaluate all that are left, on all actors at once. Rows come in their order.
 
         Raises:
-            Lost: no actor can, not even a new one; or a server is gone.
+            Lost: no actor can evaluate, not even a new one; or a server is gone.
         """
         snapshots = self._mode.close()
-        candidates = self._list_candidates(workers)
-        actor = next(candidates)
+        actors = list(dict.fromkeys(filter(None, [self.evaluator, *workers])))  # a worker may be the evaluator
+        most_jobs = count_storable_snapshots(self._mode.experiment)
+        is_last_resort = False
         while self.evaluated_snapshots < snapshots:
+            if not actors:
+                actors.append(self._renew_evaluator())
+                is_last_resort = True
+            self._deal_jobs(actors[:most_jobs], snapshots)
+            actor = self._jobs[self.evaluated_snapshots].actor
             try:
-                rows = self._complete_job(actor)
+                rows = self._complete_job()
             except Lost as error:
-                if (other := next(candidates, None)) is None:
+                if is_last_resort:
                     raise Lost(f"the center cannot be evaluated: {error}") from None
-                actor = other
+                self._mode.ping_servers()
+                actors.remove(actor)
+                self._drop_jobs()
                 continue
             self.policy.check_evaluation(rows)  # training is over, but a resumed run needs `held_since`
             yield News(evals=rows)
 
-    def _start_job(self, actor: EvaluatorApi) -> EvaluationJob:
-        shards = self._mode.request_snapshot(self.evaluated_snapshots)
-        rows = actor.evaluate.submit(*(shard.as_argument() for shard in shards))
-        return EvaluationJob(shards, rows, time.monotonic())
+    def _deal_jobs(self, actors: Sequence[EvaluatorApi], snapshots: int) -> None:
+        """Give each idle actor the next snapshot that nobody has."""
+        busy = [job.actor for job in self._jobs.values()]
+        idle = [actor for actor in actors if actor not in busy]
+        undealt = range(self.evaluated_snapshots + len(self._jobs), snapshots)
+        for actor, index in zip(idle, undealt, strict=False):
+            shards = self._mode.request_snapshot(index, self.evaluated_snapshots)
+            rows = actor.evaluate.submit(*(shard.as_argument() for shard in shards))
+            self._jobs[index] = EvaluationJob(actor, shards, rows, time.monotonic())
 
-    def _poll_job(self, actor: EvaluatorApi, deadline: float) -> bool:
-        """Start the next evaluation; return whether it ends by a deadline, or is so late that its actor is suspect."""
-        self._job = self._job or self._start_job(actor)
+    def _drop_jobs(self) -> None:
+        """Let the evaluations after a lost one end, and forget them: an actor has memory for one at a time."""
+        for job in self._jobs.values():
+            with suppress(Lost):
+                self._wait_for_rows(job)
+        self._jobs.clear()
+
+    def _poll_job(self, deadline: float) -> bool:
+        """Return whether the next evaluation ends by a deadline, or is so late that its actor is suspect."""
+        job = self._jobs[self.evaluated_snapshots]
         now = time.monotonic()
         if now >= deadline:
             return False
-        return wait_for_all([self._job.rows], deadline - now) or now - self._job.began > self._timeout_s
+        return wait_for_all([job.rows], deadline - now) or now - job.began > self._timeout_s
 
-    def _complete_job(self, actor: EvaluatorApi, interrupted: Interrupted = lambda: False) -> list[Row]:
+    def _complete_job(self, interrupted: Interrupted = lambda: False) -> list[Row]:
         """Return the rows of the next evaluation; raises Lost, or Stopped if the run is interrupted first."""
-        job = self._job or self._start_job(actor)
-        self._job = None
-        if not wait_for_all(job.shards, self._timeout_s):
-            raise Lost(f"the server was silent for launcher.timeout={self._timeout_s:g} seconds")
-        rows = wait_while_alive(job.rows, actor, self._timeout_s, interrupted)
+        rows = self._wait_for_rows(self._jobs.pop(self.evaluated_snapshots), interrupted)
         self.evaluated_snapshots += 1
         self.last_update = rows[-1]["update"]
         return rows
+
+    def _wait_for_rows(self, job: EvaluationJob, interrupted: Interrupted = lambda: False) -> list[Row]:
+        if not wait_for_all(job.shards, self._timeout_s):
+            raise Lost(f"the server was silent for launcher.timeout={self._timeout_s:g} seconds")
+        return wait_while_alive(job.rows, job.actor, self._timeout_s, interrupted)
 
     def _replace_evaluator(self, lost: EvaluatorApi, error: Lost) -> None:
         """Make another evaluator; end training if more than `ATTEMPTS` were lost in a row."""
@@ -137,12 +162,8 @@ class Evaluation:
         self.evaluator = None
         self._mode.first_server.request_stop(Stop(Cause.FAILURE, f"the center cannot be evaluated: {error}"))
 
-    def _list_candidates(self, workers: Sequence[EvaluatorApi]) -> Iterator[EvaluatorApi]:
-        """Yield the actors that may evaluate: the existing ones, then a new one."""
-        if self.evaluator is not None:
-            yield self.evaluator
-        yield from workers
+    def _renew_evaluator(self) -> EvaluatorApi:
         if self.evaluator is not None:
             self.evaluator.kill()
         self.evaluator = self._create_evaluator()
-        yield self.evaluator
+        return self.evaluator

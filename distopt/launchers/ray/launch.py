@@ -85,9 +85,12 @@ def check(experiment: Experiment) -> list[str]:
         )
     if (address := experiment.config["launcher"]["address"]) is not None:
         nodes.call(address)
+        if "://" not in address:  # else the driver is on no node of the cluster
+            _require_room_for_server(experiment)
         return words
     layout(experiment, cores(), None)
     if session.connected() and not local_cluster.running():  # the user's may have other nodes
+        _require_room_for_server(experiment)
         return words
     gpu_count = len(_list_gpus(experiment))
     if (
@@ -100,6 +103,14 @@ def check(experiment: Experiment) -> list[str]:
         words += check_actors(experiment, cores()) if not gpu_count else []
     require_scratch(experiment)
     return _warn_of_contention(experiment, gpu_count) + words
+
+
+def _require_room_for_server(experiment: Experiment) -> None:
+    """Raise ConfigError if this node of a cluster cannot hold the first server, which always runs beside the driver."""
+    servers = modes.servers(experiment.config)
+    if experiment.mode in ("server", "shards"):  # the others keep their arrays near the workers
+        capacity.require(experiment, memory(experiment, servers).totals["server"], steps=0)
+    require_scratch(experiment, servers)
 
 
 def _list_gpus(experiment: Experiment) -> tuple[str, ...]:
@@ -209,11 +220,12 @@ def _needs(experiment: Experiment) -> Needs:
         return Needs(settings["address"], settings["log_to_driver"], 0)
     data = in_memory((data.train, data.validation)) if (data := experiment.problem.dataset) else 0
     kept = experiment.workers * tree_bytes(local_state.layout(experiment))  # travels with checkpoints and late commits
-    copies = 8 + bool(experiment.problem.weights)
+    gpu_names = _list_gpus(experiment)
+    copies = max(8, len(gpu_names) + 2) + bool(experiment.problem.weights)  # each GPU evaluates a snapshot
     if experiment.method.optimizer.above:  # the commit of each region's server may be under way, or the reply
         copies += 2 * (experiment.method.optimizer.synchrony.groups or 1)
     frozen = tree_bytes(converted.frozen) if (converted := experiment.problem.model.converted) else 0
     needed = int(1.5 * data + 1.1 * frozen) + copies * 4 * experiment.problem.parameters + 3 * kept
     most = MAC_STORE_BYTES if sys.platform == "darwin" else needed  # beyond its store Ray spills to disk
     store = settings["object_store_bytes"] or max(200 * 2**20, min(needed, most))
-    return Needs(None, settings["log_to_driver"], store, _list_gpus(experiment))
+    return Needs(None, settings["log_to_driver"], store, gpu_names)

@@ -4,6 +4,7 @@
 """
 
 import shutil
+import sys
 from math import ceil
 from typing import Any, NamedTuple
 
@@ -82,12 +83,25 @@ def count_device_bytes(experiment: Experiment, hosted: int, replicas: int | None
     return (held + worker["gradients"]) // experiment.sizes.devices + sum(shard.bytes for shard in shards) + data
 
 
-def require_scratch(experiment: Experiment) -> None:
-    """Raise ConfigError if the snapshots that wait for the end of training cannot fit into scratch files."""
+def count_snapshot_bytes(experiment: Experiment) -> int:
+    """Return the size of what one evaluation reads."""
+    return tree_bytes(shapes(experiment).params) * (experiment.workers if experiment.method.peering else 1)
+
+
+def count_storable_snapshots(experiment: Experiment) -> int:
+    """Return how many snapshots the cluster's object stores hold beside the initial center; at least one."""
+    import ray
+
+    store_bytes = int(ray.cluster_resources().get("object_store_memory", sys.maxsize))
+    return max(1, store_bytes // max(1, count_snapshot_bytes(experiment)) - 1)
+
+
+def require_scratch(experiment: Experiment, nodes: int = 1) -> None:
+    """Raise ConfigError if this machine's part of the snapshots, which some nodes divide, cannot fit on its disk."""
     if wanted(experiment.config) or experiment.evaluation.goals or not experiment.budget.expected_updates:
         return  # they are evaluated meanwhile, or their number is unknown
     points = experiment.budget.expected_updates // experiment.evaluation.every + 1
-    each = tree_bytes(shapes(experiment).params) * (experiment.workers if experiment.method.peering else 1)
+    each = count_snapshot_bytes(experiment) // nodes
     if points * each > SNAPSHOT_MEMORY + (free := shutil.disk_usage(scratch.folder()).free):
         key = "every" if experiment.config["evaluate"]["every"] else "points"
         raise ConfigError(

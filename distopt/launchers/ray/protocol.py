@@ -205,8 +205,8 @@ class ServerApi(ActorApi):
         """Take a last snapshot, and return the updates of all snapshots."""
 
     @remote_call
-    def fetch_snapshot(self, index: int) -> Snapshot:
-        """Return a snapshot, and forget those before it."""
+    def fetch_snapshot(self, index: int, evaluated: int = 0) -> Snapshot:
+        """Return a snapshot, and forget the first `evaluated` ones."""
 
     @remote_call
     def fetch_center(self, index: int) -> Params:

@@ -13,6 +13,7 @@ from distopt.launchers.ray.actors import ActorPool, list_packages
 from distopt.launchers.ray.control import local_state
 from distopt.launchers.ray.control.mode import Mode, NodeMap
 from distopt.launchers.ray.control.server_state import split_states
+from distopt.launchers.ray.gpu_warnings import warn_of_host_server, warn_of_shared_gpu
 from distopt.launchers.ray.hosts import local_cluster
 from distopt.launchers.ray.hosts.calls import StartupWaiter
 from distopt.launchers.ray.hosts.idle import Idle
@@ -110,6 +111,7 @@ def place_actors(
 ) -> PlacedActors:
     """Reserve resources, and create all actors; raises ConfigError if the cluster lacks CPUs or GPUs."""
     planned, warnings = _plan_layout(ray, experiment, waiter)
+    warnings += warn_of_host_server(experiment, planned)
     pool = resources.enter_context(closing(ActorPool(ray, experiment, planned, idle)))
     waiter.resolve([pool.reserve()], "free resources on the cluster")
     team_nodes = pool.list_team_nodes()
@@ -134,6 +136,7 @@ def place_actors(
     evaluator = None
     if experiment.evaluation.goals or takes_checkpoints(experiment):
         evaluator = teams[0].actors[0] if planned.evaluates_on_worker else pool.create_evaluator()
+        warnings += warn_of_shared_gpu(experiment, planned)
     waiter.resolve(pool.end_reuse())
     placement = _check_placement(experiment, nodes.driver, servers, teams, waiter)
     if placement.spans_nodes:

@@ -18,6 +18,7 @@ from distopt.training.evaluation.splits import (
     added_up,
     are_cheap,
     by_split,
+    choose_chunk_size,
     in_one_call,
     select_evaluated,
     splits,
@@ -87,7 +88,8 @@ class Evaluator:
                 owners = {"train": train, "validation": validation}
                 self._clients = per_client.PerClient(task, program, experiment.budget.clients, owners)
             sizes = plan and (plan.train, plan.validation), experiment.config["evaluate"]["samples"]
-            key = "splits", sizes, task.at_once, experiment.sizes.resident, experiment.budget.batch_size
+            chunk_size = choose_chunk_size(experiment)
+            key = "splits", sizes, chunk_size, experiment.sizes.resident, experiment.budget.batch_size
             self._splits = derived(data, key, lambda: splits(*evaluated(data.train, data.validation), experiment))
             if list_user_metrics(experiment):
                 for split, samples in zip(self._splits, evaluated(data.train, data.validation), strict=False):

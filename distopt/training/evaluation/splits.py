@@ -14,6 +14,7 @@ from distopt.tasks import Batch, ModelState
 from distopt.training.evaluation.spool import Spool
 from distopt.training.plan.experiment import Experiment
 from distopt.training.plan.flops import forward_flops
+from distopt.training.plan.module_device import describe_placed
 from distopt.training.plan.sizes import RESIDENT
 from distopt.trees import Chunks, fetched, tree_bytes
 
@@ -53,12 +54,23 @@ def subset(samples: Batch, size: int) -> Batch:
     return chosen
 
 
+def choose_chunk_size(experiment: Experiment) -> int:
+    """Return how many samples are evaluated together: on a GPU at least as many as it trains on, which fill it."""
+    task = experiment.problem.model
+    if jax.default_backend() == "cpu" and not describe_placed():
+        return task.at_once
+    trained_together = experiment.config["micro_batch_size"] or experiment.budget.batch_size
+    result = experiment.method.optimizer.result
+    members = experiment.workers if result and result.members else 1  # whose outputs are all held at once
+    return int(max(task.at_once, trained_together // (experiment.sizes.devices * members)))
+
+
 def make_chunks(samples: Batch, experiment: Experiment, resident: bool) -> Iterable[Batch]:
     """Return samples in the portions that are evaluated together: on the device, or read at each evaluation."""
-    task = experiment.problem.model
+    size = choose_chunk_size(experiment)
     if experiment.problem.dataset and experiment.problem.dataset.on_demand:
-        return Spool(samples, task.at_once, experiment.budget.batch_size)
-    return jax.device_put([*Chunks(whole(samples), task.at_once)]) if resident else Chunks(samples, task.at_once)
+        return Spool(samples, size, experiment.budget.batch_size)
+    return jax.device_put([*Chunks(whole(samples), size)]) if resident else Chunks(samples, size)
 
 
 def added_up(sums: Iterable[Any]) -> Any:

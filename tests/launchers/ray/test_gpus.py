@@ -6,11 +6,13 @@ from types import SimpleNamespace
 import pytest
 
 import distopt
+from distopt.config import compose, validate
 from distopt.errors import ConfigError
 from distopt.launchers.ray import launch
 from distopt.launchers.ray.hosts import layout as module
 from distopt.launchers.ray.hosts.layout import Layout, unlike, unused
 from distopt.system.gpus import build_environment
+from distopt.training.building import build
 from distopt.training.worker import devices
 from scripts.tools.processes import ACCESS, Cluster, Launched
 from tests.launchers.ray.layouts import planned
@@ -119,3 +121,18 @@ def test_the_peak_of_an_earlier_run_is_not_recorded_again(monkeypatch):
     monkeypatch.setattr("jax.local_devices", lambda: [SimpleNamespace(device_kind="H100", memory_stats=peaks.__next__)])
     monkeypatch.setattr(devices, "_reported", 0)
     assert [devices.describe_device()["peak_device_bytes"] for _ in range(3)] == [5, None, 8]
+
+
+def test_the_drivers_node_of_a_joined_cluster_must_hold_the_server_and_its_snapshots(monkeypatch):
+    def check(overrides):
+        return launch.check(build(validate(compose(f"model=logistic workers=2 launcher.address=auto {overrides}"))))
+
+    needed = launch.memory(build(validate(compose("model=logistic workers=2")))).totals["server"]
+    monkeypatch.setattr(launch.capacity, "memory", SimpleNamespace(free=lambda: needed))
+    assert check("") == []
+    with pytest.raises(ConfigError, match="of memory"):
+        check("workers=3")
+    assert check("workers=3 launcher.servers=2") == []
+    monkeypatch.setattr("shutil.disk_usage", lambda _: SimpleNamespace(free=0))
+    with pytest.raises(ConfigError, match="snapshots need"):
+        check("steps=100000 evaluate.every=1")

@@ -135,9 +135,9 @@ class Controller(Service):
         return self._journal.snapshots.updates
 
     @serves(ServerApi.fetch_snapshot)
-    def fetch_snapshot(self, index: int) -> Snapshot:
-        """Return a snapshot, and forget those before it."""
-        return Snapshot(*self._journal.snapshots.get(index))
+    def fetch_snapshot(self, index: int, evaluated: int = 0) -> Snapshot:
+        """Return a snapshot, and forget the first `evaluated` ones."""
+        return Snapshot(*self._journal.snapshots.get(index, evaluated))
 
     @serves(ServerApi.fetch_center)
     def fetch_center(self, index: int) -> Params:

@@ -93,9 +93,9 @@ class Mode:
         """Take a last snapshot, and return the number of snapshots."""
         return len(self.first_server.close())
 
-    def request_snapshot(self, index: int) -> list[Pending[Snapshot]]:
+    def request_snapshot(self, index: int, evaluated: int) -> list[Pending[Snapshot]]:
         """Ask for a snapshot, or for its shards."""
-        return [self.first_server.fetch_snapshot.submit(index)]
+        return [self.first_server.fetch_snapshot.submit(index, evaluated)]
 
     def fetch_center(self, index: int) -> Params:
         """Return what `model.npz` holds of a snapshot."""

@@ -47,13 +47,13 @@ class Snapshots:
         self._kept.append(center)
         self._heads.append({"update": update, "time_s": time_s, "samples": samples})
 
-    def get(self, index: int) -> tuple[dict[str, Any], Params]:
-        """Return a snapshot with its arrays on the host, and forget those before it."""
+    def get(self, index: int, evaluated: int) -> tuple[dict[str, Any], Params]:
+        """Return a snapshot with its arrays on the host, and forget the first `evaluated` ones."""
         self.release()
-        for i in range(self._first, index):
+        for i in range(self._first, evaluated):
             self._in_memory.pop(i, None)
             self._kept[i] = None
-        self._first = max(self._first, index)
+        self._first = max(self._first, evaluated)
         return self._heads[index], self.peek(index)
 
     def peek(self, index: int) -> Params:

@@ -121,9 +121,9 @@ class Sharded(Mode):
         agreements = [len(set(updates)) == 1 for updates in zip(*updates_by_shard, strict=False)]
         return [*agreements, False].index(False)
 
-    def request_snapshot(self, index: int) -> list[Pending[Snapshot]]:
+    def request_snapshot(self, index: int, evaluated: int) -> list[Pending[Snapshot]]:
         """Ask for the shards of a snapshot."""
-        return [server.fetch_snapshot.submit(index) for server in self.servers]
+        return [server.fetch_snapshot.submit(index, evaluated) for server in self.servers]
 
     def fetch_center(self, index: int) -> Params:
         """Return the whole center of a snapshot."""

@@ -1,0 +1,75 @@
+"""Once training has ended, all actors evaluate its snapshots."""
+
+import threading
+from collections import Counter
+
+import numpy as np
+import pytest
+
+import distopt
+from distopt.launchers.ray.control.snapshots import Snapshots
+from distopt.launchers.ray.worker_actor import EvaluatorService
+from tests.launchers.ray import threads
+
+pytestmark = pytest.mark.threads
+RUN = "model=logistic workers=2 optimizer=synchronous steps=5 evaluate.every=1"
+
+
+def run_watched(monkeypatch, folder, watch, overrides=""):
+    """Return a run in which `watch` gets the actor's workers and the update before each evaluation."""
+    measure = EvaluatorService._measure_center
+
+    def measure_watched(service, head, center):
+        watch(tuple(service._setup.workers), head["update"])
+        return measure(service, head, center)
+
+    monkeypatch.setattr(EvaluatorService, "_measure_center", measure_watched)
+    return distopt.run(RUN, overrides, output=folder)
+
+
+def assert_evaluated_as_in_simulation(run, folder):
+    assert run.finished, run.info["reason"]
+    expected = distopt.run(RUN, "launcher=sim", output=folder).evals
+    np.testing.assert_allclose(run.evals[["update", "loss"]], expected[["update", "loss"]], rtol=1e-5)
+
+
+@pytest.mark.parametrize("overrides", ["", "launcher.servers=2"])
+def test_actors_evaluate_side_by_side(monkeypatch, tmp_path, overrides):
+    both, counts = threading.Barrier(2), Counter()
+
+    def meet(workers, update):
+        counts[workers] += 1
+        both.wait(60)
+
+    assert_evaluated_as_in_simulation(run_watched(monkeypatch, tmp_path, meet, overrides), tmp_path)
+    assert counts == {(0,): 3, (1,): 3}
+
+
+@pytest.mark.parametrize("failing", [[(0,)], [(1,)], [(0,), (1,)]], ids=["first", "second", "both"])
+def test_another_actor_takes_the_snapshot_of_a_lost_one(monkeypatch, tmp_path, failing):
+    def fail(workers, update):
+        if workers in failing and update >= 2:
+            raise MemoryError
+
+    assert_evaluated_as_in_simulation(run_watched(monkeypatch, tmp_path, fail), tmp_path)
+
+
+def test_a_run_fails_if_not_even_a_new_actor_can_evaluate(monkeypatch, tmp_path):
+    run = run_watched(monkeypatch, tmp_path, lambda *_: 1 / 0)
+    assert run.status == "failed"
+    assert "the center cannot be evaluated" in run.info["reason"]
+
+
+def test_no_more_snapshots_travel_than_the_object_store_holds(monkeypatch, tmp_path):
+    monkeypatch.setitem(threads.RESOURCES, "object_store_memory", 2.5 * 4 * 650)
+    actors = set()
+    assert run_watched(monkeypatch, tmp_path, lambda workers, _: actors.add(workers)).finished
+    assert actors == {(0,)}
+
+
+def test_a_server_forgets_only_evaluated_snapshots():
+    snapshots = Snapshots()
+    for update in range(3):
+        snapshots.add(update, 0.0, 0, np.float32(update))
+    snapshots.get(2, evaluated=1)
+    assert [snapshots.peek(index) for index in range(3)] == [None, 1, 2]

@@ -53,3 +53,8 @@ def out_of_memory(error: BaseException) -> str | None:
         return None
     way = "take fewer samples, workers or runs, or in simulation a lower launcher.width"
     return f"out of memory ({words.partition('RESOURCE_EXHAUSTED: ')[2] or words}); {way}"
+
+
+def advise_installing(extra: str) -> str:
+    """Return how to install an extra of distopt in the tested versions."""
+    return f"in distopt's folder run `pip install -c constraints.txt '.[{extra}]'`"

@@ -19,7 +19,7 @@ from pathlib import Path
 from types import ModuleType
 from typing import Any
 
-from distopt.errors import ConfigError, listed
+from distopt.errors import ConfigError, advise_installing, listed
 from distopt.plugins import pickled, sources
 from distopt.plugins.sources import bundle_of, file_of, frozen, held, receive
 from distopt.schema.choices import descriptions
@@ -207,7 +207,7 @@ def _loaded(load: Callable[[Any], Any], copy: bundle.Bundle | None, given: str) 
         way = "put it into a file, and name that" if load is pickled.loaded else "fix it"
         way = "install what it imports" if isinstance(error, ImportError) else way
         way = "save it as UTF-8" if "null bytes" in str(error) else way
-        way += ", with `pip install '.[torch]'` in distopt's folder" * (getattr(error, "name", None) == "torch")
+        way += f": {advise_installing('torch')}" * (getattr(error, "name", None) == "torch")
         way += ', and keep scripts under `if __name__ == "__main__":`' * isinstance(error, SystemExit)
         why = f"{type(error).__name__}: {error.msg if isinstance(error, SyntaxError) else reason(error)}"
         raise ConfigError(f"{given}: importing it fails{line_of(error)} with {why}; {way}") from error

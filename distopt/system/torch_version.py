@@ -4,6 +4,8 @@ import re
 import sys
 from importlib import import_module, metadata
 
+from distopt.errors import advise_installing
+
 OLDEST = (2, 13)
 
 
@@ -13,6 +15,6 @@ def describe_outdated_torch() -> str | None:
     if tuple(map(int, re.findall(r"\d+", version)[:2])) >= OLDEST:
         return None
     return (
-        f"needs PyTorch {OLDEST[0]}.{OLDEST[1]} or newer, and {version} is installed; in distopt's folder run "
-        "`pip install '.[torch]'`, in a new environment if other packages need the old one"
+        f"needs PyTorch {OLDEST[0]}.{OLDEST[1]} or newer, and {version} is installed; "
+        f"{advise_installing('torch')}, in a new environment if other packages need the old one"
     )

@@ -104,5 +104,5 @@ def test_settings_of_a_pretrained_model_are_checked_without_the_hub(words, told)
 def test_a_missing_extra_is_named(monkeypatch):
     find = importlib.util.find_spec
     monkeypatch.setattr(importlib.util, "find_spec", lambda name, *rest: None if name == "peft" else find(name, *rest))
-    with pytest.raises(ConfigError, match=r"needs .*peft.*pip install '.\[hf\]'"):
+    with pytest.raises(ConfigError, match=r"needs .*peft.*pip install -c constraints.txt '.\[hf\]'"):
         distopt.run(HF)

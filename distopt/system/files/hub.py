@@ -10,7 +10,7 @@ from http import HTTPStatus
 from pathlib import Path
 from typing import Any
 
-from distopt.errors import ConfigError, listed, unwritten
+from distopt.errors import ConfigError, advise_installing, listed, unwritten
 from distopt.system.files import digest
 from distopt.system.files.untrusted import BROKEN, reason
 from distopt.system.torch_version import describe_outdated_torch
@@ -23,7 +23,7 @@ PACKAGES = ("huggingface_hub", "peft", "tokenizers", "torch", "transformers")  #
 def require_extra() -> None:
     """Refuse an installation without the extra `hf`."""
     if missing := [name for name in PACKAGES if importlib.util.find_spec(name) is None]:
-        raise ConfigError(f"model=hf: needs {listed(missing)}; in distopt's folder run `pip install '.[hf]'`")
+        raise ConfigError(f"model=hf: needs {listed(missing)}; {advise_installing('hf')}")
     if problem := describe_outdated_torch():
         raise ConfigError(f"model=hf: {problem}")
 

@@ -57,8 +57,9 @@ def test_the_image_has_the_versions_that_the_tests_ran_with() -> None:
     assert f"Programming Language :: Python :: {python[1]}" in (ROOT / "pyproject.toml").read_text()
 
 
-def test_the_job_has_the_fields_of_kuberay_and_runs_a_valid_command() -> None:
-    job = yaml.safe_load((FILES / "rayjob.yaml").read_text())
+@pytest.mark.parametrize(("file", "resource"), [("rayjob.yaml", "cpu"), ("rayjob-gpu.yaml", "nvidia.com/gpu")])
+def test_the_job_has_the_fields_of_kuberay_and_runs_a_valid_command(file: str, resource: str) -> None:
+    job = yaml.safe_load((FILES / file).read_text())
     spec = job["spec"]
     cluster = spec["rayClusterSpec"]
     parts = {"job": [spec], "cluster": [cluster], "head": [cluster["headGroupSpec"]]}
@@ -73,7 +74,7 @@ def test_the_job_has_the_fields_of_kuberay_and_runs_a_valid_command() -> None:
     config = validate(compose(overrides))
     (workers,) = cluster["workerGroupSpecs"]
     (container,) = workers["template"]["spec"]["containers"]
-    assert config["workers"] <= workers["replicas"] * int(container["resources"]["limits"]["cpu"])
+    assert config["workers"] <= workers["replicas"] * int(container["resources"]["limits"][resource])
 
 
 @pytest.mark.parametrize("group", ["headGroupSpec", "workerGroupSpecs"])

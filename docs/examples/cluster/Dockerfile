@@ -17,6 +17,9 @@ COPY distopt distopt
 ARG EXTRAS=cluster
 RUN pip install --no-cache-dir --constraint constraints.txt ".[$EXTRAS]"
 
+# GKE mounts NVIDIA's driver here
+ENV LD_LIBRARY_PATH=/usr/local/nvidia/lib64
+
 USER 1000
 WORKDIR /home/ray
 # Without these three, `ray start` queries cloud metadata addresses and reports usage statistics

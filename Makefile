@@ -17,11 +17,13 @@ INSTALL = $(PIP_INSTALL) --quiet $(if $(IS_USERS),,--constraint constraints.txt)
 LOWEST := build/lowest
 NEWEST := build/newest
 PEERS := build/peers
+CUDA := build/cuda
+NVCC := nvidia-cuda-nvcc-cu12==12.9.86
 SAME_PYTHON = $(if $(filter file,$(origin PYTHON)),true,test "$$($(PYTHON) -V)" = "$$($(BIN)/python -V)")
 SHARD = $(shell cat .ci/shard)
 MAIN_JOB := workers=4 local.learning_rate=0.02
 
-.PHONY: run test test-changed test-ci test-thorough test-all test-durations test-lowest run-newest pins check-pins fuzz chaos plots lint docs images bench thesis reproduce benchmark clean FORCE
+.PHONY: run test test-changed test-ci test-gpu-compile test-thorough test-all test-durations test-lowest run-newest pins check-pins fuzz chaos plots lint docs images bench thesis reproduce benchmark clean FORCE
 .DEFAULT_GOAL := $(READY)
 
 ifneq ($(IS_USERS),)
@@ -64,6 +66,13 @@ $(PEERS)/.ready: scripts/bench/peers/requirements.txt
 	$(PEERS)/bin/python -m pip install --quiet --requirement $<
 	touch $@
 
+# XLA's CUDA compiler, in JAX's version. It stays out of the environment, where distopt would look for GPUs because of it.
+$(CUDA)/.ready: $(RUNTIME)
+	rm -rf $(CUDA)
+	version=$$($(BIN)/python -c 'from importlib.metadata import version; print(version("jaxlib"))') \
+	  && $(PIP_INSTALL) --quiet --no-deps --target $(CUDA) jax-cuda12-plugin==$$version jax-cuda12-pjrt==$$version $(NVCC)
+	touch $@
+
 run: $(RUNTIME)  ## the main job: ADAG on the digits with 4 workers on real processes, at a tuned learning rate
 	$(BIN)/distopt run $(MAIN_JOB)
 
@@ -75,6 +84,10 @@ test-changed: $(READY)  ## the test files near what has changed since the last p
 
 test-ci: $(EXTRAS)  ## what CI runs after `make test`: the other cheap cases, each Ray mechanism, and one shard; SHARD= names another
 	$(BIN)/python -m pytest -n 2 --tiers=core,shard-$(SHARD)
+
+test-gpu-compile: $(READY) $(CUDA)/.ready  ## compile programs for an A100, which needs Linux and 600 MB of packages, but no GPU
+	PYTHONPATH="$(abspath $(CUDA))" XLA_FLAGS="--xla_gpu_cuda_data_dir='$(abspath $(CUDA))/nvidia/cuda_nvcc'" JAX_PLATFORMS=cpu \
+	  JAX_ENABLE_COMPILATION_CACHE=false $(BIN)/python -m pytest -n 2 -rP tests/gpu/compile_*.py
 
 test-thorough: $(EXTRAS)  ## the quick and core tests and all shards
 	$(BIN)/python -m pytest -n 2 --tiers=quick,core,shards

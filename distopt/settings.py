@@ -79,7 +79,7 @@ def problem(key: str, value: Any, check: Check) -> str | None:
     if hasattr(value, "aval") or check.accepts(value):
         return None
     remedy = ""
-    if type(value) is int and value > MOST:
+    if type(value) is int and value > MOST and not check.accepts(MOST + 1):
         remedy = f", at most {MOST}"
     elif _accepts_unquoted(value, check):
         remedy = ", but is text; leave out its quotes"

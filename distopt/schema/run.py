@@ -29,7 +29,9 @@ SHARE, BELOW_ONE, POSITIVE = number(0, 1), number(0, 1, below=True), number(0, a
 SETTINGS = {
     "workers": Setting(TRAINING, count(1, 1_000_000), searchable=False, costly=True),
     "steps": Setting(TRAINING, or_null(whole(1)), formerly=None, budget=Budget.SAMPLES, costly=True, compiled=False),
-    "tokens": Setting(TRAINING, or_null(whole(1)), formerly=None, budget=Budget.SAMPLES, costly=True, compiled=False),
+    "tokens": Setting(
+        TRAINING, or_null(count(1, 10**15)), formerly=None, budget=Budget.SAMPLES, costly=True, compiled=False
+    ),
     "epochs": Setting(
         TRAINING, or_null(number(0, above=True, most=1e9)), budget=Budget.SAMPLES, costly=True, compiled=False
     ),

@@ -17,7 +17,7 @@ from distopt.settings import flat
 from tests.marks import mark_repetitions, repetition
 
 EXPERIMENTS = choices("experiment")
-OFFLINE = [name for name in EXPERIMENTS if not name.startswith("finetune")]  # see tests/pytorch for those
+OFFLINE = [name for name in EXPERIMENTS if not name.startswith(("finetune", "pretrain"))]  # these have own tests
 TINY = ["epochs=0.1", "evaluate.points=1"]
 SMALL_DATA = ["dataset=digits", "model=logistic", "batch_size=32"]
 

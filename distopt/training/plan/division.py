@@ -105,7 +105,13 @@ def steps_of(config: Mapping[str, Any], tokens: int | None, sizes: list[int]) ->
     if config["tokens"] is not None:
         if tokens is None:
             raise ConfigError(f"tokens={config['tokens']}: the data are no text; set epochs or steps instead")
-        return np.full(workers, -(-config["tokens"] // (tokens * batch * workers)), np.int64)
+        steps = -(-config["tokens"] // (tokens * batch * workers))
+        if steps > UNLIMITED:
+            raise ConfigError(
+                f"tokens={config['tokens']}: that is {steps:,} steps of each worker, and {UNLIMITED:,} are the most; "
+                "take fewer tokens or a larger batch_size"
+            )
+        return np.full(workers, steps, np.int64)
     if config["epochs"] is None or not any(sizes):
         return np.full(workers, UNLIMITED, np.int64)
     return np.array([steps_for(size, config["epochs"], batch) for size in sizes], np.int64)

@@ -127,7 +127,7 @@ def _outlined(question: "Question", build: "Build") -> tuple["Question", "Experi
 def _predicted(args: argparse.Namespace, question: "Question", build: "Build") -> int:
     import pandas as pd
 
-    from distopt.report.table import WIDTH, render
+    from distopt.report.table import WIDTH
     from distopt.search.advice import display, throughput
 
     rows, question = throughput.table(question, build)
@@ -144,7 +144,7 @@ def _predicted(args: argparse.Namespace, question: "Question", build: "Build") -
             {f"utilisation_{w['window']}": w["utilisation"] for w in row["windows"] if w["kind"] == "best"}
             for row in rows
         ]
-        say(render(frame.drop(columns="windows").join(pd.DataFrame(best)), "csv"), end="")
+        _print_csv(frame.drop(columns="windows").join(pd.DataFrame(best)))
         return 0
     shares = display.tabulate_utilisation(rows)
     title = ["Predicted utilisation: the share of its time in which a worker computes."]
@@ -159,7 +159,7 @@ def _predicted(args: argparse.Namespace, question: "Question", build: "Build") -
     frame = frame.assign(bytes_worker=frame["memory_worker"], bytes_server=frame["memory_server"].astype(float))
     shown = frame[["optimizer", "samples_per_s", "speedup", "bytes_worker", "bytes_server", "why"]]
     say(titled(args.format, notes, shown, HEADERS | {"speedup": "throughput over\none worker's"}, WIDTH))
-    say(_settings(args, frame))
+    say(_settings(args, frame) + _mark_simulated(args, frame))
     notes = [f"{row['optimizer']}: {row['bounds']}" for row in rows if row["bounds"]]
     notes.append(
         "This says nothing about convergence: longer windows, staleness and compression cost steps, and the window of "
@@ -179,6 +179,26 @@ def _settings(args: argparse.Namespace, rows: "pd.DataFrame") -> str:
     if args.format == "table":
         return "".join(f"  {setting}\n" for setting in rows["setting"])
     return render(rows[["optimizer", "setting"]], args.format)
+
+
+def _mark_simulated(args: argparse.Namespace, rows: "pd.DataFrame") -> str:
+    """Return the remarks on settings that are only simulated; for a terminal, those that run can be copied."""
+    from distopt.report.table import WIDTH
+    from distopt.search.advice.on_ray import describe_simulated
+
+    text = ""
+    for line in describe_simulated(rows):
+        is_copied = line.startswith(" ") and args.format == "table"
+        text += (line if is_copied else remarks(args.format, [line.strip()], WIDTH)) + "\n"
+    return text and f"\n{text}"
+
+
+def _print_csv(rows: "pd.DataFrame") -> None:
+    """Print rows with the columns on Ray last, since programs may count the others."""
+    from distopt.report.table import render
+    from distopt.search.advice.on_ray import COLUMNS
+
+    say(render(rows[sorted(rows.columns, key=COLUMNS.__contains__)], "csv"), end="")
 
 
 def _measured(args: argparse.Namespace, question: "Question") -> int:
@@ -213,7 +233,7 @@ def _measured(args: argparse.Namespace, question: "Question") -> int:
 
 
 def _print_times(args: argparse.Namespace, found: "Measured", rows: "pd.DataFrame", easier: "pd.DataFrame") -> None:
-    from distopt.report.table import WIDTH, records, render
+    from distopt.report.table import WIDTH, records
     from distopt.search.advice import display
 
     if args.format == "json":
@@ -223,10 +243,10 @@ def _print_times(args: argparse.Namespace, found: "Measured", rows: "pd.DataFram
         for target, own in easier.groupby("target", sort=False):
             columns = own.set_index("optimizer")[["time_to_target_s", "speedup"]].add_suffix(f"_{target:g}")
             rows = rows.join(columns, on="optimizer")
-        say(render(rows, "csv"), end="")
+        _print_csv(rows)
     else:
         say(titled(args.format, *display.tabulate_times(found, rows), HEADERS, WIDTH))
-        say(_settings(args, display.add_baseline(found, rows)), end="")
+        say(_settings(args, display.add_baseline(found, rows)) + _mark_simulated(args, rows), end="")
         if len(easier):
             shown = display.tabulate_targets(easier, rows["optimizer"].tolist())
             say("\n" + titled(args.format, [display.EASIER], shown, {}, WIDTH), end="")

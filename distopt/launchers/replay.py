@@ -8,7 +8,7 @@ from typing import Any
 from distopt.compat.settings import completed
 from distopt.errors import ResultsError
 from distopt.launchers import trace
-from distopt.launchers.inprocess.in_parts import InParts
+from distopt.launchers.inprocess.in_parts import InLockstep, InParts
 from distopt.launchers.inprocess.loop import train
 from distopt.launchers.inprocess.one_by_one import Single
 from distopt.launchers.workload import pulls_apart
@@ -20,6 +20,7 @@ from distopt.runs.moved import relocate
 from distopt.schema import Affects, affects
 from distopt.settings import flat
 from distopt.training.building import add_teacher_outputs
+from distopt.training.pipeline.factories import count_coded_shards
 from distopt.training.plan.experiment import Experiment
 from distopt.training.worker import devices
 from distopt.training.worker.worker_programs import Replica
@@ -32,7 +33,7 @@ def check(experiment: Experiment) -> list[str]:
     """Return warnings; raises ResultsError if the trace cannot be one of this experiment."""
     path = Path(experiment.config["launcher"]["trace"])
     recorded = trace.read(path)
-    recorded.verify(recorded.assign_clients(experiment))
+    recorded.verify(recorded.assign_shards(recorded.assign_clients(experiment)))
     if not path.is_dir():
         if experiment.method.optimizer.synchrony.start_after:
             raise ResultsError(
@@ -69,13 +70,21 @@ def launch(experiments: Sequence[Experiment], watch: Watch, interrupted: Interru
     """Train in the order of `launcher.trace`; see `Launcher`."""
     (experiment,) = add_teacher_outputs(experiments)
     recorded = trace.read(Path(experiment.config["launcher"]["trace"]))
-    experiment = recorded.assign_clients(experiment)
+    experiment = recorded.assign_shards(recorded.assign_clients(experiment))
     watch.enter("compile")
     replica = Replica(experiment, brief=True)
-    engine = InParts(experiment, replica, orders) if (orders := recorded.orders) else Single(experiment, replica)
+    engine = _make_engine(experiment, replica, recorded)
     order = recorded.updates(pull=experiment.method.optimizer.worker.pull, queued=engine.queued)
     outcome = yield from train(experiment, order, engine, replica, watch, interrupted, finishes=recorded.finished)
     yield News(outcome=outcome)
+
+
+def _make_engine(experiment: Experiment, replica: Replica, recorded: trace.Trace) -> Single:
+    if orders := recorded.orders:
+        return InParts(experiment, replica, orders)
+    if count_coded_shards(experiment.config) > 1:
+        return InLockstep(experiment, replica)
+    return Single(experiment, replica)
 
 
 def differences(recorded: Mapping[str, Any], now: Mapping[str, Any]) -> list[str]:

@@ -84,6 +84,15 @@ class Trace(NamedTuple):
         clients = dict(zip(windows, known["client"].astype(int).tolist(), strict=True))
         return experiment.with_clients(lambda worker, number: clients.get((worker, number)))
 
+    def assign_shards(self, experiment: Experiment) -> Experiment:
+        """Return an experiment that compresses for as many shards as the recorded run did; raises ResultsError."""
+        if "shards" not in self.commits or experiment.config["compression"]["name"] == "none":
+            return experiment
+        counts = pd.to_numeric(self.commits["shards"], errors="coerce").unique()
+        if len(counts) > 1 or not 1 <= counts[0] <= experiment.problem.parameters or counts[0] % 1:
+            raise ResultsError("launcher.trace: its column shards must hold the number of servers in every row")
+        return experiment.with_settings({"launcher.servers": int(counts[0])})
+
     def updates(self, *, pull: bool, queued: bool = False) -> Iterator[Update]:
         """Yield each commit by itself, with the events just before it; the server finds the quorums again.
 

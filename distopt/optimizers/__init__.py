@@ -103,7 +103,8 @@ def from_config(
 
     Args:
         config: the groups `optimizer`, `compression`, `fold` and `attack`, `workers`, `diagnostics`, and `local` if
-            `local.on_pull` is to be checked; `partial_participation` if a trace lets clients miss rounds.
+            `local.on_pull` is to be checked; `partial_participation` if a trace lets clients miss rounds; `shards`
+            if each of several servers has codes of its own.
         local: as in `build`.
         layout: of the model's parameters.
 
@@ -146,7 +147,7 @@ def from_config(
     with _named(f"compression={plugins.short(config['compression']['name'])}", config, " "):
         if encoder:
             return compression.warned(optimizer, *encoder)
-        return compression.apply(optimizer, config["compression"], layout)
+        return compression.apply(optimizer, config["compression"], layout, config.get("shards", 1))
 
 
 def _of_fragments(config: Mapping[str, Any]) -> Encoder | None:

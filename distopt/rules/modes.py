@@ -5,11 +5,17 @@ from typing import Any, Literal
 
 ModeName = Literal["server", "shards", "allreduce", "regions", "gossip"]
 Config = Mapping[str, Any]
+COLOCATED = "cluster.server.colocated"
 
 
 def servers(config: Config) -> int:
     """Return the number of shards: `launcher.servers` or `cluster.server.count`."""
     return int(max(config["launcher"].get("servers", 1), config["cluster"]["server"]["count"]))
+
+
+def is_colocated(config: Config) -> bool:
+    """Return whether the workers' machines are to hold the shards. On Ray, their placement decides on the mode."""
+    return bool(config["cluster"]["server"].get("colocated"))
 
 
 def collective(config: Config) -> str:

@@ -39,6 +39,15 @@ def packaged(name: str) -> Mapping[str, Any]:
 
 
 @cache
+def list_parents(name: str) -> tuple[str, ...]:
+    """Return the choices of its own group that a packaged file, such as `cluster/wan`, extends."""
+    import yaml
+
+    loaded = yaml.safe_load(resources.files("distopt.conf").joinpath(f"{name}.yaml").read_text(encoding="utf-8"))
+    return tuple(entry for entry in loaded.get("defaults", ()) if isinstance(entry, str) and entry != "_self_")
+
+
+@cache
 def read_default_choices() -> Mapping[str, Any]:
     """Return the choice of each group that neither an override nor a preset changes."""
     import yaml

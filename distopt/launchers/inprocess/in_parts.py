@@ -1,5 +1,6 @@
-"""An engine for runs of several servers of which each had an order of its own (`launcher.consistency=per_shard`).
+"""Engines that replay the runs of sharded servers where a single server cannot.
 
+With `launcher.consistency=per_shard`, each server had an order of its own.
 A worker goes on from parts of the center that are of different versions. So its next window can be computed once every
 server has applied its commit; and a server may apply commits that the first one, whose order the loop follows, takes
 only later. Each order is therefore carried out as far as the next window needs it.
@@ -7,24 +8,33 @@ only later. Each order is therefore carried out as far as the next window needs 
 
 from collections import deque
 from collections.abc import Sequence
-from typing import Any
 
 import jax
 import numpy as np
 
 from distopt.cluster import Commit, Update
 from distopt.launchers.inprocess.one_by_one import Single
+from distopt.optimizers.parts import probes
 from distopt.rules import Params, Reply
 from distopt.training.plan.experiment import Experiment
 from distopt.training.plan.shapes import Shapes, shapes
+from distopt.training.server.lockstep import LockstepShards
 from distopt.training.server.messages import Applied, Delivery
-from distopt.training.server.parts import cut, divide, join, part_of
+from distopt.training.server.parts import cut, divide, join, part_of, view_from_shard
 from distopt.training.server.server import Server
+from distopt.training.server.update import fold_program
 from distopt.training.worker.state import FinishedWindow, WorkerState
 from distopt.training.worker.worker_programs import Replica
 
 Order = Sequence[tuple[int, int]]
 """Worker and sequence number of each commit."""
+
+
+class InLockstep(Single):
+    """Replays shards that had one order, and compressed messages of their own."""
+
+    def _make_server(self) -> Server:
+        return LockstepShards(self._experiment, self._replica.params)
 
 
 class InParts(Single):
@@ -54,7 +64,10 @@ class InParts(Single):
         """Return the first server, and make the others."""
         params = self._replica.params
         workers = self._experiment.workers
-        servers = [Server(self._rules, cut(params, part), workers, self._program) for part in self._parts]
+        shard = view_from_shard(self._experiment)
+        servers = [
+            Server(shard.method.optimizer, cut(params, part), workers, fold_program(shard)) for part in self._parts
+        ]
         self._first, *self._others = servers
         return self._first
 
@@ -96,7 +109,7 @@ class InParts(Single):
             while server.applied[worker] < self._sequence[worker]:
                 self._advance(i)
             replies.append(server.replies[worker])
-        return self._replica.adopt_reply(join(replies, self._like), finished)
+        return self._replica.adopt_reply(join(replies, shapes(self._experiment).reply), finished)
 
     def _advance(self, index: int) -> None:
         """Let a server take the next commit of its order."""
@@ -137,5 +150,6 @@ class InParts(Single):
             self._open[worker] = reply, self._unanswered.pop(worker)
         self._continue_unanswered(applied)
         self._count_applied(applied)
-        measured: dict[str, Any] = {**applied.measured, "distance": np.full(len(applied.deliveries), np.nan)}
+        measured = {name: value for name, value in applied.measured.items() if name not in probes.COLUMNS}
+        measured["distance"] = np.full(len(applied.deliveries), np.nan)  # like the probes, it would be of one shard
         self._unread.append((update.time_s, applied._replace(measured=measured, pulled=None)))

@@ -93,6 +93,11 @@ class ActorPool:
             self._team_bundles += assign_bundles(self._bundle_sizes, self._read_bundle_nodes(), self.layout.team_size)
         return self._team_bundles
 
+    def change_experiment(self, experiment: Experiment) -> None:
+        """Create the actors for an experiment with other servers, and the same workers and inputs."""
+        self._experiment = experiment
+        self._worker_setup = self._worker_setup._replace(config=experiment.config)
+
     def create_server(self, spec: ServerSpec) -> ServerApi:
         """Create a server-side actor on its node and on no other: Ray ignores a mere wish of an actor without cores."""
         experiment = self._experiment

@@ -66,6 +66,12 @@ class Driver:
     def _checkpointed_update(self) -> int:
         return self.checkpoint.update if self.checkpoint else 0
 
+    @property
+    def _defers_evaluations(self) -> bool:
+        """Whether snapshots wait for a checkpoint, since they would cross nodes. With GPUs any node may evaluate."""
+        are_apart = self._mode.spreads_snapshots or self._actors.pool.layout.gpus > 0
+        return are_apart and self._actors.placement.spans_nodes and not self._experiment.evaluation.goals
+
     def supervise_run(self) -> Generator[News, None, Outcome]:
         """Train and evaluate. `must_restart` then says whether new actors are to continue from `checkpoint`."""
         stop = yield from self._supervise_training()
@@ -131,7 +137,8 @@ class Driver:
             for row in report.commits:
                 del self._replacements[row["worker"]]
             # Evaluations before a checkpoint belong to it: a resumed run no longer has their snapshots.
-            evals = self._evaluation.catch_up(report.snapshots, self._interrupted, wait=report.checkpoint is not None)
+            snapshots = report.snapshots if report.checkpoint or not self._defers_evaluations else 0
+            evals = self._evaluation.catch_up(snapshots, self._interrupted, wait=report.checkpoint is not None)
             news = News(report.commits, evals, events=report.events)
             if report.checkpoint is None:
                 yield news
@@ -241,7 +248,7 @@ class Driver:
 
     def _describe_actors(self) -> Row:
         """Return what `run.json` says about the actors that are alive."""
-        details: Row = {}
+        details: Row = {"mode": self._experiment.mode}  # which colocated shards change
         if not self._has_lost_server:
             with suppress(Lost):
                 details |= self._mode.describe()

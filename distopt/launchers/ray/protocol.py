@@ -62,6 +62,7 @@ class ServerSetup(NamedTuple):
     epoch: int = 0
     rank: int = 0  # among the run's servers
     own_workers: Sequence[int] | None = None  # that commit to this server; None: all
+    shards: int = 1  # into which the parameters are divided
 
     @property
     def config(self) -> Mapping[str, Any]:

@@ -4,7 +4,7 @@ Every stage raises DistoptError if an actor fails or does not answer in time, an
 """
 
 from collections.abc import Mapping, Sequence
-from contextlib import ExitStack, closing
+from contextlib import ExitStack, closing, suppress
 from types import ModuleType
 from typing import NamedTuple
 
@@ -15,18 +15,28 @@ from distopt.launchers.ray.control.mode import Mode, NodeMap
 from distopt.launchers.ray.control.server_state import split_states
 from distopt.launchers.ray.gpu_warnings import warn_of_host_server, warn_of_shared_gpu
 from distopt.launchers.ray.hosts import local_cluster
-from distopt.launchers.ray.hosts.calls import StartupWaiter
+from distopt.launchers.ray.hosts.calls import StartupWaiter, wait_while_alive
 from distopt.launchers.ray.hosts.idle import Idle
 from distopt.launchers.ray.hosts.layout import Layout, layout, nvidia_gpus, unlike, unused
 from distopt.launchers.ray.hosts.liveness import ActorTeam, WorkerMonitor
 from distopt.launchers.ray.hosts.nodes import lacking_cuda, require_same_versions
 from distopt.launchers.ray.hosts.placement import Placement, require_room
 from distopt.launchers.ray.modes import MODES
-from distopt.launchers.ray.protocol import DeviceReport, EvaluatorApi, SenderId, ServerApi, ServerSetup, WorkerApi
+from distopt.launchers.ray.modes.shards.colocation import colocate_server
+from distopt.launchers.ray.protocol import (
+    DeviceReport,
+    EvaluatorApi,
+    JournalPosition,
+    SenderId,
+    ServerApi,
+    ServerSetup,
+    WorkerApi,
+)
 from distopt.launchers.ray.remote import Pending
+from distopt.launchers.ray.transport.link import Lost
 from distopt.launchers.ray.transport.pieces import Messages
 from distopt.records import Checkpoint, Interrupted, Watch
-from distopt.rules import Params
+from distopt.rules import Params, modes
 from distopt.rules.windows import plan_of
 from distopt.runs.checkpoints import wanted
 from distopt.system import preload
@@ -86,9 +96,10 @@ def start_actors(
     waiter = StartupWaiter(experiment.config["launcher"]["timeout"], interrupted)
     placed = place_actors(ray, idle, experiment, epoch, waiter, resources)
     watch.enter("compile")
-    compiled = compile_actors(placed, experiment, waiter)
+    compiled = compile_actors(placed, placed.mode.experiment, waiter)
     connect_actors(placed, compiled, waiter)
     initialize_servers(placed.mode.servers, compiled, waiter)
+    warm_up_evaluator(placed, interrupted)
     watch.enter("train")  # before the servers' clock starts, so that no commit is later than training
     return start_training(placed, compiled, waiter)
 
@@ -120,6 +131,9 @@ def place_actors(
         of_workers=[own[0] for own, workers in zip(team_nodes, planned.hosted, strict=True) for _ in workers],
         alive=[node["NodeID"] for node in ray.nodes() if node["Alive"]],
     )
+    experiment, server_warnings = colocate_server(experiment, nodes)
+    warnings += server_warnings
+    pool.change_experiment(experiment)
     mode_class = MODES[experiment.mode]
     specs = mode_class.plan_servers(experiment, make_server_setup(experiment, epoch), nodes)
 
@@ -187,7 +201,7 @@ def _check_placement(
     worker_nodes = [location.node for location in waiter.gather(pings)]
     strategy = experiment.config["launcher"]["placement"]
     placement = Placement(strategy, driver_node, server_nodes[0], worker_nodes, server_nodes[1:])
-    placement.check()
+    placement.check(is_colocated=experiment.mode == "shards" and modes.is_colocated(experiment.config))
     return placement
 
 
@@ -250,6 +264,19 @@ def initialize_servers(servers: Sequence[ServerApi], compiled: CompiledActors, w
         server.initialize.submit(center, cadence, state)
         for server, cadence, state in zip(servers, cadences, states, strict=True)
     )
+
+
+def warm_up_evaluator(placed: PlacedActors, interrupted: Interrupted) -> None:
+    """Let the actor that evaluates during training compile, on the first snapshot. Losses are left to the driver."""
+    mode = placed.mode
+    if placed.evaluator is None:
+        return
+    with suppress(Lost):
+        if not mode.first_server.fetch_report(JournalPosition(), checkpointed_update=0).snapshots:
+            return  # workers have yet to send it
+        shards = [shard.as_argument() for shard in mode.request_snapshot(0, evaluated=0)]
+        timeout_s = mode.experiment.config["launcher"]["timeout"]
+        wait_while_alive(placed.evaluator.evaluate.submit(*shards), placed.evaluator, timeout_s, interrupted)
 
 
 def start_training(placed: PlacedActors, compiled: CompiledActors, waiter: StartupWaiter) -> RunningActors:

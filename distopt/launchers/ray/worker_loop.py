@@ -35,8 +35,16 @@ class WorkerLoop:
         self._has_failed = threading.Event()
         #: of the workers that do not train right now; in a variable, an old state would stay alive during a window
         self.idle_states: dict[int, WorkerState] = {}
-        if not self._sender.is_restarted:
+        if self._sender.is_restarted:
+            self._warm_up_restoring()
+        else:
             self.idle_states = {worker: self._replica.start() for worker in parts.setup.workers}
+
+    def _warm_up_restoring(self) -> None:
+        """Compile the copies that bring a stored state to the device, one array at a time."""
+        wire = self.client.state_wire
+        for leaf in jax.tree.leaves(wire.read(np.zeros(wire.buffer_bytes, np.uint8))):
+            jnp.array(leaf)
 
     def set_speeds(self, speeds: Sequence[float]) -> None:
         """Set the workers' relative speeds, by which some optimizers size their windows."""

@@ -9,6 +9,7 @@ from distopt.optimizers.compression.ef21 import momentum_of, tracked
 from distopt.optimizers.compression.exchange import compressed
 from distopt.optimizers.compression.replies import with_replies
 from distopt.optimizers.compression.rules import Compressor, encode_by_layer
+from distopt.optimizers.compression.sharding import SHARDABLE, encode_by_shard
 from distopt.plugins.parts import build_part, is_own
 from distopt.rules import DistributedOptimizer
 from distopt.rules.layout import NO_LAYOUT, Layout
@@ -22,7 +23,7 @@ GROWING = "unbiased=true: errors would grow from exchange to exchange; set it to
 
 
 def apply(
-    optimizer: DistributedOptimizer, settings: Mapping[str, Any], layout: Layout = NO_LAYOUT
+    optimizer: DistributedOptimizer, settings: Mapping[str, Any], layout: Layout = NO_LAYOUT, shards: int = 1
 ) -> DistributedOptimizer:
     """Return an optimizer whose commits are compressed; with `name=none` the optimizer itself.
 
@@ -32,6 +33,7 @@ def apply(
             method's own. `ef21` and `ef21_sgdm` have the settings of a method as `encoder`; `both` has those of the
             group as `commits`, and those of a method as `replies`.
         layout: of the model's parameters.
+        shards: servers that each get and send codes of their own; see `find_unshardable`.
 
     Raises:
         ValueError: invalid settings, or an optimizer whose commits cannot be compressed.
@@ -45,12 +47,12 @@ def apply(
     if name == "both":
         commits = _settings(settings, "commits")
         replies = None if _settings(settings, "replies")["name"] == "none" else within(settings, "replies", layout)
-        inner = apply(optimizer, commits, layout)
-        return inner if replies is None else warned(with_replies(inner, replies), replies)
+        inner = apply(optimizer, commits, layout, shards)
+        return inner if replies is None else warned(with_replies(inner, encode_by_shard(replies, shards)), replies)
     if settings.get("unbiased") and optimizer.worker.sends in ("elastic", "difference"):
         raise ValueError(GROWING)  # what a message leaves out stays in the distance that the next one encodes
     method, feedback = plain(settings)
-    return compressed(optimizer, encode_by_layer(method, layout), feedback)
+    return compressed(optimizer, encode_by_shard(encode_by_layer(method, layout), shards), feedback)
 
 
 def plain(settings: Mapping[str, Any]) -> tuple[Compressor, float]:
@@ -76,8 +78,23 @@ def quantizes(settings: Mapping[str, Any]) -> bool:
 
 def encodes(settings: Mapping[str, Any]) -> bool:
     """Return whether settings, as for `apply`, let commits travel encoded."""
-    commits = _settings(settings, "commits") if settings["name"] == "both" else settings
-    return bool(commits["name"] != "none")
+    return bool(_select_commits(settings)["name"] != "none")
+
+
+def build_for_commits(settings: Mapping[str, Any], layout: Layout, shards: int) -> Compressor:
+    """Return the method with which `apply` encodes the commits to sharded servers."""
+    return encode_by_shard(encode_by_layer(build(_select_commits(settings)), layout), shards)
+
+
+def find_unshardable(settings: Mapping[str, Any]) -> str | None:
+    """Return the name of a method in settings, as for `apply`, that cannot encode each shard's part by itself."""
+    methods = [settings.get("commits"), settings.get("replies")] if settings["name"] == "both" else [settings]
+    names = (str(method.get("name") if isinstance(method, Mapping) else method) for method in methods)
+    return next((name for name in names if name not in ("none", *SHARDABLE)), None)
+
+
+def _select_commits(settings: Mapping[str, Any]) -> Mapping[str, Any]:
+    return _settings(settings, "commits") if settings["name"] == "both" else settings
 
 
 def _settings(settings: Mapping[str, Any], key: str) -> Mapping[str, Any]:

@@ -71,6 +71,20 @@ class Sender(NamedTuple):
     error: Params  # e, or the rest of a difference; () without either
 
 
+class Keyed(NamedTuple):
+    """The commit of a worker whose server encodes the elastic difference."""
+
+    rule: Message
+    key: Any  # for the server's random numbers; () if it needs none
+
+
+jax.tree_util.register_pytree_with_keys(  # checkpoints name its fields by their positions
+    Keyed,
+    lambda keyed: ([(jax.tree_util.SequenceKey(index), field) for index, field in enumerate(keyed)], None),
+    lambda _, fields: Keyed(*fields),
+)
+
+
 def compressed(optimizer: DistributedOptimizer, method: Compressor, error_feedback: float) -> DistributedOptimizer:
     """Return an optimizer whose commits, or elastic replies, travel encoded.
 
@@ -157,7 +171,7 @@ def _elastic_worker(rule: WorkerRule, method: Compressor) -> WorkerRule:
 
     def commit(window: Window, state: State) -> tuple[Message, State]:
         message, state = rule.commit(window, state)
-        return (message, jax.random.key_data(window.key) if method.random else ()), state
+        return Keyed(message, jax.random.key_data(window.key) if method.random else ()), state
 
     def adopt(reply: Reply, window: Window, state: State) -> tuple[Params, State]:
         return rule.adopt(method.decode(reply, window.end), window, state)

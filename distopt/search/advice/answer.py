@@ -23,7 +23,7 @@ from distopt.report.tuning.tuned import Tuned
 from distopt.runner.contents import hash_inputs
 from distopt.runs import results
 from distopt.schema.overrides import Overrides
-from distopt.search.advice import crossover, ladder, regime
+from distopt.search.advice import crossover, ladder, on_ray, regime
 from distopt.search.advice.measure import Measured, final_seeds
 from distopt.search.advice.speedups import compute_speedup, describe_baseline, judge_gain
 from distopt.search.advice.timing import describe_servers
@@ -45,8 +45,8 @@ def table(found: Measured) -> pd.DataFrame:
     rows = pd.DataFrame([_row(found, method) for method in found.plan.question.methods])
     rows["order"] = found.plan.goal.sign * rows["best_value"]
     rows = rows.sort_values([TIME, "order"], kind="stable", ignore_index=True).drop(columns="order")
-    rounds = rows.pop("rounds")  # new columns are appended
-    return rows.assign(slowdown=rows[TIME] / rows[TIME][0] if 0 < rows[TIME][0] < np.inf else np.nan, rounds=rounds)
+    appended = {name: rows.pop(name) for name in ("rounds", *on_ray.COLUMNS) if name in rows}
+    return rows.assign(slowdown=rows[TIME] / rows[TIME][0] if 0 < rows[TIME][0] < np.inf else np.nan, **appended)
 
 
 def _row(found: Measured, method: Contender) -> dict[str, Any]:
@@ -75,6 +75,7 @@ def _row(found: Measured, method: Contender) -> dict[str, Any]:
         "best_value": goal.sign * min((goal.sign * each for each in seen if np.isfinite(each)), default=np.nan),
         "special_case": " and ".join(method.reduces_to(setting)) if setting is not None else "",
         "setting": str(found.plan.question.spell_method(method, setting)) if setting is not None else "",
+        **on_ray.find_real_setting(found, method, setting, time.value),
     }
 
 
@@ -158,6 +159,7 @@ def write(found: Measured, rows: pd.DataFrame, audited: list[Finding], easier: p
     notes = [*assumptions(plan.experiment), *describe_spread(plan.experiment, plan.question.overrides)]
     notes += [*describe_servers(plan.timings.values()), *describe_scoring(found), *describe_lasting(found)]
     notes += [*regime.describe_regime(found, rows), *map(str, audited)]
+    notes += on_ray.describe_simulated(rows)
     network, alone_s = crossover.own_network(timing), found.baseline.seconds if found.baseline else np.nan
     searched = [
         {

@@ -8,7 +8,7 @@ import pandas as pd
 
 from distopt.report.table import with_interval
 from distopt.report.tuning.outcome import TIME
-from distopt.search.advice import answer
+from distopt.search.advice import answer, on_ray
 from distopt.search.advice.measure import Measured
 from distopt.search.advice.regime import describe_regime
 from distopt.search.advice.speedups import SPEEDUP, describe_baseline
@@ -48,7 +48,7 @@ def tabulate_times(found: Measured, rows: pd.DataFrame) -> tuple[list[str], pd.D
         lines.append(RETIMED)
     lines += describe_servers(found.plan.timings.values()) + answer.describe_scoring(found)
     lines += answer.describe_lasting(found) + describe_regime(found, rows)
-    shown = add_baseline(found, rows).drop(columns="rounds")
+    shown = add_baseline(found, rows).drop(columns=["rounds", *on_ray.COLUMNS], errors="ignore")
     shown = shown.assign(optimizer=[*map(_name_method, shown["optimizer"], shown["special_case"])])
     hidden = ["setting", "special_case", "best_value"] if np.isfinite(rows[TIME]).all() else ["setting", "special_case"]
     empty = [column for column in shown if shown[column].isna().all()]

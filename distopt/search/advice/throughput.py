@@ -19,6 +19,7 @@ from distopt.search.advice.question import Question
 from distopt.search.advice.timing import Build, Exchanges, Timing, describe_servers, pick_fastest
 from distopt.search.tuning.contenders import Contender
 from distopt.search.tuning.starts import WINDOW
+from distopt.training.checks.real_cluster import explain_simulated_only
 from distopt.training.checks.runnable import require_runnable
 from distopt.training.plan.experiment import Experiment
 from distopt.trees import tree_bytes
@@ -65,7 +66,9 @@ def table(question: Question, build: Build) -> tuple[list[dict[str, Any]], Quest
     return rows, question
 
 
-def _by_window(question: Question, method: Contender, build: Build) -> dict[int, Options]:
+def _by_window(question: Question, method: Contender, build: Build, ray_window: int = 0) -> dict[int, Options]:
+    """Return a method's best settings; with `ray_window`, at that window alone and among those that run on Ray."""
+
     @cache
     def exchanges(setting: Overrides) -> Exchanges:
         return Exchanges.of(method, setting, build)
@@ -86,6 +89,8 @@ def _by_window(question: Question, method: Contender, build: Build) -> dict[int,
             ways, setting = ways._replace(timings=tuple(among)), setting.merge(REQUANTIZE)
         if "compression" in setting:
             ways = ways.select_smaller(exchanges(NO_OVERRIDES))
+        if ray_window:
+            ways = ways.adapt_to_ray(_read_fragments(setting))
         steps = int(setting.get(extras.OVERLAP, experiment.config["fragments"]["overlap"]))
         return [
             Option(setting.merge(ways.spell_exchange(each)), each, each.steady(window, steps)) for each in ways.on()
@@ -112,6 +117,10 @@ def _by_window(question: Question, method: Contender, build: Build) -> dict[int,
     require_runnable(experiment)
     compressions, errors = extras.compressions(question, experiment), []
     windows = given_windows(method, experiment) or [each for each in WINDOWS if method.accepts({WINDOW: each})]
+    if ray_window:
+        if not exchanges(NO_OVERRIDES).adapt_to_ray({}).timings:
+            return {}
+        windows = [ray_window]
     for window in windows or [experiment.budget.window]:
         try:
             plain = best = modelled = pick_fastest(options(window, NO_OVERRIDES), lambda each: 1 / each.utilisation)
@@ -120,12 +129,17 @@ def _by_window(question: Question, method: Contender, build: Build) -> dict[int,
             continue
         if plain.utilisation * GAIN < 1:
             best = modelled = improved(window, plain, compressions)
-            if extras.INT8 in compressions and experiment.mode == "allreduce":
+            if extras.INT8 in compressions and experiment.mode == "allreduce" and not ray_window:
                 modelled = _paying(best, [improved(window, plain, [extras.INT8], requantize=True)])
         found[window] = Options(plain, best, modelled)
     if not found:
         raise errors[0]
     return found
+
+
+def _read_fragments(setting: Overrides) -> dict[str, float]:
+    """Return the settings of an option that its timing was not built with."""
+    return {key: float(value) for key, value in setting.select("fragments").items()}
 
 
 def _paying(option: Option, others: Sequence[Option]) -> Option:
@@ -150,6 +164,10 @@ def _row(question: Question, method: Contender, found: Mapping[int, Options], bu
     rates = rates_of(experiment, option.predicted)
     bounds = experiment.method.optimizer.warnings(experiment.workers, window)
     served = experiment.mode not in ("allreduce", "gossip")
+    reason = explain_simulated_only(option.timing.experiment, _read_fragments(option.setting))
+    real: Option | None = option
+    if reason:
+        real = next((each.best for each in _by_window(question, method, build, window).values()), None)
     return {
         "optimizer": method.label,
         "window": window,
@@ -168,6 +186,9 @@ def _row(question: Question, method: Contender, found: Mapping[int, Options], bu
             for length, own in found.items()
             for kind, each in own._asdict().items()
         ],
+        "simulated_only": reason or "",
+        "ray_setting": setting(window, real) if real else "",
+        "ray_utilisation": real.utilisation if real else None,
     }
 
 

@@ -12,12 +12,14 @@ from distopt.config import validate
 from distopt.errors import ConfigError
 from distopt.launchers.workload import cluster, workload
 from distopt.rules import modes
+from distopt.rules.modes import COLOCATED
 from distopt.schema.overrides import NO_OVERRIDES, Overrides
 from distopt.search.tuning.contenders import Contender
 from distopt.training.checks.properties import require_mode
+from distopt.training.checks.real_cluster import REQUANTIZE, explain_simulated_only
 from distopt.training.plan.experiment import Experiment
 
-COLLECTIVE, COLOCATED = "cluster.network.collective", "cluster.server.colocated"
+COLLECTIVE = "cluster.network.collective"
 PATTERNS = ("ring", "halving", "doubling")  # of equally fast ones the first is advised
 EQUAL = 1.02  # the ratio of times up to which they count as equally fast
 SMALLER = 0.9  # the share of the uncompressed bytes below which compression is offered
@@ -114,6 +116,14 @@ class Timing(NamedTuple):
         colocated = self._change_cluster("server", {"colocated": True})
         return self if check(colocated.model, self.load) else colocated
 
+    def adapt_to_ray(self, more_settings: Mapping[str, Any]) -> "Timing":
+        """Return the timing of what Ray makes of this way to exchange: a ring, or one server behind one link."""
+        if self.model.collective:
+            return self.with_links(collective="ring", requantize=False)
+        if self.model.colocated and explain_simulated_only(self.experiment, more_settings):
+            return self._change_cluster("server", {"colocated": False}).with_links(shared=True)
+        return self
+
     def on(self, network: Network) -> "Timing":
         """Return the timing on another network, with the same workers and server."""
         link = network._asdict()
@@ -163,6 +173,7 @@ class Exchanges(NamedTuple):
     timings: tuple[Timing, ...]
     free: bool  # whether the user has left the all-reduce algorithm open
     given: str  # the cluster's own collective
+    undone: Overrides = NO_OVERRIDES  # turns off what Ray lacks, in case the user has asked for it
 
     @classmethod
     def of(cls, method: Contender, setting: Overrides, build: Build) -> "Exchanges":
@@ -198,9 +209,19 @@ class Exchanges(NamedTuple):
         smaller = (each for each in self.timings if each.bytes_per_exchange < SMALLER * sizes.get(each.collective, 0))
         return self._replace(timings=tuple(smaller))
 
+    def adapt_to_ray(self, more_settings: Mapping[str, Any]) -> "Exchanges":
+        """Return the nearest ways that Ray has, for the setting with some more; there may be none."""
+        adapted = [each.adapt_to_ray(more_settings) for each in self.timings]
+        real = tuple(each for each in adapted if not explain_simulated_only(each.experiment, more_settings))
+        undone = {COLOCATED: False}
+        if any(each.experiment.config["cluster"]["network"]["requantize"] for each in self.timings):
+            undone[REQUANTIZE] = False
+        return self._replace(timings=real, free=False, undone=Overrides(undone))
+
     def spell_exchange(self, timing: Timing) -> Overrides:
         """Return the overrides that choose one of them."""
         chosen = NO_OVERRIDES if timing.collective == self.given else Overrides({COLLECTIVE: timing.collective})
+        chosen = chosen.merge(self.undone if timing.served else self.undone.without(COLOCATED))
         return chosen.merge({COLOCATED: True}) if timing.model.colocated else chosen
 
 

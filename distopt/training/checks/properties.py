@@ -14,6 +14,7 @@ from distopt import plugins
 from distopt.errors import ConfigError
 from distopt.optimizers import compression, local
 from distopt.optimizers.compression.rules import encode_by_layer
+from distopt.optimizers.compression.sharding import SHARDABLE
 from distopt.plugins.parts import is_own
 from distopt.rules import DistributedOptimizer, Params, WhenFree, modes
 from distopt.system.files.untrusted import reason
@@ -36,15 +37,29 @@ def require_mode(experiment: Experiment) -> None:
 
 
 def _unshardable(experiment: Experiment) -> str | None:
-    synchrony, workers = experiment.method.optimizer.synchrony, experiment.workers
     if modes.servers(experiment.config) > experiment.problem.parameters:
         return f"the model has {experiment.problem.parameters:,} parameters, and each server needs one; set"
+    if why := _explain_need_of_order(experiment):
+        return f"{why}; set launcher.consistency=snapshot, or"
+    return (words := inseparable(experiment)) and f"{words}; set"
+
+
+def find_obstacle_to_shards(experiment: Experiment) -> str | None:
+    """Return why Ray cannot shard the single server of an experiment; None if it can."""
+    if obstacles := support.list_obstacles(experiment.config, "shards"):
+        return obstacles[0]
+    why = _explain_need_of_order(experiment) or inseparable(experiment)
+    return why and f"optimizer={plugins.short(experiment.config['optimizer']['name'])}: {why}"
+
+
+def _explain_need_of_order(experiment: Experiment) -> str | None:
+    synchrony, workers = experiment.method.optimizer.synchrony, experiment.workers
     partial = any(1 < size < workers for size in synchrony.quorums(workers)) or synchrony.max_staleness is not None
     ordered = partial or synchrony.grace or synchrony.overlap or experiment.guarded
-    if ordered and experiment.config["launcher"].get("consistency") == "per_shard":
-        why = "with launcher.consistency=per_shard each server would leave out commits of others"
-        return f"{why}, and quorums, overlap and skipped commits need one order; set launcher.consistency=snapshot, or"
-    return (words := inseparable(experiment)) and f"{words}; set"
+    if not ordered or experiment.config["launcher"].get("consistency") != "per_shard":
+        return None
+    why = "with launcher.consistency=per_shard each server would leave out commits of others"
+    return f"{why}, and quorums, overlap and skipped commits need one order"
 
 
 def _irreducible(experiment: Experiment) -> str | None:
@@ -143,6 +158,10 @@ def require_aggregation(experiment: Experiment) -> None:
 
 def inseparable(experiment: Experiment) -> str | None:
     """Return why an update cannot be made part by part; None: it can. See `ServerRule.declare`."""
+    if name := compression.find_unshardable(experiment.config["compression"]):
+        return f"{plugins.short(name)} compresses its messages as a whole, and shards take {' or '.join(SHARDABLE)}"
+    if experiment.config["compression"]["name"] != "none":
+        experiment = experiment.with_settings({"compression": {"name": "none"}})
     rules = experiment.method.optimizer
     if rules.worker.pull:
         return "its workers fetch the center before each commit, which only one server can answer"

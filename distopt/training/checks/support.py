@@ -70,7 +70,6 @@ REFUSED: dict[ModeName, dict[str, Refusal]] = {
     "server": {},
     "shards": {
         "shrinking": Refusal("a follower may lack its shard of a lost worker's last commit", simulated=True),
-        "compression": Refusal("a compressed commit is decoded as a whole, not by shards", simulated=True),
         "fragments": Refusal("each commit must reach all shards, and a fragment does not", simulated=True),
         "sampling": Refusal("the state of a client is kept as a whole, not by shards", simulated=True),
         "weighting": Refusal("only one shard would get the weight of a commit", simulated=True),
@@ -198,6 +197,16 @@ def require(config: Mapping[str, Any], optimizer: DistributedOptimizer) -> None:
         problems.append(f"{_words(counts, given)}: both are the number of shards; leave one out")
     if problems:
         raise ConfigError(problems)
+
+
+def list_obstacles(config: Mapping[str, Any], mode: ModeName) -> list[str]:
+    """Return the settings that a mode refuses on Ray, each with its reason."""
+    given = flat(config)
+    return [
+        f"{_words(off, given)}: {refusal.reason}"
+        for name, refusal in REFUSED[mode].items()
+        if not refusal.real and (off := _find_remedy(given, FEATURES[name]))
+    ]
 
 
 def conflicts(config: Mapping[str, Any], synchrony: Synchrony) -> list[str]:

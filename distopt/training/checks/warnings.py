@@ -10,6 +10,7 @@ from distopt.optimizers.robust import attackers
 from distopt.rules import Judged, Rounds, WhenFree
 from distopt.training.checks.assumptions import warn_of_flat_fragments
 from distopt.training.checks.properties import sends_codes
+from distopt.training.checks.real_cluster import warn_of_ignored_settings
 from distopt.training.evaluation import evaluation_budget
 from distopt.training.pipeline.outages import Outage, has_partial_participation, list_outages
 from distopt.training.pipeline.stages import unwrapped
@@ -50,7 +51,7 @@ def warnings_of(experiment: Experiment) -> list[str]:
             f"fragments.count={fragments}: some workers have only {fewest} windows, and never exchange the rest of the "
             "model; set a shorter optimizer.window"
         )
-    words += _apart(experiment) + _undeclared(experiment) + _drained(experiment)
+    words += _apart(experiment) + warn_of_undeclared(experiment) + _drained(experiment)
     words += _uncovered(experiment) + _noisy(experiment) + _unforeseen(experiment) + _unsent(experiment)
     words += _weights(experiment) + _unowned(experiment) + evaluation_budget.warnings(experiment)
     words += _departed(experiment) + _converted(experiment) + _warn_on_ray(experiment)
@@ -111,12 +112,11 @@ def _warn_of_missed_rounds(experiment: Experiment) -> list[str]:
 
 
 def _warn_on_ray(experiment: Experiment) -> list[str]:
-    """Return a warning for each way in which real workers choose their clients otherwise than simulated ones."""
-    config, cohorts, warnings = experiment.config, experiment.budget.cohorts, []
+    """Return a warning for each way in which real workers train otherwise than simulated ones."""
+    config, cohorts = experiment.config, experiment.budget.cohorts
     if config["launcher"]["name"] != "ray":
         return []
-    if trace := config["cluster"]["failures"].get("trace"):
-        warnings.append(f"cluster.failures.trace={trace}: real workers ignore it; add launcher=sim")
+    warnings = warn_of_ignored_settings(experiment)
     if (
         experiment.mode == "gossip"
         and config["budget"] == "shared"
@@ -213,7 +213,7 @@ def _apart(experiment: Experiment) -> list[str]:
     ]
 
 
-def _undeclared(experiment: Experiment) -> list[str]:
+def warn_of_undeclared(experiment: Experiment) -> list[str]:
     """Return a warning for each property of the server rule that the run relies on, and that was only probed."""
     config = experiment.config
     needed = {

@@ -8,7 +8,8 @@ from typing import Any
 
 from distopt import models, optimizers, plugins
 from distopt.compat.corrections import RANDOM_MASKS
-from distopt.optimizers import local, schedules
+from distopt.optimizers import compression, local, schedules
+from distopt.rules import modes
 from distopt.schema.run import RELEASE
 from distopt.training.pipeline.outages import has_partial_participation
 
@@ -56,6 +57,8 @@ def rules_of(config: Mapping[str, Any]) -> dict[str, Any]:
     found = {key: config.get(key) for key in named} | {"local": {"on_pull": config["local"].get("on_pull")}}
     if has_partial_participation(config):
         found["partial_participation"] = True
+    if (shards := count_coded_shards(config)) > 1:
+        found["shards"] = shards
     if not RANDOM_MASKS.is_in(release := config.get("release", RELEASE)):
         found |= {group: _name_release_of_masks(found[group], release) for group in ("optimizer", "compression")}
     factory = optimizers.factory(config["optimizer"]["name"])
@@ -63,6 +66,17 @@ def rules_of(config: Mapping[str, Any]) -> dict[str, Any]:
     if not ("window" in signature(factory).parameters or (found["fragments"] or {}).get("overlap")):
         found["optimizer"] = {**found["optimizer"], "window": 1}
     return found
+
+
+def count_coded_shards(config: Mapping[str, Any]) -> int:
+    """Return for how many shards a message is compressed separately: in real runs and their replays, else for one."""
+    launcher = config.get("launcher", {})
+    settings = config["compression"]
+    if settings["name"] == "none" or compression.find_unshardable(settings):
+        return 1
+    if launcher.get("name") == "replay":
+        return int(launcher.get("servers", 1))
+    return modes.servers(config) if launcher.get("name") == "ray" else 1
 
 
 def _name_release_of_masks(settings: Any, release: str) -> Any:

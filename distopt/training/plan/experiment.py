@@ -5,6 +5,7 @@ from typing import Any, NamedTuple
 
 import jax
 
+from distopt import settings
 from distopt.records import Checkpoint
 from distopt.rules import Statistic, modes
 from distopt.training.pipeline.factories import anew
@@ -100,6 +101,13 @@ class Experiment(NamedTuple):
         method = self.method._replace(**changes)
         budget = self.budget._replace(until=method.optimizer.worker.steps.until, synchrony=method.optimizer.synchrony)
         return self._replace(method=method, budget=budget)
+
+    def with_settings(self, values: Mapping[str, Any]) -> "Experiment":
+        """Return the experiment with other settings, which may change its rules but neither problem nor budget."""
+        experiment = self._replace(config=settings.changed(self.config, values))
+        assert experiment.source is not None, "its rules follow from its configuration"
+        rules = experiment.source.build_rules()
+        return experiment.with_method(**rules._asdict(), configured=rules)
 
     def with_clients(self, drawn: Callable[[int, int], int | None]) -> "Experiment":
         """Return the experiment whose sampled clients are those of a commit order; see `Cohorts.drawn`."""

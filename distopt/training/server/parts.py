@@ -1,69 +1,51 @@
-"""The parameters in contiguous parts, one for each of several servers.
-
-Laid out flat, leaf after leaf, the d numbers of a tree are cut into parts of equal size. A part is a tuple of the
-pieces of leaves that lie in it, each with one axis.
-"""
+"""What each of several servers gets of the center, of a commit and of a reply, and which rules it runs."""
 
 from collections.abc import Sequence
-from itertools import pairwise
-from typing import Any, NamedTuple
+from typing import Any
 
 import jax
 import numpy as np
 
+from distopt.optimizers.compression.exchange import Keyed
+from distopt.optimizers.compression.replies import Told
+from distopt.optimizers.compression.sharding import ShardCodes
 from distopt.optimizers.parts.carried import Sent
 from distopt.rules import Evaluated
+from distopt.rules.parts import Part, cut_leaves, divide, join_leaves
+from distopt.training.pipeline.factories import count_coded_shards
+from distopt.training.plan.experiment import Experiment
 from distopt.training.plan.shapes import Shapes
 
+__all__ = ["ENVELOPES", "Part", "cut", "divide", "join", "part_of", "view_from_shard"]
 
-class Part(NamedTuple):
-    """The numbers `start` to `stop` of a tree."""
-
-    start: int
-    stop: int
+ENVELOPES = (Sent, Told, Keyed)  # of a commit; every shard gets their fields besides `rule`
 
 
-def divide(like: Any, count: int) -> list[Part]:
-    """Return the parts of a tree for `count` servers; their sizes differ by one at most."""
-    size = sum(leaf.size for leaf in jax.tree.leaves(like))
-    ends = [size * i // count for i in range(count + 1)]
-    return [Part(*pair) for pair in pairwise(ends)]
-
-
-def cut(tree: Any, part: Part) -> tuple[Any, ...]:
-    """Return a part of a tree: views where its leaves are NumPy arrays. Every shard gets a commit's statistics."""
-    if isinstance(tree, Sent):
+def cut(tree: Any, part: Part) -> Any:
+    """Return a shard's part of parameters or of a message: views where its leaves are NumPy arrays."""
+    if isinstance(tree, ENVELOPES):
         return tree._replace(rule=cut(tree.rule, part))
-    pieces = []
-    first = 0
-    for leaf in jax.tree.leaves(tree):
-        start = max(part.start - first, 0)
-        stop = min(part.stop - first, leaf.size)
-        if start < stop:
-            pieces.append(leaf.reshape(-1)[start:stop])
-        first += leaf.size
-    return tuple(pieces)
+    if isinstance(tree, ShardCodes):
+        return tree.by_rank[part.rank]
+    return cut_leaves(tree, part)
 
 
-def join(pieces: Sequence[tuple[Any, ...]], like: Any) -> Any:
+def join(pieces: Sequence[Any], like: Any) -> Any:
     """Return the tree, on the host, of which `cut` made all its parts, in order; also of what is evaluated."""
     if isinstance(first := pieces[0], Evaluated):
         params, _, averages = zip(*pieces, strict=True)
         return Evaluated(join(params, like), first.statistics, first.average and join(averages, like))
-    rest = [np.asarray(piece) for part in pieces for piece in part]
-    leaves = []
-    shapes, structure = jax.tree.flatten(like)
-    for leaf in shapes:
-        found = []
-        size = 0
-        while size < leaf.size:
-            found.append(rest.pop(0))
-            size += found[-1].size
-        flat = found[0] if len(found) == 1 else np.concatenate([*found, np.empty(0, leaf.dtype)])
-        leaves.append(flat.reshape(leaf.shape))
-    return jax.tree.unflatten(structure, leaves)
+    on_host = jax.tree.map(np.asarray, tuple(pieces))
+    return ShardCodes(on_host) if isinstance(like, ShardCodes) else join_leaves(on_host, like, np.concatenate)
 
 
 def part_of(layout: Shapes, part: Part) -> Shapes:
     """Return the shapes of what one server of several gets and sends."""
     return Shapes(*(jax.eval_shape(lambda tree: cut(tree, part), tree) for tree in layout))
+
+
+def view_from_shard(experiment: Experiment) -> Experiment:
+    """Return the experiment with the rules that a shard runs on its part: those of a single server."""
+    if count_coded_shards(experiment.config) == 1:
+        return experiment
+    return experiment.with_settings({"launcher.servers": 1, "cluster.server.count": 1})

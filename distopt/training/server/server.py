@@ -219,9 +219,13 @@ class Server:
 
     @cached_property
     def _idle_program(self) -> Callable[..., tuple[Params, State]]:
-        message, _ = jax.eval_shape(lambda center: trial_commit(self.optimizer, center), self.center)
         quorum = self.optimizer.synchrony.quorums(len(self.pulled))[-1]
-        return jax.jit(lambda make, c, state, n: make(self.optimizer, c, state, message, n, quorum), static_argnums=0)
+
+        def run(make: Callable[..., Any], center: Params, state: State, updates: Any) -> tuple[Params, State]:
+            message, _ = jax.eval_shape(lambda params: trial_commit(self.optimizer, params), center)
+            return make(self.optimizer, center, state, message, updates, quorum)
+
+        return jax.jit(run, static_argnums=0)
 
     @property
     def result(self) -> Params | Evaluated:

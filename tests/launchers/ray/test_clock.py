@@ -44,6 +44,7 @@ def compilations(monkeypatch):
         "optimizer=diloco compression=int8 evaluate.average=ema",
         "optimizer=zealous",
         "optimizer=adag launcher.servers=2",
+        "optimizer=diloco launcher.servers=2 compression=int8 checkpoint.every=1",
         "optimizer=halos optimizer.period=2",
         "optimizer=sgp optimizer.overlap=1",
         "optimizer=adpsgd",

@@ -8,6 +8,7 @@ import time
 from collections.abc import Iterator
 from pathlib import Path
 
+import numpy as np
 import pytest
 
 from distopt.runs import results
@@ -103,6 +104,22 @@ def test_actors_are_where_they_are_told_and_the_run_is_repeated_bit_by_bit(
     assert sorted(actor["node"] for actor in actors) == sorted(placement["workers"])
     assert [actor["shared_memory"] for actor in actors] == [False, False]
     assert [actor["streams"] for actor in actors] == [1, 1]
+    assert_replayed(tmp_path)
+
+
+def test_colocated_shards_fetch_the_workers_states_for_a_checkpoint(network: Network, tmp_path: Path) -> None:
+    advised = "optimizer=diloco compression=both compression@compression.commits=int8 cluster.server.colocated=true"
+    folder = tmp_path / "results" / "run"
+    endless = "model=logistic", "epochs=null", "stop.seconds=600", "checkpoint.seconds=600"
+    with start(network, tmp_path, *advised.split(), *endless) as launched:
+        launched.wait_for(lambda: recorded(folder) > 10)
+        launched.process.terminate()
+        assert launched.end() == 130, launched.output
+    made = results.load(folder)
+    placement = made.info["placement"]
+    assert sorted([placement["server"], *placement["shards"]]) == sorted(placement["workers"])
+    with np.load(folder / "checkpoints" / f"{made.commits['update'].max()}.npz") as saved:
+        assert {name.split("/")[1] for name in saved if name.startswith("kept/") and saved[name].any()} == {"0", "1"}
     assert_replayed(tmp_path)
 
 

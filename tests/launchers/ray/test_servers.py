@@ -54,6 +54,8 @@ def test_each_server_may_have_an_order_of_its_own_which_is_recorded_and_repeated
             ["optimizer=adag", "optimizer.form=norm"],
             "all parameters at once, as for a norm; set launcher.servers=1",
         ),
+        (["compression=both"], "topk compresses its messages as a whole, and shards take int8 or bf16"),
+        (["optimizer=synchronous", "local.clip_norm=1", "compression=int8"], "needs whole arrays at the server"),
         (["optimizer=dpsgd"], "decentralized training has no server"),
         (["launcher.on_worker_loss=continue"], "set launcher.on_worker_loss=fail"),
         (["launcher.consistency=per_shard", "on_bad_commit=drop"], "set launcher.consistency=snapshot"),

@@ -42,6 +42,12 @@ def test_train_once_and_answer_for_every_network(command, tmp_path):
     added, _ = load_all([path.parent for path in {*tmp_path.glob("*/run.json")} - before])
     assert {run.config["cluster"]["name"] for run in added} == {"stragglers"}
 
+    doubled, _ = json.loads(command(*words, "cluster=regions", "cluster.network.collective=doubling")[1])
+    in_ring, _ = json.loads(command(*words, "cluster=regions", "cluster.network.collective=ring")[1])
+    assert (bool(doubled["simulated_only"]), in_ring["simulated_only"]) == (True, "")
+    assert doubled["ray_setting"] == f"{in_ring['setting']} cluster.network.collective=ring"
+    assert doubled["time_to_target_s"] < doubled["ray_time_s"] == pytest.approx(in_ring["time_to_target_s"])
+
 
 def test_the_chart_has_the_tables_times_on_a_cluster_of_unequal_workers():
     planned, seeds = plan(ask([*BOWL, "workers=4", "optimizer=averaging,agn", "cluster=wan", "target=0.5"])), range(6)

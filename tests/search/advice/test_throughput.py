@@ -142,3 +142,30 @@ def test_bad_questions_are_refused_before_any_run(command, tmp_path, monkeypatch
     code, _, err = command("advise", *words.split())
     assert (code, [*tmp_path.iterdir()]) == (1, [])
     assert told in err
+
+
+@pytest.mark.parametrize(
+    ("given", "reason", "real", "exchange_s"),
+    [
+        ("cluster.network.collective=doubling", "collective=doubling", "collective=ring", 2 * 7 / 8),
+        ("cluster.network.collective=server fragments.blend=0.5", "fragments.blend=0.5", "colocated=false", 2 * 8),
+        ("cluster.network.collective=server", "", "colocated=true", 2 * 7 / 8),
+    ],
+)
+def test_a_simulated_setting_is_marked_and_gets_one_that_runs(command, given, reason, real, exchange_s):
+    """A message takes one second."""
+    overrides = f"{BILLION} --parameters 29.25e6 optimizer=diloco optimizer.window=1 compression=none {given}"
+    row = advise_one(command, f"{overrides} cluster.network.shared=false")
+    assert reason in row["simulated_only"]
+    assert real in row["ray_setting"]
+    assert row["ray_utilisation"] == pytest.approx(1 / (1 + exchange_s), rel=0.01)
+    printed = command("advise", *overrides.split())[1]
+    assert ("is only simulated" in printed) == bool(reason)
+    assert f"  {row['ray_setting']}" in printed.splitlines()
+
+
+def test_overlap_that_the_advice_adds_to_shards_is_marked(command):
+    overrides = f"{BILLION} optimizer=diloco optimizer.window=128 compression=none cluster.network.collective=server"
+    row = advise_one(command, overrides)
+    assert "shards refuse fragments.blend=0.5" in row["simulated_only"]
+    assert "fragments" not in row["ray_setting"]

@@ -40,9 +40,9 @@ class Checkpointer:
 
     @serves(ServerApi.request_checkpoint)
     def request(self, then: Stop | None = None) -> None:
-        """Begin a checkpoint unless one is under way."""
+        """Begin a checkpoint unless one is under way, or the driver may still be reading the last one."""
         self._stop_afterwards = self._stop_afterwards or then
-        if self._task is None and not self._ending.has_ended:
+        if self._task is None and self._cut is None and not self._ending.has_ended:
             self._task = asyncio.ensure_future(self._take_checkpoint())
             self._task.add_done_callback(self._resume_training)
 

@@ -10,7 +10,7 @@ from distopt.launchers.ray.control.checkpointer import Checkpointer
 from distopt.launchers.ray.control.ending import Ending
 from distopt.launchers.ray.control.gate import CommitGate
 from distopt.launchers.ray.control.journal import Journal
-from distopt.launchers.ray.control.local_state import LocalStates
+from distopt.launchers.ray.control.local_state import LocalStates, cut_piece
 from distopt.launchers.ray.control.membership import Members
 from distopt.launchers.ray.protocol import (
     Assignment,
@@ -29,7 +29,6 @@ from distopt.rules import Params
 from distopt.runs.provenance import peak_memory
 from distopt.runs.stops import Stop
 from distopt.system import process
-from distopt.system.files import scratch
 from distopt.training.plan.cadence import Cadence
 from distopt.trees import tree_bytes
 
@@ -96,13 +95,12 @@ class Controller(Service):
         assignment = await self.backend.next_assignment(sender, worker, sequence)
         if assignment is None or assignment.local_state is None:
             return assignment
-        return assignment._replace(local_state=_read_piece(assignment.local_state, 0))
+        return assignment._replace(local_state=cut_piece(assignment.local_state, 0))
 
     @serves(ServerApi.read_local_state)
     def read_local_state(self, worker: int, sequence: int, offset: int) -> np.ndarray | None:
         """Return the piece of a worker's local state from a byte on."""
-        local_state = self._local_states.get(worker, sequence)
-        return None if local_state is None else _read_piece(local_state, offset)
+        return self._local_states.read_piece(worker, sequence, offset)
 
     @serves(ServerApi.fetch_report)
     def fetch_report(self, position: JournalPosition, checkpointed_update: int) -> Report:
@@ -148,7 +146,3 @@ class Controller(Service):
     def describe(self) -> Row:
         """Return what `run.json` says about the server."""
         return {"exchanges": self._journal.exchanges, "server_memory_bytes": peak_memory()}
-
-
-def _read_piece(buffer: np.ndarray, offset: int) -> np.ndarray:
-    return scratch.loaded(buffer[offset : offset + scratch.PIECE])

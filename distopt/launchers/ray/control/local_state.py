@@ -10,7 +10,7 @@ from distopt.launchers.ray.protocol import StateShapes
 from distopt.launchers.ray.transport.shared_memory import Wire
 from distopt.rules import Rounds
 from distopt.runs.checkpoints import wanted
-from distopt.system.files.scratch import Scratch
+from distopt.system.files import scratch
 from distopt.training.plan.experiment import Experiment
 from distopt.training.worker.state import LocalState, WorkerState
 
@@ -58,6 +58,11 @@ class LocalStates:
         """Return what came with a worker's commit number `sequence`, if it was kept."""
         return self._held[worker].get(sequence) if self._wire.payload_bytes else None
 
+    def read_piece(self, worker: int, sequence: int, offset: int) -> np.ndarray | None:
+        """Return the piece of what `get` returns from a byte on."""
+        buffer = self.get(worker, sequence)
+        return None if buffer is None else cut_piece(buffer, offset)
+
     def save(self, applied: Sequence[int]) -> dict[str, LocalState]:
         """Return by worker, as trees, what came with the commits whose sequence numbers are `applied`."""
         found = {str(worker): self.get(worker, sequence) for worker, sequence in enumerate(applied)}
@@ -69,8 +74,13 @@ class LocalStates:
 
     def load(self, kept: Mapping[str, LocalState], applied: Sequence[int]) -> None:
         """Restore what `save` returned."""
-        scratch = Scratch()
+        storage = scratch.Scratch()
         for worker, tree in kept.items():
-            buffer = scratch.empty((self._wire.buffer_bytes,))
+            buffer = storage.empty((self._wire.buffer_bytes,))
             self._wire.write(tree, buffer)
             self.put(int(worker), applied[int(worker)], buffer)
+
+
+def cut_piece(buffer: np.ndarray, offset: int) -> np.ndarray:
+    """Return as much of a state from a byte on as one call carries."""
+    return scratch.loaded(buffer[offset : offset + scratch.PIECE])

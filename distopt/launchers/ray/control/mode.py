@@ -32,7 +32,7 @@ class ServerSpec(NamedTuple):
 
 
 class Mode:
-    """A run's servers as one. The first is on the driver's node, and decides when training ends.
+    """A run's servers as one. The first decides when training ends.
 
     Its methods raise `Lost` if a server is gone.
     """
@@ -40,6 +40,7 @@ class Mode:
     client: ClassVar[type[Client]]
     deadlocks: ClassVar[bool] = False  # whether the others may wait for each other for ever after a worker's loss
     restarts: ClassVar[bool] = False  # whether a worker is replaced by restarting all actors from the last checkpoint
+    spreads_snapshots: ClassVar[bool] = False  # whether each server keeps a part of every snapshot
 
     def __init__(self, experiment: Experiment, servers: Sequence[ServerApi]) -> None:
         self.experiment = experiment

@@ -31,9 +31,9 @@ class Placement(NamedTuple):
         """Whether a server or a worker is on another node than the driver."""
         return {self.server, *self.shards, *self.workers} != {self.driver}
 
-    def check(self) -> None:
-        """Raise DistoptError if an actor is not where `strategy` promises."""
-        if self.server != self.driver:
+    def check(self, is_colocated: bool = False) -> None:
+        """Raise DistoptError if an actor is not where `strategy` promises. Colocated shards follow the workers."""
+        if self.server != self.driver and not is_colocated:
             raise DistoptError(f"launcher: the server is on node {self.server} instead of the driver's, {self.driver}")
         nodes = len(set(self.workers))
         wanted = {"STRICT_PACK": 1, "STRICT_SPREAD": len(self.workers)}.get(self.strategy, nodes)

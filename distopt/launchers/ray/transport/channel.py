@@ -82,6 +82,14 @@ class Channel:
                 self.close_stream(worker)
         return wire.pack(tree)
 
+    def write_here(self, kind: int, wire: Wire, tree: object, worker: int, sequence: int) -> np.ndarray:
+        """Return a tree as a buffer that is not sent: in a slot on this side of the worker's stream, if it has one."""
+        if worker not in self.streams:
+            return wire.pack(tree)
+        buffer = self.streams[worker].view(SlotPart(kind, sequence, wire.buffer_bytes))
+        wire.write(tree, buffer)
+        return buffer
+
     def route_call(self, worker: int, then_read: SlotPart) -> Link:
         """Return the link for a worker's call, after which it reads a part of its slots. The call may raise Broken."""
         return StreamLink(self, worker, then_read) if worker in self.streams else self.link

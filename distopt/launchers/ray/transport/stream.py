@@ -189,6 +189,7 @@ class Stream:
         self._worker = worker
         self._key = address.key
         self._connection = socket.create_connection(address[:2], min(timeout, ANSWER_S))
+        weakref.finalize(self, self._connection.close)
         self._connection.settimeout(timeout)
         self._connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         _push(self._connection, address.token)

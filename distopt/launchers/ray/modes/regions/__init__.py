@@ -9,6 +9,7 @@ from distopt.launchers.ray.modes.regions.global_server import GlobalServer
 from distopt.launchers.ray.modes.regions.protocol import GlobalServerApi
 from distopt.launchers.ray.modes.regions.region_server import RegionServer
 from distopt.launchers.ray.modes.server.client import ServerClient
+from distopt.launchers.ray.modes.server.held_states import list_state_traffic
 from distopt.launchers.ray.modes.server.protocol import Wires
 from distopt.launchers.ray.protocol import Report, ServerApi, ServerSetup
 from distopt.launchers.ray.transport.channel import Channel
@@ -56,6 +57,11 @@ class Regional(Mode):
             region_setup = setup._replace(rank=index, own_workers=workers, stop_policy=policy)
             specs.append(ServerSpec(RegionServer, region_setup, nodes.of_workers[workers[0]], RegionHost))
         return specs
+
+    @classmethod
+    def list_extra_traffic(cls, experiment: Experiment) -> list[str]:
+        """Return what recovery from a lost worker costs."""
+        return list_state_traffic(experiment)
 
     def fetch_report(self, checkpointed_update: int) -> Report:
         """Return what is new in all regions."""

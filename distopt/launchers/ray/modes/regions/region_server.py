@@ -114,8 +114,9 @@ class RegionServer(ParameterServer):
         self.gate.close()
 
     @serves(RegionApi.copy_state)
-    def copy_state(self) -> Checkpoint:
-        """Return this server's state."""
+    async def copy_state(self) -> Checkpoint:
+        """Return this server's state, with those of its workers."""
+        await self._state_holders.fetch_states()
         return copy_state(self)
 
     @serves(RegionApi.resume)

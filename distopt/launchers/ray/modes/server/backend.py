@@ -9,13 +9,16 @@ import jax.numpy as jnp
 import numpy as np
 
 from distopt.launchers.ray.control.backend import Backend, ServerParts
+from distopt.launchers.ray.modes.server.held_states import StateHolders
 from distopt.launchers.ray.modes.server.protocol import ParameterServerApi, Response, SlotId, Wires
 from distopt.launchers.ray.protocol import SenderId, ServerSetup
 from distopt.launchers.ray.remote import serves
 from distopt.launchers.ray.transport.channel import Endpoint
 from distopt.launchers.ray.transport.direct import Dispatch
+from distopt.launchers.ray.transport.link import Actor
 from distopt.launchers.ray.transport.shared_memory import CENTER, DOWN, KEPT, UP, Slots, Wire, make_zeros
 from distopt.launchers.ray.transport.stream import StreamServer
+from distopt.records import Checkpoint
 from distopt.rules import DistributedOptimizer, Params, Reply
 from distopt.training.server.messages import Applied, Delivery
 from distopt.training.server.server import Server
@@ -37,6 +40,7 @@ class ParameterServer(Backend):
         sizes = self._wires.list_slot_sizes(Wire(setup.state_shapes))
         self._files = Slots.create(setup.workers, *sizes, members=setup.own_workers, broadcast=self._shares_replies)
         self._slots = Slots(self._files, setup.workers, *sizes)
+        self._state_holders = StateHolders(parts, self._slots)
         self._reply_slots: dict[int, SlotId] = {}  # by worker, of its last reply
         self._last_pulls: dict[int, int] = {}  # by worker, the commit for which it last fetched the center
 
@@ -75,6 +79,11 @@ class ParameterServer(Backend):
         Slots.forget(self._files)
         self.server.reset(jax.tree.map(jnp.array, center), self.setup.workers)
 
+    @serves(ParameterServerApi.add_state_holder)
+    def add_state_holder(self, workers: Sequence[int], actor: Actor) -> None:
+        """Note that an actor holds the states of its workers."""
+        self._state_holders.add(workers, actor)
+
     @serves(ParameterServerApi.pull)
     def pull(self, sender: SenderId, worker: int, sequence: int, by_value: bool) -> Response:
         """Answer a worker that fetches the center before a commit."""
@@ -95,7 +104,7 @@ class ParameterServer(Backend):
     ) -> Response:
         """Take a commit, wait until its worker may go on, and answer with the reply."""
         worker = commit.worker
-        if local_state is None:
+        if local_state is None and not self._state_holders.holds(commit):
             local_state = self._slots.get(KEPT, worker, commit.sequence)
         if not await self.admit(commit, local_state):
             return STOP
@@ -188,3 +197,9 @@ class ParameterServer(Backend):
             self._start_grace_timer()
             self.halt_if_finished()
         return super().continue_without(workers, newly_lost)
+
+    async def pause_at_cut(self) -> Sequence[Checkpoint]:
+        """Pause between two updates, and fetch the states that workers hold."""
+        self.gate.close()
+        await self._state_holders.fetch_states()
+        return ()

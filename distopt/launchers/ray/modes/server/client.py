@@ -1,14 +1,20 @@
 """The workers' side of exchanges with a parameter server."""
 
+from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
 
 import numpy as np
 
 from distopt.launchers.ray.control.client import Client, ClientParts, PendingReply, make_state_wire
+from distopt.launchers.ray.control.local_state import LocalStates, layout
 from distopt.launchers.ray.modes.server.connection import CommitOutcome, ServerConnection
-from distopt.launchers.ray.modes.server.protocol import Wires
+from distopt.launchers.ray.modes.server.held_states import always_sends_state, may_inherit_after
+from distopt.launchers.ray.modes.server.protocol import ParameterServerApi, StateHolderApi, Wires
+from distopt.launchers.ray.remote import serves
 from distopt.launchers.ray.team.members import DECISIONS, REPLIES
-from distopt.launchers.ray.transport.channel import Channel
+from distopt.launchers.ray.transport.channel import Channel, Endpoint
+from distopt.launchers.ray.transport.link import Link
+from distopt.launchers.ray.transport.shared_memory import KEPT
 from distopt.rules import Message, Reply
 from distopt.training.plan.experiment import Experiment
 from distopt.training.plan.shapes import Shapes, shapes
@@ -27,6 +33,8 @@ class ServerClient(Client):
         }
         threads = len(self._workers) * len(parts.setup.servers)
         self._senders = ThreadPoolExecutor(threads, thread_name_prefix="sending")
+        self._held_states = LocalStates(layout(parts.experiment), parts.experiment.workers)
+        self._holding_workers: set[int] = set()  # whose states stay on this node
 
     @classmethod
     def _find_shapes(cls, experiment: Experiment, server: int) -> Shapes:
@@ -37,6 +45,25 @@ class ServerClient(Client):
     def _open_channels(cls, parts: ClientParts) -> dict[int, Channel]:
         slot_sizes = Wires(shapes(parts.experiment)).list_slot_sizes(make_state_wire(parts.experiment))
         return {0: parts.open_channel(0, parts.setup.workers, slot_sizes)}
+
+    def attach(self, endpoints: Sequence[Endpoint]) -> None:
+        """Open shared memory or streams, and tell servers on other nodes that this actor holds its workers' states."""
+        import ray
+
+        super().attach(endpoints)
+        if not (endpoints and self.state_wire.payload_bytes) or always_sends_state(self._experiment):
+            return
+        for server in set(self._first_servers.values()):
+            channel = self._channels[server]
+            if channel.slots is None:
+                own_actor = ray.get_runtime_context().current_actor
+                ParameterServerApi(Link(channel.link.actor)).add_state_holder(channel.workers, own_actor)
+                self._holding_workers.update(channel.workers)
+
+    @serves(StateHolderApi.read_state)
+    def read_state(self, worker: int, sequence: int, offset: int) -> np.ndarray | None:
+        """Return a piece of a state that this actor holds."""
+        return self._held_states.read_piece(worker, sequence, offset)
 
     def _find_connection(self, worker: int) -> ServerConnection:
         return self._connections[self._first_servers[worker]]
@@ -66,11 +93,19 @@ class ServerClient(Client):
         return self._replica.adopt_reply(reply, finished), False
 
     def _gather_local_state(self, commit: Delivery, finished: FinishedWindow) -> np.ndarray | None:
-        """Let the team's leader send the state that the server keeps of a worker; see `Channel.write`."""
+        """Let the team's leader send a worker's state to the server, or hold it; see `Channel.write`."""
         if not self.state_wire.payload_bytes:
             return None
         local_state = self._team.gather(finished.kept)
-        return self._write_local_state(local_state, commit.worker, commit.sequence) if self._team.leads else None
+        if not self._team.leads:
+            return None
+        worker = commit.worker
+        if worker not in self._holding_workers or may_inherit_after(self._experiment.config, commit):
+            return self._write_local_state(local_state, worker, commit.sequence)
+        channel = self._channels[self._first_servers[worker]]
+        buffer = channel.write_here(KEPT, self.state_wire, local_state, worker, commit.sequence)
+        self._held_states.put(worker, commit.sequence, buffer)
+        return None
 
     def _commit_as_team(self, commit: Delivery, message: Message, local_state: np.ndarray | None) -> tuple[Reply, bool]:
         """Let the team's leader send a commit; return in all its actors the reply, and whether it was refused."""

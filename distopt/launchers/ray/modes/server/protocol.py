@@ -1,11 +1,13 @@
-"""The calls that workers make of a parameter server, and the layout of the arrays that go with them."""
+"""The calls between workers and a parameter server, and the layout of the arrays that go with them."""
 
+from collections.abc import Sequence
 from typing import NamedTuple
 
 import numpy as np
 
 from distopt.launchers.ray.protocol import SenderId, ServerApi
-from distopt.launchers.ray.remote import remote_call
+from distopt.launchers.ray.remote import ActorApi, remote_call
+from distopt.launchers.ray.transport.link import Actor
 from distopt.launchers.ray.transport.shared_memory import Wire
 from distopt.training.plan.progress import NO_PROGRESS, Progress
 from distopt.training.plan.shapes import Shapes
@@ -53,7 +55,7 @@ class ParameterServerApi(ServerApi):
         Args:
             commit: describes the window, and lacks its message.
             payload: the message by value, which is answered by value; None: it is in the worker's slot.
-            local_state: the worker's, by value; None: it is in its slot.
+            local_state: the worker's, by value; None: it is in its slot, or the worker holds it.
         """
 
     @remote_call
@@ -63,3 +65,15 @@ class ParameterServerApi(ServerApi):
     @remote_call
     def is_free(self) -> bool:
         """Return whether no commit waits for an answer."""
+
+    @remote_call
+    def add_state_holder(self, workers: Sequence[int], actor: Actor) -> None:
+        """Note, before training, that an actor holds the states of its workers until a checkpoint needs them."""
+
+
+class StateHolderApi(ActorApi):
+    """What a server asks of a worker actor on another node."""
+
+    @remote_call
+    def read_state(self, worker: int, sequence: int, offset: int) -> np.ndarray | None:
+        """Return the piece of a worker's state at a commit from a byte on; None if this process did not make it."""

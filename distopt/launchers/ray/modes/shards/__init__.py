@@ -3,21 +3,27 @@
 import math
 from collections import deque
 from collections.abc import Sequence
+from concurrent.futures import ThreadPoolExecutor
 
 from distopt.launchers.ray.control.mode import Mode, NodeMap, ServerSpec
 from distopt.launchers.ray.modes.shards.backend import FollowerShard, LeaderShard
 from distopt.launchers.ray.modes.shards.client import ShardClient, find_shard_shapes
+from distopt.launchers.ray.modes.shards.colocation import list_shard_nodes
 from distopt.launchers.ray.modes.shards.protocol import LeaderApi
 from distopt.launchers.ray.protocol import JournalPosition, Report, ServerApi, ServerSetup, Snapshot
 from distopt.launchers.ray.remote import Pending
 from distopt.optimizers.parts import probes
 from distopt.records import Row
 from distopt.rules import Params, modes
+from distopt.runs.checkpoints import wanted
 from distopt.runs.stops import Cause, Stop
+from distopt.system.files.untrusted import in_words
 from distopt.training.evaluation.stopping import StopPolicy
+from distopt.training.pipeline.factories import count_coded_shards
 from distopt.training.plan.experiment import Experiment
 from distopt.training.plan.shapes import shapes
-from distopt.training.server.parts import join
+from distopt.training.server.parts import join, view_from_shard
+from distopt.trees import tree_bytes
 
 
 class FollowerLog:
@@ -44,31 +50,53 @@ class Sharded(Mode):
 
     client = ShardClient
     restarts = True  # a follower may lack its shard of a lost worker's last commit
+    spreads_snapshots = True
 
     def __init__(self, experiment: Experiment, servers: Sequence[ServerApi]) -> None:
         super().__init__(experiment, servers)
         self._followers = [FollowerLog(server) for server in servers[1:]]
         self._unmatched_rows: deque[Row] = deque()  # of the leader, until all followers have sent theirs
         self._is_settled = False
+        self._coded_shards = count_coded_shards(experiment.config)
 
     @classmethod
     def plan_servers(cls, experiment: Experiment, setup: ServerSetup, nodes: NodeMap) -> list[ServerSpec]:
-        """Return the leader on the driver's node, and the followers on all nodes in turn."""
-        node_cycle = [nodes.driver, *sorted(set(nodes.alive) - {nodes.driver})]
-        specs = [ServerSpec(LeaderShard, setup._replace(shapes=find_shard_shapes(experiment, 0)), nodes.driver)]
-        for index in range(1, modes.servers(experiment.config)):
+        """Return the leader and the followers, on the nodes for shards in turn."""
+        node_cycle = list_shard_nodes(experiment, nodes)
+        source = view_from_shard(experiment).source
+        assert source is not None, "actors build their rules from the configuration"
+        setup = setup._replace(source=source, shards=modes.servers(experiment.config))
+        specs = [ServerSpec(LeaderShard, setup._replace(shapes=find_shard_shapes(experiment, 0)), node_cycle[0])]
+        for index in range(1, setup.shards):
             follower_setup = setup._replace(
                 rank=index, shapes=find_shard_shapes(experiment, index), state_shapes=(), stop_policy=StopPolicy({})
             )
             specs.append(ServerSpec(FollowerShard, follower_setup, node_cycle[index % len(node_cycle)]))
         return specs
 
+    @classmethod
+    def list_extra_traffic(cls, experiment: Experiment) -> list[str]:
+        """Return what a stop criterion costs, and the checkpoints that replacing a worker needs."""
+        warnings = []
+        if experiment.evaluation.goals:
+            size = in_words(tree_bytes(shapes(experiment).params))
+            warnings.append(
+                f"a stop criterion needs evaluations during training, and for each the shards send the center ({size}) "
+                "to one node, which is not in bytes_down; raise evaluate.every to send less"
+            )
+        if experiment.config["launcher"]["on_worker_loss"] == "replace" and not wanted(experiment.config):
+            warnings.append(
+                "launcher.on_worker_loss=replace: sharded servers recover from checkpoints, and training pauses while "
+                "shards and workers send their states for these; checkpoint.seconds sets how often"
+            )
+        return warnings
+
     def fetch_report(self, checkpointed_update: int) -> Report:
         """Return the commits that all shards have applied, and the number of snapshots that all have."""
         report = super().fetch_report(checkpointed_update)
         self._unmatched_rows.extend(report.commits)
-        for follower in self._followers:
-            follower.refresh()
+        with ThreadPoolExecutor(len(self._followers), thread_name_prefix="reading") as readers:
+            list(readers.map(FollowerLog.refresh, self._followers))
         commits = self._join_complete_rows()
         if report.stop:
             self._is_settled = all(follower.stop for follower in self._followers)
@@ -94,6 +122,8 @@ class Sharded(Mode):
         if self.experiment.config["launcher"]["consistency"] == "per_shard":
             for index, shard in enumerate(follower_rows, 1):
                 row |= {f"update_{index}": shard["update"], f"staleness_{index}": shard["staleness"]}
+        if self._coded_shards > 1:  # which a replay must know
+            row["shards"] = self._coded_shards
         return row
 
     def _adopt_divergence(self, leaders_stop: Stop | None) -> None:

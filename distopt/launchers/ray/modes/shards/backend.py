@@ -5,6 +5,9 @@
 | `snapshot` | the leader's | all shards after the same commits, bit by bit as from one server |
 | `per_shard` | as their parts arrive | each shard after the commits that its server has applied by then |
 
+Behind a barrier the order does not matter, so the leader announces each round as soon as the one before it is complete,
+and no follower waits for it. In return the leader completes an announced round before it stops or takes a checkpoint.
+
 Source: Dean et al., "Large Scale Distributed Deep Networks", NIPS 2012, whose shards run independently of each other.
 """
 
@@ -20,16 +23,17 @@ from distopt.launchers.ray.control.server_state import copy_state
 from distopt.launchers.ray.modes.server.backend import STOP, ParameterServer
 from distopt.launchers.ray.modes.server.protocol import Response
 from distopt.launchers.ray.modes.shards.order import Order
-from distopt.launchers.ray.modes.shards.protocol import GRACE, FollowerApi, LeaderApi
+from distopt.launchers.ray.modes.shards.protocol import GRACE, CommitId, FollowerApi, LeaderApi
 from distopt.launchers.ray.remote import serves
 from distopt.launchers.ray.transport.link import Actor, Link
-from distopt.records import Checkpoint
-from distopt.rules import Params, modes
+from distopt.records import Checkpoint, Row
+from distopt.rules import Params
 from distopt.runs.stops import Cause, Stop
 from distopt.training.server.messages import Applied, Delivery
 from distopt.training.server.parts import cut, divide
 
 CONCURRENT_CALLS = 64  # of followers; one on the same node takes a fraction of a millisecond
+FOLLOWER_COLUMNS = ("worker", "sequence", "update", "staleness", "distance")  # the leader has all others
 
 
 class Shard(ParameterServer):
@@ -37,7 +41,7 @@ class Shard(ParameterServer):
 
     def start(self, center: Params) -> None:
         """Take this shard of the initial center."""
-        part = divide(center, modes.servers(self.setup.config))[self.setup.rank]
+        part = divide(center, self.setup.shards)[self.setup.rank]
         super().start(cut(center, part))
 
     def write_replies(self, applied: Applied) -> Applied:
@@ -54,6 +58,9 @@ class LeaderShard(Shard):
         super().__init__(parts)
         self._followers: list[FollowerApi] = []
         self._position = 0  # of the last commit in the order
+        self._awaited: set[CommitId] = set()  # announced commits that have not arrived here
+        self._has_barrier = parts.rules.synchrony.barrier(parts.setup.workers)
+        self._deferred_stop: Stop | None = None  # until they have
         self._callers = ThreadPoolExecutor(CONCURRENT_CALLS, thread_name_prefix="announcing")
         self._open_calls: set[asyncio.Future[None]] = set()
         self.ending.add_listener(self._stop_followers)
@@ -64,21 +71,44 @@ class LeaderShard(Shard):
         self._followers = [FollowerApi(Link(server).open(callers)) for server in servers[1:]]
 
     def take_commit(self, commit: Delivery) -> Applied | None:
-        """Take a new commit, and tell the followers its position."""
-        self._append_to_order(commit.worker, commit.sequence)
+        """Take a new commit, and announce it unless that was done beforehand."""
+        if not self._has_barrier:
+            self._append_to_order([(commit.worker, commit.sequence)])
+        elif not self._awaited:  # the first round, also after a checkpoint
+            self._announce_round()
+        self._awaited.discard((commit.worker, commit.sequence))
         return super().take_commit(commit)
 
+    def publish(self, applied: Applied, began: float) -> None:
+        """Answer the workers. Behind a barrier, announce their next commits if training goes on."""
+        super().publish(applied, began)
+        if self._deferred_stop:
+            self.request_stop(self._deferred_stop)
+        if self._has_barrier and self.server.active and not (self.ending.has_ended or self.gate.is_closed):
+            self._announce_round()
+
+    def request_stop(self, stop: Stop) -> None:
+        """End training after the announced commits, which followers may have applied. A failure ends it at once."""
+        if self._awaited and stop.cause is not Cause.FAILURE:
+            self._deferred_stop = self._deferred_stop or stop
+        else:
+            super().request_stop(stop)
+
+    def _announce_round(self) -> None:
+        self._awaited = {(worker, self.server.applied[worker] + 1) for worker in self.server.active}
+        self._append_to_order(sorted(self._awaited))
+
     def _apply_due_update(self) -> None:
-        self._append_to_order(GRACE, self.server.version + 1)
+        self._append_to_order([(GRACE, self.server.version + 1)])
         super()._apply_due_update()
 
-    def _append_to_order(self, worker: int, sequence: int) -> None:
-        self._position += 1
-        position = self._position
+    def _append_to_order(self, commits: Sequence[CommitId]) -> None:
+        position = self._position + 1
+        self._position += len(commits)
         cadence = self.journal.cadence
         cadence.due(self.server.version + 1, self.journal.read_clock())  # decided now: a follower may update first
         evaluated = cadence.latest(self.setup.workers + 1)  # calls overtake each other, by one per worker at most
-        self._call_followers(lambda follower: follower.announce_commit(position, worker, sequence, evaluated))
+        self._call_followers(lambda follower: follower.announce_commits(position, commits, evaluated))
 
     def _stop_followers(self, stop: Stop) -> None:
         position = self._position if self.ending.is_sound else None
@@ -108,10 +138,12 @@ class LeaderShard(Shard):
         return not self.ending.has_ended
 
     async def pause_at_cut(self) -> Sequence[Checkpoint]:
-        """Pause, and return the followers' states after the same commits."""
-        self.gate.close()
+        """Pause after the announced commits, and return the followers' states after the same commits."""
+        self.gate.close(only_for=lambda commit: (commit.worker, commit.sequence) not in self._awaited)
+        await wait_until(lambda: not self._awaited)
         calls = [follower.copy_state_after.call_async(self._position) for follower in self._followers]
-        return await asyncio.gather(*calls)
+        states, _ = await asyncio.gather(asyncio.gather(*calls), self._state_holders.fetch_states())
+        return states
 
 
 class FollowerShard(Shard):
@@ -119,17 +151,19 @@ class FollowerShard(Shard):
 
     def __init__(self, parts: ServerParts) -> None:
         super().__init__(parts)
-        self._order = Order(strict=parts.setup.config["launcher"]["consistency"] == "snapshot")
+        has_barrier = parts.rules.synchrony.barrier(parts.setup.workers)
+        self._order = Order(strict=parts.setup.config["launcher"]["consistency"] == "snapshot" and not has_barrier)
         self._leaders_stop: Stop | None = None
 
-    @serves(FollowerApi.announce_commit)
-    async def announce_commit(self, position: int, worker: int, sequence: int, evaluated: Sequence[int]) -> None:
-        """Note the position of a commit, or end a grace time once it is its turn."""
+    @serves(FollowerApi.announce_commits)
+    async def announce_commits(self, position: int, commits: Sequence[CommitId], evaluated: Sequence[int]) -> None:
+        """Note the positions of commits, or end a grace time once it is its turn."""
         self.journal.cadence.mark(evaluated)
-        await self._order.tell(position, worker, sequence)
-        if worker == GRACE and await self._order.turn(worker, sequence):
-            self._end_grace_time(sequence - 1)
-            self.halt_if_finished()
+        for number, (worker, sequence) in enumerate(commits, position):
+            await self._order.tell(number, worker, sequence)
+            if worker == GRACE and await self._order.turn(worker, sequence):
+                self._end_grace_time(sequence - 1)
+                self.halt_if_finished()
 
     def _start_grace_timer(self) -> None:
         """Set no timer: the leader's order says when a grace time ends."""
@@ -142,6 +176,10 @@ class FollowerShard(Shard):
         if needs_turn and not await self._order.turn(commit.worker, commit.sequence):
             return STOP
         return await super().exchange(commit, payload, local_state)
+
+    def record_commits(self, rows: list[Row]) -> None:
+        """Record only what the driver needs of this shard, since it reads the rows over the workers' links."""
+        super().record_commits([{name: row[name] for name in FOLLOWER_COLUMNS} for row in rows])
 
     @serves(FollowerApi.copy_state_after)
     async def copy_state_after(self, position: int) -> Checkpoint:

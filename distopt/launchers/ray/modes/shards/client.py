@@ -1,6 +1,7 @@
 """The workers' side of exchanges with sharded parameter servers."""
 
 import math
+from functools import partial
 
 import jax
 import numpy as np
@@ -13,12 +14,14 @@ from distopt.launchers.ray.modes.server.protocol import Wires
 from distopt.launchers.ray.protocol import Assignment
 from distopt.launchers.ray.transport.channel import Channel
 from distopt.launchers.ray.transport.shared_memory import Wire, make_zeros, nearby
+from distopt.optimizers import compression
+from distopt.optimizers.compression.sharding import ShardCodes
 from distopt.optimizers.parts.carried import Sent
 from distopt.rules import Message, Params, modes
 from distopt.training.plan.experiment import Experiment
 from distopt.training.plan.shapes import Shapes, shapes
 from distopt.training.server.messages import Delivery
-from distopt.training.server.parts import cut, divide, join, part_of
+from distopt.training.server.parts import ENVELOPES, cut, divide, join, part_of
 from distopt.trees import norms
 
 
@@ -34,7 +37,8 @@ class ShardClient(ServerClient):
     def __init__(self, parts: ClientParts) -> None:
         super().__init__(parts)
         self._parts = divide(self._shapes.params, len(parts.setup.servers))
-        measure_norm(make_zeros(self._shapes.message))
+        self._measure_norm = jax.jit(partial(measure_norm, parts.experiment.without_samples))
+        self._measure_norm(make_zeros(self._shapes.message))
 
     @classmethod
     def _find_shapes(cls, experiment: Experiment, server: int) -> Shapes:
@@ -59,7 +63,7 @@ class ShardClient(ServerClient):
         return assignments[0]._replace(center=join(shards, self._shapes.params))
 
     def _send_commit(self, commit: Delivery, message: Message, local_state: np.ndarray | None) -> CommitOutcome:
-        norm = float(measure_norm(message))
+        norm = float(self._measure_norm(message))
         commit = commit._replace(columns={**commit.columns, "commit_norm": norm})
         if self._experiment.guarded and not math.isfinite(norm):  # some shards may see finite numbers alone
             commit = commit._replace(flaw="it is not finite")
@@ -80,10 +84,14 @@ class ShardClient(ServerClient):
         return first._replace(reply=join([outcome.reply for outcome in outcomes], reply_shapes))
 
 
-@jax.jit
-def measure_norm(message: Message) -> jax.Array:
+def measure_norm(experiment: Experiment, message: Message) -> jax.Array:
     """Return the norm of a commit as a single server records it: without statistics, unless they are not finite."""
-    stacked = jax.tree.map(lambda leaf: leaf[None], message)
-    if isinstance(stacked, Sent):
-        return (norms(stacked.rule) + 0 * norms(stacked.statistics))[0]
-    return norms(stacked)[0]
+    if isinstance(message, Sent):
+        return measure_norm(experiment, message.rule) + 0 * measure_norm(experiment, message.statistics)
+    if isinstance(message, ENVELOPES):
+        return measure_norm(experiment, message.rule)
+    if isinstance(message, ShardCodes):
+        settings = experiment.config["compression"]
+        method = compression.build_for_commits(settings, experiment.problem.layout, len(message.by_rank))
+        message = method.decode(message, experiment.problem.model.initial[0])
+    return norms(jax.tree.map(lambda leaf: leaf[None], message))[0]

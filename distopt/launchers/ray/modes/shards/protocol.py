@@ -8,6 +8,7 @@ from distopt.records import Checkpoint
 from distopt.runs.stops import Stop
 
 GRACE = -1  # in place of a worker in the order: the grace time of an update has ended
+CommitId = tuple[int, int]  # worker and sequence number
 
 
 class LeaderApi(ServerApi):
@@ -22,8 +23,8 @@ class FollowerApi(ServerApi):
     """What the leader asks of the other shards. A position is a commit's number in its order: 1, 2, …"""
 
     @remote_call
-    def announce_commit(self, position: int, worker: int, sequence: int, evaluated: Sequence[int]) -> None:
-        """Note the position of a commit, and the latest updates that the leader evaluates."""
+    def announce_commits(self, position: int, commits: Sequence[CommitId], evaluated: Sequence[int]) -> None:
+        """Note the commits from a position on, and the latest updates that the leader evaluates."""
 
     @remote_call
     def copy_state_after(self, position: int) -> Checkpoint:

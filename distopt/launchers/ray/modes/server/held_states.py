@@ -1,0 +1,98 @@
+"""Workers on other nodes than their server hold their own states, and the server fetches these for a checkpoint.
+
+A worker holds the states of its last two commits. While the server's gate is closed, it gets at most one commit beyond
+the cut, so it still has the state that belongs to the cut.
+"""
+
+import asyncio
+from collections.abc import Mapping, Sequence
+from typing import Any
+
+from distopt.launchers.ray.control.backend import ServerParts
+from distopt.launchers.ray.control.client import make_state_wire
+from distopt.launchers.ray.modes.server.protocol import StateHolderApi
+from distopt.launchers.ray.transport.link import Actor, Link
+from distopt.launchers.ray.transport.shared_memory import KEPT, Slots
+from distopt.system.files import scratch
+from distopt.system.files.untrusted import in_words
+from distopt.training.plan.experiment import Experiment
+from distopt.training.plan.shapes import shapes
+from distopt.training.server.messages import Delivery
+from distopt.trees import tree_bytes
+
+
+def always_sends_state(experiment: Experiment) -> bool:
+    """Return whether a replacement continues from a worker's last commit. With shards it does so from a checkpoint."""
+    return experiment.config["launcher"]["on_worker_loss"] == "replace" and experiment.mode != "shards"
+
+
+def may_inherit_after(config: Mapping[str, Any], commit: Delivery) -> bool:
+    """Return whether a worker may be recalled after a commit to do a lost one's work, for which it needs its state."""
+    return commit.last and config["launcher"]["on_worker_loss"] == "continue"
+
+
+def list_state_traffic(experiment: Experiment) -> list[str]:
+    """Return a warning if recovery from a lost worker makes workers upload their states."""
+    policy = experiment.config["launcher"]["on_worker_loss"]
+    state_bytes = make_state_wire(experiment).payload_bytes
+    if not state_bytes:
+        return []
+    cost = f"launcher.on_worker_loss={policy}: a worker on another node than its server uploads {in_words(state_bytes)}"
+    if always_sends_state(experiment):
+        commit = in_words(tree_bytes(shapes(experiment).message))
+        return [
+            f"{cost} of state with every commit of {commit}, which takes time and is not in bytes_up; "
+            "to time the method alone, set launcher.on_worker_loss=fail and checkpoint.seconds"
+        ]
+    if policy == "continue":
+        return [f"{cost} of state with its last commit and with each window that it takes over, beside bytes_up"]
+    return []
+
+
+class StateHolders:
+    """The workers that hold their own states, as their server knows them."""
+
+    def __init__(self, parts: ServerParts, slots: Slots) -> None:
+        self._config = parts.setup.config
+        self._server = parts.server
+        self._local_states = parts.local_states
+        self._slots = slots
+        self._holders: dict[int, StateHolderApi] = {}  # by worker
+
+    def add(self, workers: Sequence[int], actor: Actor) -> None:
+        """Note the actor that holds the states of some workers."""
+        self._holders |= dict.fromkeys(workers, StateHolderApi(Link(actor)))
+
+    def holds(self, commit: Delivery) -> bool:
+        """Return whether the state at a commit has stayed with its worker."""
+        return commit.worker in self._holders and not may_inherit_after(self._config, commit)
+
+    async def fetch_states(self) -> None:
+        """Fetch the states that a checkpoint lacks. The gate must be closed."""
+        if missing := [worker for worker in self._holders if self._is_missing(worker)]:
+            await asyncio.gather(*map(self._fetch_state, missing))
+
+    def _is_missing(self, worker: int) -> bool:
+        server = self._server
+        has_work_left = worker in server.active or worker in server.pending
+        starts_afresh = worker in server.refused and self._config["on_bad_commit"] == "restart"
+        return has_work_left and not starts_afresh and self._local_states.get(worker, server.applied[worker]) is None
+
+    async def _fetch_state(self, worker: int) -> None:
+        from ray.exceptions import RayActorError
+
+        holder = self._holders[worker]
+        sequence = self._server.applied[worker]
+        slot = self._slots.get(KEPT, worker, sequence)
+        offset = 0
+        while offset < len(slot):
+            try:
+                piece = await holder.read_state.call_async(worker, sequence, offset)
+            except (RayActorError, TimeoutError):
+                await asyncio.Event().wait()  # until the driver notices the loss, which cancels the checkpoint
+                raise
+            if piece is None:  # it has not committed since it started afresh
+                return
+            scratch.copy(slot[offset : offset + len(piece)], piece)
+            offset += len(piece)
+        self._local_states.put(worker, sequence, slot)

@@ -11,7 +11,7 @@ import pytest
 from distopt import topologies
 from distopt.optimizers.parts import PARAMETERS, in_rounds
 from distopt.rules.peering import Gone, Peering
-from distopt.training.server.ledger import PLACES, Ledger, MeetingLedger, RoundLedger, Turn, ledger
+from distopt.training.server.ledger import PLACES, Ledger, MeetingLedger, ReportLedger, RoundLedger, Turn, ledger
 from distopt.training.server.messages import Applied, Delivery
 from tests.small import experiment
 
@@ -243,6 +243,20 @@ def test_a_lost_worker_leaves_its_weight_to_those_who_heard_it() -> None:
     assert full[1, 1] == pytest.approx(2 / 3)
     assert full[2].sum() == 0
     assert ring.heard(4, [0, 1, 3, 4], gone={2: Gone(2, 3)}).weights[0, 0] == ring.heard(4, [0, 1, 3, 4]).weights[0, 0]
+
+
+def test_reports_count_once_their_round_is_complete_in_any_order_and_not_after_a_loss():
+    book = ReportLedger(in_rounds(PARAMETERS), CENTER, peering("ring", 3), [5, 5, 1])
+    scene = Scene(book)
+    for worker, number in [(0, 2), (1, 2), (0, 3), (1, 1), (0, 1), (0, 1)]:
+        scene.commit(worker, number)
+    assert book.advance() is None
+    scene.commit(2, 1)
+    scene.note(book.advance())
+    assert scene.rows == [(1, 0), (1, 1), (1, 2), (2, 0), (2, 1)]
+    book.lose([1])
+    assert book.advance() is None
+    assert book.applied == book.ends == [2, 2, 1]
 
 
 class Halls:

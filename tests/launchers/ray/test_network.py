@@ -17,6 +17,7 @@ from scripts.chaos.disturb import recorded
 from scripts.tools.network import LIMIT_S, Network, unavailable
 from scripts.tools.processes import EXECUTABLE, Launched
 from tests.launchers.ray.network_runs import arguments, assert_replayed
+from tests.launchers.ray.recovery import has_recovered, last_checkpoint
 from tests.launchers.records import assert_complete
 from tests.marks import repetition
 
@@ -161,6 +162,33 @@ def test_a_line_that_is_cut_and_heals_costs_nothing_but_time(network: Network, t
     assert_complete(made.commits, workers=2)
     assert made.events.empty
     assert made.commits["exchange_s"].max() > 2
+    assert_replayed(tmp_path)
+
+
+def test_pushed_gossip_survives_a_cut_line_and_its_registry_and_ends_with_a_worker(network, tmp_path):
+    folder = tmp_path / "results" / "run"
+    method = ("optimizer=sgp", "optimizer.overlap=1", "model=logistic", "epochs=null", "steps=100000")
+    network.rate(1e5)  # so that few rounds are to be replayed
+    try:
+        with start(network, tmp_path, *method, "evaluate.every=20", "checkpoint.every=30") as launched:
+            launched.wait_for(lambda: recorded(folder) > 10)
+            network.cut(2)
+            time.sleep(3)
+            network.heal(2)
+            before = last_checkpoint(folder)
+            launched.wait_for(lambda: last_checkpoint(folder) > before)
+            network.find_actor(1, "RegistryHost").kill()
+            launched.wait_for(lambda: has_recovered(folder))
+            before = last_checkpoint(folder)
+            launched.wait_for(lambda: last_checkpoint(folder) > before)
+            network.find_actor(2, "WorkerHost").kill()
+            assert launched.end() == 1, launched.output
+    finally:
+        network.rate(0)
+    made = results.load(folder)
+    assert_complete(made.commits, workers=2)
+    assert made.events["kind"].tolist() == ["lost", "orphaned"]
+    assert made.evals["update"].max() == made.commits["update"].max()
     assert_replayed(tmp_path)
 
 

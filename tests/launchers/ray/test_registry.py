@@ -7,8 +7,11 @@ from typing import Any
 import numpy as np
 import pytest
 
+from distopt import topologies
+from distopt.launchers.ray.modes.gossip.client import list_message_counts
 from distopt.launchers.ray.modes.gossip.protocol import Parcel, Permit
 from distopt.launchers.ray.protocol import SenderId
+from distopt.rules.peering import Peering
 from distopt.runs.stops import Cause, Stop
 from distopt.training.server.messages import Delivery
 from tests.launchers.ray.local import read_report, start_controller
@@ -160,3 +163,15 @@ def test_meetings_under_way_at_the_end_do_not_count() -> None:
         assert len(read_report(run.control).commits) == 1
 
     asyncio.run(scene())
+
+
+@pytest.mark.parametrize("topology", ["complete", "star", "one_peer", "pairs"])
+@pytest.mark.parametrize("timing", [{}, {"lag": 2}, {"whole": 3}])
+def test_every_mix_is_compiled_beforehand_also_after_some_workers_are_done(topology, timing):
+    ends = [30, 7, 22, 14, 30]
+    peering = Peering(topologies.build({"name": topology}, workers=5, seed=0), **timing)
+    for worker, end in enumerate(ends):
+        compiled = list_message_counts(peering, ends, [worker])
+        for number in range(1, end + 1):
+            there = [other for other in range(5) if ends[other] >= number]
+            assert len(set(peering.heard(number, there).sources[there.index(worker)])) in compiled

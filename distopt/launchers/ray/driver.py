@@ -202,7 +202,7 @@ class Driver:
         for worker in lost.workers:
             self._replacements[worker] = earlier + 1
         sender = SenderId(lost.incarnation + 1, self._actors.epoch)
-        team = self._actors.pool.create_team(lost.workers, self._mode.client, self._mode.servers, sender)
+        team = self._actors.pool.create_team(lost.workers, self._actors.client, self._mode.servers, sender)
         self._teams.append(team)
         speeds = self._experiment.budget.speeds
         self._monitor.start_team(team, lambda actor: actor.train_as_replacement.submit(speeds))

@@ -11,6 +11,7 @@ from typing import NamedTuple
 from distopt.launchers.ray.actor_memory import count_fitting_actors
 from distopt.launchers.ray.actors import ActorPool, list_packages
 from distopt.launchers.ray.control import local_state
+from distopt.launchers.ray.control.client import Client
 from distopt.launchers.ray.control.mode import Mode, NodeMap
 from distopt.launchers.ray.control.server_state import split_states
 from distopt.launchers.ray.gpu_warnings import warn_of_host_server, warn_of_shared_gpu
@@ -54,6 +55,7 @@ class PlacedActors(NamedTuple):
 
     pool: ActorPool
     mode: Mode  # has the servers
+    client: type[Client]
     teams: list[ActorTeam]
     evaluator: EvaluatorApi | None  # if evaluations are needed during training
     placement: Placement
@@ -155,7 +157,7 @@ def place_actors(
     placement = _check_placement(experiment, nodes.driver, servers, teams, waiter)
     if placement.spans_nodes:
         warnings += mode_class.list_extra_traffic(experiment)
-    return PlacedActors(pool, mode_class(experiment, servers), teams, evaluator, placement, epoch, warnings)
+    return PlacedActors(pool, mode_class(experiment, servers), client, teams, evaluator, placement, epoch, warnings)
 
 
 def make_server_setup(experiment: Experiment, epoch: int) -> ServerSetup:

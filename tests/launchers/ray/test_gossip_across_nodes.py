@@ -3,28 +3,30 @@
 import queue
 import socket
 import threading
+import time
 from collections import Counter
+from concurrent import futures
 from types import SimpleNamespace
 
 import numpy as np
 import pytest
 
 import distopt
-from distopt.launchers.ray import startup
 from distopt.launchers.ray.control.backend import Backend
 from distopt.launchers.ray.control.checkpointer import Checkpointer
-from distopt.launchers.ray.control.mode import NodeMap
-from distopt.launchers.ray.hosts.placement import Placement
+from distopt.launchers.ray.control.client import Ended
 from distopt.launchers.ray.modes.gossip.pushed import history
 from distopt.launchers.ray.modes.gossip.pushed.client import PushClient
 from distopt.launchers.ray.modes.gossip.pushed.connections import Inbox, Sender
 from distopt.launchers.ray.modes.gossip.pushed.protocol import InboxAddress, PushedMessage
-from distopt.launchers.ray.transport.channel import Channel
 from distopt.launchers.ray.transport.link import Link
+from distopt.launchers.ray.transport.shared_memory import Wire
 from distopt.runs.stops import SIGNALLED
+from distopt.training.worker.state import WorkerState
 from tests.launchers.ray.gossip import evaluated, replayed, same_center
+from tests.launchers.ray.thread_nodes import spread_actors
 from tests.launchers.ray.threads import command
-from tests.launchers.records import assert_same
+from tests.launchers.records import assert_complete, assert_same
 
 pytestmark = pytest.mark.threads
 
@@ -37,13 +39,9 @@ PATIENCE_S = 60
 
 
 def spread_workers(patch):
-    """Let a run find its workers on other nodes, with the short lead of a large model."""
-    attach = Channel.attach
-    patch.setattr("ray.util.get_node_ip_address", lambda: "127.0.0.1")
-    patch.setattr(startup, "NodeMap", lambda **nodes: NodeMap(**nodes)._replace(of_workers=["far"]))
-    patch.setattr(startup, "Placement", lambda *nodes: Placement(*nodes)._replace(workers=["far"] * len(nodes[3])))
-    patch.setattr(Channel, "attach", lambda channel, at, *rest: attach(channel, at._replace(node="far"), *rest))
+    """Give each actor a node of its own, and the short lead of a large model; return the traffic of servers."""
     patch.setattr(history, "LEAD_BYTES", 0)
+    return spread_actors(patch, 0, 1, 2, 3)
 
 
 @pytest.fixture
@@ -65,6 +63,13 @@ def traffic(monkeypatch):
     monkeypatch.setattr(Link, "call", note_call)
     monkeypatch.setattr(Sender, "_write_message", note_write)
     return seen
+
+
+def wait_until(condition):
+    deadline = time.monotonic() + PATIENCE_S
+    while not condition():
+        assert time.monotonic() < deadline
+        time.sleep(0.01)
 
 
 def train(folder, words):
@@ -144,7 +149,7 @@ def test_broken_connections_and_lost_calls_change_no_bit(tmp_path, traffic, monk
     monkeypatch.setattr(Inbox, "put", break_in_round_5)
     run = train(tmp_path, f"{PAIRS} optimizer=dpsgd {CHAOS}")
     assert [actor["streams"] for actor in run.info["actors"]] == [0, 0]
-    assert traffic.calls.count("push_message") == 4 * 8
+    assert traffic.calls.count("push_message") >= 4 * 8, "and earlier ones whose receipts were lost"
     assert_as_simulated(run, tmp_path, "optimizer=dpsgd")
 
 
@@ -158,16 +163,16 @@ def test_training_ends_at_a_complete_round(tmp_path, traffic, stop):
     replayed(run, tmp_path)
 
 
-def test_divergence_ends_all_workers(tmp_path, traffic):
+def test_divergence_ends_all_workers_and_their_connections(tmp_path, traffic):
     words = "model=booth dataset=none optimizer=dpsgd local=sgd local.learning_rate=1000"
     assert train(tmp_path, f"{PAIRS} {words}").status == "diverged"
+    wait_until(lambda: not [thread for thread in threading.enumerate() if thread.name.startswith(("inbox", "sender"))])
 
 
 def test_a_failed_worker_ends_the_run_at_a_round_that_replays(tmp_path, traffic, monkeypatch):
     def fail(client, worker, number, state):
         if (worker, number) == (2, 9):
-            with client._history._changed:
-                client._history._changed.wait_for(lambda: client._history._complete == 8, PATIENCE_S)
+            wait_until(lambda: client._history._complete == 8)
             client._history._replicas.clear()  # a thread outlives the kill of its actor
             raise MemoryError
 
@@ -196,6 +201,62 @@ def test_checkpoints_resume_bit_for_bit_on_one_node_and_on_several(tmp_path, mon
     assert_as_simulated(run, tmp_path, words)
 
 
+def test_a_meeting_is_one_call_with_the_recorded_bytes(tmp_path, monkeypatch):
+    traffic = spread_actors(monkeypatch, 1, 2)
+    run = train(tmp_path, f"{PAIRS} optimizer=adpsgd model=mlp model.hidden=[200] checkpoint.seconds=600")
+    assert sum(actor["calls"] for actor in run.info["actors"]) == len(run.commits)
+    each = run.commits["bytes_up"].max()  # nothing is recorded for a worker whose neighbours are done
+    assert 1 <= sum(traffic.pushes) / (2 * each * len(run.commits)) < 1.05
+    assert not traffic.calls["read_state"]
+    assert any("uses that node's link" in warning for warning in run.info["warnings"])
+    evaluated(run)
+    again = replayed(run, tmp_path)
+    np.testing.assert_allclose(run.commits["commit_norm"], again.commits["commit_norm"], rtol=1e-5)
+
+
+@pytest.mark.parametrize("loss", ["fail", "replace"])
+def test_meetings_resume_with_the_workers_states_despite_lost_calls(tmp_path, monkeypatch, loss):
+    spread_actors(monkeypatch, 0, 1)
+    interrupt_at(monkeypatch, 8)
+    method = "optimizer=adpsgd optimizer.order=paper"
+    words = f"{PAIRS} {method} {CHAOS} launcher.on_worker_loss={loss} checkpoint.seconds=600 name=run"
+    assert train(tmp_path, words).status == "interrupted"
+    monkeypatch.setattr("distopt.launchers.ray.modes.gossip.served_meetings.serve_slots", lambda *_: None)  # by value
+    run = train(tmp_path, words)
+    assert run.status == "done"
+    assert_complete(run.commits, 4)
+    returns = run.events[run.events["kind"] == "returned"]
+    assert returns["kept"].tolist() == (returns["sequence"] > 0).tolist()
+    assert any("of state" in warning for warning in run.info["warnings"]) == (loss == "replace")
+    assert command("replay", str(run.folder), cwd=tmp_path).returncode == 0
+
+
+def test_rounds_that_survive_a_lost_worker_state_their_cost(tmp_path, traffic):
+    run = train(tmp_path, f"{PAIRS} optimizer=dpsgd launcher.on_worker_loss=replace")
+    assert traffic.calls.count("write_messages") == 2 * 12
+    assert any("relays all messages" in warning and "of state" in warning for warning in run.info["warnings"])
+    assert_as_simulated(run, tmp_path, "optimizer=dpsgd")
+
+
+def test_a_history_holds_a_worker_back_rather_than_lose_the_last_complete_round():
+    states = [WorkerState(np.full(2, number, np.float32), (), (), ()) for number in range(6)]
+    wire = Wire(states[0])
+    kept = history.History([0], wire, lead=2)
+    for number in (1, 2):
+        kept.add(0, number, states[number])
+    kept.advance(2)
+    for number in (3, 4):
+        kept.add(0, number, states[number])
+    with futures.ThreadPoolExecutor() as threads:
+        too_far = threads.submit(kept.add, 0, 5, states[5])
+        futures.wait([too_far], timeout=0.1)
+        kept.close()
+    assert isinstance(too_far.exception(), Ended)
+    assert wire.read(kept.get_state(0, 2)).params.tolist() == kept.get_replica(0, 2).tolist() == [2, 2]
+    with pytest.raises(KeyError):
+        kept.get_replica(0, 1)
+
+
 def test_an_inbox_takes_whole_messages_from_those_with_its_token():
     inbox = Inbox(message_bytes=64)
     address = InboxAddress([0], inbox.token, inbox.listen("127.0.0.1"))
@@ -212,6 +273,8 @@ def test_an_inbox_takes_whole_messages_from_those_with_its_token():
     neighbour = Sender(address, over_ray.put, PATIENCE_S)
     neighbour.push(message)
     assert inbox.wait_for(1, 1).tolist() == list(range(64))
+    wait_until(lambda: not neighbour._unconfirmed)
+    assert over_ray.empty()
     for opened in (stranger, neighbour, inbox):
         opened.close()
 

@@ -51,7 +51,7 @@ class Mode:
 
     @classmethod
     def choose_client(cls, experiment: Experiment, nodes: NodeMap) -> type[Client]:
-        """Return the client of the actors with which a run starts on some nodes. Replacements have `client`."""
+        """Return the workers' client for a run on some nodes."""
         return cls.client
 
     @classmethod

@@ -2,7 +2,7 @@
 
 from collections.abc import Sequence
 
-from distopt.launchers.ray.control.client import Client
+from distopt.launchers.ray.control.client import Client, make_state_wire
 from distopt.launchers.ray.control.mode import Mode, NodeMap, ServerSpec
 from distopt.launchers.ray.hosts.calls import StartupWaiter
 from distopt.launchers.ray.hosts.host import RegistryHost
@@ -14,9 +14,13 @@ from distopt.launchers.ray.modes.gossip.pushed.backend import PushRegistry
 from distopt.launchers.ray.modes.gossip.pushed.client import PushClient
 from distopt.launchers.ray.modes.gossip.pushed.protocol import Peer, PeerApi
 from distopt.launchers.ray.modes.gossip.rounds import RoundRegistry
+from distopt.launchers.ray.modes.gossip.served_meetings import MeetingServer
+from distopt.launchers.ray.modes.server.client import ServerClient
+from distopt.launchers.ray.modes.server.held_states import list_state_traffic
 from distopt.launchers.ray.protocol import ServerSetup, WorkerApi
 from distopt.records import Row
 from distopt.rules import Params
+from distopt.system.files.untrusted import in_words
 from distopt.training.plan.experiment import Experiment
 
 
@@ -27,16 +31,13 @@ class Gossip(Mode):
 
     @classmethod
     def choose_client(cls, experiment: Experiment, nodes: NodeMap) -> type[Client]:
-        """Let workers push their messages, if they can and the registry's shared memory does not reach them all."""
-        spans_nodes = set(nodes.of_workers) != {nodes.driver}
-        return PushClient if spans_nodes and _can_push(experiment) else cls.client
+        """Return the client that suits the registry."""
+        return _choose_protocol(experiment, nodes)[1]
 
     @classmethod
     def plan_servers(cls, experiment: Experiment, setup: ServerSetup, nodes: NodeMap) -> list[ServerSpec]:
         """Return the registry, on the driver's node."""
-        backend: type[Registry] = MeetingRegistry if _has_meetings(experiment) else RoundRegistry
-        if cls.choose_client(experiment, nodes) is PushClient:
-            backend = PushRegistry
+        backend, _ = _choose_protocol(experiment, nodes)
         return [ServerSpec(backend, setup, nodes.driver, RegistryHost)]
 
     @classmethod
@@ -49,11 +50,14 @@ class Gossip(Mode):
                 f"optimizer={experiment.config['optimizer']['name']}: all replicas are kept on the driver's node, so "
                 "every exchange uses that node's link; simulation assumes direct links between the workers"
             )
+            warnings += list_state_traffic(experiment)
         elif not _can_push(experiment):
+            state_bytes = make_state_wire(experiment).payload_bytes
+            state = f", and each commit carries {in_words(state_bytes)} of state" if state_bytes else ""
             warnings.append(
-                f"launcher.on_worker_loss={on_loss}: messages and evaluated replicas must outlive their workers, so "
-                "they pass through the driver's node, and every round waits for it; that counts as training time, but "
-                "not in bytes_up. With launcher.on_worker_loss=fail, messages go straight to the neighbours"
+                f"launcher.on_worker_loss={on_loss}: every round waits for the driver's node, which relays all "
+                f"messages and takes the evaluated replicas{state}; that takes time and is not in bytes_up. "
+                "To time the method alone, set launcher.on_worker_loss=fail and checkpoint.seconds"
             )
         elif experiment.evaluation.goals:
             warnings.append(
@@ -81,6 +85,14 @@ class Gossip(Mode):
         assert self.experiment.method.peering, "else there is a server"
         topology = self.experiment.method.peering.topology
         return super().describe() | {"topology": {"name": topology.name, "directed": topology.directed}}
+
+
+def _choose_protocol(experiment: Experiment, nodes: NodeMap) -> tuple[type[Registry], type[Client]]:
+    """Return the registry and the client of a run on some nodes."""
+    spans_nodes = set(nodes.of_workers) != {nodes.driver}
+    if _has_meetings(experiment):
+        return (MeetingServer, ServerClient) if spans_nodes else (MeetingRegistry, GossipClient)
+    return (PushRegistry, PushClient) if spans_nodes and _can_push(experiment) else (RoundRegistry, GossipClient)
 
 
 def _has_meetings(experiment: Experiment) -> bool:

@@ -13,7 +13,7 @@ from distopt.launchers.ray.modes.gossip.protocol import Parcel, RegistryApi
 from distopt.launchers.ray.protocol import WorkerSetup
 from distopt.launchers.ray.transport.channel import Channel
 from distopt.launchers.ray.transport.shared_memory import Wire, make_zeros
-from distopt.rules import Meetings, Message, Params, Reply, Rounds
+from distopt.rules import DistributedOptimizer, Meetings, Message, Params, Reply, Rounds
 from distopt.rules.peering import Peering
 from distopt.training.plan.experiment import Experiment
 from distopt.training.plan.shapes import Shapes, shapes
@@ -32,7 +32,7 @@ class GossipClient(Client):
         self._channel = self._channels[0]
         self._registry = RegistryApi(self._channel.link)
         self._buffers = MessageBuffers(self._peering, self._shapes)
-        self._measure_norm = _compile_norm(decode, self._shapes)
+        self._measure_norm = compile_norm(decode, self._shapes)
 
     @classmethod
     def prepare_process(cls, setup: WorkerSetup) -> Callable[[ClientParts], Client]:
@@ -133,11 +133,7 @@ class MeetingClient(GossipClient):
 
     def __init__(self, parts: ClientParts) -> None:
         super().__init__(parts)
-        rules = parts.experiment.method.optimizer.peers
-        assert isinstance(rules, Meetings)
-        self._meet = jax.jit(rules.meet)
-        value = make_zeros(self._shapes.params)
-        jax.block_until_ready(self._meet(value, value, make_zeros(self._shapes.message), np.float32(0)))
+        self._meet = compile_meeting(parts.experiment.method.optimizer, self._shapes)
 
     def exchange(self, commit: Delivery, finished: FinishedWindow) -> tuple[WorkerState, bool]:
         """Wait for a meeting, read both values, and write both anew into their other buffers."""
@@ -154,6 +150,15 @@ class MeetingClient(GossipClient):
         self._write_buffers(commit, dict(zip(other_buffers, new_values, strict=False)))  # a worker may be alone
         permit = self._registry.end_meeting(self._sender, commit.worker, commit.sequence)
         return jax.block_until_ready(self._replica.adopt_reply(new_values[0], finished)), permit.must_stop
+
+
+def compile_meeting(rules: DistributedOptimizer, shapes: Shapes) -> Callable[..., tuple[Params, Params]]:
+    """Return the compiled program of `Meetings.meet`."""
+    assert isinstance(rules.peers, Meetings)
+    meet = jax.jit(rules.peers.meet)
+    value = make_zeros(shapes.params)
+    jax.block_until_ready(meet(value, value, make_zeros(shapes.message), np.float32(0)))
+    return meet
 
 
 def make_mixer(rules: Rounds, shapes: Shapes) -> Callable[[Message, list[Message], np.ndarray], Reply]:
@@ -192,7 +197,7 @@ def list_message_counts(peering: Peering, ends: Sequence[int], hosted: Sequence[
     return counts
 
 
-def _compile_norm(decode: Callable[[Message, Params], Params] | None, shapes: Shapes) -> Callable[[Message], jax.Array]:
+def compile_norm(decode: Callable[[Message, Params], Params] | None, shapes: Shapes) -> Callable[[Message], jax.Array]:
     """Return the compiled program that decodes a message and measures its norm."""
     like = make_zeros(shapes.params)
 

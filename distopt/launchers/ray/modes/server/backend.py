@@ -17,7 +17,7 @@ from distopt.launchers.ray.transport.channel import Endpoint
 from distopt.launchers.ray.transport.direct import Dispatch
 from distopt.launchers.ray.transport.link import Actor
 from distopt.launchers.ray.transport.shared_memory import CENTER, DOWN, KEPT, UP, Slots, Wire, make_zeros
-from distopt.launchers.ray.transport.stream import StreamServer
+from distopt.launchers.ray.transport.stream import Address, StreamServer
 from distopt.records import Checkpoint
 from distopt.rules import DistributedOptimizer, Params, Reply
 from distopt.training.server.messages import Applied, Delivery
@@ -25,6 +25,18 @@ from distopt.training.server.server import Server
 from distopt.training.server.update import compile_fold_of
 
 STOP = Response(must_stop=True)
+
+
+def serve_slots(slots: Slots, workers: int, dispatch: Dispatch) -> Address | None:
+    """Serve streams to some slots, and return their address; None if no port can be opened."""
+    import ray
+
+    try:
+        return StreamServer(
+            ray.util.get_node_ip_address(), slots, workers, dispatch, asyncio.get_running_loop()
+        ).address
+    except OSError:
+        return None
 
 
 class ParameterServer(Backend):
@@ -62,17 +74,10 @@ class ParameterServer(Backend):
 
     def open_endpoint(self, node: str, dispatch: Dispatch | None) -> Endpoint:
         """Return the files of the slots, and serve streams to them if there are other nodes."""
-        import ray
-
         if dispatch is None:
             return Endpoint(node, self._files)
         self._shares_replies = False  # a worker on another node has no slots but its own
-        host = ray.util.get_node_ip_address()
-        try:
-            streams = StreamServer(host, self._slots, self.setup.workers, dispatch, asyncio.get_running_loop())
-        except OSError:
-            return Endpoint(node, self._files)
-        return Endpoint(node, self._files, streams.address)
+        return Endpoint(node, self._files, serve_slots(self._slots, self.setup.workers, dispatch))
 
     def start(self, center: Params) -> None:
         """Take the initial center."""

@@ -138,6 +138,17 @@ def test_rounds_wait_for_no_registry_and_overlap_for_no_transfer(tmp_path, traff
     assert waits == [True] * 4 * (12 + 11)
 
 
+def test_messages_of_complete_rounds_are_dropped(tmp_path, traffic, monkeypatch):
+    ages = []
+
+    def note_ages(client, worker, number, state):
+        ages.extend(number - sent_in for _, sent_in in list(client._inbox._payloads))
+
+    monkeypatch.setattr(PushClient, "begin_window", note_ages)
+    train(tmp_path, f"{PAIRS} optimizer=dpsgd")
+    assert max(ages) <= 4
+
+
 def test_broken_connections_and_lost_calls_change_no_bit(tmp_path, traffic, monkeypatch):
     put = Inbox.put
 

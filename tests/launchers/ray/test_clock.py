@@ -9,6 +9,7 @@ import pytest
 import distopt
 from distopt.launchers.ray.control.journal import Journal
 from distopt.records import Watch
+from tests.launchers.ray.thread_nodes import spread_actors
 
 pytestmark = pytest.mark.threads
 
@@ -52,4 +53,12 @@ def compilations(monkeypatch):
 )
 def test_nothing_compiles_on_the_clock(tmp_path, compilations, method):
     assert distopt.run(f"{TASK} {method} output={tmp_path}").status == "done"
+    assert not compilations, "\n".join(map(str, compilations))
+
+
+@pytest.mark.parametrize("method", ["optimizer=sgp optimizer.overlap=1", "optimizer=adpsgd"])
+def test_gossip_across_nodes_compiles_nothing_on_the_clock(tmp_path, monkeypatch, compilations, method):
+    spread_actors(monkeypatch, 0, 1)
+    unequal = "workers=4 topology=complete steps=null epochs=3 dataset.partition=dirichlet"
+    assert distopt.run(f"{TASK} {unequal} {method} output={tmp_path}").status == "done"
     assert not compilations, "\n".join(map(str, compilations))

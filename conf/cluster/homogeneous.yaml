@@ -32,7 +32,7 @@ server:
   seconds: 0.0  # work on one commit; commits are served in the order of their arrival
   count: 1  # servers, each with an equal part of the parameters, of every message and of the work, and with its own port
   colocated: null  # true: each worker holds a shard of the server, which shares its link, so count and network.shared do not
-  # apply; false: servers are machines of their own; null: as false, but advise takes true
+  # apply; on Ray, each node with workers holds one; false: servers are machines of their own; null: as false, but advise takes true
   law: deterministic  # as step.law, without trace
   cv: 0.0
   pull: immediate  # immediate: the reply to a commit carries the center; queued: the pull is a second message, which waits

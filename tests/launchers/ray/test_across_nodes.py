@@ -7,12 +7,14 @@ import numpy as np
 import pytest
 
 import distopt
+from distopt.errors import ResultsError
 from distopt.launchers.ray.control.controller import Controller
 from distopt.launchers.ray.modes.server.backend import ParameterServer
 from distopt.launchers.ray.modes.shards.backend import FollowerShard, LeaderShard
 from distopt.runs import checkpoints
 from distopt.runs.stops import SIGNALLED
 from distopt.system.files import scratch
+from tests.launchers.ray.recovery import hold_back
 from tests.launchers.ray.thread_nodes import NODES, spread_actors
 from tests.launchers.ray.threads import command
 from tests.marks import repetition
@@ -204,3 +206,20 @@ def test_quantized_shards_train_as_one_server_does_up_to_their_scales(tmp_path):
         np.testing.assert_allclose(sharded.commits[column], single.commits[column], rtol=0.01)
     for column in ("bytes_up", "bytes_down"):  # both borders cut the kernel, and each adds a scale
         assert set(sharded.commits[column] - single.commits[column]) == {2 * 4}
+
+
+def test_a_run_resumes_without_the_states_of_finished_workers(tmp_path, monkeypatch, spread):
+    spread(1, 2, 3)
+    act_after_update(monkeypatch, 17, lambda controller: controller._checkpointer.request())
+    run = train(tmp_path, f"{SMALL} optimizer=downpour compression=int8 checkpoint.seconds=600 {hold_back(24)}")
+    resumed = resume_from_first_checkpoint(run)
+    assert resumed.events["kept"].sum() <= 1
+    assert_replayed(resumed)
+
+
+def test_a_trace_with_a_wrong_number_of_shards_is_refused(tmp_path):
+    trace = tmp_path / "order.csv"
+    for first, second in [(2, 3), (0, 0), (1.5, 1.5), ("two", "two"), (2, ""), (651, 651), ("inf", "inf")]:
+        trace.write_text(f"worker,shards\n0,{first}\n1,{second}\n")
+        with pytest.raises(ResultsError, match="its column shards must hold the number of servers"):
+            train(tmp_path, f"{SMALL} optimizer=downpour compression=int8 launcher=replay launcher.trace={trace}")

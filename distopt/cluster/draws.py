@@ -16,6 +16,7 @@ from distopt.rules.synchrony import ASYNCHRONOUS, Synchrony
 from distopt.rules.windows import Until, lengths, plan_of
 from distopt.training.plan.attendance import Attendance
 from distopt.training.plan.cohorts import BLOCK, Cohorts
+from distopt.training.spec.participation import Turnover, decide_turnover
 
 #: draws made at a time: enough to hide the cost of a call, few enough for 100,000 workers
 CHUNK = 32
@@ -70,16 +71,14 @@ class Workload(NamedTuple):
         return self.cohorts.clients if self.cohorts else self.workers
 
 
-def suspends_workers(cluster: Cluster, load: Workload) -> bool:
-    """Return whether updates go on without an absent worker. A round cannot wait for one that is absent from it."""
-    in_rounds = cluster.absences is not None and cluster.absences.in_rounds
-    samples_freely = load.clients > load.workers and not load.synchrony.barrier(load.workers)
-    return (cluster.continues and cluster.can_fail) or in_rounds or samples_freely
-
-
-def draws_clients(cluster: Cluster, load: Workload) -> bool:
-    """Return whether the simulation samples the clients, since those of the cohorts may be absent or training."""
-    return load.clients > load.workers and (cluster.absences is not None or suspends_workers(cluster, load))
+def find_turnover(cluster: Cluster, load: Workload) -> Turnover:
+    """Return how the simulation deals with absent workers and clients."""
+    return decide_turnover(
+        cluster.absences,
+        continues=cluster.continues and cluster.can_fail,
+        is_sampled=load.clients > load.workers,
+        has_barrier=load.synchrony.barrier(load.workers),
+    )
 
 
 def _compute_quantiles(spread: float, count: int) -> NDArray[np.float64]:

@@ -13,7 +13,7 @@ from heapq import heappop, heappush
 import numpy as np
 
 from distopt.cluster.clients import ClientPool
-from distopt.cluster.draws import Workload, draws_clients, suspends_workers
+from distopt.cluster.draws import Workload, find_turnover
 from distopt.cluster.ports import NEVER
 from distopt.cluster.served import Simulation
 from distopt.cluster.settings import Cluster
@@ -26,9 +26,11 @@ class ElasticSimulation(Simulation):
 
     def __init__(self, cluster: Cluster, load: Workload, steps_of: StepsOf | None) -> None:
         super().__init__(cluster, load, steps_of)
-        self._suspends, self._is_barrier = suspends_workers(cluster, load), load.synchrony.barrier(load.workers)
+        turnover = find_turnover(cluster, load)
+        self._suspends = turnover.suspends_workers
+        self._is_barrier = load.synchrony.barrier(load.workers)
         self._absent_rounds = cluster.absences if cluster.absences and cluster.absences.in_rounds else None
-        self._pool = ClientPool(load.clients, load.seed, cluster.absences) if draws_clients(cluster, load) else None
+        self._pool = ClientPool(load.clients, load.seed, cluster.absences) if turnover.draws_clients else None
         self._round = self._commits_in_round = 0
         self._began_s: dict[int, float] = {}  # by group, when its workers last began their windows together
         self._waiting: list[tuple[float, int]] = []  # a heap of workers that are back, by the first round they may join

@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 
 from distopt.cluster import neighbours, regions
-from distopt.cluster.draws import Workload, draws_clients, suspends_workers
+from distopt.cluster.draws import Workload, find_turnover
 from distopt.cluster.elastic import ElasticSimulation
 from distopt.cluster.laws import Law
 from distopt.cluster.served import Simulation
@@ -12,6 +12,7 @@ from distopt.cluster.unsuited import check
 from distopt.cluster.workers import StepsOf, Update
 from distopt.errors import ConfigError
 from distopt.training.evaluation.stopping import StopPolicy
+from distopt.training.spec.limits import StopCriteria
 
 
 def schedule(cluster: Cluster, load: Workload, steps_of: StepsOf | None = None) -> Iterator[Update]:
@@ -53,7 +54,7 @@ def schedule(cluster: Cluster, load: Workload, steps_of: StepsOf | None = None) 
         cluster = cluster._replace(server=Law(0.0), shared=False)  # there is no server
     cluster = cluster.place_servers(load.workers)
     cluster = cluster._replace(server=cluster.server._replace(seconds=cluster.server.seconds / cluster.servers))
-    is_elastic = suspends_workers(cluster, load) or draws_clients(cluster, load)
+    is_elastic = find_turnover(cluster, load).is_elastic
     simulation = (ElasticSimulation if is_elastic else Simulation)(cluster, load, steps_of)
     return simulation.workers.add_losses(simulation.updates())
 
@@ -62,7 +63,7 @@ def schedule_until_stop(
     cluster: Cluster, load: Workload, updates: int | None, seconds: float | None
 ) -> Iterator[Update]:
     """Yield the part of `schedule` that a run with these `stop.updates` and `stop.seconds` takes."""
-    policy = StopPolicy({"updates": updates, "seconds": seconds}, shared_steps=load.shared_steps)
+    policy = StopPolicy(StopCriteria(updates, seconds), shared_steps=load.shared_steps)
     version = used_steps = 0
     for update in schedule(cluster, load):
         if update.follows_outage and policy.check_delay(update.began_s):

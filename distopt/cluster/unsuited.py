@@ -1,6 +1,6 @@
 """What of a workload does not suit a cluster."""
 
-from distopt.cluster.draws import Draws, Workload, suspends_workers
+from distopt.cluster.draws import Draws, Workload, find_turnover
 from distopt.cluster.settings import Cluster
 from distopt.errors import listed
 
@@ -53,7 +53,7 @@ def check(cluster: Cluster, load: Workload) -> list[str]:
 def _check_suspension(cluster: Cluster, load: Workload) -> list[str]:
     """Return why updates cannot go on without absent workers, if they are to."""
     absences, continues = cluster.absences, cluster.continues and cluster.can_fail
-    if not suspends_workers(cluster, load) or not cluster.can_fail:
+    if not find_turnover(cluster, load).suspends_workers or not cluster.can_fail:
         return []
     asked = "launcher.on_worker_loss=continue" if continues else f"cluster.failures.trace={absences and absences.path}"
     remedy = "set launcher.on_worker_loss=null" if continues else "give the absences in seconds"

@@ -5,7 +5,7 @@ from collections.abc import Callable, Iterator
 from heapq import heappop, heappush
 from typing import NamedTuple
 
-from distopt.cluster.draws import Draws, Workload, draws_clients, suspends_workers
+from distopt.cluster.draws import Draws, Workload, find_turnover
 from distopt.cluster.links import Link
 from distopt.cluster.ports import NEVER
 from distopt.cluster.rounds import RoundWindows
@@ -123,15 +123,16 @@ class Workers:
         self.window, self.when_free, self.steps_of = load.window, isinstance(load.until, WhenFree), steps_of
         self.overlap = load.synchrony.overlap / load.window  # share of a window that is computed while a reply travels
         self._cluster, self._load = cluster, load
-        self._draws_clients = draws_clients(cluster, load)
-        self._is_elastic = self._draws_clients or suspends_workers(cluster, load)
+        self._turnover = find_turnover(cluster, load)
         self._absences = None if cluster.absences is None or cluster.absences.in_rounds else cluster.absences
         self.clients: dict[int, int] = {}  # of the workers that have one, if the simulation draws them
         self.failures: dict[int, tuple[Loss, float]] = {}  # that the server has yet to notice, and when each is over
         self.gone: set[int] = set()  # workers that never return
         self._losses: list[Loss] = []  # a heap of those that no update has told yet
         self.left, self._counts_rounds = load.steps.tolist(), False
-        if self._draws_clients and load.cohorts and load.cohorts.windows is not None:  # whose steps are not known yet
+        if (
+            self._turnover.draws_clients and load.cohorts and load.cohorts.windows is not None
+        ):  # whose steps are not known yet
             self.left, self._counts_rounds = [load.cohorts.rounds] * load.workers, True
         self.began = [cluster.start_s] * load.workers
         self.ended = [cluster.start_s] * load.workers
@@ -155,7 +156,7 @@ class Workers:
 
     def _follow_clients(self, worker: int) -> Iterator[int] | None:
         """Return what gives a worker's present client whenever it is asked, if the simulation draws them."""
-        return iter(lambda: self.clients[worker], None) if self._draws_clients else None
+        return iter(lambda: self.clients[worker], None) if self._turnover.draws_clients else None
 
     def delay(self, worker: int, way: Link, size: int) -> float:
         """Return the delay of a message on the link of a worker, which is that of its client in the current round."""
@@ -168,7 +169,7 @@ class Workers:
     def start(self, worker: int, now: float) -> Event:
         """Open a window at time `now`."""
         self.began[worker], self.taken[worker] = now, []
-        if not self.returned[worker] or self._draws_clients:  # else it takes the lost window again
+        if not self.returned[worker] or self._turnover.draws_clients:  # else it takes the lost window again
             self.factor[worker] = next(self.factors[worker])
         return self.go_on(worker, now, self.steps_of(worker) if self.steps_of else 1)
 
@@ -221,7 +222,7 @@ class Workers:
         self.uptime[worker] -= max(0.0, start_s - now)
         noticed_s = now if start_s <= self._cluster.start_s else max(now, start_s + self._cluster.detection_s)
         back_s = end_s + self.delay(worker, self._cluster.up, 0)
-        return self.fail(worker, start_s, noticed_s, min(noticed_s, back_s) if self._draws_clients else back_s)
+        return self.fail(worker, start_s, noticed_s, min(noticed_s, back_s) if self._turnover.draws_clients else back_s)
 
     def _lose_window(self, worker: int) -> None:
         if not self._counts_rounds:  # else the next client has other steps
@@ -234,7 +235,7 @@ class Workers:
         self.returned[worker] = True
         if back_s == NEVER:
             self.gone.add(worker)
-        if not self._is_elastic:
+        if not self._turnover.is_elastic:
             return back_s, worker, None
         self.failures[worker] = loss, back_s
         return min(noticed_s, back_s), worker, None
@@ -254,10 +255,10 @@ class Workers:
     def _explain_stall(self) -> str:
         load, gone = self._load, listed(map(str, sorted(self.gone)), 4)
         if not any(steps for worker, steps in enumerate(self.left) if worker not in self.gone):
-            who = "no client" if self._draws_clients else f"no worker that has steps left ({gone})"
+            who = "no client" if self._turnover.draws_clients else f"no worker that has steps left ({gone})"
             return f"{who} ever returns from its absence"
-        why = "too few clients remain for a round" if self._draws_clients else f"worker {gone} never returns"
-        has_remedy = not (load.peering or load.regions or suspends_workers(self._cluster, load))
+        why = "too few clients remain for a round" if self._turnover.draws_clients else f"worker {gone} never returns"
+        has_remedy = not (load.peering or load.regions or self._turnover.suspends_workers)
         return f"{why}, and the others wait" + "; set launcher.on_worker_loss=continue" * has_remedy
 
     def full(self, worker: int) -> bool:

@@ -47,10 +47,9 @@ def main(args: argparse.Namespace) -> int:
 
 def _check(real: "Run") -> None:
     """Refuse runs whose times are not measured, and runs that are not finished."""
-    import optax
-
-    from distopt import optimizers
     from distopt.errors import ResultsError
+    from distopt.training.pipeline.stages import sketch_exchange
+    from distopt.training.spec.resolve import resolve_exchange
 
     launcher = real.config.get("launcher", {}).get("name")
     if launcher != "ray":
@@ -66,7 +65,7 @@ def _check(real: "Run") -> None:
         raise ResultsError(f"{real.folder}: the run is decentralized; calibrate on a run of an optimizer with a server")
     if "hidden_s" in real.commits:
         raise ResultsError(f"{real.folder}: overlap hides the communication time; repeat it with fragments.overlap=0")
-    synchrony = optimizers.from_config(real.config, optax.identity()).synchrony
+    synchrony = sketch_exchange(resolve_exchange(real.config)).synchrony
     if synchrony.bound is not None or synchrony.grace:
         way = "quorum.grace=0" if synchrony.grace else "an optimizer that lets nobody wait"
         raise ResultsError(

@@ -78,6 +78,11 @@ def _translation(name: str) -> Any:
     return resolve_name(f"{__name__}.{name}")
 
 
+def forward(translation: str, *arguments: Any) -> Any:
+    """Call `module:name` of this package, for a public function whose work has moved to a higher layer."""
+    return _translation(translation)(*arguments)
+
+
 def old_arguments(translation: str) -> Callable[[T], T]:
     """Return a decorator that passes the arguments of a function through a translation of `compat.functions`."""
 

@@ -159,6 +159,8 @@ def _refused(plain: Mapping[str, Any], *, sound: bool) -> list[str]:
     from distopt.optimizers import local, schedules
     from distopt.optimizers.parts.fragments import check_overlap
     from distopt.training.checks import support
+    from distopt.training.pipeline.stages import sketch_exchange
+    from distopt.training.spec.resolve import resolve_exchange
 
     def rules() -> None:
         if sound:
@@ -172,7 +174,7 @@ def _refused(plain: Mapping[str, Any], *, sound: bool) -> list[str]:
             support.require(plain, bare)
         if plain["dataset"].get("partition") != "key":  # else the data tell how many workers there are
             checked = plain if sound else {**plain, **_select_known_keys(plain), "clients": None}
-            optimizers.topology_of(plain, optimizers.from_config(checked, optax.identity()))
+            optimizers.topology_of(plain, sketch_exchange(resolve_exchange(checked)))
 
     problems = hf.check_settings(plain["model"])
     if plain["steps"] is not None and plain["tokens"] is not None:

@@ -6,13 +6,11 @@ from distopt.datasets import Dataset
 from distopt.datasets.dataset import in_memory
 from distopt.launchers.ray.hosts.layout import count_team
 from distopt.launchers.ray.memory import Memory, count_device_bytes, memory
-from distopt.runs.checkpoints import wanted
 from distopt.runs.provenance import cores
 from distopt.system.process import KEPT_UP_TO
 from distopt.training.plan.experiment import Experiment
 from distopt.training.plan.flops import step_bytes
 from distopt.training.plan.shapes import shapes
-from distopt.training.worker.devices import is_sharded
 from distopt.trees import tree_bytes
 
 # Proportional set sizes with a tiny model, on Linux; `python -m scripts.bench --only estimates` checks the sums.
@@ -33,11 +31,11 @@ def on_ray(experiment: Experiment, data: Dataset | None, activations: int, serve
     """
     arrays, params = memory(experiment, servers, nodes), tree_bytes(shapes(experiment).params)
     workers = math.ceil(experiment.workers / nodes)
-    each = experiment.config["launcher"].get("workers_per_actor") or experiment.mode == "allreduce"
+    each = experiment.spec.execution.actors.workers_per_actor or experiment.mode == "allreduce"
     each = each or experiment.sizes.devices > 1
     actors = math.ceil(workers / each) if each else min(workers, cores()) if nodes == 1 else workers
-    evaluates = wanted(experiment.config) or bool(experiment.evaluation.goals)
-    team_size = count_team(experiment.config)
+    evaluates = experiment.spec.limits.takes_checkpoints or bool(experiment.evaluation.goals)
+    team_size = count_team(experiment.spec.execution)
     worker, server = {"activations": activations, "runtime": team_size * ACTOR}, {"runtime": ACTOR}
     node = {"driver": DRIVER + RAY, "evaluator": ACTOR * evaluates, "store": (STORED + evaluates) * params}
     node["data"] = 2 * _data_bytes(data)  # the driver's, and that in the store
@@ -68,7 +66,7 @@ def simulated(experiment: Experiment, data: Dataset | None, activations: int) ->
 def simulated_on_gpu(experiment: Experiment, devices: int = 1) -> int:
     """Return what each GPU of a simulation holds at least, without activations, if some divide its workers."""
     workers = count_device_bytes(experiment, math.ceil(experiment.workers / devices), replicas=1)
-    if is_sharded(experiment.config):  # the server is on the host
+    if experiment.spec.execution.devices.is_sharded:  # the server is on the host
         return workers
     server = memory(experiment).parts.get("server", {})
     center = tree_bytes(shapes(experiment).params)

@@ -20,7 +20,6 @@ from distopt.runs.moved import relocate
 from distopt.schema import Affects, affects
 from distopt.settings import flat
 from distopt.training.building import add_teacher_outputs
-from distopt.training.pipeline.factories import count_coded_shards
 from distopt.training.plan.experiment import Experiment
 from distopt.training.worker import devices
 from distopt.training.worker.worker_programs import Replica
@@ -31,7 +30,7 @@ PLANS_ENGINE = False
 
 def check(experiment: Experiment) -> list[str]:
     """Return warnings; raises ResultsError if the trace cannot be one of this experiment."""
-    path = Path(experiment.config["launcher"]["trace"])
+    path = Path(str(experiment.spec.execution.replayed))
     recorded = trace.read(path)
     recorded.verify(recorded.assign_shards(recorded.assign_clients(experiment)))
     if not path.is_dir():
@@ -62,14 +61,14 @@ def use_threads_of(run: results.Run) -> None:
 
 
 def _spread(experiment: Experiment) -> list[str]:
-    devices.claim(experiment)
+    devices.claim(experiment.spec.execution.devices)
     return devices.warnings(experiment)
 
 
 def launch(experiments: Sequence[Experiment], watch: Watch, interrupted: Interrupted) -> Launch:
     """Train in the order of `launcher.trace`; see `Launcher`."""
     (experiment,) = add_teacher_outputs(experiments)
-    recorded = trace.read(Path(experiment.config["launcher"]["trace"]))
+    recorded = trace.read(Path(str(experiment.spec.execution.replayed)))
     experiment = recorded.assign_shards(recorded.assign_clients(experiment))
     watch.enter("compile")
     replica = Replica(experiment, brief=True)
@@ -82,7 +81,7 @@ def launch(experiments: Sequence[Experiment], watch: Watch, interrupted: Interru
 def _make_engine(experiment: Experiment, replica: Replica, recorded: trace.Trace) -> Single:
     if orders := recorded.orders:
         return InParts(experiment, replica, orders)
-    if count_coded_shards(experiment.config) > 1:
+    if experiment.spec.recipe.coded_shards > 1:
         return InLockstep(experiment, replica)
     return Single(experiment, replica)
 

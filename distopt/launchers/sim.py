@@ -5,7 +5,6 @@ from collections.abc import Generator, Iterable, Sequence
 import jax
 
 from distopt.cluster import Draws, Update, schedule
-from distopt.cluster.draws import draws_clients, suspends_workers
 from distopt.cluster.settings import OPTIONAL
 from distopt.errors import ConfigError
 from distopt.launchers import footprint, step_time
@@ -27,7 +26,6 @@ from distopt.system import gpus
 from distopt.training.building import add_teacher_outputs
 from distopt.training.checks import capacity
 from distopt.training.pipeline import debugging
-from distopt.training.pipeline.outages import list_outages
 from distopt.training.plan.experiment import Experiment
 from distopt.training.plan.program_cache import family
 from distopt.training.plan.step_time import step_seconds
@@ -61,7 +59,7 @@ def add_speeds(experiment: Experiment) -> Experiment:
 
 def _count_pooled_runs(experiments: Sequence[Experiment]) -> int:
     """Return how many of some runs can share the arrays and programs of one pool."""
-    programs = {(family(run), run.budget.window, run.sizes.rows, *list_outages(run.config)) for run in experiments}
+    programs = {(family(run), run.budget.window, run.sizes.rows, run.spec.outages.causes) for run in experiments}
     if len(experiments) == 1 or len(programs) > 1:  # seeds may have other budgets, and so other schedules or batches
         return 1
     plans = [plan_engine([experiment]) for experiment in experiments]
@@ -100,7 +98,7 @@ def _start_training(
     cluster_model = cluster(experiment)
     load = workload(experiment)
     order: Iterable[Update] = schedule(cluster_model, load)
-    if draws_clients(cluster_model, load):
+    if experiment.participation.turnover.draws_clients:
         order = DrawnClients(order, experiment.workers)
         experiment = experiment.with_clients(order.find_client)
     engine: Engine
@@ -135,15 +133,15 @@ def _add_engine_details(outcome: Outcome, pool: Pool | None) -> Outcome:
 
 def check(experiment: Experiment) -> list[str]:
     """Return warnings; raises ConfigError if the cluster or this machine cannot run the experiment."""
-    config = experiment.config
-    if config["cluster"]["step"]["accelerator"] == HERE:
+    spec = experiment.spec
+    if spec.execution.cluster["step"]["accelerator"] == HERE:
         raise ConfigError(
             f"cluster.step.accelerator={HERE}: a timed step differs each time, and so would the run; set "
             f"cluster.step.seconds={step_seconds(experiment):.3g}, which it took just now"
         )
-    if debugging.is_on(config) and experiment.start and EngineState.read(experiment.start).kind.is_vectorized:
+    if debugging.is_on(spec.recipe) and experiment.start and EngineState.read(experiment.start).kind.is_vectorized:
         raise ConfigError(
-            f"resume={config['resume']}: its checkpoint is of a vectorized simulation, which cannot be "
+            f"resume={spec.limits.resumed}: its checkpoint is of a vectorized simulation, which cannot be "
             "debugged; unset JAX_DISABLE_JIT and JAX_DEBUG_NANS, or start a new run with debug=true"
         )
     schedule(cluster(experiment), workload(experiment))  # raises if the cluster does not suit the method
@@ -155,7 +153,7 @@ def check(experiment: Experiment) -> list[str]:
 
 def _require_memory(experiment: Experiment) -> None:
     """Raise ConfigError if this process lacks the devices or the memory for a run."""
-    devices.claim(experiment)
+    devices.claim(experiment.spec.execution.devices)
     if jax.default_backend() == "cpu":
         capacity.require(experiment, footprint.simulated(experiment, None, 0) - footprint.SIMULATOR)
     else:
@@ -165,12 +163,12 @@ def _require_memory(experiment: Experiment) -> None:
 def _warn_of_absences(experiment: Experiment) -> list[str]:
     """Return warnings if the settings of failures have no effect."""
     model = cluster(experiment)
-    load = workload(experiment)
+    turnover = experiment.participation.turnover
     warnings = []
     if model.continues and not model.can_fail:
         warnings.append("launcher.on_worker_loss=continue has no effect without cluster.failures.mean_time_s or .trace")
-    goes_on = model.can_fail and suspends_workers(model, load)
-    if model.detection_s != OPTIONAL["failures.detection_s"] and not (goes_on or draws_clients(model, load)):
+    goes_on = model.can_fail and turnover.suspends_workers
+    if model.detection_s != OPTIONAL["failures.detection_s"] and not (goes_on or turnover.draws_clients):
         warnings.append(
             "cluster.failures.detection_s has no effect without failures and launcher.on_worker_loss=continue"
         )
@@ -191,8 +189,8 @@ def _warn_of_queued_pulls(experiment: Experiment) -> list[str]:
 
 def _warn_of_engine(experiment: Experiment) -> list[str]:
     """Return warnings if the engine does not follow `launcher.width` or `launcher.devices`."""
-    asked_width = experiment.config["launcher"]["width"] or 1
-    asked_devices = experiment.config["launcher"].get("devices", 1)
+    asked_width = experiment.spec.execution.batch_width or 1
+    asked_devices = experiment.spec.execution.devices.simulating
     if asked_width == asked_devices == 1:
         return []
     plan = plan_engine([experiment])

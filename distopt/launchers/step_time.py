@@ -2,7 +2,6 @@
 
 from distopt.cluster.settings import warn_of_neutral_values
 from distopt.launchers.workload import requantizes
-from distopt.rules import modes
 from distopt.schema.choices import packaged
 from distopt.schema.cluster import HERE
 from distopt.schema.overrides import Overrides
@@ -24,7 +23,7 @@ LAUNCH_S = 1e-3  # a step on an accelerator is hardly shorter, since it launches
 
 def warnings(experiment: Experiment, overrides: Overrides) -> list[str]:
     """Return the `assumptions` of a prediction, its unequal speeds, and doubts about the presets' step time."""
-    step, preset = experiment.config["cluster"]["step"], packaged("cluster/homogeneous")["step"]["seconds"]
+    step, preset = experiment.spec.execution.cluster["step"], packaged("cluster/homogeneous")["step"]["seconds"]
     assumed = [*assumptions(experiment), *describe_spread(experiment, overrides)]
     given = step["trace"] or step["accelerator"] or KEY in overrides
     if given or step["seconds"] != preset or (flops := model_flops(experiment)) <= CORE * preset:
@@ -40,7 +39,7 @@ def warnings(experiment: Experiment, overrides: Overrides) -> list[str]:
 
 def describe_spread(experiment: Experiment, overrides: Overrides) -> list[str]:
     """Return that the workers are unequal, if that comes with the cluster's file and not from the command."""
-    settings = experiment.config["cluster"]
+    settings = experiment.spec.execution.cluster
     if (spread := settings["step"]["spread"]) < UNEQUAL or SPREAD in overrides or experiment.budget.clients == 1:
         return []
     return [
@@ -51,7 +50,7 @@ def describe_spread(experiment: Experiment, overrides: Overrides) -> list[str]:
 
 def assumptions(experiment: Experiment) -> list[str]:
     """Return where simulated times are estimated, or are those of something else than what is trained."""
-    settings = experiment.config["cluster"]
+    settings = experiment.spec.execution.cluster
     found = warn_of_neutral_values(settings)
     if name := settings["step"]["accelerator"]:
         found.append(f"cluster.step.accelerator={name}: {_derived(experiment)}")
@@ -60,7 +59,7 @@ def assumptions(experiment: Experiment) -> list[str]:
             f"cluster.proxy_for={large:g}: this model is a proxy; its messages take as long as those of a model with "
             f"{proxy_scale(experiment):,.4g} times its parameters, but convergence and recorded bytes are its own"
         )
-    if requantizes(experiment) and modes.collective(experiment.config) != "server":
+    if requantizes(experiment.spec) and experiment.spec.execution.has_collective:
         found.append(
             "cluster.network.requantize=true models only the time of a quantized all-reduce: training quantizes each "
             "commit once, without the error of quantized partial sums, and on Ray it all-gathers them"
@@ -74,7 +73,7 @@ def assumptions(experiment: Experiment) -> list[str]:
 
 
 def _derived(experiment: Experiment) -> str:
-    step, seconds = experiment.config["cluster"]["step"], step_seconds(experiment)
+    step, seconds = experiment.spec.execution.cluster["step"], step_seconds(experiment)
     instead = f"in place of {KEY}={step['seconds']:g}"
     if step["accelerator"] == HERE:
         return f"a step takes {seconds:.3g} s on this machine, {instead}"

@@ -86,7 +86,7 @@ class Trace(NamedTuple):
 
     def assign_shards(self, experiment: Experiment) -> Experiment:
         """Return an experiment that compresses for as many shards as the recorded run did; raises ResultsError."""
-        if "shards" not in self.commits or experiment.config["compression"]["name"] == "none":
+        if "shards" not in self.commits or not experiment.spec.recipe.is_compressed:
             return experiment
         counts = pd.to_numeric(self.commits["shards"], errors="coerce").unique()
         if len(counts) > 1 or not 1 <= counts[0] <= experiment.problem.parameters or counts[0] % 1:

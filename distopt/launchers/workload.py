@@ -6,47 +6,47 @@ from typing import Any
 import jax
 
 from distopt.cluster import Cluster, Regions, Workload
-from distopt.cluster.draws import suspends_workers
 from distopt.cluster.served import queues_pulls
 from distopt.compat.corrections import GOSSIP_LINKS
 from distopt.models.pipeline import bubble
 from distopt.optimizers import compression
-from distopt.rules import Params, Seat, modes
+from distopt.rules import Params, Seat
 from distopt.training.building import outline
 from distopt.training.checks.properties import apart, gathers
 from distopt.training.pipeline.trial import exchange
 from distopt.training.plan.experiment import Experiment
 from distopt.training.plan.shapes import count_gradients, replies, shapes, traffic
 from distopt.training.plan.step_time import proxy_scale, step_seconds
+from distopt.training.spec.resolve import RunSpec
 from distopt.trees import tree_bytes
 
 
 def cluster(experiment: Experiment) -> Cluster:
     """Return the cluster model of an experiment."""
-    found = Cluster.from_settings(modes.cluster_settings(experiment.config)).scaled(proxy_scale(experiment))
-    launcher = experiment.config["launcher"]
-    found = found._replace(continues=launcher["name"] == "sim" and launcher.get("on_worker_loss") == "continue")
+    execution = experiment.spec.execution
+    found = Cluster.from_settings(execution.cluster).scaled(proxy_scale(experiment))
+    found = found._replace(continues=execution.is_simulated and execution.faults.continues_without_workers)
     if experiment.method.peering:  # there is no server, and the ports are those of the workers
-        found = found._replace(colocated=False, shared=found.shared or GOSSIP_LINKS.is_in(experiment.config["release"]))
+        found = found._replace(colocated=False, shared=found.shared or GOSSIP_LINKS.is_in(experiment.spec.release))
     if found.collective:
-        gathered = gathers(experiment) and not requantizes(experiment)
+        gathered = gathers(experiment) and not requantizes(experiment.spec)
         found = found._replace(collective=found.collective._replace(gathers=gathered))
     gradients = count_gradients(experiment)
     seconds = gradients * step_seconds(experiment) / (1 - bubble(experiment.config))
     return found if found.trace else found._replace(step=found.step._replace(seconds=seconds), gradients=gradients)
 
 
-def requantizes(experiment: Experiment) -> bool:
+def requantizes(spec: RunSpec) -> bool:
     """Return whether `cluster.network.requantize` is set, and the commits are quantized ones that may be summed."""
-    config = experiment.config
-    summed = config["fold"]["name"] == "mean" and config["attack"]["name"] == "none"
-    return bool(config["cluster"]["network"]["requantize"] and summed and compression.quantizes(config["compression"]))
+    recipe = spec.recipe
+    is_asked = spec.execution.cluster["network"]["requantize"]
+    return is_asked and not (recipe.is_robust or recipe.is_attacked) and compression.quantizes(recipe.compression)
 
 
 def workload(experiment: Experiment) -> Workload:
     """Return what an experiment asks of a cluster."""
     rules, layout = experiment.method.optimizer, shapes(experiment)
-    served, sent = modes.collective(experiment.config) == "server", traffic(layout, rules.synchrony)
+    served, sent = not experiment.spec.execution.has_collective, traffic(layout, rules.synchrony)
     return Workload(
         workers=experiment.workers,
         window=experiment.budget.window,
@@ -73,13 +73,8 @@ def workload(experiment: Experiment) -> Workload:
 
 def queued(experiment: Experiment) -> bool:
     """Return whether `cluster.server.pull=queued` is set, and has a meaning for the optimizer."""
-    asked = experiment.config["cluster"]["server"]["pull"] == "queued"
+    asked = experiment.spec.execution.cluster["server"]["pull"] == "queued"
     return asked and queues_pulls(cluster(experiment), workload(experiment))
-
-
-def suspends(experiment: Experiment) -> bool:
-    """Return whether a simulation goes on without absent workers."""
-    return suspends_workers(cluster(experiment), workload(experiment))
 
 
 def pulls_apart(experiment: Experiment) -> bool:

@@ -24,10 +24,15 @@ def collective(config: Config) -> str:
     return "ring" if pattern == "server" and config["launcher"].get("exchange") == "allreduce" else pattern
 
 
+def select_own(*, peers: bool, regions: bool) -> ModeName | None:
+    """Return the mode that a decentralized or hierarchical optimizer brings; None if the settings decide."""
+    return "gossip" if peers else "regions" if regions else None
+
+
 def select(config: Config, *, peers: bool, regions: bool) -> ModeName:
     """Return the mode, given whether the optimizer is decentralized or hierarchical. A replay has one server."""
-    if peers or regions:
-        return "gossip" if peers else "regions"
+    if own := select_own(peers=peers, regions=regions):
+        return own
     if config["launcher"]["name"] == "replay":
         return "server"
     return "allreduce" if collective(config) != "server" else "shards" if servers(config) > 1 else "server"

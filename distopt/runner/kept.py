@@ -155,7 +155,7 @@ class ActiveRun:
             evaluated=rules.evaluated_words,
         )
         self._show(told)
-        if center and whole and per_client.wanted(self.experiment.config, rules):
+        if center and whole and per_client.wanted(self.experiment.spec, rules):
             self._beside(CLIENTS, client_table(self.experiment, center))
         self._tracking.finish(finished.status, finished.summary)
         return finished

@@ -13,14 +13,14 @@ from distopt.system import gpus, process
 from distopt.training import building
 from distopt.training.pipeline.factories import once
 from distopt.training.plan.module_device import select_framework
-from distopt.training.worker import devices
+from distopt.training.spec.resolve import count_needed_devices
 
 Configs = Sequence[Mapping[str, Any]]
 
 
 def count_devices(configs: Configs) -> int:
     """Return the devices that a process needs to make any of some runs."""
-    return max(map(devices.count_needed_devices, configs), default=1)
+    return max(map(count_needed_devices, configs), default=1)
 
 
 def find_framework(configs: Configs) -> gpus.Framework | None:

@@ -71,7 +71,7 @@ def _build_first(config: Config, resources: ExitStack) -> Experiment:
         experiment = building.build(config, experiment.problem.dataset)
     require_same_inputs(experiment)
     converted = experiment.problem.model.converted
-    if converted and devices.is_sharded(config):
+    if converted and experiment.spec.execution.devices.is_sharded:
         resources.callback(converted.move_frozen, None)  # the next run may have other devices
     return experiment
 

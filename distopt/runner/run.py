@@ -27,6 +27,7 @@ from distopt.training.pipeline import debugging
 from distopt.training.plan import module_device
 from distopt.training.plan.experiment import Experiment
 from distopt.training.plan.layout import describe_muon
+from distopt.training.spec.resolve import resolve_devices
 from distopt.training.worker import devices
 
 if TYPE_CHECKING:
@@ -89,7 +90,12 @@ def run_together(
 
     validated = [validate_run(config) for config in configs]
     take_devices(validated[0])
-    with devices.use_matmul_precision(validated[0]), devices.use_default_device(validated[0]), ExitStack() as resources:
+    device_request = resolve_devices(validated[0])
+    with (
+        devices.use_matmul_precision(device_request),
+        devices.use_default_device(device_request),
+        ExitStack() as resources,
+    ):
         built = build_runs(validated, resources)
         runs = _check_runs(built, console, said)
         with interrupt:
@@ -106,7 +112,7 @@ def run_together(
 def _check_runs(built: Sequence[BuiltRun], console: Console, said: set[str]) -> list[ActiveRun]:
     """Check runs, and show what was inferred and what is doubtful; raises DistoptError if they cannot run."""
     first = built[0].experiment
-    with debugging.muted(first.config):
+    with debugging.muted(first.spec.recipe):
         warnings_by_run = check([experiment for experiment, _ in built])
     device_warnings = module_device.place(first.config, first.problem.model) if is_virtual(first.config) else []
     _show_inferences(first, console, said)
@@ -148,7 +154,7 @@ def _make_display(runs: Sequence[ActiveRun], console: Console, *, shows_title: b
         experiment.problem.train_samples,
         experiment.problem.model.metrics,
         experiment.method.optimizer.evaluated_words,
-        live=not debugging.is_eager(experiment.config),  # it would overwrite the debugger's prompt
+        live=not debugging.is_eager(experiment.spec.recipe),  # it would overwrite the debugger's prompt
     )
 
 

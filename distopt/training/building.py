@@ -1,12 +1,13 @@
-"""From a resolved configuration to an experiment: the same values in every process that builds it."""
+"""From a validated configuration to an experiment: the same values in every process that builds it."""
 
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
 import jax
 import jax.numpy as jnp
+import numpy as np
 
-from distopt import datasets, optimizers, plugins
+from distopt import datasets, optimizers
 from distopt.datasets import Dataset
 from distopt.datasets.builtin.blank import blank
 from distopt.errors import ConfigError, listed
@@ -26,8 +27,7 @@ from distopt.training.evaluation import evaluation_budget
 from distopt.training.evaluation.directions import apply_directions
 from distopt.training.pipeline import statistics
 from distopt.training.pipeline.factories import once
-from distopt.training.pipeline.outages import list_outages
-from distopt.training.pipeline.stages import build_exchange
+from distopt.training.pipeline.stages import build_exchange, build_rules
 from distopt.training.plan import origin, rounds, teacher
 from distopt.training.plan.budget import UNLIMITED, Budget
 from distopt.training.plan.division import by_key, divide, whole_portions
@@ -38,6 +38,7 @@ from distopt.training.plan.method import Method
 from distopt.training.plan.problem import Problem
 from distopt.training.plan.sharing import expect_absences, share_budget
 from distopt.training.plan.weights import Weights
+from distopt.training.spec.resolve import RunSpec, resolve
 
 SPARSE = 2**20  # padded values of the sparse samples that are evaluated together
 
@@ -48,7 +49,7 @@ def build(
     weights: Weights | None = None,
     converted: Converted | None = None,
 ) -> Experiment:
-    """Build the experiment that a resolved configuration describes.
+    """Build the experiment that a validated configuration describes.
 
     Args:
         config: plain containers, checked by `distopt.config.validate`.
@@ -65,18 +66,19 @@ def build(
     if problems:
         raise ConfigError(problems)
     config, data = by_key(config, data)
+    spec = resolve(config)
     model = _attempt(problems, origin.task_of, config, origin.sizes_of(config, data, converted), converted)
     if model and model.reduction:
-        require_outputs(config)
-        model = model if model.reduction.separable else model._replace(at_once=config["batch_size"])
+        require_outputs(spec.inputs)
+        model = model if model.reduction.separable else model._replace(at_once=spec.inputs.batch_size)
     if model and data and data.sparse:  # one long sample widens all
         model = model._replace(at_once=max(1, min(model.at_once, SPARSE // data.train[0][0].shape[1])))
-    if model and config["teacher"] is not None:
-        data = _attempt(problems, teacher.bring, data, config["teacher"], config["dataset"], config["trust_code"])
+    if model and spec.inputs.teacher is not None:
+        data = _attempt(problems, teacher.bring, data, spec.inputs.teacher, config["dataset"], config["trust_code"])
         model = once(distilled, config["distillation"], model, data.kind) if data else None
     if model:
         model = _attempt(problems, apply_directions, model, config["evaluate"])
-    draft = _draft(config, data, model, problems)
+    draft = _draft(spec, data, model, problems)
     with contract.explained(draft):
         require_compatible(draft)
         whole = _complete(draft.with_problem(weights=weights or origin.initial(config, model)))
@@ -111,12 +113,9 @@ def outline(config: Mapping[str, Any], samples: int | None = None, parameters: i
             "label_smoothing": 0.0,
             "model": {"name": "linear", "sharding": config["model"]["sharding"]},
         }
-    draft = _draft(config, data, model, [], samples)
-    if (
-        draft.budget.steps.min() >= UNLIMITED
-        and config["stop"]["updates"] is None
-        and config["stop"]["seconds"] is None
-    ):
+    draft = _draft(resolve(config), data, model, [], samples)
+    stop = draft.spec.limits.stop
+    if draft.budget.steps.min() >= UNLIMITED and stop.updates is None and stop.seconds is None:
         raise ConfigError("nothing ends this run in a prediction: set epochs, steps, stop.updates or stop.seconds")
     with contract.explained(draft):
         require_compatible(draft, model=parameters is None)
@@ -134,54 +133,58 @@ def _shaped(config: Mapping[str, Any]) -> Dataset | None:
 
 
 def _draft(
-    config: Mapping[str, Any], data: Dataset | None, model: Task, problems: list[str], samples: int | None = None
+    spec: RunSpec, data: Dataset | None, model: Task, problems: list[str], samples: int | None = None
 ) -> Experiment:
-    """Return the experiment with its budgets, and with the stages of the pipeline that these depend on."""
-    layout = NO_LAYOUT if problems else read_layout(config, model, data)
-    local, optimizer = build_exchange(config, layout=layout)
-    workers = min(config["workers"], optimizer.workers or config["workers"])
-    divided = _attempt(problems, divide, config, data, optimizers.clients_of(config, optimizer), samples)
+    """Return the experiment with its budgets, and with the wrappers that these depend on."""
+    recipe = spec.recipe
+    layout = NO_LAYOUT if problems else read_layout(spec, model, data)
+    local, optimizer, _ = build_exchange(recipe, layout)
+    divided = _attempt(problems, divide, spec, data, recipe.clients.count_shards(optimizer), samples)
     if problems:
         raise ConfigError(problems)
     shards, client_steps = divided
-    shard_sizes = [len(shard) for shard in shards]
+    budget = _plan_budget(spec, optimizer, [len(shard) for shard in shards], client_steps)
+    peering = peered(spec, optimizer, budget.workers)
+    method = Method(local, optimizer, peering=peering, resets_on_pull=recipe.resets_on_pull)
+    return Experiment(spec, Problem(data, model, shards, layout), method, budget)
+
+
+def _plan_budget(
+    spec: RunSpec, optimizer: DistributedOptimizer, shard_sizes: Sequence[int], client_steps: np.ndarray
+) -> Budget:
+    workers = spec.recipe.clients.count_workers(optimizer)
     barrier = optimizer.synchrony.barrier(workers)
-    window, steps, cohorts, shares = rounds.plan(config, shard_sizes, client_steps, workers, barrier=barrier)
+    window, steps, cohorts, shares = rounds.plan(spec, shard_sizes, client_steps, workers, barrier=barrier)
     budget = Budget(
         steps=whole_portions(steps, optimizer, window),
         window=window,
-        batch_size=config["batch_size"],
-        max_updates=config["stop"]["updates"],
+        batch_size=spec.inputs.batch_size,
+        max_updates=spec.limits.stop.updates,
         until=optimizer.worker.steps.until,
         synchrony=optimizer.synchrony,
         cohorts=cohorts,
         shares=shares,
-        may_miss_rounds=barrier and not (optimizer.peers or optimizer.above) and bool(list_outages(config)),
+        may_miss_rounds=barrier and not (optimizer.peers or optimizer.above) and spec.outages.are_expected,
     )
-    if config["budget"] == "shared":
-        budget = share_budget(config, budget, optimizer)
-    budget = expect_absences(config, budget, optimizer)
-    peering = peered(config, optimizer, workers)
-    method = Method(local, optimizer, peering=peering, resets_on_pull=config["local"]["on_pull"] == "reset")
-    return Experiment(config, Problem(data, model, shards, layout), method, budget)
+    if spec.limits.is_shared:
+        budget = share_budget(spec, budget, optimizer)
+    return expect_absences(spec, budget, optimizer)
 
 
 def _complete(draft: Experiment) -> Experiment:
     """Return the experiment with label smoothing, and with the whole pipeline."""
     config = draft.config
-    model = (
-        once(smoothed, draft.problem.model, config["label_smoothing"])
-        if config["label_smoothing"]
-        else draft.problem.model
-    )
+    model = draft.problem.model
+    if smoothing := draft.spec.inputs.label_smoothing:
+        model = once(smoothed, model, smoothing)
     batch = teacher.batch_shapes(draft.problem.dataset, draft.budget.batch_size)
     names = statistics.list_carried(config, model, batch)
     if names and statistics.read_mode(config) == "recompute" and (obstacle := _find_obstacle_to_carrying(draft)):
         lost = f"each worker updates its own {listed(names, 4)}, but evaluations and the saved model have the initial"
-        model = model.noting(f"model={plugins.short(config['model']['name'])}: {lost} values, because {obstacle}")
+        model = model.noting(f"{draft.spec.inputs.model.label}: {lost} values, because {obstacle}")
         names = []
-    carried = statistics.read_initial_values(config, draft.method.optimizer, model, names, draft.problem.weights)
-    rules = draft.make_source(carried).build_rules()
+    carried = statistics.read_initial_values(draft.spec, draft.method.optimizer, model, names, draft.problem.weights)
+    rules = build_rules(draft.make_source(carried))
     whole = draft.with_problem(model=model).with_method(**rules._asdict(), configured=rules)
     require_replies(whole)
     return whole
@@ -191,24 +194,25 @@ def _find_obstacle_to_carrying(draft: Experiment) -> str | None:
     """Return why commits cannot carry model state in a run, and the remedy; None if they can."""
     config, rules = changed(draft.config, {"model.statistics": "average"}), draft.method.optimizer
     if refusal := support.REFUSED[draft.mode].get("statistics"):
-        return f"of optimizer={config['optimizer']['name']}: {refusal.reason}; choose one with a single server"
+        return f"of optimizer={draft.spec.recipe.optimizer.name}: {refusal.reason}; choose one with a single server"
     if support.conflicts(config, rules.synchrony) != support.conflicts(draft.config, rules.synchrony):
         return "sampled clients share their workers' state; set clients.share=1"
     return None
 
 
-def peered(config: Mapping[str, Any], optimizer: DistributedOptimizer, workers: int) -> Peering | None:
+def peered(spec: RunSpec, optimizer: DistributedOptimizer, workers: int) -> Peering | None:
     """Return how the workers of an optimizer exchange with neighbours; None if they exchange with a server.
 
     Raises:
         ConfigError: a topology that does not suit the workers or the optimizer.
     """
-    topology, peers = optimizers.topology_of({**config, "workers": workers}, optimizer), optimizer.peers
+    topology = optimizers.build_topology(spec.topology, workers, spec.seed, optimizer, spec.recipe.optimizer.name)
+    peers = optimizer.peers
     if topology is None or peers is None:
         return None
     if isinstance(peers, Meetings):
-        return Peering(topology, meetings=True, seed=config["seed"])
-    return Peering(topology, lag=peers.lag, whole=peers.whole, seed=config["seed"], push_sum=peers.push_sum)
+        return Peering(topology, meetings=True, seed=spec.seed)
+    return Peering(topology, lag=peers.lag, whole=peers.whole, seed=spec.seed, push_sum=peers.push_sum)
 
 
 def add_teacher_outputs(experiments: Sequence[Experiment]) -> list[Experiment]:

@@ -9,6 +9,7 @@ from distopt.errors import ConfigError
 from distopt.launchers.inprocess import engine_plan
 from distopt.schema.choices import descriptions
 from distopt.training.pipeline.stages import build_exchange
+from distopt.training.spec.resolve import resolve
 from tests.absences.tools import COSINE, ENGINES, assert_trace_equals_sampling, build_task
 from tests.marks import mark_repetitions, repetition
 
@@ -51,7 +52,9 @@ def test_the_law_covers_every_optimizer_that_samples_clients_in_rounds():
     names = set()
     for name in descriptions("optimizer"):
         with suppress(ConfigError):
-            _, rules = build_exchange(validate(compose([f"optimizer={name}", "clients.share=0.5"])))
+            rules = build_exchange(
+                resolve(validate(compose([f"optimizer={name}", "clients.share=0.5"]))).recipe
+            ).optimizer
             names |= {name} if rules.synchrony.barrier(4) else set()
     assert names == set(IN_ROUNDS)
 

@@ -8,6 +8,7 @@ from distopt.schema.choices import descriptions
 from distopt.training.checks.warnings import warnings_of
 from distopt.training.pipeline.stages import unwrapped
 from distopt.training.pipeline.visits import guess_per_client, reads_worker_count
+from distopt.training.spec.resolve import resolve
 from tests.absences.tools import build_task
 
 RULE = """
@@ -31,7 +32,7 @@ def test_a_declaration_decides_and_a_guess_is_printed(tmp_path, rows, declared, 
 
 def test_every_packaged_rule_that_reads_the_number_declares_its_state():
     for name in descriptions("optimizer"):
-        rules = unwrapped(validate(compose([f"optimizer={name}"])))
+        rules = unwrapped(resolve(validate(compose([f"optimizer={name}"]))).recipe)
         can_sample = not (rules.peers or rules.above or rules.worker.steps.passes)
         if can_sample and reads_worker_count(rules.server, PARAMS):
             assert rules.per_client is guess_per_client(rules.server, PARAMS), name

@@ -12,8 +12,9 @@ from distopt.training.building import build
 from distopt.training.evaluation.splits import choose_chunk_size
 from distopt.training.plan.shapes import shapes
 from distopt.training.plan.teacher import batch_shapes
+from distopt.training.spec.participation import RestartCause
 from distopt.training.worker.batches import Itinerary
-from distopt.training.worker.restart import restart_worker
+from distopt.training.worker.restart import Remains, ServerView, plan_restarts, restart
 from distopt.training.worker.worker import Resident, Worker
 from distopt.trees import tree_bytes
 from tests.datasets.token_files import write_shards
@@ -23,7 +24,8 @@ from tests.gpu.a100 import compile_for_gpu, count_bytes, make_mesh, predict_memo
 def compile_worker(experiment):
     """Return the memory of a worker with all-reduce while it runs each of its programs; no array is made."""
     rules, task, layout = experiment.method.optimizer, experiment.problem.model, shapes(experiment)
-    state = jax.eval_shape(partial(restart_worker, experiment.method), *task.initial)
+    start = partial(restart, RestartCause.START, experiment.method, plan_restarts(experiment))
+    state = jax.eval_shape(start, ServerView(layout.params), Remains(task.initial[1]))
     server_state = jax.eval_shape(lambda center: rules.server.init(center, experiment.workers), layout.params)
     inputs = Itinerary(experiment, 0).next(), jax.random.key(0), Resident((), {})
     window = compile_for_gpu(Worker(experiment, brief=True).compute_window, *state, *inputs, donate=1)

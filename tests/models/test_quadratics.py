@@ -43,7 +43,7 @@ def end(optimizer: str, window: int, rounds: int, settings: dict[str, Any] | Non
     built = experiment(
         *(optimizer,), window=window, data=data, model=MODEL, local=local, settings=settings, batch_size=1, dataset=FOUR
     )
-    built = built._replace(config=built.config | {"evaluate": built.config["evaluate"] | {"every": 1000}})
+    built = built.with_settings({"evaluate.every": 1000})
     return float(train(built, [0, 1, 2, 3] * rounds).center["x"][0])
 
 

@@ -16,6 +16,7 @@ from distopt.tasks.smoothing import smoothed
 from distopt.training.evaluation.evaluator import Evaluator
 from distopt.training.evaluation.stopping import StopPolicy
 from distopt.training.plan.evaluations import Goal
+from distopt.training.spec.limits import StopCriteria
 from distopt.training.worker.batches import Itinerary
 from distopt.training.worker.worker_programs import Replica
 from tests.small import BOOTH, SGD, experiment
@@ -131,7 +132,7 @@ def test_evaluation_is_the_same_however_it_is_cut(at_once: int) -> None:
 def test_a_goal_is_reached_from_its_own_side(better: Any, value: float, ends: bool) -> None:
     goal = Goal(Metric("score", better, format=".2f"), 0.6, "stop.target")
     rows = [{"split": "train", "score": 9.0, "time_s": 1.0}, {"split": "validation", "score": value, "time_s": 1.0}]
-    stop = StopPolicy({}, [goal]).check_evaluation(rows)
+    stop = StopPolicy(StopCriteria(), [goal]).check_evaluation(rows)
     assert (stop and stop.reason) == (f"stop.target=0.6 reached: validation score {value:.2f}" if ends else None)
 
 

@@ -23,7 +23,7 @@ def over(k: int, sharding: str, hidden: tuple[int, ...] = (64, 64), **options: A
     model = {"name": "mlp", "hidden": list(hidden), "sharding": sharding}
     made = experiment("downpour", model=model, data=blobs(), **options)
     launcher = {**made.config["launcher"], "devices_per_worker": k}
-    return made._replace(config={**made.config, "launcher": launcher})
+    return made.with_settings({"launcher": launcher})
 
 
 @pytest.mark.parametrize(
@@ -120,4 +120,4 @@ def test_actors_that_cannot_have_these_devices_are_refused(settings: dict[str, A
     made = over(2, "none", workers=3)
     launcher = {**made.config["launcher"], **settings}
     with pytest.raises(ConfigError, match=words):
-        layout(made._replace(config={**made.config, "launcher": launcher}), cpus, None)
+        layout(made.with_settings({"launcher": launcher}), cpus, None)

@@ -3,7 +3,6 @@
 from distopt.config import compose, validate
 from distopt.schema.choices import descriptions
 from distopt.schema.cluster import SETTINGS
-from distopt.settings import changed
 from distopt.training.building import outline
 from distopt.training.checks.real_cluster import warn_of_ignored_settings
 
@@ -22,7 +21,7 @@ def test_every_setting_that_an_all_reduce_ignores_is_named():
     experiment = outline_run("optimizer=diloco cluster.network.collective=ring")
     assert not warn_of_ignored_settings(experiment)
     for key in SETTINGS.keys() - {"cluster", "cluster.name", "cluster.server.count"}:
-        (warning,) = warn_of_ignored_settings(experiment._replace(config=changed(experiment.config, {key: 7})))
+        (warning,) = warn_of_ignored_settings(experiment.with_settings({key: 7}))
         assert warning.startswith(f"{key}=")
 
 

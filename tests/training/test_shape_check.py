@@ -19,7 +19,7 @@ def tiny(forward: Callable[..., Any], params: Any = None, measure: Callable[...,
     it = small("agn", data=blobs(), model={"name": "mlp", "hidden": []})
     begin = {"w": jnp.ones((2, 2))} if params is None else params
     task = Task(lambda key: (begin, {"seen": jnp.zeros(())}), forward, measure, classes.METRICS)
-    return it.with_problem(model=task)._replace(config={**it.config, "model": {"name": "mine"}})
+    return it.with_problem(model=task).with_settings({"model": {"name": "mine"}})
 
 
 def fits(params: Any, state: Any, batch: Any, key: Any) -> tuple[Any, Any]:

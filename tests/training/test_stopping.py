@@ -9,6 +9,7 @@ from distopt.runner.kept import ActiveRun
 from distopt.runs.stops import ABORTED, CAUSES_BY_SETTING, DONE, SIGNALLED, Cause, Stop, read_stop
 from distopt.training.evaluation.stopping import StopPolicy
 from distopt.training.plan.evaluations import Goal
+from distopt.training.spec.limits import StopCriteria
 from tests.marks import threads
 
 
@@ -23,14 +24,14 @@ def test_every_stop_is_read_back_from_its_status_and_reason():
 
 
 def test_a_limit_stops_the_update_that_reaches_it():
-    policy = StopPolicy({"updates": 5, "seconds": 2.0})
+    policy = StopPolicy(StopCriteria(updates=5, seconds=2.0))
     assert policy.check_update(4, 1.9) is None
     assert policy.check_update(5, 1.9).reason == "stop.updates=5 reached"
     assert policy.check_update(4, 2.0).reason == "stop.seconds=2.0 reached"
 
 
 def test_a_missed_target_starts_the_hold_over():
-    policy = StopPolicy({"hold": 2}, [Goal(Metric("loss", "lower"), 1.0, "stop.loss")])
+    policy = StopPolicy(StopCriteria(hold=2), [Goal(Metric("loss", "lower"), 1.0, "stop.loss")])
     losses_by_time = {1.0: 0.9, 1.5: 1.1, 3.0: 0.9, 5.9: 0.8, 6.0: 0.8}
     rows = [{"split": "validation", "time_s": time_s, "loss": loss} for time_s, loss in losses_by_time.items()]
     *earlier, last = [policy.check_evaluation([row]) for row in rows]

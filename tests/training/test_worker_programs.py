@@ -9,7 +9,9 @@ import pytest
 
 from distopt.training.plan.experiment import Experiment
 from distopt.training.plan.shapes import shapes
+from distopt.training.spec.participation import RestartCause
 from distopt.training.worker.batches import Batches, Itinerary
+from distopt.training.worker.restart import ServerView
 from distopt.training.worker.state import FinishedWindow, LocalState
 from distopt.training.worker.worker_programs import Replica
 from tests.small import ADAM, SGD, blobs, experiment
@@ -132,9 +134,12 @@ def test_who_goes_on_in_a_workers_place_has_its_local_state_as_after_any_pull(on
     kept = jax.tree.map(np.array, flight.kept)
     before = jax.tree.map(np.copy, kept)
     center = jax.tree.map(lambda leaf: leaf + 1, replica.params)
-    position = replica.restart(center, kept)
+    position = replica.restart(RestartCause.REPLACEMENT, ServerView(center), kept)
     assert identical(position.params, center)
-    assert identical(position.local, kept.local if on_pull == "keep" else replica.restart(center).local)
+    assert identical(
+        position.local,
+        kept.local if on_pull == "keep" else replica.restart(RestartCause.REPLACEMENT, ServerView(center)).local,
+    )
     jax.block_until_ready(replica.compute_window(position, Itinerary(made, 0).next()))
     assert identical(kept, before), "its buffers are not its own"
 
@@ -154,7 +159,9 @@ def test_what_a_rule_knows_of_the_center_is_that_of_the_last_pull(optimizer: str
     replica = Replica(small(optimizer, settings=settings))
     center = jax.tree.map(lambda leaf: leaf + 1, replica.params)
     began = replica.start()
-    position = replica.restart(center, LocalState(began.local, began.model, began.rule))
+    position = replica.restart(
+        RestartCause.REPLACEMENT, ServerView(center), LocalState(began.local, began.model, began.rule)
+    )
     assert identical(knows(position.rule), center)
 
 

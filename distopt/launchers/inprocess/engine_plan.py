@@ -13,10 +13,8 @@ from distopt.launchers.inprocess.vectorized.pool import LEAST, power_of_four, wi
 from distopt.launchers.inprocess.vectorized.run import unsupported
 from distopt.launchers.inprocess.vectorized.turns import STRETCH
 from distopt.launchers.saved_state import EngineKind, EngineState
-from distopt.launchers.workload import cluster, suspends, workload
-from distopt.runs import checkpoints
+from distopt.launchers.workload import cluster, workload
 from distopt.training.checks import capacity
-from distopt.training.pipeline.outages import list_outages
 from distopt.training.plan.budget import Budget
 from distopt.training.plan.experiment import Experiment
 from distopt.training.plan.flops import step_bytes, step_flops
@@ -57,7 +55,7 @@ def plan_engine(experiments: Sequence[Experiment]) -> EnginePlan:
     replica_bytes = count_replica_bytes(first)
     is_short = devices == 1 and _is_short(first, runs)
     chains = devices == 1 and _gains_from_chains(first, replica_bytes)
-    asked_width = first.config["launcher"]["width"]
+    asked_width = first.spec.execution.batch_width
     width = 1 if is_short and not asked_width else _fit_width(first, runs, devices, replica_bytes)
 
     if devices > 1:
@@ -77,7 +75,7 @@ def plan_engine(experiments: Sequence[Experiment]) -> EnginePlan:
 
 def count_devices(experiment: Experiment) -> int:
     """Return a plan's `devices` alone, which the memory check needs before anything is compiled."""
-    asked = experiment.config["launcher"].get("devices", 1)
+    asked = experiment.spec.execution.devices.simulating
     if asked == 1 or _find_obstacle(experiment):
         return 1
     workers_per_device = math.ceil(experiment.workers / asked)
@@ -101,7 +99,7 @@ def _find_obstacle(experiment: Experiment) -> str | None:
 
 
 def _count_group(experiment: Experiment, devices: int, replica_bytes: int, *, chains: bool) -> int:
-    if checkpoints.wanted(experiment.config):
+    if experiment.spec.limits.takes_checkpoints:
         return 1  # a run resumes from its checkpoint alone, so it must train alone from the start
     run_bytes = replica_bytes * experiment.workers + capacity.client_bytes(experiment)
     runs = min(MOST, max(1, ROOM_BYTES // run_bytes))
@@ -124,7 +122,7 @@ def _count_window_flops(experiment: Experiment) -> int:
 
 
 def _is_short(experiment: Experiment, runs: int) -> bool:
-    if jax.default_backend() != "cpu" or not corrections.SHORT_RUNS.is_in(experiment.config["release"]):
+    if jax.default_backend() != "cpu" or not corrections.SHORT_RUNS.is_in(experiment.spec.release):
         return False
     windows = runs * _count_windows(experiment.budget)
     return windows < MANY and windows * _count_window_flops(experiment) < MANY * CHEAP_FLOPS
@@ -135,12 +133,12 @@ def _has_many_round_sizes(experiment: Experiment, runs: int) -> bool:
     quorum = experiment.budget.quorum
     if jax.default_backend() != "cpu" or experiment.sizes.shares_programs or not 1 < quorum <= FEW_WORKERS:
         return False
-    if not (list_outages(experiment.config) and suspends(experiment)):
+    if not experiment.participation.rounds_may_shrink:
         return False
-    stop = experiment.config["stop"]
+    stop = experiment.spec.limits.stop
     sizes = set()
     windows = 0
-    for update in schedule_until_stop(cluster(experiment), workload(experiment), stop["updates"], stop["seconds"]):
+    for update in schedule_until_stop(cluster(experiment), workload(experiment), stop.updates, stop.seconds):
         sizes.add(len(update.commits))
         windows += runs * len(update.commits)
         if windows >= MANY * quorum:  # that repays all sizes
@@ -155,7 +153,7 @@ def _gains_from_chains(experiment: Experiment, replica_bytes: int) -> bool:
     """
     budget = experiment.budget
     shares_programs = experiment.sizes.shares_programs
-    if experiment.config["launcher"]["width"] or jax.default_backend() != "cpu" or budget.workers < WORTHWHILE:
+    if experiment.spec.execution.batch_width or jax.default_backend() != "cpu" or budget.workers < WORTHWHILE:
         return False
     if _count_windows(budget) < MANY and not shares_programs:
         return False
@@ -173,7 +171,7 @@ def _gains_from_chains(experiment: Experiment, replica_bytes: int) -> bool:
 def _is_bound_by_calls(experiment: Experiment, replica_bytes: int) -> bool:
     """Return whether replicas are too large for batches, and many short windows would each need their own calls."""
     budget = experiment.budget
-    if not corrections.UNBATCHED_CHAINS.is_in(experiment.config["release"]) or _count_allowed_windows(budget) < MANY:
+    if not corrections.UNBATCHED_CHAINS.is_in(experiment.spec.release) or _count_allowed_windows(budget) < MANY:
         return False
     exceeds_batch = replica_bytes * WORTHWHILE > CACHE_BYTES
     fits_chain = replica_bytes * max(WORTHWHILE, budget.quorum) <= CHAIN_BYTES
@@ -182,8 +180,8 @@ def _is_bound_by_calls(experiment: Experiment, replica_bytes: int) -> bool:
 
 def _fit_width(experiment: Experiment, runs: int, devices: int, replica_bytes: int) -> int:
     """Return how many windows a batch should hold on each device."""
-    if asked := experiment.config["launcher"]["width"]:
-        return int(asked)
+    if asked := experiment.spec.execution.batch_width:
+        return asked
     if experiment.sizes.shares_programs:  # batches need programs for each number of windows and of runs
         return 1
     fitting = min(STRETCH, max(1, _count_fitting_replicas(experiment, replica_bytes)))

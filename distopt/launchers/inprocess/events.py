@@ -7,7 +7,6 @@ from typing import Any
 from distopt.cluster import Update
 from distopt.records import Event
 from distopt.rules import DistributedOptimizer
-from distopt.training.pipeline.outages import Outage
 from distopt.training.worker.batches import Itinerary
 
 
@@ -45,11 +44,6 @@ def list_losses(update: Update, version: int) -> list[Event]:
         for kind, losses in (("lost", update.lost), ("suspended", update.suspended))
         for loss in losses
     ]
-
-
-def find_outage(update: Update, worker: int) -> Outage:
-    """Return the kind of outage from which a worker returns."""
-    return Outage.MISSED_ROUNDS if worker in update.intact else Outage.CRASH
 
 
 def describe_return(

@@ -14,7 +14,6 @@ from distopt.runs.stops import DONE, SIGNALLED, Cause, Stop
 from distopt.training.evaluation.evaluator import Evaluator
 from distopt.training.evaluation.replicas import merged
 from distopt.training.evaluation.stopping import StopPolicy
-from distopt.training.pipeline.outages import list_outages
 from distopt.training.pipeline.statistics import collect_saved_arrays
 from distopt.training.plan.experiment import Experiment
 from distopt.training.plan.flops import product_rate
@@ -64,9 +63,9 @@ class TrainingLoop:
         self._evaluator = Evaluator(experiment, replica.model_state)
         self._cadence = experiment.evaluation.make_cadence()
         self._policy = StopPolicy(
-            experiment.config["stop"], experiment.evaluation.goals, experiment.budget.shared_steps
+            experiment.spec.limits.stop, experiment.evaluation.goals, experiment.budget.shared_steps
         )
-        self._has_outages = bool(list_outages(experiment.config))
+        self._has_outages = experiment.spec.outages.are_expected
         self._events = PendingEvents(0)
         self._time_s = 0.0
         self._taken = 0  # entries of the commit order
@@ -95,7 +94,7 @@ class TrainingLoop:
     def take_updates(self, coming: Foreseen) -> Iterator[News]:
         """Take updates until the order ends, the run diverges, or something stops it."""
         engine = self._engine
-        checkpoint_due = Due(self._experiment.config["checkpoint"], engine.version)
+        checkpoint_due = Due(self._experiment.spec.limits.checkpoints, engine.version)
         for update in coming:
             if self._interrupted() and not checkpoint_due(engine.version, stopping=True):
                 self._stop = SIGNALLED  # with checkpoints, a run first trains on until it can be saved
@@ -111,7 +110,8 @@ class TrainingLoop:
 
     def _stop_before(self, update: Update, stop: Stop) -> None:
         """End the run without an update that an outage has delayed, and record the losses within the time budget."""
-        budget_s = self._experiment.config["stop"]["seconds"]
+        budget_s = self._policy.max_seconds
+        assert budget_s is not None, "only a time budget stops a run before an update"
         losses = [loss for loss in list_losses(update, self._engine.version) if loss.time_s <= budget_s]
         self._events.add(Update(budget_s, ()), losses)
         self._stop = stop

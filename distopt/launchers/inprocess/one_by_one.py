@@ -16,7 +16,7 @@ import numpy as np
 
 from distopt.cluster import Commit, Update
 from distopt.launchers.inprocess.engine import Rows, Taking
-from distopt.launchers.inprocess.events import describe_return, find_outage
+from distopt.launchers.inprocess.events import describe_return
 from distopt.launchers.inprocess.foreseen import Foreseen
 from distopt.launchers.inprocess.windows import Windows
 from distopt.launchers.workload import queued
@@ -34,8 +34,9 @@ from distopt.training.server.regions import Regions
 from distopt.training.server.server import Server
 from distopt.training.server.trips import Trip
 from distopt.training.server.update import compile_fold, fold_program
+from distopt.training.spec.participation import RestartCause
 from distopt.training.worker.batches import Itinerary
-from distopt.training.worker.returning import Returns, ServerView
+from distopt.training.worker.restart import ServerView
 from distopt.training.worker.state import FinishedWindow, WorkerState
 from distopt.training.worker.worker_programs import Replica
 from distopt.trees import LARGE, tree_bytes
@@ -59,12 +60,12 @@ class Single:
         self._program = fold_program(experiment)
         layout = shapes(experiment)
         self._rules = experiment.method.optimizer
-        self._returns = Returns(experiment)
+        self._outages = experiment.spec.outages
         self._server: Server | Regions = self._make_server()
         self._rule = experiment.method.optimizer.worker
         self._synchrony = experiment.method.optimizer.synchrony
         self._traffic = traffic(layout, self._synchrony)
-        debugged = debugging.is_on(experiment.config)
+        debugged = debugging.is_on(experiment.spec.recipe)
         if not debugged:  # else the rules would show made-up values, and stop at their NaNs
             self._warm_up_servers(layout)
             replica.warm_up()
@@ -86,12 +87,12 @@ class Single:
         arguments = self._rules, self._replica.params, experiment.workers, self._program
         if above:
             global_fold = shared(experiment, "above", lambda: compile_fold(above.rules))
-            return Regions(*arguments, debugging.bind(experiment.config, global_fold), guarded=experiment.guarded)
+            return Regions(*arguments, debugging.bind(experiment.spec.recipe, global_fold), guarded=experiment.guarded)
         return Server(
             *arguments,
             guarded=experiment.guarded,
             peering=experiment.method.peering,
-            keeps_reply=self._returns.needs_reply,
+            keeps_reply=self._replica.restart_policy.adopts_last_reply,
             departing=experiment.budget.departing,
         )
 
@@ -136,7 +137,7 @@ class Single:
         arrays = {"begun": between_windows, "fetched": self._fetched, "ahead": ahead, "flights": self._unanswered}
         if self.windows.late:
             arrays["late"] = self.windows.late
-        if self._returns.are_expected:  # a window ahead may still be lost
+        if self._outages.are_expected:  # a window ahead may still be lost
             arrays["models"] = {worker: state.model for worker in ahead if (state := self._states[worker])}
         counters = {
             "server": server_counters,
@@ -169,7 +170,7 @@ class Single:
     def _find_saved_shapes(self, counters: Mapping[str, Any]) -> dict[str, Any]:
         """Return the shapes of the arrays that `save` returned beside these counters."""
         layout = shapes(self._experiment)
-        state = jax.eval_shape(self._replica.restart, layout.params)
+        state = self._replica.trace_start()
         finished = self._replica.trace_window().out_info
         committed = jax.eval_shape(self._replica.commit, finished, state.params) if self._rule.pull else finished
         kinds = {"begun": state, "fetched": state.params, "ahead": finished, "flights": committed, "late": layout.reply}
@@ -209,13 +210,14 @@ class Single:
         for commit in update.dropped:
             self._deliver(update, commit)  # before workers return: one that has just pulled is not late
         for worker in update.returned:  # its window is lost; it starts over from the current center
-            self._states[worker] = self._restart(worker, update)
+            cause = self._outages.find_cause(is_intact=worker in update.intact)
+            self._states[worker] = self._restart(worker, cause)
             self._share_progress([worker])
             self.windows.lose(worker)
             itinerary = self.windows.itineraries[worker]
             sequence = self._sequence[worker]
             rules = self._experiment.method.optimizer
-            kept = worker in self._kept or (self._returns.are_expected and worker in update.intact)
+            kept = worker in self._kept or cause is RestartCause.MISSED_ROUNDS
             self.events.append(describe_return(rules, update, self.version, itinerary, sequence, kept=kept))
         for trip in update.trips or ():
             self._exchange_above(update, trip)
@@ -274,7 +276,7 @@ class Single:
         event = Event(self.version, update.time_s, worker, kind, sequence=self._sequence[worker])
         self.events.append(event._replace(owner=owner, first_step=first_step, kept=int(kept)))
 
-    def _restart(self, worker: int, update: Update) -> WorkerState:
+    def _restart(self, worker: int, cause: RestartCause) -> WorkerState:
         """Let a worker start over from the current center, with the local state of its last commit if that was kept.
 
         Where workers exchange in rounds it is where it was after its last one, and takes the same window again.
@@ -283,19 +285,13 @@ class Single:
             return self._states[worker] or self._replica.start()
         center = self._pull(worker)
         unanswered = self._unanswered.pop(worker, None) if self.queued or worker in self._kept else None
-        if self._returns.are_expected:
-            before = self._replica.continue_without_reply(unanswered) if unanswered else self._find_state(worker)
-            view = ServerView(center, self.version, (), None)
-            if isinstance(self._server, Server):
-                view = view._replace(state=self._server.state, reply=self._server.latest_reply)
-            state = self._returns.restart(self._experiment.method, worker, before, view, find_outage(update, worker))
-            return self._replica.place_state(state)
-        kept = None
-        if worker in self._kept:
-            last_known = unanswered or self._states[worker]
-            assert last_known, "it has committed, or returned before with no commit since"
-            kept = last_known.kept
-        return self._replica.restart(center, kept, self.version)
+        server = ServerView(center, self.version, worker=worker)
+        if cause is RestartCause.REPLACEMENT and worker not in self._kept:
+            return self._replica.restart(cause, server)
+        if isinstance(self._server, Server):
+            server = server._replace(state=self._server.state, reply=self._server.latest_reply)
+        before = self._replica.continue_without_reply(unanswered) if unanswered else self._find_state(worker)
+        return self._replica.restart(cause, server, before.kept, before.params)
 
     def _pull(self, worker: int) -> Params:
         return self._server.pull(worker)
@@ -306,7 +302,7 @@ class Single:
 
     def _foresee(self, due: Sequence[Commit], coming: Foreseen) -> None:
         """Let other cores compute the windows of next commits, as far as it is known where they open."""
-        updates = (self._experiment.config["stop"]["updates"] or math.inf) - self.version - 1
+        updates = (self._experiment.spec.limits.stop.updates or math.inf) - self.version - 1
         self.windows.foresee(chain(due, coming.commits(updates)), self._unanswered)
 
     def _deliver(self, update: Update, commit: Commit) -> None:

@@ -21,7 +21,6 @@ from distopt.launchers.ray.remote import Service, Stored
 from distopt.launchers.ray.team.members import TOPICS, Membership
 from distopt.launchers.ray.transport.link import Actor, DriverLink, Reference
 from distopt.launchers.ray.worker_actor import EvaluatorService, WorkerService
-from distopt.rules import modes
 from distopt.runs.provenance import cores
 from distopt.system.gpus import build_environment
 from distopt.training.plan.experiment import Experiment
@@ -66,7 +65,7 @@ class ActorPool:
         self._takes_idle_actors = True
         self._is_kept = False
 
-        strategy = experiment.config["launcher"]["placement"]
+        strategy = experiment.spec.execution.actors.placement
         self._bundle_sizes = plan_bundles(strategy, layout, ray.nodes())
         self._team_bundles: list[list[int]] = []
         self._reuse_key = _make_reuse_key(experiment, layout)
@@ -96,7 +95,7 @@ class ActorPool:
     def change_experiment(self, experiment: Experiment) -> None:
         """Create the actors for an experiment with other servers, and the same workers and inputs."""
         self._experiment = experiment
-        self._worker_setup = self._worker_setup._replace(config=experiment.config)
+        self._worker_setup = self._worker_setup._replace(spec=experiment.spec)
 
     def create_server(self, spec: ServerSpec) -> ServerApi:
         """Create a server-side actor on its node and on no other: Ray ignores a mere wish of an actor without cores."""
@@ -163,7 +162,7 @@ class ActorPool:
         else:
             self._rehosting.append(actor.rehost.remote(factory))
         self._reuse_keys[actor] = key
-        return DriverLink(actor, self._experiment.config["launcher"]["timeout"])
+        return DriverLink(actor, self._experiment.spec.execution.faults.timeout_s)
 
     def _build_environment(self, resources: ActorResources) -> dict[str, str]:
         config = self._experiment.config
@@ -171,7 +170,7 @@ class ActorPool:
         threads = resources.cpus or spare_cores or resources.threads
         framework = select_framework(config, self._experiment.problem.model)
         environment = build_environment(threads, resources.gpus, resources.devices, framework)
-        if precision := config["matmul_precision"]:
+        if precision := self._experiment.spec.execution.devices.matmul_precision:
             environment["JAX_DEFAULT_MATMUL_PRECISION"] = precision
         return environment
 
@@ -198,7 +197,7 @@ class ActorPool:
 
 def list_packages(experiment: Experiment) -> tuple[str, ...]:
     """Return the optional packages that workers need, for a model or a teacher that runs eagerly."""
-    names = [experiment.config["model"]["name"]] if experiment.problem.model.eager else []
+    names = [experiment.spec.inputs.model.name] if experiment.problem.model.eager else []
     teacher = experiment.problem.dataset and experiment.problem.dataset.teacher
     if teacher and teacher.converted and teacher.converted.is_eager:
         names.append(teacher.config["model"]["name"])
@@ -211,7 +210,7 @@ def _store_inputs(experiment: Experiment) -> WorkerSetup:
     """Put data and weights into the object store, and return the setup of an actor without workers."""
     problem = experiment.problem
     return WorkerSetup(
-        config=experiment.config,
+        spec=experiment.spec,
         dataset=Stored(problem.dataset._replace(encoding=Encoding()) if problem.dataset else None),
         weights=Stored(problem.weights),
         converted=Stored(problem.model.converted),
@@ -225,12 +224,12 @@ def _make_reuse_key(experiment: Experiment, layout: Layout) -> Hashable:
     JAX's collectives are set up once in a process, injected faults may deliver calls late, and the compiled programs of
     a converted model hold its weights.
     """
-    config = experiment.config
+    execution = experiment.spec.execution
     has_collectives = experiment.all_reduces or layout.team_size > 1
-    if has_collectives or config["launcher"]["chaos"] or experiment.problem.model.converted:
+    if has_collectives or execution.faults.chaos or experiment.problem.model.converted:
         return None
     resources = len(layout.hosted), layout.cpus, layout.gpus, layout.spare
-    return resources, config["launcher"]["placement"], experiment.sizes.devices, config["matmul_precision"]
+    return resources, execution.actors.placement, experiment.sizes.devices, execution.devices.matmul_precision
 
 
 def _count_server_threads(experiment: Experiment) -> int:
@@ -238,4 +237,4 @@ def _count_server_threads(experiment: Experiment) -> int:
     has_barrier = experiment.method.optimizer.synchrony.barrier(experiment.workers)
     if not has_barrier or tree_bytes(experiment.problem.model.initial[0]) < LARGE:
         return 0
-    return min(cores(), experiment.workers) // modes.servers(experiment.config)
+    return min(cores(), experiment.workers) // experiment.spec.execution.servers

@@ -53,7 +53,7 @@ class Driver:
         self._watch = watch
         self._interrupted = interrupted
         self._may_restart = may_restart
-        self._on_worker_loss = experiment.config["launcher"]["on_worker_loss"]
+        self._faults = experiment.spec.execution.faults
         self._evaluation = Evaluation(self._mode, running.actors.evaluator, running.actors.pool.create_evaluator)
         self._checkpoint_due = Due(plan_checkpoints(experiment), self._checkpointed_update)
         self._checkpointed_snapshots = 0  # that precede the last checkpoint
@@ -88,7 +88,7 @@ class Driver:
             self._has_lost_server = not self._are_servers_alive()
             if stop.cause is not Cause.FAILURE:
                 stop = _blame_server(error) if self._has_lost_server else Stop(Cause.FAILURE, str(error))
-        restores_servers = self._experiment.config["launcher"]["on_server_loss"] == "restore"
+        restores_servers = self._faults.restores_servers
         if self._has_lost_server and restores_servers and is_worth_restoring and self.checkpoint:
             self.must_restart = self._may_restart(self.checkpoint)
         return stop.make_outcome(center, details)
@@ -175,7 +175,7 @@ class Driver:
         return None
 
     def _is_cured_by_restart(self, failure: Failure) -> bool:
-        if self._on_worker_loss != "replace" or not self._mode.restarts:
+        if not self._faults.replaces_workers or not self._mode.restarts:
             return False
         if failure.is_own_error or self._failure or self._interrupted():
             return False
@@ -188,9 +188,9 @@ class Driver:
         if not (failure.is_own_error or leaves_work):
             return None
         problem = f"{team.name} failed: {failure.reason}"
-        if failure.is_own_error or self._on_worker_loss == "fail" or self._mode.restarts:
+        if failure.is_own_error or not self._faults.survives_worker_loss or self._mode.restarts:
             return problem
-        if self._on_worker_loss == "replace":
+        if self._faults.replaces_workers:
             return self._replace_team(team, failure)
         return None if self._monitor.is_anyone_training else f"no worker is left: {problem}"
 

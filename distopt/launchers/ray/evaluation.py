@@ -43,12 +43,12 @@ class Evaluation:
     ) -> None:
         experiment = mode.experiment
         self.evaluator = evaluator
-        self.policy = StopPolicy(experiment.config["stop"], experiment.evaluation.goals)
+        self.policy = StopPolicy(experiment.spec.limits.stop, experiment.evaluation.goals)
         self.evaluated_snapshots = 0
         self.last_update = -1  # that was evaluated
         self._mode = mode
         self._create_evaluator = create_evaluator
-        self._timeout_s = experiment.config["launcher"]["timeout"]
+        self._timeout_s = experiment.spec.execution.faults.timeout_s
         self._jobs: dict[int, EvaluationJob] = {}  # by snapshot, from the first that is not evaluated
         self._losses = 0  # of evaluators in a row
         if checkpoint := experiment.start:

@@ -24,10 +24,7 @@ def warn_of_host_server(experiment: Experiment, layout: Layout) -> list[str]:
 
 
 def _can_all_reduce(experiment: Experiment) -> bool:
-    config = experiment.config
-    launcher = {**config["launcher"], "exchange": "allreduce", "servers": 1}
-    cluster = {**config["cluster"], "server": {**config["cluster"]["server"], "count": 1}}
-    all_reduced = experiment._replace(config={**config, "launcher": launcher, "cluster": cluster})
+    all_reduced = experiment.with_settings({**support.SHARDED, "launcher.exchange": "allreduce"})
     try:
         support.require(all_reduced.config, experiment.method.optimizer)
         properties.require_mode(all_reduced)

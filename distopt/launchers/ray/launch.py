@@ -29,7 +29,6 @@ from distopt.launchers.ray.startup import start_actors
 from distopt.launchers.saved_state import LoopState
 from distopt.plugins import parts
 from distopt.records import FINISHED, Checkpoint, Interrupted, Launch, News, Outcome, Watch
-from distopt.rules import modes
 from distopt.runs.provenance import cores
 from distopt.runs.stops import SIGNALLED_EARLY, Cause, Stop
 from distopt.system import gpus
@@ -71,19 +70,19 @@ def check(experiment: Experiment) -> list[str]:
     """Return warnings about a run; raises ConfigError if the machine lacks what it needs, or nobody answers."""
     _require_sendable(experiment)
     words = devices.warnings(experiment)
-    if (name := experiment.config["cluster"]["name"]) != "homogeneous":
+    if (name := experiment.spec.execution.cluster["name"]) != "homogeneous":
         words.append(f"cluster={name}: is for launcher=sim; real workers ignore it, so add launcher=sim")
-    if experiment.config["launcher"]["on_worker_loss"] == "continue" and not experiment.budget.limited:
+    if experiment.spec.execution.faults.continues_without_workers and not experiment.budget.limited:
         words.append(
             "launcher.on_worker_loss=continue without a budget: nobody takes over the data of a lost worker; set "
             "launcher.on_worker_loss=replace, or epochs"
         )
-    elif experiment.config["launcher"]["on_worker_loss"] == "continue" and experiment.budget.is_shared:
+    elif experiment.spec.execution.faults.continues_without_workers and experiment.budget.is_shared:
         words.append(
             "launcher.on_worker_loss=continue budget=shared: the others take the steps of a lost worker, but not its "
             "data; set launcher.on_worker_loss=replace if these matter"
         )
-    if (address := experiment.config["launcher"]["address"]) is not None:
+    if (address := experiment.spec.execution.actors.address) is not None:
         nodes.call(address)
         if "://" not in address:  # else the driver is on no node of the cluster
             _require_room_for_server(experiment)
@@ -107,7 +106,7 @@ def check(experiment: Experiment) -> list[str]:
 
 def _require_room_for_server(experiment: Experiment) -> None:
     """Raise ConfigError if this node of a cluster cannot hold the first server, which always runs beside the driver."""
-    servers = modes.servers(experiment.config)
+    servers = experiment.spec.execution.servers
     if experiment.mode in ("server", "shards"):  # the others keep their arrays near the workers
         capacity.require(experiment, memory(experiment, servers).totals["server"], steps=0)
     require_scratch(experiment, servers)
@@ -116,7 +115,7 @@ def _require_room_for_server(experiment: Experiment) -> None:
 def _list_gpus(experiment: Experiment) -> tuple[str, ...]:
     """Return the names of the GPUs of this machine on which a run's workers can compute."""
     framework = select_framework(experiment.config, experiment.problem.model)
-    wants_gpus = experiment.config["launcher"]["gpus_per_actor"] != 0
+    wants_gpus = experiment.spec.execution.actors.gpus_per_actor != 0
     return tuple(gpu.name for gpu in gpus.list_visible(framework)) if framework and wants_gpus else ()
 
 
@@ -142,7 +141,7 @@ def _require_sendable(experiment: Experiment) -> None:
 
 def _warn_of_contention(experiment: Experiment, gpu_count: int = 0) -> list[str]:
     """Return warnings about more workers or servers than this machine has cores, or GPUs for the workers."""
-    words, count = list[str](), modes.servers(experiment.config)
+    words, count = list[str](), experiment.spec.execution.servers
     if experiment.workers > (gpu_count or cores()):
         shared = f"{gpu_count} GPU{'s' * (gpu_count > 1)}" if gpu_count else f"{cores()} cores"
         words.append(
@@ -215,9 +214,9 @@ def _cluster(needs: Needs) -> Iterator[Cluster]:
 
 
 def _needs(experiment: Experiment) -> Needs:
-    settings = experiment.config["launcher"]
-    if settings["address"] is not None:
-        return Needs(settings["address"], settings["log_to_driver"], 0)
+    request = experiment.spec.execution.actors
+    if request.address is not None:
+        return Needs(request.address, request.log_to_driver, 0)
     data = in_memory((data.train, data.validation)) if (data := experiment.problem.dataset) else 0
     kept = experiment.workers * tree_bytes(local_state.layout(experiment))  # travels with checkpoints and late commits
     gpu_names = _list_gpus(experiment)
@@ -227,5 +226,5 @@ def _needs(experiment: Experiment) -> Needs:
     frozen = tree_bytes(converted.frozen) if (converted := experiment.problem.model.converted) else 0
     needed = int(1.5 * data + 1.1 * frozen) + copies * 4 * experiment.problem.parameters + 3 * kept
     most = MAC_STORE_BYTES if sys.platform == "darwin" else needed  # beyond its store Ray spills to disk
-    store = settings["object_store_bytes"] or max(200 * 2**20, min(needed, most))
-    return Needs(None, settings["log_to_driver"], store, gpu_names)
+    store = request.object_store_bytes or max(200 * 2**20, min(needed, most))
+    return Needs(None, request.log_to_driver, store, gpu_names)

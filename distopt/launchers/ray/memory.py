@@ -17,7 +17,6 @@ from distopt.launchers.ray.hosts.layout import count_team
 from distopt.launchers.ray.modes.gossip.peers import MessageBuffers
 from distopt.launchers.ray.transport.shared_memory import Wire, room, spills
 from distopt.rules.synchrony import Synchrony
-from distopt.runs.checkpoints import wanted
 from distopt.system.files import scratch
 from distopt.system.files.untrusted import in_words
 from distopt.training.checks.capacity import client_bytes
@@ -55,7 +54,7 @@ def memory(experiment: Experiment, servers: int = 1, nodes: int = 1) -> Memory:
     worker = _worker(experiment, layout, slots if nodes > 1 else 0)
     here = ceil(servers / nodes)
     common = worker["slots"] * here // servers  # lies in the slots of the servers on this node
-    team_size = count_team(experiment.config)
+    team_size = count_team(experiment.spec.execution)
     on_devices = sum(worker.values()) - worker["slots"]
     actors = ceil(workers * team_size / nodes)
     leaders = ceil(actors / team_size)
@@ -98,14 +97,19 @@ def count_storable_snapshots(experiment: Experiment) -> int:
 
 def require_scratch(experiment: Experiment, nodes: int = 1) -> None:
     """Raise ConfigError if this machine's part of the snapshots, which some nodes divide, cannot fit on its disk."""
-    if wanted(experiment.config) or experiment.evaluation.goals or not experiment.budget.expected_updates:
+    if (
+        experiment.spec.limits.takes_checkpoints
+        or experiment.evaluation.goals
+        or not experiment.budget.expected_updates
+    ):
         return  # they are evaluated meanwhile, or their number is unknown
     points = experiment.budget.expected_updates // experiment.evaluation.every + 1
     each = count_snapshot_bytes(experiment) // nodes
     if points * each > SNAPSHOT_MEMORY + (free := shutil.disk_usage(scratch.folder()).free):
-        key = "every" if experiment.config["evaluate"]["every"] else "points"
+        request = experiment.spec.limits.evaluation
+        key = "every" if request.every else "points"
         raise ConfigError(
-            f"evaluate.{key}={experiment.config['evaluate'][key]}: {points:,} snapshots need {in_words(points * each)} "
+            f"evaluate.{key}={request.every or request.points}: {points:,} snapshots need {in_words(points * each)} "
             f"until they are evaluated, and {scratch.folder()} has {in_words(free)}; evaluate less often, or set TMPDIR"
         )
 
@@ -116,7 +120,7 @@ def _server(experiment: Experiment, layout: Shapes, slots: int) -> dict[str, int
     if experiment.method.peering:
         return {"slots": workers * slots}
     quorum, center = rules.synchrony.quorums(workers)[-1], tree_bytes(layout.params)
-    checkpointed = wanted(experiment.config) or experiment.start is not None
+    checkpointed = experiment.spec.limits.takes_checkpoints or experiment.start is not None
     broadcast = rules.synchrony.barrier(workers) and not replies(experiment) and not rules.worker.pull
     return {
         "center": 2 * center,
@@ -178,7 +182,7 @@ def _worker(experiment: Experiment, layout: Shapes, slots: int) -> dict[str, int
 
 def _slots(experiment: Experiment, layout: Shapes) -> int:
     """Return the bytes of shared memory for what one worker exchanges."""
-    kept = local_state.layout(experiment) if "on_worker_loss" in experiment.config["launcher"] else ()
+    kept = local_state.layout(experiment) if experiment.spec.execution.launcher != "replay" else ()
     kept = () if spills(experiment.workers, tree_bytes(kept)) else kept
     if experiment.method.peering:
         return room(*MessageBuffers(experiment.method.peering, layout).list_slot_sizes(Wire(kept)))

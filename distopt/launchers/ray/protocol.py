@@ -4,8 +4,8 @@ Each mode declares its own calls in `modes/MODE/protocol.py`. Once training has 
 since links repeat a call whose outcome is unknown.
 """
 
-from collections.abc import Mapping, Sequence
-from typing import Any, NamedTuple
+from collections.abc import Sequence
+from typing import NamedTuple
 
 import numpy as np
 
@@ -20,12 +20,13 @@ from distopt.rules import Params
 from distopt.runs.stops import Stop
 from distopt.tasks.converted import Converted
 from distopt.training.evaluation.stopping import StopPolicy
-from distopt.training.pipeline.stages import Source
+from distopt.training.pipeline.assembly import Source
 from distopt.training.plan.cadence import Cadence
 from distopt.training.plan.progress import NO_PROGRESS, Progress
 from distopt.training.plan.shapes import Shapes
 from distopt.training.plan.weights import Weights
 from distopt.training.server.messages import Delivery
+from distopt.training.spec.resolve import RunSpec
 from distopt.training.worker.state import LocalState, WorkerState
 
 #: the shapes of the state that a server keeps of each worker; () if it keeps none
@@ -53,6 +54,7 @@ class SenderId(NamedTuple):
 class ServerSetup(NamedTuple):
     """All that a server-side actor is made from."""
 
+    spec: RunSpec
     source: Source  # of the rules
     shapes: Shapes  # of what this server receives and sends
     state_shapes: StateShapes
@@ -65,11 +67,6 @@ class ServerSetup(NamedTuple):
     shards: int = 1  # into which the parameters are divided
 
     @property
-    def config(self) -> Mapping[str, Any]:
-        """The run's configuration."""
-        return self.source.config
-
-    @property
     def workers(self) -> int:
         """The number of the run's workers."""
         return len(self.step_limits)
@@ -78,7 +75,7 @@ class ServerSetup(NamedTuple):
 class WorkerSetup(NamedTuple):
     """All that a worker actor or an evaluator is made from."""
 
-    config: Mapping[str, Any]
+    spec: RunSpec
     dataset: Stored[Dataset | None]
     weights: Stored[Weights | None]
     converted: Stored[Converted | None]

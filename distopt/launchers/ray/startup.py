@@ -37,7 +37,7 @@ from distopt.launchers.ray.remote import Pending
 from distopt.launchers.ray.transport.link import Lost
 from distopt.launchers.ray.transport.pieces import Messages
 from distopt.records import Checkpoint, Interrupted, Watch
-from distopt.rules import Params, modes
+from distopt.rules import Params
 from distopt.rules.windows import plan_of
 from distopt.runs.checkpoints import wanted
 from distopt.system import preload
@@ -95,7 +95,7 @@ def start_actors(
     resources: ExitStack,
 ) -> RunningActors:
     """Take a run through all stages. Its actors end with `resources`, also if a stage fails."""
-    waiter = StartupWaiter(experiment.config["launcher"]["timeout"], interrupted)
+    waiter = StartupWaiter(experiment.spec.execution.faults.timeout_s, interrupted)
     placed = place_actors(ray, idle, experiment, epoch, waiter, resources)
     watch.enter("compile")
     compiled = compile_actors(placed, placed.mode.experiment, waiter)
@@ -108,10 +108,10 @@ def start_actors(
 
 def plan_checkpoints(experiment: Experiment) -> Mapping[str, float | None]:
     """Return the group `checkpoint`, with a default where a worker is replaced by restarting all actors."""
-    replaces = experiment.config["launcher"]["on_worker_loss"] == "replace"
-    if replaces and MODES[experiment.mode].restarts and not wanted(experiment.config):
+    replaces = experiment.spec.execution.faults.replaces_workers
+    if replaces and MODES[experiment.mode].restarts and not experiment.spec.limits.takes_checkpoints:
         return {"every": None, "seconds": CHECKPOINT_S}
-    return experiment.config["checkpoint"]
+    return experiment.spec.limits.checkpoints
 
 
 def takes_checkpoints(experiment: Experiment) -> bool:
@@ -165,11 +165,12 @@ def make_server_setup(experiment: Experiment, epoch: int) -> ServerSetup:
     budget = experiment.budget
     assert experiment.source is not None, "actors build their rules from the configuration"
     return ServerSetup(
+        spec=experiment.spec,
         source=experiment.source,
         shapes=shapes(experiment),
         state_shapes=local_state.layout(experiment),
         step_limits=budget.own_limits.steps.tolist(),
-        stop_policy=StopPolicy(experiment.config["stop"], shared_steps=budget.shared_steps),
+        stop_policy=StopPolicy(experiment.spec.limits.stop, shared_steps=budget.shared_steps),
         last_round_sizes=budget.list_last_round_sizes(),
         epoch=epoch,
     )
@@ -177,15 +178,15 @@ def make_server_setup(experiment: Experiment, epoch: int) -> ServerSetup:
 
 def _plan_layout(ray: ModuleType, experiment: Experiment, waiter: StartupWaiter) -> tuple[Layout, list[str]]:
     """Deal the workers to actors that the cluster has room for; return these, and warnings of unused GPUs."""
-    settings = experiment.config["launcher"]
+    request = experiment.spec.execution.actors
     available = ray.cluster_resources()
     gpus = available.get("GPU", 0)
     framework = select_framework(experiment.config, experiment.problem.model)
     gpu_problems = lacking_cuda(ray, waiter.resolve, framework) if gpus else None
     most_actors = count_fitting_actors(experiment) if local_cluster.running() else None
     planned = layout(experiment, available.get("CPU", 0), gpus, gpu_problems, most_actors)
-    require_room(settings["placement"], planned, ray.nodes())
-    return planned, unused(planned, settings, nvidia_gpus(ray.nodes()), gpu_problems or (), framework)
+    require_room(request.placement, planned, ray.nodes())
+    return planned, unused(planned, request.gpus_per_actor, nvidia_gpus(ray.nodes()), gpu_problems or (), framework)
 
 
 def _check_placement(
@@ -201,9 +202,9 @@ def _check_placement(
     preload.now()
     pings = [actor.ping.submit() for team in teams for actor in team.actors]
     worker_nodes = [location.node for location in waiter.gather(pings)]
-    strategy = experiment.config["launcher"]["placement"]
+    strategy = experiment.spec.execution.actors.placement
     placement = Placement(strategy, driver_node, server_nodes[0], worker_nodes, server_nodes[1:])
-    placement.check(is_colocated=experiment.mode == "shards" and modes.is_colocated(experiment.config))
+    placement.check(is_colocated=experiment.mode == "shards" and experiment.spec.execution.colocates_servers)
     return placement
 
 
@@ -277,7 +278,7 @@ def warm_up_evaluator(placed: PlacedActors, interrupted: Interrupted) -> None:
         if not mode.first_server.fetch_report(JournalPosition(), checkpointed_update=0).snapshots:
             return  # workers have yet to send it
         shards = [shard.as_argument() for shard in mode.request_snapshot(0, evaluated=0)]
-        timeout_s = mode.experiment.config["launcher"]["timeout"]
+        timeout_s = mode.experiment.spec.execution.faults.timeout_s
         wait_while_alive(placed.evaluator.evaluate.submit(*shards), placed.evaluator, timeout_s, interrupted)
 
 
@@ -285,7 +286,7 @@ def start_training(placed: PlacedActors, compiled: CompiledActors, waiter: Start
     """Start the servers' clocks, and let the workers train."""
     experiment = compiled.experiment
     waiter.gather([server.start_clock.submit() for server in placed.mode.servers])
-    monitor = WorkerMonitor(placed.placement.driver, experiment.config["launcher"]["timeout"])
+    monitor = WorkerMonitor(placed.placement.driver, experiment.spec.execution.faults.timeout_s)
     for team in placed.teams:
         monitor.start_team(team, lambda actor: actor.train.submit())
     return RunningActors(experiment, placed, monitor, placed.warnings + compiled.warnings)

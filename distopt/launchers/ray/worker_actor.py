@@ -60,12 +60,12 @@ class EvaluatorService(Service):
 
     def _load_model(self) -> LoadedModel:
         setup = self._setup
-        self._team.join(setup.config)
-        devices.choose_default(setup.config)
+        self._team.join(setup.spec.execution.faults.timeout_s)
+        devices.choose_default(setup.spec.execution.devices)
         dataset = localize_samples(setup.dataset.fetch())
-        experiment = building.build(setup.config, dataset, setup.weights.fetch(), setup.converted.fetch())
-        devices.claim(experiment, self._team.size)
-        device_warnings = module_device.place(setup.config, experiment.problem.model)
+        experiment = building.build(setup.spec.config, dataset, setup.weights.fetch(), setup.converted.fetch())
+        devices.claim(experiment.spec.execution.devices, self._team.size)
+        device_warnings = module_device.place(setup.spec.config, experiment.problem.model)
         placement = self._team.open_devices(experiment, self._measure_center)
         if setup.workers:
             capacity.require_on_device(experiment, count_device_bytes(experiment, len(setup.workers)))

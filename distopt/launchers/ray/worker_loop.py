@@ -14,7 +14,9 @@ from distopt.launchers.ray.team.members import DECISIONS
 from distopt.rules.windows import WhenFree
 from distopt.training.plan.shapes import shapes, traffic
 from distopt.training.server.messages import Delivery
+from distopt.training.spec.participation import RestartCause
 from distopt.training.worker.batches import Batches, Itinerary
+from distopt.training.worker.restart import ServerView
 from distopt.training.worker.state import FinishedWindow, WorkerState
 from distopt.trees import fetched
 
@@ -72,7 +74,7 @@ class WorkerLoop:
 
     def _work_off_assignments(self, worker: int) -> None:
         budget = self._experiment.budget
-        inherits_steps = self._experiment.config["launcher"]["on_worker_loss"] == "continue"
+        inherits_steps = self._experiment.spec.execution.faults.continues_without_workers
         starts_late = worker > 0 and budget.synchrony.start_after
         assignment: Assignment | None = Assignment(0, StepRange(worker, 0, int(budget.own_limits.steps[worker])))
         waited_s = 0.0
@@ -100,7 +102,7 @@ class WorkerLoop:
         local_state = None if assignment.local_state is None else self.client.state_wire.read(assignment.local_state)
         if assignment.center is None:  # gossip in rounds keeps the whole state from before the lost window
             return self._replica.devices.own(jax.tree.map(jnp.array, local_state))
-        return self._replica.restart(assignment.center, local_state)
+        return self._replica.restart(RestartCause.REPLACEMENT, ServerView(assignment.center), local_state)
 
     def _train_windows(self, worker: int, assignment: Assignment, waited_s: float) -> int:
         """Compute, commit and adopt until an assignment's steps are taken; return the number of the last commit."""

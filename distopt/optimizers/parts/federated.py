@@ -9,8 +9,6 @@ Source: H. B. McMahan et al., "Communication-Efficient Learning of Deep Networks
 """
 
 import math
-from collections.abc import Mapping
-from typing import Any
 
 import jax
 import jax.numpy as jnp
@@ -26,17 +24,19 @@ def participants(share: float, clients: int) -> int:
     return math.floor(round(share * clients, 9))
 
 
-def federated(optimizer: DistributedOptimizer, settings: Mapping[str, Any], clients: int) -> DistributedOptimizer:
+def federated(
+    optimizer: DistributedOptimizer, clients: int, share: float, epochs: float | None, *, is_weighted: bool
+) -> DistributedOptimizer:
     """Return the optimizer for the settings of the group `clients`; with their defaults the optimizer itself.
 
     Raises:
         ValueError: a share that selects nobody, or an optimizer that a setting does not suit.
     """
-    if settings["epochs"] is not None:
-        optimizer = _in_epochs(optimizer, settings["epochs"])
-    if settings["share"] < 1:
-        optimizer = _sampled(optimizer, settings["share"], clients)
-    return _weighted(optimizer) if settings["weighting"] == "samples" else optimizer
+    if epochs is not None:
+        optimizer = _in_epochs(optimizer, epochs)
+    if share < 1:
+        optimizer = _sampled(optimizer, share, clients)
+    return _weighted(optimizer) if is_weighted else optimizer
 
 
 def allow_missed_rounds(optimizer: DistributedOptimizer, clients: int) -> DistributedOptimizer:
@@ -127,13 +127,3 @@ def _weighted(optimizer: DistributedOptimizer) -> DistributedOptimizer:
         return result._replace(norm=norms(commits.message))
 
     return optimizer._replace(server=server.around(server.init, update))
-
-
-def sampled(config: Mapping[str, Any]) -> bool:
-    """Return whether only some clients take part in each round."""
-    return bool(config["clients"]["share"] < 1)
-
-
-def weighted(config: Mapping[str, Any]) -> bool:
-    """Return whether commits count by the samples of their clients."""
-    return bool(config["clients"]["weighting"] == "samples")

@@ -112,7 +112,7 @@ class Cut:
 
 def fragmented(
     optimizer: DistributedOptimizer,
-    window: int,
+    window: int = 1,
     *,
     count: int,
     pattern: str,
@@ -127,7 +127,7 @@ def fragmented(
 
     Args:
         optimizer: whose workers send updates or parameters, and go on from the center.
-        window: λ.
+        window: λ, which only an overlap needs.
         count: P ≥ 1.
         pattern: `sequential` or `strided`.
         blend: 0 ≤ α ≤ 1, the share of its own value that a worker keeps.

@@ -101,9 +101,8 @@ class Timing(NamedTuple):
         return self._change_cluster("network", settings)
 
     def _change_cluster(self, section: str, settings: Mapping[str, Any]) -> "Timing":
-        config = self.experiment.config
-        group = {**config["cluster"], section: {**config["cluster"][section], **settings}}
-        experiment = self.experiment._replace(config={**config, "cluster": group})
+        values = {f"cluster.{section}.{key}": value for key, value in settings.items()}
+        experiment = self.experiment.with_settings(values)
         return self._replace(experiment=experiment, model=cluster(experiment))
 
     def colocate_server(self) -> "Timing":

@@ -3,14 +3,13 @@
 from collections.abc import Mapping
 from typing import Any
 
-import optax
-
-from distopt import optimizers
+from distopt.training.pipeline.stages import sketch_exchange
+from distopt.training.spec.resolve import resolve_exchange
 
 
 def family(config: Mapping[str, Any]) -> str:
     """Return the family of the optimizer of a validated configuration."""
-    rules, workers = optimizers.from_config(config, optax.identity()), config["workers"]
+    rules, workers = sketch_exchange(resolve_exchange(config)), config["workers"]
     if rules.peers:
         return "gossip"
     if rules.above:

@@ -6,14 +6,12 @@ from contextlib import suppress
 import jax
 import jax.numpy as jnp
 
-from distopt import plugins
 from distopt.compat.corrections import WRAPPED_RULES
 from distopt.errors import ConfigError
 from distopt.optimizers.parts import adopt_center
 from distopt.rules import DistributedOptimizer, Params, Steps, Window
 from distopt.settings import changed
 from distopt.training.checks import support, verification
-from distopt.training.pipeline.stages import unwrapped
 from distopt.training.plan.experiment import Experiment
 from distopt.training.plan.shapes import replies, shapes
 
@@ -22,10 +20,9 @@ OVERLAP = "fragments.overlap"
 
 def require_assumptions(experiment: Experiment) -> None:
     """Raise ConfigError if a part of the rules would be left out or replaced."""
-    config = experiment.config
-    bare = experiment.with_method(optimizer=unwrapped(config, experiment.problem.layout))
-    if WRAPPED_RULES.is_in(config["release"]) and (problem := next(_list_problems(bare), None)):
-        raise ConfigError(f"optimizer={plugins.short(config['optimizer']['name'])}: {problem}")
+    bare = experiment.with_method(optimizer=experiment.unwrapped)
+    if WRAPPED_RULES.is_in(experiment.spec.release) and (problem := next(_list_problems(bare), None)):
+        raise ConfigError(f"{experiment.spec.recipe.optimizer.label}: {problem}")
 
 
 def warn_of_flat_fragments(experiment: Experiment) -> list[str]:
@@ -33,29 +30,24 @@ def warn_of_flat_fragments(experiment: Experiment) -> list[str]:
 
     That is no reason to refuse: a rule that adds noise treats all layers alike, but draws other numbers for each shape.
     """
-    if not _has_fragments(experiment):
+    if not experiment.spec.recipe.is_fragmented:
         return []
-    rules = unwrapped(experiment.config, experiment.problem.layout)
+    rules = experiment.unwrapped
     if rules.server.elementwise:
         return []
     with suppress(TypeError, ValueError, LookupError):  # it needs the model's shapes, and then fails on a fragment too
         if verification.refutes(verification.update_flat, rules, shapes(experiment).params, experiment.workers):
             return [
-                f"optimizer={plugins.short(experiment.config['optimizer']['name'])}: a fragment is one flat array, on "
+                f"{experiment.spec.recipe.optimizer.label}: a fragment is one flat array, on "
                 "which its update gives other numbers than on the model's layers. That is harmless if it only draws "
                 "other noise; if it works layer by layer, set fragments.count=1 and fragments.blend=0"
             ]
     return []
 
 
-def _has_fragments(experiment: Experiment) -> bool:
-    fragments = experiment.config["fragments"]
-    return bool(fragments["count"] > 1 or fragments["blend"])
-
-
 def _list_problems(bare: Experiment) -> Iterator[str]:
     rules = bare.method.optimizer
-    if _has_fragments(bare):
+    if bare.spec.recipe.is_fragmented:
         for reason in _check_fragments(bare):
             yield f"{reason}; set fragments.count=1 and fragments.blend=0"
     if rules.above:
@@ -73,7 +65,7 @@ def _list_problems(bare: Experiment) -> Iterator[str]:
 
 
 def _check_fragments(bare: Experiment) -> Iterator[str]:
-    rules, fragments = bare.method.optimizer, bare.config["fragments"]
+    rules, fragments = bare.method.optimizer, bare.spec.recipe.fragments
     if rules.synchrony.overlap and not fragments["overlap"]:
         yield f"{OVERLAP}=0 would replace its own overlap of {rules.synchrony.overlap}, unless you set that too"
     if shapes(bare).replaces_local:

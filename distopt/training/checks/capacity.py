@@ -7,6 +7,7 @@ from distopt.system.files import memory
 from distopt.system.files.untrusted import in_words
 from distopt.training.plan.experiment import Experiment
 from distopt.training.plan.flops import step_bytes, step_flops
+from distopt.training.spec.choice import Choice
 from distopt.trees import tree_bytes
 
 COSTLY = 10**12  # operations of a step from which compiling it, to learn the size of its activations, is a small cost
@@ -31,8 +32,8 @@ def require(experiment: Experiment, needed: int, steps: int = 1) -> None:
         needed: the bytes of its workers' and servers' arrays.
         steps: that are computed at a time.
     """
-    config, free = experiment.config, memory.free()
-    pretrained = config["model"]["name"] == "hf"
+    spec = experiment.spec
+    free = memory.free()
     if needed > free and 4 * (kept := client_bytes(experiment)) > needed:  # checkpoints may add two copies
         inner = (
             "local.on_pull=reset, "
@@ -45,8 +46,8 @@ def require(experiment: Experiment, needed: int, steps: int = 1) -> None:
             "optimizer=fedavg, whose clients have none"
         )
     if needed > free:
-        lora = ", model.lora.rank=8" if pretrained and not config["model"]["lora"]["rank"] else ""
-        simulated = ", launcher=sim" if config["launcher"]["name"] == "ray" else ""
+        lora = ", model.lora.rank=8" if _could_use_lora(spec.inputs.model) else ""
+        simulated = ", launcher=sim" if spec.execution.is_real else ""
         raise ConfigError(
             f"workers={experiment.workers}: with {experiment.problem.parameters:,} trained parameters "
             f"the run needs about {in_words(needed)} of memory, and {in_words(free)} are free; "
@@ -71,12 +72,13 @@ def require_on_device(experiment: Experiment, needed: int, limit: int | None = N
         needed: the bytes on each GPU.
         limit: the bytes that a GPU of another process has; None: ask this process's, and count activations too.
     """
-    config, is_here = experiment.config, limit is None
+    inputs = experiment.spec.inputs
+    is_here = limit is None
     limit = read_device_limit() if limit is None else limit
     if limit is None:
         return
     if needed > limit:
-        lora = "model.lora.rank=8, " if config["model"]["name"] == "hf" and not config["model"]["lora"]["rank"] else ""
+        lora = "model.lora.rank=8, " if _could_use_lora(inputs.model) else ""
         sharded = f"launcher.devices_per_worker={2 * experiment.sizes.devices}"
         sharded += " model.sharding=fsdp" if experiment.sizes.sharding == "none" else ""
         raise ConfigError(
@@ -89,16 +91,20 @@ def require_on_device(experiment: Experiment, needed: int, limit: int | None = N
         _require_activations(experiment, 1, limit - needed, "GPU memory")
 
 
+def _could_use_lora(model: Choice) -> bool:
+    return model.name == "hf" and not model["lora"]["rank"]
+
+
 def read_device_limit() -> int | None:
     """Return the bytes that this process may use on its first device; None on a CPU."""
     return (jax.local_devices()[0].memory_stats() or {}).get("bytes_limit")
 
 
 def _require_activations(experiment: Experiment, steps: int, left: int, kind: str) -> None:
-    config = experiment.config
+    inputs = experiment.spec.inputs
     if step_flops(experiment) >= COSTLY and (activations := steps * step_bytes(experiment)) > left:
-        key = "micro_batch_size" if config["micro_batch_size"] else "batch_size"
+        key = "micro_batch_size" if inputs.micro_batch_size else "batch_size"
         raise ConfigError(
-            f"{key}={config[key]}: gradients and activations need {in_words(activations)} of {kind}, and "
+            f"{key}={inputs.pass_size}: gradients and activations need {in_words(activations)} of {kind}, and "
             f"{in_words(left)} are left; set a smaller micro_batch_size, or shorter samples"
         )

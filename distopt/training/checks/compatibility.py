@@ -1,19 +1,15 @@
 """What of a configuration does not suit its data, its model or its optimizer."""
 
 import math
-from collections.abc import Mapping
 from typing import Any
 
 import jax
 
-from distopt import plugins
-from distopt.compat import corrections
 from distopt.datasets import Dataset
 from distopt.errors import ConfigError, listed
 from distopt.models.norms import BATCHED
 from distopt.optimizers import local
 from distopt.optimizers.local.names import matches
-from distopt.optimizers.parts.federated import sampled
 from distopt.records import ACCURACY
 from distopt.rules import BARRIER, DistributedOptimizer, Seat
 from distopt.rules.layout import Layout
@@ -26,57 +22,63 @@ from distopt.training.pipeline.averaging import metrics_of
 from distopt.training.plan import per_client
 from distopt.training.plan.experiment import Experiment
 from distopt.training.plan.shapes import shapes
+from distopt.training.spec.inputs import Inputs
+from distopt.training.spec.recipe import MethodRecipe
+from distopt.training.spec.resolve import RunSpec
 from distopt.trees import paths
 
 
 def require_compatible(draft: Experiment, *, model: bool = True) -> None:
     """Raise ConfigError with all that does not fit together; without `model`, that is only a number of parameters."""
-    config, task, optimizer = draft.config, draft.problem.model, draft.method.optimizer
-    require(config, optimizer)  # for programs that have changed a configuration since `validate`
-    problems = _of_model(config, task, optimizer) + _odd_norms(config, task, draft.problem.layout) if model else []
-    if problems := problems + _of_settings(config, draft.problem.dataset, task, optimizer):
+    spec = draft.spec
+    task, optimizer = draft.problem.model, draft.method.optimizer
+    require(spec.config, optimizer)  # for programs that have changed a configuration since `validate`
+    problems = _of_model(spec, task, optimizer) + _odd_norms(spec, task, draft.problem.layout) if model else []
+    if problems := problems + _of_settings(spec, draft.problem.dataset, task, optimizer):
         raise ConfigError(problems)
     _check_ends(draft)
 
 
-def require_outputs(config: Mapping[str, Any]) -> None:
+def require_outputs(inputs: Inputs) -> None:
     """Raise ConfigError for settings that need a model's logits, where the user's code computes the loss."""
     told = "changes distopt's own loss, and this model brings another; leave it out, and add it to that loss"
-    if problems := [f"{key}={config[key]}: {told}" for key in ("teacher", "label_smoothing") if config[key]]:
+    given = {"teacher": inputs.teacher, "label_smoothing": inputs.label_smoothing}
+    if problems := [f"{key}={value}: {told}" for key, value in given.items() if value]:
         raise ConfigError(problems)
 
 
 def require_replies(whole: Experiment) -> None:
     """Raise ConfigError if the pipeline's replies do not suit a schedule at the server, or skipped commits."""
-    config = whole.config
-    if whole.method.schedule is None and config["schedule"]["name"] != "constant":
+    spec = whole.spec
+    if whole.method.schedule is None and spec.recipe.is_scheduled:
         _check_replies(whole)
     follows_total = whole.method.schedule is not None and whole.budget.is_shared
-    if follows_total and whole.budget.synchrony.overlap and config["launcher"]["name"] == "ray":
+    if follows_total and whole.budget.synchrony.overlap and spec.execution.is_real:
         raise ConfigError(
-            f"budget=shared schedule={config['schedule']['name']} fragments.overlap={config['fragments']['overlap']}: "
+            f"budget=shared schedule={spec.recipe.schedule.name} fragments.overlap={spec.recipe.fragments['overlap']}: "
             "without a barrier, a real worker begins its window before the reply brings the global step count; set "
             "budget=per_worker, or fragments.overlap=0, or launcher=sim"
         )
-    if sampled(config) and not whole.method.optimizer.synchrony.barrier(whole.workers):
+    if spec.recipe.clients.are_sampled and not whole.method.optimizer.synchrony.barrier(whole.workers):
         _require_stateless_clients(whole)
-    if whole.guarded and sampled(config) and isinstance(shapes(whole).reply, Seat):
+    if whole.guarded and spec.recipe.clients.are_sampled and isinstance(shapes(whole).reply, Seat):
         raise ConfigError(
-            f"on_bad_commit={config['on_bad_commit']} clients.share={config['clients']['share']:g}: a refused commit "
-            "would lose the state of its client; set on_bad_commit=stop, or choose fedavg without compression, whose "
-            "clients have none"
+            f"on_bad_commit={spec.execution.faults.on_bad_commit} clients.share={spec.recipe.clients.share:g}: "
+            "a refused commit would lose the state of its client; set on_bad_commit=stop, or choose fedavg without "
+            "compression, whose clients have none"
         )
 
 
 def _require_stateless_clients(whole: Experiment) -> None:
     """Raise ConfigError if sampled clients have a state, which is handed from one to the next at a barrier."""
-    config, reply = whole.config, shapes(whole).reply
+    recipe = whole.spec.recipe
+    reply = shapes(whole).reply
     if not isinstance(reply, Seat):
         return
     has_inner_state = reply.local is not None and whole.method.optimizer.local is None
     remedy = "set local=sgd or local.on_pull=reset" if has_inner_state else "choose fedbuff without compression"
     raise ConfigError(
-        f"clients.share={config['clients']['share']:g} optimizer={plugins.short(config['optimizer']['name'])}: its "
+        f"clients.share={recipe.clients.share:g} {recipe.optimizer.label}: its "
         f"clients have a state, which sampling keeps only behind a barrier; {remedy}, or set clients.share=1"
     )
 
@@ -87,11 +89,11 @@ def _check_ends(experiment: Experiment) -> None:
     if peering is None or peers is None:
         return
     windows = experiment.budget.windows
-    last = min(experiment.config["stop"]["updates"] or math.inf, max(windows))
+    last = min(experiment.spec.limits.stop.updates or math.inf, max(windows))
     for done in sorted({each for each in windows if each < last}):
         left = [k for k, each in enumerate(windows) if each > done]
         if words := peers.needs(peering.topology, left):
-            name = experiment.config["optimizer"]["name"]
+            name = experiment.spec.recipe.optimizer.name
             raise ConfigError(f"topology={peering.topology.name} optimizer={name}: {words}")
 
 
@@ -100,51 +102,47 @@ def _check_replies(experiment: Experiment) -> None:
     try:
         shapes(experiment)
     except ValueError as error:
-        config = experiment.config
-        count, blend = config["fragments"]["count"], config["fragments"]["blend"]
+        recipe = experiment.spec.recipe
+        count, blend = recipe.fragments["count"], recipe.fragments["blend"]
         around = {
-            "compression=both": config["compression"]["name"] == "both",
+            "compression=both": recipe.compression.name == "both",
             f"fragments.count={count}": count > 1,
             f"fragments.blend={blend}": blend > 0,
         }
         if given := " ".join(key for key, chosen in around.items() if chosen):
             raise ConfigError(f"schedule.clock=updates {given}: {error}; leave {given} out") from None
-        raise ConfigError(f"schedule.clock=updates optimizer={config['optimizer']['name']}: {error}") from None
+        raise ConfigError(f"schedule.clock=updates optimizer={recipe.optimizer.name}: {error}") from None
 
 
-def _of_model(config: Mapping[str, Any], task: Task, optimizer: DistributedOptimizer) -> list[str]:
-    problems = _odd_metrics(config, task) or _unknown_goals(config, task, optimizer)
+def _of_model(spec: RunSpec, task: Task, optimizer: DistributedOptimizer) -> list[str]:
+    problems = _odd_metrics(spec.inputs, task) or _unknown_goals(spec, task, optimizer)
     return (
         problems
-        + _differences(config, task)
-        + _not_eager(config, task)
-        + _unnamed(config, task)
-        + _empty_stages(config)
+        + _differences(spec.inputs, task)
+        + _not_eager(spec, task)
+        + _unnamed(spec.recipe, task)
+        + _empty_stages(spec)
     )
 
 
-def _differences(config: Mapping[str, Any], task: Task) -> list[str]:
+def _differences(inputs: Inputs, task: Task) -> list[str]:
     """Return how a module would train unlike in PyTorch. A stored run has passed the check of its own release."""
-    if (
-        not task.converted
-        or config["conversion_check"] == "warn"
-        or not corrections.OWN_MODELS.is_in(config["release"])
-    ):
+    if not (task.converted and inputs.requires_exact_conversion):
         return []
     remedy = "keep such state in a buffer, a tensor or a number" if task.eager else "set adapter.execution=auto"
     return [
-        f"model={config['model']['name']}: {difference}; {remedy}, or accept the difference with conversion_check=warn"
-        for difference in task.converted.differences(config["micro_batch_size"] or config["batch_size"])
+        f"model={inputs.model.name}: {difference}; {remedy}, or accept the difference with conversion_check=warn"
+        for difference in task.converted.differences(inputs.pass_size)
     ]
 
 
-def _not_eager(config: Mapping[str, Any], task: Task) -> list[str]:
+def _not_eager(spec: RunSpec, task: Task) -> list[str]:
     """Return a problem for each setting that needs a model's operations in JAX."""
     if not task.eager:
         return []
     defaults: dict[str, Any] = {"model.sharding": "none", "model.precision": "float32"}
     defaults |= {"launcher.devices_per_worker": 1, "launcher.devices": 1}
-    settings = flat(config)
+    settings = flat(spec.config)
     chosen_by = "adapter.execution" if settings["adapter.execution"] == "eager" else "adapter.device"
     cause = task.eager["obstacle"] or f"{chosen_by}={settings[chosen_by]}"
     return [
@@ -154,68 +152,66 @@ def _not_eager(config: Mapping[str, Any], task: Task) -> list[str]:
     ]
 
 
-def _of_settings(
-    config: Mapping[str, Any], data: Dataset | None, task: Task, optimizer: DistributedOptimizer
-) -> list[str]:
-    problems = _unserved(config, optimizer) if optimizer.peers else []
-    problems += _out_of_rounds(config, optimizer) if optimizer.worker.sends == "periodic" else []
-    problems += conflicts(config, optimizer.synchrony) + _too_many(config, task) + _indivisible(config, data)
-    if data and config["dataset"].get("resident") is False and optimizer.worker.steps.passes:
+def _of_settings(spec: RunSpec, data: Dataset | None, task: Task, optimizer: DistributedOptimizer) -> list[str]:
+    problems = _unserved(spec.recipe, optimizer) if optimizer.peers else []
+    problems += _out_of_rounds(spec, optimizer) if optimizer.worker.sends == "periodic" else []
+    problems += conflicts(spec.config, optimizer.synchrony)
+    problems += _too_many(spec.recipe, task) + _indivisible(spec.inputs, data)
+    if data and spec.inputs.is_resident is False and optimizer.worker.steps.passes:
         problems.append(
-            f"dataset.resident=false: optimizer={config['optimizer']['name']} passes over portions of the data, which "
+            f"dataset.resident=false: optimizer={spec.recipe.optimizer.name} passes over portions of the data, which "
             "the device keeps; leave it auto"
         )
     if optimizer.worker.steps.passes:
         without = {"clip_norm": "null", "max_norm": "null", "weight_decay": "0"}
         problems += [
-            f"local.{key}={value}: optimizer={config['optimizer']['name']} takes no steps of an inner optimizer; set "
+            f"local.{key}={value}: optimizer={spec.recipe.optimizer.name} takes no steps of an inner optimizer; set "
             f"local.{key}={none}"
             for key, none in without.items()
-            if (value := config["local"].get(key))
+            if (value := spec.recipe.local.get(key))
         ]
-    if config["evaluate"].get("clients") and (why := per_client.obstacle(config, optimizer)):
+    if spec.limits.evaluation.requires_clients and (why := per_client.obstacle(spec, optimizer)):
         problems.append(f"evaluate.clients=true: {why}; set evaluate.clients=null")
-    if task.optimum and config["teacher"] is not None:
-        problems.append(f"teacher={config['teacher']}: what is learnt from it has no known optimum; leave it out")
-    if config["label_smoothing"] and (data is None or data.kind not in ("classes", "tokens")):
-        problems.append(f"label_smoothing={config['label_smoothing']}: the data have no classes; set it to 0")
-    if config["attack"]["name"] == "label_flip" and (data is None or data.kind != "classes"):
+    if task.optimum and spec.inputs.teacher is not None:
+        problems.append(f"teacher={spec.inputs.teacher}: what is learnt from it has no known optimum; leave it out")
+    if spec.inputs.label_smoothing and (data is None or data.kind not in ("classes", "tokens")):
+        problems.append(f"label_smoothing={spec.inputs.label_smoothing}: the data have no classes; set it to 0")
+    if spec.recipe.attack.name == "label_flip" and (data is None or data.kind != "classes"):
         problems.append("attack=label_flip: the data have no labels to flip; set attack=sign_flip or another one")
     return problems
 
 
-def _unserved(config: Mapping[str, Any], optimizer: DistributedOptimizer) -> list[str]:
+def _unserved(recipe: MethodRecipe, optimizer: DistributedOptimizer) -> list[str]:
     """Return a problem if the rule of a decentralized optimizer needs a server."""
     if optimizer.worker.steps.until is None and not optimizer.worker.pull:
         return []
     told = "with neighbours take whole windows and pull nothing; leave out `Steps.until` and `WorkerRule.pull`"
-    return [f"workers of optimizer={config['optimizer']['name']} that exchange {told}"]
+    return [f"workers of optimizer={recipe.optimizer.name} that exchange {told}"]
 
 
-def _out_of_rounds(config: Mapping[str, Any], optimizer: DistributedOptimizer) -> list[str]:
+def _out_of_rounds(spec: RunSpec, optimizer: DistributedOptimizer) -> list[str]:
     """Return a problem unless the commits of an update have the same number, and so the same periodic parts."""
-    named = f"optimizer={plugins.short(config['optimizer']['name'])}"
+    named = spec.recipe.optimizer.label
     why = "parts that are sent only in some rounds need all workers in every round"
-    if config["launcher"].get("on_worker_loss") == "continue":
-        waiting = "replace" if config["launcher"]["name"] == "ray" else "null"
-        return [f"launcher.on_worker_loss=continue {named}: {why}; set launcher.on_worker_loss={waiting}"]
+    if spec.execution.faults.continues_without_workers:
+        return [f"launcher.on_worker_loss=continue {named}: {why}; set {spec.execution.waiting_override}"]
     in_rounds = optimizer.synchrony._replace(whole=False) == BARRIER
     if in_rounds and not (optimizer.peers or optimizer.above or optimizer.worker.pull):
         return []
     return [f"{named}: {why}; give it the synchrony BARRIER, one server and no pull, or send every part each time"]
 
 
-def _indivisible(config: Mapping[str, Any], data: Dataset | None) -> list[str]:
+def _indivisible(inputs: Inputs, data: Dataset | None) -> list[str]:
     """Return a problem unless micro-batches make up the batch."""
-    micro, batch = config["micro_batch_size"], config["batch_size"]
+    micro, batch = inputs.micro_batch_size, inputs.batch_size
     if micro and data is None:
         return [f"micro_batch_size={micro}: dataset=none has no samples; leave it out"]
     return [f"micro_batch_size={micro}: must divide batch_size={batch}"] if micro and batch % micro else []
 
 
-def _empty_stages(config: Mapping[str, Any]) -> list[str]:
+def _empty_stages(spec: RunSpec) -> list[str]:
     """Return a problem if a pipeline has more stages than layers."""
-    model, stages = config["model"], config["launcher"].get("devices_per_worker", 1)
+    model, stages = spec.inputs.model, spec.execution.devices.per_worker
     if model.get("sharding") != "pipeline" or stages <= model["layers"]:
         return []
     return [
@@ -224,18 +220,18 @@ def _empty_stages(config: Mapping[str, Any]) -> list[str]:
     ]
 
 
-def _too_many(config: Mapping[str, Any], task: Task) -> list[str]:
+def _too_many(recipe: MethodRecipe, task: Task) -> list[str]:
     """Return a problem if there are more fragments than parameters."""
-    count = config["fragments"]["count"]
+    count = recipe.fragments["count"]
     if count == 1:
         return []
     size = sum(leaf.size for leaf in jax.tree.leaves(task.initial[0]))
     return [f"fragments.count={count}: the model has {size:,} parameters; take fewer"] if count > size else []
 
 
-def _unnamed(config: Mapping[str, Any], task: Task) -> list[str]:
+def _unnamed(recipe: MethodRecipe, task: Task) -> list[str]:
     """Return a problem for each pattern of parameters' names that none has."""
-    given = [(key, pattern) for key in ("decayed", "adam") for pattern in config["local"].get(key) or ()]
+    given = [(key, pattern) for key in ("decayed", "adam") for pattern in recipe.local.get(key) or ()]
     names = paths(task.initial[0]) if given else []
     return [
         f"local.{key}: no parameter is called {pattern}; there are {listed(names)}"
@@ -244,48 +240,48 @@ def _unnamed(config: Mapping[str, Any], task: Task) -> list[str]:
     ]
 
 
-def _odd_metrics(config: Mapping[str, Any], task: Task) -> list[str]:
+def _odd_metrics(inputs: Inputs, task: Task) -> list[str]:
     """Return a problem if the metrics of a task, which may be somebody's, cannot be recorded."""
     if are_metrics([metric._asdict() for metric in task.evaluated]) and "loss" in [each.name for each in task.metrics]:
         return []
     return [
-        f"model={config['model']['name']}: its metrics must have different names of letters, digits and _, `better`, a "
+        f"model={inputs.model.name}: its metrics must have different names of letters, digits and _, `better`, a "
         "format such as '.4f', and one of them the name loss"
     ]
 
 
-def _unknown_goals(config: Mapping[str, Any], task: Task, optimizer: DistributedOptimizer) -> list[str]:
-    """Return a problem for each criterion that no evaluation can meet, or that lacks its other half."""
-    beside = *metrics_of(config, task.metrics), *per_client.metrics_of(config, optimizer, task.metrics)
-    stop, metrics = config["stop"], {metric.name: metric for metric in (*task.evaluated, *beside)}
-    if (stop["metric"] is None) != (stop["target"] is None):
-        return ["stop.metric and stop.target: give both or neither"]
-    if all(stop[key] is None for key in ("accuracy", "loss", "target")):
+def _unknown_goals(spec: RunSpec, task: Task, optimizer: DistributedOptimizer) -> list[str]:
+    """Return a problem for each criterion that no evaluation can meet, or that lacks a target."""
+    beside = *metrics_of(spec.recipe, task.metrics), *per_client.metrics_of(spec, optimizer, task.metrics)
+    metrics = {metric.name: metric for metric in (*task.evaluated, *beside)}
+    stop = spec.limits.stop
+    if not stop.targets:
         ways = "set stop.accuracy, stop.loss, or stop.metric and stop.target"
-        return [f"stop.{key}={stop[key]}: needs a target; {ways}" for key in ("hold", "deadline") if stop[key]]
-    wanted = {f"stop.{name}": name for name in ("accuracy", "loss") if stop[name] is not None}
-    if stop["metric"] is not None:
-        wanted[f"stop.metric={stop['metric']}"] = find_column(stop["metric"], metrics)
-    has = f"model={config['model']['name']} has {', '.join(metrics)}"
-    if unknown := [f"{key}: no such metric, {has}" for key, name in wanted.items() if name not in metrics]:
-        return unknown
-    if stop["metric"] == ACCURACY.name and stop["target"] > 1:
-        return [f"stop.target={stop['target']:g}: an accuracy is at most 1, for example 0.95"]
-    return []
+        given = {"stop.hold": stop.hold, "stop.deadline": stop.deadline}
+        return [f"{key}={value}: needs a target; {ways}" for key, value in given.items() if value]
+    problems = []
+    for target in stop.targets:
+        is_named = target.key == "stop.target"
+        if (find_column(target.metric, metrics) if is_named else target.metric) not in metrics:
+            asked = f"stop.metric={target.metric}" if is_named else target.key
+            problems.append(f"{asked}: no such metric, model={spec.inputs.model.name} has {', '.join(metrics)}")
+        elif target.metric == ACCURACY.name and target.value > 1:
+            problems.append(f"{target.key}={target.value:g}: an accuracy is at most 1, for example 0.95")
+    return problems
 
 
-def _odd_norms(config: Mapping[str, Any], task: Task, layout: Layout) -> list[str]:
+def _odd_norms(spec: RunSpec, task: Task, layout: Layout) -> list[str]:
     """Return a problem for each norm that the batches or the model do not suit."""
-    problems, settings = [], config["model"]
-    if (norm := settings.get("norm")) in BATCHED and (config["micro_batch_size"] or config["batch_size"]) == 1:
+    problems, settings = [], spec.inputs.model
+    if (norm := settings.get("norm")) in BATCHED and spec.inputs.pass_size == 1:
         told = "a batch of one sample has no variance; take batch_size > 1 or model.norm=group"
         problems.append(f"model.norm={norm}: {told}")
-    if (radius := config["local"].get("max_norm")) is not None:
+    if (radius := spec.recipe.local.get("max_norm")) is not None:
         params, _ = task.initial
         if not local.has_units(params, layout):
             told = f"model={settings['name']} has no layers of units; set local.max_norm=null"
             problems.append(f"local.max_norm={radius}: {told}")
-    if config["local"]["name"] == "muon" and not local.list_muon_matrices(config["local"], task.initial[0], layout):
+    if spec.recipe.local.name == "muon" and not local.list_muon_matrices(spec.recipe.local, task.initial[0], layout):
         told = "has no matrices besides embeddings, its head and those of local.adam; set local=adamw"
         problems.append(f"local=muon: model={settings['name']} {told}")
     return problems

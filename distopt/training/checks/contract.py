@@ -20,13 +20,13 @@ from distopt.optimizers.robust import attacks, folds
 from distopt.records import RECORDED
 from distopt.rules import Adopted, Commits, DistributedOptimizer, Judged, Params, State, Update, Window
 from distopt.rules.periodic import measure_periodic
-from distopt.settings import ARGUMENTS, numbers
+from distopt.settings import numbers
 from distopt.system.files.untrusted import reason
 from distopt.training.checks.shape_check import difference
 from distopt.training.pipeline import debugging
-from distopt.training.pipeline.stages import unwrapped
 from distopt.training.pipeline.trial import exchange, trial_gradient
 from distopt.training.plan.experiment import Experiment
+from distopt.training.spec.recipe import MethodRecipe
 from distopt.trees import repeated
 
 TRACED = "its values are traced by JAX: use jax.numpy, and jnp.where in place of `if`; with debug=true they are numbers"
@@ -46,17 +46,18 @@ def check(experiment: Experiment) -> list[str]:
     Raises:
         ConfigError: a function fails, or changes the shape or dtype of the center, the parameters or a state.
     """
-    config, source = experiment.config, experiment.source
-    foreign = not str(getattr(factory(config["optimizer"]["name"]), "__module__", "")).startswith("distopt.")
-    own_code = plugins.named({group: config[group] for group in ARGUMENTS})
-    if not foreign and not own_code and config["local"]["name"] in local.MAKERS:
+    recipe = experiment.spec.recipe
+    source = experiment.source
+    foreign = not str(getattr(factory(recipe.optimizer.name), "__module__", "")).startswith("distopt.")
+    own_code = plugins.named(recipe.arguments)
+    if not foreign and not own_code and recipe.local.name in local.MAKERS:
         return []
     params = jax.tree.map(
         lambda leaf: jax.ShapeDtypeStruct(leaf.shape, leaf.dtype), experiment.problem.model.initial[0]
     )
     if source is None:
         return _checked(experiment, params)
-    if (key := (source.key([*numbers(config)]), str(params))) not in _passed:
+    if (key := (source.key([*numbers(recipe.arguments)]), str(params))) not in _passed:
         _passed[key] = _checked(experiment, params)
     return [*_passed[key]]
 
@@ -72,9 +73,11 @@ def explained(draft: Experiment) -> Iterator[None]:
 
 
 def _checked(experiment: Experiment, params: Params) -> list[str]:
-    config, bare = experiment.config, unwrapped(experiment.config, experiment.problem.layout)
-    inner, named = (f"{group}={plugins.short(config[group]['name'])}" for group in ("local", "optimizer"))
-    make = factory(config["optimizer"]["name"])
+    recipe = experiment.spec.recipe
+    bare = experiment.unwrapped
+    inner = recipe.local.label
+    named = recipe.optimizer.label
+    make = factory(recipe.optimizer.name)
     factor = {} if experiment.method.schedule is None else {"factor": np.float32(1)}
 
     def trial(rules: DistributedOptimizer) -> Callable[[Params], Any]:
@@ -88,17 +91,17 @@ def _checked(experiment: Experiment, params: Params) -> list[str]:
 
         return call
 
-    method = local.build(config["local"], layout=experiment.problem.layout, release=config["release"])
-    if problem := _problem(config, lambda params: _step(method, params), params):
+    method = local.build(recipe.local, layout=experiment.problem.layout, release=recipe.release)
+    if problem := _problem(recipe, lambda params: _step(method, params), params):
         raise ConfigError(f"{inner}: its updates {problem}; they get only gradients, state and parameters")
     _check_parts(experiment, params)
     try:
-        repeatable = _is_repeatable(config, trial(experiment.method.optimizer), params)
+        repeatable = _is_repeatable(recipe, trial(experiment.method.optimizer), params)
     except ConfigError:
         raise
     except Exception as error:  # code of others may fail in any way
-        problem = _problem(config, trial(bare), params)  # without wrappers, which hide the user's functions
-        if problem and bare.local is None and not _problem(config, trial(bare._replace(local=method)), params):
+        problem = _problem(recipe, trial(bare), params)  # without wrappers, which hide the user's functions
+        if problem and bare.local is None and not _problem(recipe, trial(bare._replace(local=method)), params):
             problem += f"; {SET_LOCAL}"
         problem = problem or _told(error)
         where = "" if " (line " in problem else plugins.line_of(make)
@@ -109,7 +112,7 @@ def _checked(experiment: Experiment, params: Params) -> list[str]:
             f"{named}{plugins.line_of(make)}: two calls of its rules differ. They are compiled once, so Python's "
             "variables and NumPy's random numbers become constants; use the rule's state, and `window.key`"
         )
-    if config["local"]["name"] != local.OWN and not local.is_used(make, bare):
+    if recipe.local.name != local.OWN and not local.is_used(make, bare):
         warnings.append(f"{inner} has no effect: {named} does not run the configured inner optimizer")
     if bare.result is None and hides_average(jax.eval_shape(experiment.method.local.init, params)):
         warnings.append(
@@ -121,11 +124,13 @@ def _checked(experiment: Experiment, params: Params) -> list[str]:
 
 def _check_parts(experiment: Experiment, params: Params) -> None:
     """Try each part from the user's code by itself, so that its faults are not blamed on the optimizer."""
-    config, trials = experiment.config, {"compression": _compress, "fold": _fold, "attack": _forge, "schedule": _scale}
-    for key, name in plugins.named({group: config[group] for group in trials}).items():
+    recipe = experiment.spec.recipe
+    groups: Mapping[str, Any] = recipe.arguments
+    trials = {"compression": _compress, "fold": _fold, "attack": _forge, "schedule": _scale}
+    for key, name in plugins.named({group: groups[group] for group in trials}).items():
         *path, _ = key.split(".")
-        trial = partial(trials[path[0]], reduce(getitem, path, config), experiment)
-        if problem := _problem(config, trial, params):
+        trial = partial(trials[path[0]], reduce(getitem, path, groups), experiment)
+        if problem := _problem(recipe, trial, params):
             raise ConfigError(f"{'.'.join(path)}={plugins.short(name)}: its functions {problem}")
 
 
@@ -161,12 +166,12 @@ def _scale(settings: Mapping[str, Any], experiment: Experiment, params: Params) 
         raise _BrokenError(f"must return one number, not an array of shape {shape}")
 
 
-def _is_repeatable(config: debugging.Config, trial: Callable[[Params], Any], params: Params) -> bool:
+def _is_repeatable(recipe: MethodRecipe, trial: Callable[[Params], Any], params: Params) -> bool:
     """Return whether two traces have the same constants; eager rules are only called. Raises what they raise."""
-    if debugging.is_eager(config):
-        debugging.find_shapes(config, trial, params)
+    if debugging.is_eager(recipe):
+        debugging.find_shapes(recipe, trial, params)
         return True
-    with debugging.muted(config):
+    with debugging.muted(recipe):
         first, second = (jax.make_jaxpr(lambda params: trial(params))(params) for _ in range(2))  # anew each time
     return _constants(first) == _constants(second)
 
@@ -177,9 +182,9 @@ def _constants(traced: Any) -> list[bytes]:
     return [np.asarray(each).tobytes() for each in keyless]
 
 
-def _problem(config: debugging.Config, trial: Callable[[Params], Any], params: Params) -> str | None:
+def _problem(recipe: MethodRecipe, trial: Callable[[Params], Any], params: Params) -> str | None:
     try:
-        debugging.find_shapes(config, trial, params)
+        debugging.find_shapes(recipe, trial, params)
     except Exception as error:  # code of others may fail in any way
         return _told(error)
     return None

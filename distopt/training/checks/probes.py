@@ -40,13 +40,13 @@ UNNORMALIZED = "its outputs are no probabilities of its classes; return logits, 
 def told(experiment: Experiment) -> list[str]:
     """Return a line with what was inferred about the model, if anything was."""
     notes = "; ".join(f"{name}: {words}" for name, words in sorted(experiment.problem.model.notes))
-    return [f"{_named(experiment)}: {notes}"] if notes else []
+    return [f"{experiment.spec.inputs.model.label}: {notes}"] if notes else []
 
 
 def warnings(experiment: Experiment) -> list[str]:
     """Return what is doubtful about the way the model is used."""
     doubts = _probed(experiment) + repeatability.list_warnings(experiment) + user_metrics.list_warnings(experiment)
-    found = [f"{_named(experiment)}: {each}" for each in doubts]
+    found = [f"{experiment.spec.inputs.model.label}: {each}" for each in doubts]
     return [
         *experiment.problem.model.warnings,
         *_idle(experiment),
@@ -56,13 +56,9 @@ def warnings(experiment: Experiment) -> list[str]:
     ]
 
 
-def _named(experiment: Experiment) -> str:
-    return f"model={plugins.short(experiment.config['model']['name'])}"
-
-
 def _idle(experiment: Experiment) -> list[str]:
     """Return a warning for each setting of the group `adapter` that does not apply."""
-    name = experiment.config["model"]["name"]
+    name = experiment.spec.inputs.model.name
     data = experiment.problem.dataset
     notes = dict(experiment.problem.model.notes)
     given, own = DEFAULT._replace(**experiment.config.get("adapter", {})), models.is_foreign(name)
@@ -78,19 +74,22 @@ def _idle(experiment: Experiment) -> list[str]:
         "id2label": not given.id2label and name != "hf",
         "chat_template": given.chat_template is False and (data is None or data.encoding.chat_template is None),
     }
-    words = f"has no effect on {_named(experiment)} with these data; leave it out"
+    words = f"has no effect on {experiment.spec.inputs.model.label} with these data; leave it out"
     return [f"adapter.{key}={str(getattr(given, key)).lower()}: {words}" for key in idle if idle[key]]
 
 
 def _unused(experiment: Experiment) -> list[str]:
     """Return warnings of a loss, labels or augmentation that are not used as their author may expect."""
-    config, data, found = experiment.config, experiment.problem.dataset, []
+    spec = experiment.spec
+    data, found = experiment.problem.dataset, []
     model = experiment.problem.model
     is_module = model.from_module or model.converted  # a factory that returns a task has chosen its loss
-    if (file := plugins.file_of(config["model"]["name"])) and is_module and not model.reduction:
-        for name, it in vars(plugins.module_of(file[0], _named(experiment))).items():
+    if (file := plugins.file_of(spec.inputs.model.name)) and is_module and not model.reduction:
+        for name, it in vars(plugins.module_of(file[0], spec.inputs.model.label)).items():
             if "loss" in name and inspect.isfunction(it) and [*inspect.signature(it).parameters][1:2] == ["batch"]:
-                found.append(f"{_named(experiment)}: its file's {name} is not used; add model.loss={file[0]}:{name}")
+                found.append(
+                    f"{spec.inputs.model.label}: its file's {name} is not used; add model.loss={file[0]}:{name}"
+                )
     if data and data.structure and data.relative and experiment.problem.model.reduction:
         found.append(
             f"dataset.kind={data.kind}: your loss gets renumbered or scaled labels; dataset.kind=auto keeps them"
@@ -98,9 +97,9 @@ def _unused(experiment: Experiment) -> list[str]:
     if data and data.augmented:
         method = experiment.method
         limits = {
-            f"optimizer={config['optimizer']['name']}: trains on one draw of the augmentation": method.portions,
-            f"teacher={config['teacher']}: sees one draw of the augmentation, and not the student's": data.teacher,
-            "dataset.resident=true: has no effect on fresh draws": config["dataset"].get("resident") is True,
+            f"optimizer={spec.recipe.optimizer.name}: trains on one draw of the augmentation": method.portions,
+            f"teacher={spec.inputs.teacher}: sees one draw of the augmentation, and not the student's": data.teacher,
+            "dataset.resident=true: has no effect on fresh draws": spec.inputs.is_resident,
         }
         found += [f"{words}; dataset.augmentation=frozen fixes one for all" for words, holds in limits.items() if holds]
     return found

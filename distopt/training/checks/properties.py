@@ -16,12 +16,11 @@ from distopt.optimizers import compression, local
 from distopt.optimizers.compression.rules import encode_by_layer
 from distopt.optimizers.compression.sharding import SHARDABLE
 from distopt.plugins.parts import is_own
-from distopt.rules import DistributedOptimizer, Params, WhenFree, modes
+from distopt.rules import DistributedOptimizer, Params, WhenFree
 from distopt.system.files.untrusted import reason
 from distopt.training.checks import support
 from distopt.training.checks.verification import refutes_elementwise, refutes_mean_only, refutes_summable
 from distopt.training.pipeline.debugging import find_shapes
-from distopt.training.pipeline.stages import unwrapped
 from distopt.training.pipeline.trial import trial_commit
 from distopt.training.plan.experiment import Experiment
 from distopt.training.plan.program_cache import shared
@@ -33,11 +32,11 @@ def require_mode(experiment: Experiment) -> None:
     check_mode = {"shards": _unshardable, "allreduce": _irreducible}.get(experiment.mode)
     if check_mode and (why := check_mode(experiment)):
         asked, leave = support.spelled(experiment.config, experiment.mode)
-        raise ConfigError(f"{asked} optimizer={experiment.config['optimizer']['name']}: {why} {leave}")
+        raise ConfigError(f"{asked} optimizer={experiment.spec.recipe.optimizer.name}: {why} {leave}")
 
 
 def _unshardable(experiment: Experiment) -> str | None:
-    if modes.servers(experiment.config) > experiment.problem.parameters:
+    if experiment.spec.execution.servers > experiment.problem.parameters:
         return f"the model has {experiment.problem.parameters:,} parameters, and each server needs one; set"
     if why := _explain_need_of_order(experiment):
         return f"{why}; set launcher.consistency=snapshot, or"
@@ -49,14 +48,14 @@ def find_obstacle_to_shards(experiment: Experiment) -> str | None:
     if obstacles := support.list_obstacles(experiment.config, "shards"):
         return obstacles[0]
     why = _explain_need_of_order(experiment) or inseparable(experiment)
-    return why and f"optimizer={plugins.short(experiment.config['optimizer']['name'])}: {why}"
+    return why and f"{experiment.spec.recipe.optimizer.label}: {why}"
 
 
 def _explain_need_of_order(experiment: Experiment) -> str | None:
     synchrony, workers = experiment.method.optimizer.synchrony, experiment.workers
     partial = any(1 < size < workers for size in synchrony.quorums(workers)) or synchrony.max_staleness is not None
     ordered = partial or synchrony.grace or synchrony.overlap or experiment.guarded
-    if not ordered or experiment.config["launcher"].get("consistency") != "per_shard":
+    if not ordered or experiment.spec.execution.shards_share_order:
         return None
     why = "with launcher.consistency=per_shard each server would leave out commits of others"
     return f"{why}, and quorums, overlap and skipped commits need one order"
@@ -67,9 +66,7 @@ def _irreducible(experiment: Experiment) -> str | None:
     if not synchrony.barrier(experiment.workers) or synchrony.period > 1 or synchrony.start_after:
         return "all-reduce needs a barrier over all workers; choose a synchronous optimizer, or"
     # Fragments tell a server more than their commits do, so the rule is also probed without them.
-    why = apart(experiment) or apart(
-        experiment.with_method(optimizer=unwrapped(experiment.config, experiment.problem.layout))
-    )
+    why = apart(experiment) or apart(experiment.with_method(optimizer=experiment.unwrapped))
     return why and f"{why}, or"
 
 
@@ -80,13 +77,13 @@ def apart(experiment: Experiment) -> str | None:
         return "its workers fetch the center before each commit, and no server has it; choose another optimizer"
     if isinstance(rules.worker.steps.until, WhenFree):
         return "its windows end when the server is free, and there is none; choose another optimizer"
-    if q == 1 or (experiment.config["fold"]["name"] == "mean" and sends_codes(experiment)):
+    if q == 1 or (not experiment.spec.recipe.is_robust and sends_codes(experiment)):
         return None
     if _is_wrongly_summable(experiment):
-        name = plugins.short(experiment.config["compression"]["name"])
+        name = plugins.short(experiment.spec.recipe.compression.name)
         return f"the codes of compression={name} do not add up to a code of their sum; leave out summable=True"
     if rules.carried or gathers(experiment) or _encoded(rules):  # these wrappers pass the rule's messages on
-        rules = unwrapped(experiment.config, experiment.problem.layout)
+        rules = experiment.unwrapped
     declared = rules.server.mean_only
     try:
         if declared is False or refutes_mean_only(rules, experiment.problem.model.initial[0], q):
@@ -106,11 +103,11 @@ def gathers(experiment: Experiment) -> bool:
 
     Robust aggregation and attacks need each commit by itself, and most codes cannot be summed.
     """
-    config = experiment.config
-    if config["fold"]["name"] != "mean" or config["attack"]["name"] != "none" or sends_codes(experiment):
+    spec = experiment.spec
+    if spec.recipe.is_robust or spec.recipe.is_attacked or sends_codes(experiment):
         return True
-    in_step = config["on_bad_commit"] != "restart"  # else a worker may have another mask than the others
-    return _encoded(experiment.method.optimizer) and not (in_step and compression.summable(config["compression"]))
+    in_step = not spec.execution.faults.resets_refused_workers  # else a worker may have another mask than the others
+    return _encoded(experiment.method.optimizer) and not (in_step and compression.summable(spec.recipe.compression))
 
 
 def sends_codes(experiment: Experiment) -> bool:
@@ -118,12 +115,13 @@ def sends_codes(experiment: Experiment) -> bool:
 
     Integers are indices, seeds or quantized values, and the floats beside them mean nothing without them.
     """
-    rules = unwrapped(experiment.config, experiment.problem.layout)
+    rules = experiment.unwrapped
     if _encoded(rules):
         return True
 
     def trace() -> tuple[Any]:
-        return (find_shapes(experiment.config, partial(trial_commit, rules), experiment.problem.model.initial[0])[0],)
+        params, _ = experiment.problem.model.initial
+        return (find_shapes(experiment.spec.recipe, partial(trial_commit, rules), params)[0],)
 
     (message,) = shared(experiment, "unwrapped message", trace, on=(experiment.problem.model, rules))
     return not all(jnp.issubdtype(leaf.dtype, jnp.floating) for leaf in jax.tree.leaves(message))
@@ -131,7 +129,7 @@ def sends_codes(experiment: Experiment) -> bool:
 
 def _is_wrongly_summable(experiment: Experiment) -> bool:
     """Return whether a compressor of the user's would be all-reduced, and random messages show that it must not."""
-    settings = experiment.config["compression"]
+    settings = experiment.spec.recipe.compression
     if not (is_own(settings) and _encoded(experiment.method.optimizer)) or gathers(experiment):
         return False
     method = encode_by_layer(compression.build(settings), experiment.problem.layout)
@@ -149,18 +147,18 @@ def require_aggregation(experiment: Experiment) -> None:
     Raises:
         ConfigError: it needs more than that.
     """
-    config = experiment.config
-    if config["fold"]["name"] == "mean":
+    recipe = experiment.spec.recipe
+    if not recipe.is_robust:
         return
-    if words := apart(experiment.with_method(optimizer=unwrapped(config, experiment.problem.layout))):
-        raise ConfigError(f"fold={config['fold']['name']} optimizer={config['optimizer']['name']}: {words}")
+    if words := apart(experiment.with_method(optimizer=experiment.unwrapped)):
+        raise ConfigError(f"fold={recipe.fold.name} optimizer={recipe.optimizer.name}: {words}")
 
 
 def inseparable(experiment: Experiment) -> str | None:
     """Return why an update cannot be made part by part; None: it can. See `ServerRule.declare`."""
-    if name := compression.find_unshardable(experiment.config["compression"]):
+    if name := compression.find_unshardable(experiment.spec.recipe.compression):
         return f"{plugins.short(name)} compresses its messages as a whole, and shards take {' or '.join(SHARDABLE)}"
-    if experiment.config["compression"]["name"] != "none":
+    if experiment.spec.recipe.is_compressed:
         experiment = experiment.with_settings({"compression": {"name": "none"}})
     rules = experiment.method.optimizer
     if rules.worker.pull:
@@ -178,11 +176,11 @@ def inseparable(experiment: Experiment) -> str | None:
     if not all(_alike(tree, layout.params) for tree in (message, layout.reply)):
         return "its messages lack the structure of the parameters, so they cannot be sharded"
     declared = rules.server.elementwise
-    if not declared and rules.worker.sends == "gradient" and (setting := local.coupling(experiment.config["local"])):
+    if not declared and rules.worker.sends == "gradient" and (setting := local.coupling(experiment.spec.recipe.local)):
         return f"{setting} needs whole arrays at the server, and each has only a shard"
     try:
         if declared is False or refutes_elementwise(rules, layout.params, experiment.workers):
-            fold = experiment.config["fold"]["name"]
+            fold = experiment.spec.recipe.fold.name
             return f"its update{f' with fold={fold}' * (fold != 'mean')} needs all parameters at once, as for a norm"
     except (TypeError, ValueError, LookupError) as error:
         return f"its update cannot be tried in parts ({reason(error)})"

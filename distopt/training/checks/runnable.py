@@ -13,5 +13,5 @@ def require_runnable(experiment: Experiment) -> None:
     contract.check(experiment)
     assumptions.require_assumptions(experiment)
     properties.require_aggregation(experiment)
-    if experiment.config["launcher"]["name"] == "ray":  # a simulation keeps the center whole in every mode
+    if experiment.spec.execution.is_real:  # a simulation keeps the center whole in every mode
         properties.require_mode(experiment)

@@ -22,7 +22,7 @@ def check(experiment: Experiment) -> None:
     Raises:
         ConfigError: it changes the shape or dtype of its state, its outputs do not fit the data, or tracing fails.
     """
-    name, task, data = experiment.config["model"]["name"], experiment.problem.model, experiment.problem.dataset
+    name, task, data = experiment.spec.inputs.model.name, experiment.problem.model, experiment.problem.dataset
     if data is None or name in models.TRAINABLE:
         return
     size, context = experiment.budget.batch_size, data.shape if data.kind == "tokens" else ()

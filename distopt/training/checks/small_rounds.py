@@ -12,10 +12,10 @@ class SmallRounds:
     """Reads a run's commits in order, and warns of the first update in which absences leave the fold no majority."""
 
     def __init__(self, experiment: Experiment) -> None:
-        settings = experiment.config["fold"]
-        self._is_watching = settings["name"] != "mean"
-        self._name = plugins.short(settings["name"])
-        self._least = folds.build(settings).least if self._is_watching else 0
+        recipe = experiment.spec.recipe
+        self._is_watching = recipe.is_robust
+        self._name = plugins.short(recipe.fold.name)
+        self._least = folds.build(recipe.fold).least if recipe.is_robust else 0
         self._full_size = experiment.budget.synchrony.quorums(experiment.workers)[0]
         self._folded: list[Row] = []  # of the latest update
 

@@ -16,11 +16,12 @@ def list_warnings(experiment: Experiment) -> list[str]:
 
 
 def _warn_of_directions(experiment: Experiment) -> list[str]:
-    config, optimizer = experiment.config, experiment.method.optimizer
+    spec = experiment.spec
+    optimizer = experiment.method.optimizer
     ranked = [goal.metric for goal in experiment.evaluation.goals]
     has_best_member = optimizer.result and optimizer.result.members
-    has_worst_replica = optimizer.peers and config["evaluate"]["replicas"]
-    if has_best_member or has_worst_replica or per_client.wanted(config, optimizer):
+    has_worst_replica = optimizer.peers and spec.limits.evaluation.of_replicas
+    if has_best_member or has_worst_replica or per_client.wanted(spec, optimizer):
         ranked += experiment.problem.model.metrics
     return [describe_guess(metric) for metric in dict.fromkeys(ranked) if metric.guessed]
 
@@ -35,7 +36,7 @@ def _warn_of_approximations(experiment: Experiment) -> list[str]:
         in_chunks = data.on_demand or length(samples) > task.at_once
         if length(samples) and in_chunks and not whole_split.fits_one_batch(task, samples):
             approximations.append(f"shuffled chunks of the {length(samples):,} {split} samples, too many for one batch")
-    if per_client.wanted(experiment.config, experiment.method.optimizer):
+    if per_client.wanted(experiment.spec, experiment.method.optimizer):
         approximations.append("single samples in the values of each client")
     if not approximations:
         return []

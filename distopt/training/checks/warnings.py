@@ -5,20 +5,26 @@ import numpy as np
 from distopt import plugins
 from distopt.compat import corrections
 from distopt.optimizers import schedules
-from distopt.optimizers.parts.federated import unweighable, weighted
+from distopt.optimizers.parts.federated import unweighable
 from distopt.optimizers.robust import attackers
 from distopt.rules import Judged, Rounds, WhenFree
 from distopt.training.checks.assumptions import warn_of_flat_fragments
 from distopt.training.checks.properties import sends_codes
 from distopt.training.checks.real_cluster import warn_of_ignored_settings
 from distopt.training.evaluation import evaluation_budget
-from distopt.training.pipeline.outages import Outage, has_partial_participation, list_outages
 from distopt.training.pipeline.stages import unwrapped
 from distopt.training.pipeline.visits import guess_per_client, reads_worker_count
 from distopt.training.plan import per_client
+from distopt.training.plan.budget import Budget
 from distopt.training.plan.division import list_own_shards
 from distopt.training.plan.experiment import Experiment
+from distopt.training.plan.method import Method
+from distopt.training.plan.problem import Problem
 from distopt.training.plan.shapes import shapes
+from distopt.training.spec.inputs import Inputs
+from distopt.training.spec.participation import Participation
+from distopt.training.spec.recipe import MethodRecipe
+from distopt.training.spec.resolve import RunSpec
 
 LEAST_MASS = 0.05
 EARLY = 0.9  # share of the longest budget before which a worker counts as leaving early
@@ -28,55 +34,51 @@ MISPLACED = 0.2  # share of the weight that equal weights give to other clients 
 
 def warnings_of(experiment: Experiment) -> list[str]:
     """Return what may distort the results of this configuration."""
-    words = list(experiment.problem.dataset.warnings) if experiment.problem.dataset else []
-    if experiment.budget.clients < experiment.config["workers"]:
-        name = experiment.config["optimizer"]["name"]
-        words.append(f"optimizer={name} uses {experiment.workers} of the {experiment.config['workers']} workers")
-    if (
-        experiment.problem.dataset
-        and min(len(shard) for shard in experiment.problem.shards) < experiment.budget.batch_size
-    ):
+    spec = experiment.spec
+    recipe = spec.recipe
+    problem = experiment.problem
+    method = experiment.method
+    budget = experiment.budget
+    words = list(problem.dataset.warnings) if problem.dataset else []
+    if budget.clients < recipe.clients.total:
+        name = recipe.optimizer.name
+        words.append(f"optimizer={name} uses {experiment.workers} of the {recipe.clients.total} workers")
+    if problem.dataset and min(len(shard) for shard in problem.shards) < budget.batch_size:
+        words.append(f"some shards have fewer samples than batch_size={budget.batch_size}: a batch repeats samples")
+    in_steps = recipe.clients.local_epochs is None
+    if budget.limited and in_steps and budget.steps.min() < budget.window:
         words.append(
-            f"some shards have fewer samples than batch_size={experiment.budget.batch_size}: a batch repeats samples"
+            f"some workers take only {budget.steps.min()} local steps, less than one window of {budget.window}"
         )
-    in_steps = experiment.config["clients"]["epochs"] is None
-    if experiment.budget.limited and in_steps and experiment.budget.steps.min() < experiment.budget.window:
-        words.append(
-            f"some workers take only {experiment.budget.steps.min()} local steps, "
-            f"less than one window of {experiment.budget.window}"
-        )
-    fragments = experiment.config["fragments"]["count"]
-    if experiment.budget.limited and (fewest := min(experiment.budget.windows)) < fragments:
+    fragments = recipe.fragments["count"]
+    if budget.limited and (fewest := min(budget.windows)) < fragments:
         words.append(
             f"fragments.count={fragments}: some workers have only {fewest} windows, and never exchange the rest of the "
             "model; set a shorter optimizer.window"
         )
     words += _apart(experiment) + warn_of_undeclared(experiment) + _drained(experiment)
-    words += _uncovered(experiment) + _noisy(experiment) + _unforeseen(experiment) + _unsent(experiment)
-    words += _weights(experiment) + _unowned(experiment) + evaluation_budget.warnings(experiment)
-    words += _departed(experiment) + _converted(experiment) + _warn_on_ray(experiment)
-    words += _warn_of_graph(experiment) + _warn_of_lost_classes(experiment) + _warn_of_rate_zero(experiment)
-    words += warn_of_flat_fragments(experiment)
-    words += _warn_of_guessed_count(experiment) + _warn_of_missed_rounds(experiment)
+    words += _uncovered(experiment) + _noisy(spec, method) + _unforeseen(experiment) + _unsent(recipe, problem, budget)
+    words += _weights(recipe, problem) + _unowned(spec, problem, method) + evaluation_budget.warnings(experiment)
+    words += _departed(spec, method, budget) + _converted(spec.inputs, problem) + _warn_on_ray(experiment)
+    words += _warn_of_graph(experiment) + _warn_of_lost_classes(spec, problem, budget)
+    words += _warn_of_rate_zero(recipe, method, budget) + warn_of_flat_fragments(experiment)
+    words += _warn_of_guessed_count(experiment) + _warn_of_missed_rounds(recipe, method, experiment.participation)
     for correction in corrections.list_missing(experiment.config):
-        words.append(f"release={experiment.config['release']}: {correction.former}; {correction.release} corrects that")
+        words.append(f"release={spec.release}: {correction.former}; {correction.release} corrects that")
     if experiment.config["refit_preprocessing"] and not experiment.config["init_from"]:
         words.append("refit_preprocessing=true has no effect without init_from")
-    return words + experiment.method.optimizer.warnings(experiment.workers, experiment.budget.window)
+    return words + method.optimizer.warnings(experiment.workers, budget.window)
 
 
-def _departed(experiment: Experiment) -> list[str]:
+def _departed(spec: RunSpec, method: Method, budget: Budget) -> list[str]:
     """Return a warning if workers may leave before the end, and the rules do not forget them."""
-    config, effect = experiment.config, experiment.method.optimizer.after_loss
+    effect = method.optimizer.after_loss
     if effect is None:
         return []
-    told = f"optimizer={config['optimizer']['name']} does not forget a worker that leaves: {effect}"
-    if config["launcher"].get("on_worker_loss") == "continue":
-        waiting = "replace" if config["launcher"]["name"] == "ray" else "null"
-        return [f"launcher.on_worker_loss=continue: {told}; set launcher.on_worker_loss={waiting}"]
-    if experiment.budget.own_limits.limited and (fewest := min(experiment.budget.windows)) + 1 < EARLY * (
-        most := max(experiment.budget.windows)
-    ):
+    told = f"optimizer={spec.recipe.optimizer.name} does not forget a worker that leaves: {effect}"
+    if spec.execution.faults.continues_without_workers:
+        return [f"launcher.on_worker_loss=continue: {told}; set {spec.execution.waiting_override}"]
+    if budget.own_limits.limited and (fewest := min(budget.windows)) + 1 < EARLY * (most := max(budget.windows)):
         return [f"workers end after {fewest} to {most} windows, and {told}; set epochs=null and stop.updates"]
     return []
 
@@ -94,18 +96,16 @@ def _warn_of_guessed_count(experiment: Experiment) -> list[str]:
         guess = f"workers={budget.clients}, the number of all clients, because its state grows with that number"
     else:
         guess = f"workers={budget.workers}, the clients that train at a time, because its state has no row for each"
-    name = plugins.short(experiment.config["optimizer"]["name"])
+    name = plugins.short(experiment.spec.recipe.optimizer.name)
     return [f"optimizer={name}: its server's init gets {guess}; declare DistributedOptimizer(per_client=True or False)"]
 
 
-def _warn_of_missed_rounds(experiment: Experiment) -> list[str]:
+def _warn_of_missed_rounds(recipe: MethodRecipe, method: Method, participation: Participation) -> list[str]:
     """Return a warning if clients miss rounds, and the optimizer's rules for that cannot be used."""
-    config = experiment.config
-    misses_rounds = Outage.MISSED_ROUNDS in list_outages(config) and experiment.budget.clients == experiment.workers
-    if not misses_rounds or experiment.method.optimizer.sampled is None or has_partial_participation(config):
+    if not participation.workers_sit_out or method.optimizer.sampled is None or recipe.clients.skip_rounds:
         return []
     return [
-        f"optimizer={plugins.short(config['optimizer']['name'])} treats the clients of each round as if they were all: "
+        f"{recipe.optimizer.label} treats the clients of each round as if they were all: "
         "its rules for partial participation must lose no state or commit; to use them, leave out "
         "cluster.failures.mean_time_s, quorum.size and on_bad_commit"
     ]
@@ -113,15 +113,12 @@ def _warn_of_missed_rounds(experiment: Experiment) -> list[str]:
 
 def _warn_on_ray(experiment: Experiment) -> list[str]:
     """Return a warning for each way in which real workers train otherwise than simulated ones."""
-    config, cohorts = experiment.config, experiment.budget.cohorts
-    if config["launcher"]["name"] != "ray":
+    spec = experiment.spec
+    cohorts = experiment.budget.cohorts
+    if not spec.execution.is_real:
         return []
     warnings = warn_of_ignored_settings(experiment)
-    if (
-        experiment.mode == "gossip"
-        and config["budget"] == "shared"
-        and config["launcher"]["on_worker_loss"] == "continue"
-    ):
+    if experiment.mode == "gossip" and spec.limits.is_shared and spec.execution.faults.continues_without_workers:
         warnings.append(
             "launcher.on_worker_loss=continue budget=shared: in gossip nobody takes the steps of a lost worker; set "
             "launcher.on_worker_loss=replace if these matter"
@@ -129,7 +126,7 @@ def _warn_on_ray(experiment: Experiment) -> list[str]:
     if cohorts and cohorts.apart and cohorts.clients % cohorts.size and cohorts.clients < EVEN_POOL * cohorts.size:
         pool = cohorts.clients // cohorts.size
         warnings.append(
-            f"clients.share={config['clients']['share']:g}: each real worker samples from {pool} or {pool + 1} clients "
+            f"clients.share={spec.recipe.clients.share:g}: each real worker samples from {pool} or {pool + 1} clients "
             f"of its own, so some train {1 / pool:.0%} more often; choose a share of 1/k, or launcher=sim"
         )
     return warnings
@@ -141,17 +138,17 @@ def _warn_of_graph(experiment: Experiment) -> list[str]:
     if peering is None or not isinstance(peers, Rounds):
         return []
     doubt = peers.doubts(peering.topology, range(experiment.workers))
-    name = experiment.config["optimizer"]["name"]
+    name = experiment.spec.recipe.optimizer.name
     return [f"topology={peering.topology.name} optimizer={name}: {doubt}"] if doubt else []
 
 
-def _warn_of_lost_classes(experiment: Experiment) -> list[str]:
+def _warn_of_lost_classes(spec: RunSpec, problem: Problem, budget: Budget) -> list[str]:
     """Return a warning if attackers are users who keep their own samples, and no honest user has some class."""
-    config, data = experiment.config, experiment.problem.dataset
-    if data is None or data.kind != "classes" or config["dataset"].get("partition") != "key":
+    data = problem.dataset
+    if data is None or data.kind != "classes" or spec.inputs.partition != "key":
         return []
-    attacking = attackers(config["attack"], experiment.budget.clients)
-    honest = [shard for client, shard in enumerate(experiment.problem.shards) if client not in attacking]
+    attacking = attackers(spec.recipe.attack, budget.clients)
+    honest = [shard for client, shard in enumerate(problem.shards) if client not in attacking]
     if not attacking or not honest:
         return []
     labels = data.train[1][:]
@@ -164,23 +161,23 @@ def _warn_of_lost_classes(experiment: Experiment) -> list[str]:
     ]
 
 
-def _converted(experiment: Experiment) -> list[str]:
+def _converted(inputs: Inputs, problem: Problem) -> list[str]:
     """Return a warning for each way in which a converted module differs from PyTorch in this run."""
-    config, size = experiment.config, experiment.config["micro_batch_size"] or experiment.budget.batch_size
-    if not (converted := experiment.problem.model.converted):
+    size = inputs.pass_size
+    if not (converted := problem.model.converted):
         return []
     single = converted.description.get("single") if size == 1 else None
-    return [f"model={config['model']['name']}: {each}" for each in (*converted.differences(size), single) if each]
+    return [f"model={inputs.model.name}: {each}" for each in (*converted.differences(size), single) if each]
 
 
-def _weights(experiment: Experiment) -> list[str]:
+def _weights(recipe: MethodRecipe, problem: Problem) -> list[str]:
     """Return a warning if very unequal shards count the same, or if weights by samples have no effect."""
-    config, sizes = experiment.config, np.array([len(shard) for shard in experiment.problem.shards])
+    sizes = np.array([len(shard) for shard in problem.shards])
     if not sizes.any() or np.abs(sizes / sizes.sum() - 1 / len(sizes)).sum() / 2 < MISPLACED:
         return []
-    if (fold := config["fold"]["name"]) != "mean":
-        return [f"clients.weighting=samples has no effect: fold={fold} counts every commit once"] * weighted(config)
-    if weighted(config) or unweighable(unwrapped(config)):
+    if recipe.is_robust and recipe.clients.are_weighted:
+        return [f"clients.weighting=samples has no effect: fold={recipe.fold.name} counts every commit once"]
+    if recipe.is_robust or recipe.clients.are_weighted or unweighable(unwrapped(recipe)):
         return []
     return [
         f"shards have {sizes.min():,} to {sizes.max():,} samples, and count the same in every round; "
@@ -188,13 +185,13 @@ def _weights(experiment: Experiment) -> list[str]:
     ]
 
 
-def _unowned(experiment: Experiment) -> list[str]:
+def _unowned(spec: RunSpec, problem: Problem, method: Method) -> list[str]:
     """Return a warning if clients are evaluated, and no held-out sample is one of theirs."""
-    data, config = experiment.problem.dataset, experiment.config
-    if data is None or not per_client.wanted(config, experiment.method.optimizer):
+    data = problem.dataset
+    if data is None or not per_client.wanted(spec, method.optimizer):
         return []
-    shards = list_own_shards(config, experiment.problem.shards)
-    owner = per_client.owners(data, shards, config["dataset"]["partition"])["validation"]
+    shards = list_own_shards(spec, problem.shards)
+    owner = per_client.owners(data, shards, spec.inputs.partition)["validation"]
     if not len(owner) or (owner >= 0).any():
         return []
     return ["no held-out sample has the key of a client, so clients have metrics on the training split alone"]
@@ -215,16 +212,16 @@ def _apart(experiment: Experiment) -> list[str]:
 
 def warn_of_undeclared(experiment: Experiment) -> list[str]:
     """Return a warning for each property of the server rule that the run relies on, and that was only probed."""
-    config = experiment.config
+    spec = experiment.spec
     needed = {
-        "mean_only": (experiment.all_reduces and not sends_codes(experiment)) or config["fold"]["name"] != "mean",
-        "elementwise": experiment.mode == "shards" and config["launcher"]["name"] == "ray",
+        "mean_only": (experiment.all_reduces and not sends_codes(experiment)) or spec.recipe.is_robust,
+        "elementwise": experiment.mode == "shards" and spec.execution.is_real,
     }
     return [
-        f"optimizer={config['optimizer']['name']}: the run is correct only if its server rule is {name}, which it does "
+        f"optimizer={spec.recipe.optimizer.name}: the run is correct only if its server rule is {name}, which it does "
         f"not declare and random commits cannot prove; if it is, say so with `ServerRule.declare({name}=True)`"
         for name in needed
-        if needed[name] and getattr(unwrapped(config).server, name) is None
+        if needed[name] and getattr(unwrapped(spec.recipe).server, name) is None
     ]
 
 
@@ -257,11 +254,11 @@ def _uncovered(experiment: Experiment) -> list[str]:
     ]
 
 
-def _noisy(experiment: Experiment) -> list[str]:
+def _noisy(spec: RunSpec, method: Method) -> list[str]:
     """Return a warning for each setting of the model that makes the loss differ between the passes of a method."""
-    if not experiment.method.portions:
+    if not method.portions:
         return []
-    model, name = experiment.config["model"], experiment.config["optimizer"]["name"]
+    model, name = spec.inputs.model, spec.recipe.optimizer.name
     return [
         f"model.{setting}={model[setting]} makes the loss another function in every pass over the portions, from "
         f"which optimizer={name} cannot learn its curvature; set model.{setting}=0"
@@ -270,13 +267,13 @@ def _noisy(experiment: Experiment) -> list[str]:
     ]
 
 
-def _unsent(experiment: Experiment) -> list[str]:
+def _unsent(recipe: MethodRecipe, problem: Problem, budget: Budget) -> list[str]:
     """Return a warning if random-k leaves most parameters out of all commits of a worker."""
-    settings = experiment.config["compression"]
-    if settings["name"] != "randomk" or not experiment.budget.limited:
+    settings = recipe.compression
+    if settings["name"] != "randomk" or not budget.limited:
         return []
-    key, commits = "count" if settings["count"] else "share", max(experiment.budget.windows)
-    share = min(1, settings["count"] / experiment.problem.parameters) if settings["count"] else settings["share"]
+    key, commits = "count" if settings["count"] else "share", max(budget.windows)
+    share = min(1, settings["count"] / problem.parameters) if settings["count"] else settings["share"]
     if (never := (1 - share) ** commits) <= 0.5:
         return []
     return [
@@ -285,13 +282,13 @@ def _unsent(experiment: Experiment) -> list[str]:
     ]
 
 
-def _warn_of_rate_zero(experiment: Experiment) -> list[str]:
+def _warn_of_rate_zero(recipe: MethodRecipe, method: Method, budget: Budget) -> list[str]:
     """Return a warning if a schedule ends at the learning rate 0 before the budget does."""
-    settings = experiment.config["schedule"]
+    settings = recipe.schedule
     if not (length := settings.get("length")) or not (schedule := schedules.build(settings)):
         return []
-    clock = (experiment.method.schedule and experiment.method.schedule.clock) or "updates"
-    if experiment.budget.reach[clock] <= length or schedule.factor(schedules.Clock(length, 1.0, length)) > 1e-6:
+    clock = (method.schedule and method.schedule.clock) or "updates"
+    if budget.reach[clock] <= length or schedule.factor(schedules.Clock(length, 1.0, length)) > 1e-6:
         return []
     remedy = "raise schedule.length" + ", or set schedule.final above 0" * ("final" in settings)
     return [
@@ -302,8 +299,8 @@ def _warn_of_rate_zero(experiment: Experiment) -> list[str]:
 
 def _unforeseen(experiment: Experiment) -> list[str]:
     """Return a warning if a schedule is as long as a number of updates that only the run will show."""
-    schedule, synchrony = experiment.config["schedule"], experiment.method.optimizer.synchrony
-    at_server = schedule["name"] != "constant" and experiment.method.schedule is None
+    schedule, synchrony = experiment.spec.recipe.schedule, experiment.method.optimizer.synchrony
+    at_server = experiment.spec.recipe.is_scheduled and experiment.method.schedule is None
     if not (at_server and experiment.budget.limited) or schedule["length"]:
         return []
     drops = synchrony.max_staleness is not None and synchrony.quorum < experiment.workers

@@ -17,11 +17,14 @@ def bounded(experiment: Experiment) -> EvaluationBounds | None:
 
     The samples depend on model, data and budget alone, so that all optimizers are measured on the same ones.
     """
-    settings, data, steps = experiment.config["evaluate"], experiment.problem.dataset, _steps(experiment)
-    if settings["share"] is None or data is None or steps is None or (forward := forward_flops(experiment)) < LARGE:
+    request = experiment.spec.limits.evaluation
+    share = request.compute_share
+    data = experiment.problem.dataset
+    steps = _steps(experiment)
+    if share is None or data is None or steps is None or (forward := forward_flops(experiment)) < LARGE:
         return None
-    allowed = settings["share"] / (1 - settings["share"]) * steps * step_flops(experiment) / forward
-    asked = EvaluationBounds(settings["points"], min(settings["samples"], data.size), length(data.validation))
+    allowed = share / (1 - share) * steps * step_flops(experiment) / forward
+    asked = EvaluationBounds(request.points, min(request.train_samples, data.size), length(data.validation))
     models = _models(experiment)
     if (asked.points + 1) * models * (asked.train + asked.validation) <= allowed:
         return None
@@ -36,20 +39,22 @@ def warnings(experiment: Experiment) -> list[str]:
     """Return what the bound leaves out."""
     if (plan := experiment.evaluation_bounds) is None or experiment.problem.dataset is None:
         return []
-    settings = experiment.config["evaluate"]
-    points = "" if settings["every"] or settings["start"] else f" at {plan.points + 1} points"
+    request = experiment.spec.limits.evaluation
+    points = "" if request.every or request.first_s else f" at {plan.points + 1} points"
     return [
-        f"evaluate.share={settings['share']}: {plan.validation:,} of {length(experiment.problem.dataset.validation):,} "
+        f"evaluate.share={request.compute_share}: {plan.validation:,} of "
+        f"{length(experiment.problem.dataset.validation):,} "
         f"validation samples and {plan.train:,} training samples are evaluated{points}; evaluate.share=null takes all"
     ]
 
 
 def _steps(experiment: Experiment) -> float | None:
     """Return the local steps of all workers, by the first limit; a step's time is known only in simulation."""
-    config, limits = experiment.config, [float(experiment.budget.steps.sum())] if experiment.budget.limited else []
-    if updates := config["stop"]["updates"]:
+    spec = experiment.spec
+    limits = [float(experiment.budget.steps.sum())] if experiment.budget.limited else []
+    if updates := spec.limits.stop.updates:
         limits.append(updates * experiment.budget.quorum * experiment.budget.window)
-    if (seconds := config["stop"]["seconds"]) and config["launcher"]["name"] == "sim":
+    if (seconds := spec.limits.stop.seconds) and spec.execution.is_simulated:
         limits.append(experiment.workers * seconds / step_seconds(experiment))
     return min(limits, default=None)
 
@@ -58,6 +63,6 @@ def _models(experiment: Experiment) -> int:
     """Return how many sets of parameters one evaluation measures."""
     rules = experiment.method.optimizer
     several = (rules.result and rules.result.members) or (rules.carried and rules.carried.each)
-    replicas = bool(rules.peers) and experiment.config["evaluate"]["replicas"]
-    beside: int = experiment.workers * replicas + per_client.wanted(experiment.config, rules)
-    return (experiment.workers if several else 1) * (2 if experiment.config["evaluate"].get("average") else 1) + beside
+    replicas = bool(rules.peers) and experiment.spec.limits.evaluation.of_replicas
+    beside: int = experiment.workers * replicas + per_client.wanted(experiment.spec, rules)
+    return (experiment.workers if several else 1) * (2 if experiment.spec.recipe.average else 1) + beside

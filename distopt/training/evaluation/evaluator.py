@@ -59,7 +59,7 @@ class Evaluator:
         result = experiment.method.optimizer.result
         self._ensemble = result is not None and result.members
         self._carried = experiment.method.optimizer.carried
-        self._averages = experiment.config["evaluate"].get("average") is not None
+        self._averages = experiment.spec.recipe.average is not None
         self._each = bool(self._carried and self._carried.each) and not self._ensemble
         refreshes = bool(model_state) and statistics.are_recomputed(experiment.config, task)
         what = "member statistics" if self._ensemble else "statistics"
@@ -80,14 +80,14 @@ class Evaluator:
         if data := experiment.problem.dataset:
             plan = experiment.evaluation_bounds
             evaluated = partial(select_evaluated, experiment)
-            if per_client.wanted(experiment.config, experiment.method.optimizer):
-                shards = list_own_shards(experiment.config, experiment.problem.shards)
-                owners = per_client.owners(data, shards, experiment.config["dataset"]["partition"])
+            if per_client.wanted(experiment.spec, experiment.method.optimizer):
+                shards = list_own_shards(experiment.spec, experiment.problem.shards)
+                owners = per_client.owners(data, shards, experiment.spec.inputs.partition)
                 (train,), (validation,) = evaluated((owners["train"],), (owners["validation"],))
                 program = shared(experiment, "sums of clients", lambda: task.jit(per_client.add_up), on=task)
                 owners = {"train": train, "validation": validation}
                 self._clients = per_client.PerClient(task, program, experiment.budget.clients, owners)
-            sizes = plan and (plan.train, plan.validation), experiment.config["evaluate"]["samples"]
+            sizes = plan and (plan.train, plan.validation), experiment.spec.limits.evaluation.train_samples
             chunk_size = choose_chunk_size(experiment)
             key = "splits", sizes, chunk_size, experiment.sizes.resident, experiment.budget.batch_size
             self._splits = derived(data, key, lambda: splits(*evaluated(data.train, data.validation), experiment))
@@ -99,7 +99,7 @@ class Evaluator:
                 self._whole = shared(experiment, f"all {name}", lambda: jax.jit(partial(in_one_call, *parts)), on=task)
             self._batches = jax.device_put(statistics.batches(data, experiment.budget.batch_size)) if refreshes else ()
         self._gossip = bool(experiment.method.optimizer.peers)
-        each = self._gossip and experiment.config["evaluate"]["replicas"]
+        each = self._gossip and experiment.spec.limits.evaluation.of_replicas
         self._replicas = Replicas(experiment, model_state, self._batches) if each else None
 
     def __call__(self, found: Params, *, update: int, time_s: float, samples: int) -> list[dict[str, Any]]:

@@ -40,7 +40,7 @@ def select_evaluated(experiment: Experiment, train: Batch, validation: Batch) ->
 def count_evaluated_train(experiment: Experiment) -> int:
     """Return how many training samples are evaluated at most."""
     plan = experiment.evaluation_bounds
-    return plan.train if plan else int(experiment.config["evaluate"]["samples"])
+    return plan.train if plan else experiment.spec.limits.evaluation.train_samples
 
 
 def choose_rows(total: int, size: int) -> np.ndarray:
@@ -59,7 +59,7 @@ def choose_chunk_size(experiment: Experiment) -> int:
     task = experiment.problem.model
     if jax.default_backend() == "cpu" and not describe_placed():
         return task.at_once
-    trained_together = experiment.config["micro_batch_size"] or experiment.budget.batch_size
+    trained_together = experiment.spec.inputs.pass_size
     result = experiment.method.optimizer.result
     members = experiment.workers if result and result.members else 1  # whose outputs are all held at once
     return int(max(task.at_once, trained_together // (experiment.sizes.devices * members)))

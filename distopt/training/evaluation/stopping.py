@@ -1,11 +1,11 @@
 """The stop policy of both training loops: what the group `stop` or a shared budget ends a run for."""
 
-from collections.abc import Mapping, Sequence
-from typing import Any
+from collections.abc import Sequence
 
 from distopt.records import Row
 from distopt.runs.stops import DONE, Stop
 from distopt.training.plan.evaluations import Goal
+from distopt.training.spec.limits import StopCriteria
 
 OVERRUN = 0.05  # share of `stop.seconds` by which the exchanges of the last update may exceed it
 
@@ -16,21 +16,19 @@ class StopPolicy:
     The loop in one process asks about both. On Ray, the server asks about updates and the driver about evaluations.
 
     Args:
-        settings: the group `stop`.
+        criteria: of the group `stop`.
         goals: its targets, for whoever asks about evaluations.
         shared_steps: see `Budget.shared_steps`.
     """
 
-    def __init__(
-        self, settings: Mapping[str, Any], goals: Sequence[Goal] = (), shared_steps: int | None = None
-    ) -> None:
+    def __init__(self, criteria: StopCriteria, goals: Sequence[Goal] = (), shared_steps: int | None = None) -> None:
         self._shared_steps = shared_steps
-        self.max_updates: int | None = settings.get("updates")
-        self.max_seconds: float | None = settings.get("seconds")
+        self.max_updates = criteria.updates
+        self.max_seconds = criteria.seconds
         self.goals = goals
         self.held_since: float | None = None  # from when every evaluation has met a target; checkpoints keep it
-        self._hold: float = settings.get("hold") or 1
-        self._deadline: float | None = settings.get("deadline")
+        self._hold: float = criteria.hold or 1
+        self._deadline = criteria.deadline
 
     def check_update(self, update: int, time_s: float, used_steps: int = 0) -> Stop | None:
         """Return the stop if an update reaches `stop.updates` or `stop.seconds`, or uses up a shared budget."""

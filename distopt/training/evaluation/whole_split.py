@@ -47,7 +47,7 @@ class SecondPass(NamedTuple):
 def list_user_metrics(experiment: Experiment) -> list[str]:
     """Return the metrics that are meant for a whole split. Those of a contrastive loss are meant for a batch."""
     task = experiment.problem.model
-    if task.reduction and task.reduction.separable and corrections.OWN_LOSSES.is_in(experiment.config["release"]):
+    if task.reduction and task.reduction.separable and corrections.OWN_LOSSES.is_in(experiment.spec.release):
         return [metric.name for metric in task.metrics if metric.name != LOSS.name]
     return []
 

@@ -6,7 +6,7 @@
 import io
 import sys
 from bdb import BdbQuit
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager, redirect_stdout
 from functools import partial
 from typing import Any
@@ -17,38 +17,37 @@ import numpy as np
 
 from distopt import plugins
 from distopt.errors import DistoptError
-
-Config = Mapping[str, Any]
+from distopt.training.spec.recipe import MethodRecipe
 
 
 class NotFinite(DistoptError):
     """An operation of a window or an update has returned NaN, or with `JAX_DEBUG_INFS` infinity."""
 
 
-def is_eager(config: Config) -> bool:
+def is_eager(recipe: MethodRecipe) -> bool:
     """Return whether windows and updates run operation by operation, without compilation."""
-    return bool(config.get("debug") or jax.config.jax_disable_jit)  # type: ignore[attr-defined]
+    return bool(recipe.is_debugged or jax.config.jax_disable_jit)  # type: ignore[attr-defined]
 
 
-def is_on(config: Config) -> bool:
+def is_on(recipe: MethodRecipe) -> bool:
     """Return whether a run is being debugged in any way."""
-    return is_eager(config) or jax.debug_nans.value or jax.debug_infs.value
+    return is_eager(recipe) or jax.debug_nans.value or jax.debug_infs.value
 
 
 class DebuggedProgram(partial):
     """A jitted function with its first arguments, whose first NaN raises `NotFinite` with the user's line."""
 
-    config: Config
+    recipe: MethodRecipe
 
     def __call__(self, /, *arguments: Any, **named: Any) -> Any:
-        """Call the function as `config` and JAX's switches ask."""
-        eager = is_eager(self.config)
+        """Call the function as `recipe` and JAX's switches ask."""
+        eager = is_eager(self.recipe)
         call = partial(super().__call__, *jax.tree.map(jnp.asarray, arguments), **named)  # as jit would convert them
         try:
             with jax.disable_jit(eager):
                 results = call()
-                if self.config.get("debug") and _has_nan(results):  # only then: `jnp.where` may discard a NaN
-                    with muted(self.config), jax.debug_nans(True):
+                if self.recipe.is_debugged and _has_nan(results):  # only then: `jnp.where` may discard a NaN
+                    with muted(self.recipe), jax.debug_nans(True):
                         call()
             return results
         except FloatingPointError as error:
@@ -65,19 +64,19 @@ def _has_nan(tree: Any) -> bool:
     return any(np.isnan(np.asarray(leaf)).any() for leaf in floats)
 
 
-def bind(config: Config, program: Callable[..., Any], *arguments: Any) -> Callable[..., Any]:
+def bind(recipe: MethodRecipe, program: Callable[..., Any], *arguments: Any) -> Callable[..., Any]:
     """Return a jitted function with its first arguments, which is debugged if the run is."""
-    if not is_on(config):
+    if not is_on(recipe):
         return partial(program, *arguments)
     debugged = DebuggedProgram(program, *arguments)
-    debugged.config = config
+    debugged.recipe = recipe
     return debugged
 
 
 @contextmanager
-def muted(config: Config) -> Iterator[None]:
+def muted(recipe: MethodRecipe) -> Iterator[None]:
     """Ignore prints, breakpoints and NaNs of a debugged run within a block that calls the rules on trial."""
-    if not is_on(config):
+    if not is_on(recipe):
         yield
         return
     hook = sys.breakpointhook
@@ -89,10 +88,10 @@ def muted(config: Config) -> Iterator[None]:
         sys.breakpointhook = hook
 
 
-def find_shapes(config: Config, function: Callable[..., Any], *arguments: Any) -> Any:
+def find_shapes(recipe: MethodRecipe, function: Callable[..., Any], *arguments: Any) -> Any:
     """Return `jax.eval_shape` of a function that calls rules. Eager ones get zeros, since they may branch on values."""
-    with muted(config):
-        if not is_eager(config):
+    with muted(recipe):
+        if not is_eager(recipe):
             return jax.eval_shape(function, *arguments)
         with jax.disable_jit():
             results = function(*jax.tree.map(lambda leaf: jnp.zeros(leaf.shape, leaf.dtype), arguments))

@@ -19,10 +19,10 @@ import optax
 from distopt import settings
 from distopt.optimizers.schedules import Clock
 from distopt.rules.layout import Parameter
-from distopt.settings import MOST
 from distopt.training.pipeline import debugging
+from distopt.training.pipeline.assembly import Source
 from distopt.training.pipeline.factories import anew
-from distopt.training.pipeline.stages import Source
+from distopt.training.pipeline.stages import build_rules
 from distopt.training.pipeline.trial import exchange, trial_gradient
 
 LAYERS, WIDTH = 3, 4  # of the parameters with which rules are traced
@@ -39,7 +39,7 @@ def of(source: Source | None, names: tuple[str, ...] | None = None) -> Numbers:
     """Return the numbers of a configuration, or those with these names; none where nothing is known of the rules."""
     if source is None:
         return Numbers((), _vector(()))
-    given = settings.numbers(source.config)
+    given = settings.numbers(source.recipe.arguments)
     names = taken(source) if names is None else names
     return Numbers(names, _vector(tuple(given[name] for name in names)))
 
@@ -49,9 +49,9 @@ _found: dict[Hashable, tuple[str, ...]] = {}
 
 def taken(source: Source) -> tuple[str, ...]:
     """Return the names of the settings that programs take as arguments."""
-    if debugging.is_on(source.config):
+    if debugging.is_on(source.recipe):
         return ()
-    names = tuple(settings.numbers(source.config))
+    names = tuple(settings.numbers(source.recipe.arguments))
     key = source.key(names)
     if key not in _found:
         _found[key] = _fit(source, names)
@@ -70,7 +70,7 @@ def _computes(source: Source, names: Sequence[str]) -> bool:
     """Return whether rules and local method can be traced with arguments in the place of these settings."""
 
     def trial(values: jax.Array) -> Any:
-        method, rules, schedule = source.with_numbers(names, values).build_rules(anew)
+        method, rules, schedule = build_rules(source.with_numbers(names, values), anew)
         params: Any
         params = {f"Dense_{i}": {"kernel": jnp.ones((WIDTH, WIDTH)), "bias": jnp.ones(WIDTH)} for i in range(LAYERS)}
         if parameters := source.layout.parameters:
@@ -81,7 +81,7 @@ def _computes(source: Source, names: Sequence[str]) -> bool:
         _, gradient = trial_gradient(rules, params, method.init(params))
         gradient = correct(gradient, params, params, rules.worker.init(params)) if correct else gradient
         moved = method.update(gradient, method.init(params), params, **factor)
-        return exchange(rules, params, min(source.config["workers"], rules.workers or MOST)), moved
+        return exchange(rules, params, source.recipe.clients.count_workers(rules)), moved
 
     try:
         jax.eval_shape(trial, jax.ShapeDtypeStruct((len(names),), jnp.float32, weak_type=True))

@@ -1,8 +1,7 @@
 """Windows whose lengths follow the learning rate: `Planned.by_rate`, given the schedule of a run."""
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable
 from functools import cache
-from typing import Any
 
 import jax
 import jax.numpy as jnp
@@ -14,28 +13,15 @@ from distopt.rules import DistributedOptimizer, Judged, Planned, WhenFree
 from distopt.rules.windows import plan_of
 from distopt.settings import whole
 from distopt.system.files.untrusted import reason
-from distopt.training.pipeline.factories import Build, once
+from distopt.training.pipeline.assembly import Assembly
 
 BLOCK = 1024  # steps whose learning rates are computed together
 
 Rates = Callable[[int], float]
 
 
-def with_rates(
-    config: Mapping[str, Any],
-    optimizer: DistributedOptimizer,
-    schedule: Schedule | None,
-    reach: Mapping[str, float],
-    build: Build = once,
-) -> DistributedOptimizer:
+def size_windows_by_rate(optimizer: DistributedOptimizer, assembly: Assembly) -> DistributedOptimizer:
     """Return the optimizer whose plan knows the learning rates, if it asks for them; else the optimizer itself.
-
-    Args:
-        config: of the experiment.
-        optimizer: the rules.
-        schedule: that workers follow.
-        reach: how far each clock gets in the budgets.
-        build: how parts are made.
 
     Raises:
         ConfigError: the learning rate of a step is not known before training.
@@ -43,20 +29,22 @@ def with_rates(
     plan = plan_of(optimizer.worker.steps.until)
     if plan is None or plan.of_rate is None:
         return optimizer
-    named = f"optimizer={plugins.short(config['optimizer']['name'])}"
-    if "learning_rate" not in config["local"]:
+    recipe = assembly.recipe
+    schedule = assembly.worker_schedule
+    named = recipe.optimizer.label
+    if "learning_rate" not in recipe.local:
         raise ConfigError(
-            f"local={plugins.short(config['local']['name'])}: {named} plans its windows by local.learning_rate, which "
+            f"{recipe.local.label}: {named} plans its windows by local.learning_rate, which "
             "this inner optimizer lacks; choose another one"
         )
     clock = schedule.clock if schedule else "updates"
-    if config["schedule"]["name"] != "constant" and clock != "steps":
+    if recipe.is_scheduled and clock != "steps":
         raise ConfigError(
             f"schedule.clock={clock}: {named} plans its windows by the learning rate of each local step; set "
             "schedule.clock=steps"
         )
-    length = schedule and (schedule.length or reach["steps"])
-    return build(_tell_rates, optimizer, named, config["local"]["learning_rate"], schedule, length)
+    length = schedule and (schedule.length or assembly.source.horizon.reach["steps"])
+    return assembly.build(_tell_rates, optimizer, named, recipe.local["learning_rate"], schedule, length)
 
 
 def _tell_rates(

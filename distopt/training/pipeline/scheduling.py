@@ -4,92 +4,80 @@ import math
 from collections.abc import Mapping
 from typing import Any
 
-import optax
-
-from distopt import optimizers
 from distopt.errors import ConfigError
 from distopt.optimizers import local, schedules
 from distopt.optimizers.parts import scheduled
 from distopt.optimizers.schedules import Schedule
 from distopt.rules import DistributedOptimizer
-from distopt.rules.layout import NO_LAYOUT, Layout
-from distopt.rules.pacing import Pacing
 from distopt.rules.windows import depends_on_speed
-from distopt.training.pipeline.factories import Build, once, rules_of
+from distopt.training.pipeline.assembly import Assembly, Horizon
+from distopt.training.spec.recipe import MethodRecipe
 
-Followed = tuple[optax.GradientTransformation, DistributedOptimizer, Schedule | None]
+
+def add_schedule(assembly: Assembly, core: DistributedOptimizer) -> Assembly:
+    """Choose the schedule's clock by the unwrapped optimizer; if workers follow it, their inner optimizer takes it.
+
+    Raises:
+        ConfigError: a schedule that does not suit the optimizer or the inner optimizer.
+    """
+    recipe = assembly.recipe
+    schedule = assembly.build(schedules.build, recipe.schedule)
+    if local.paired(assembly.inner):
+        raise ConfigError(
+            f"schedule={recipe.schedule.name} local={recipe.local.name}: it is schedule-free; "
+            "set schedule=constant, and local.warmup for a warm-up"
+        )
+    steps_at_server = core.worker.steps.takes == "gradients" or core.worker.sends == "gradient"
+    clock = schedule.clock or ("updates" if steps_at_server else "steps")
+    assembly = assembly._replace(schedule=schedule._replace(clock=clock), steps_at_server=steps_at_server)
+    if clock == "updates":
+        return assembly
+    if steps_at_server:
+        raise ConfigError(
+            f"schedule.clock={clock}: optimizer={recipe.optimizer.name} takes its steps at the server; set "
+            "schedule.clock=updates"
+        )
+    inner = assembly.build(local.build, recipe.local, True, assembly.source.layout, recipe.release)
+    return assembly._replace(inner=inner)
 
 
-def apply_schedule(
-    config: Mapping[str, Any],
-    method: optax.GradientTransformation,
-    optimizer: DistributedOptimizer,
-    reach: Mapping[str, float],
-    build: Build = once,
-    layout: Layout = NO_LAYOUT,
-    steps_per_update: int | None = None,
-    commit_pacing: Pacing | None = None,
-) -> Followed:
-    """Return what workers run, the rules, and the schedule where workers follow one.
-
-    Args:
-        config: of the experiment.
-        method: the local method, without a schedule.
-        optimizer: the rules, without a schedule.
-        reach: how far each clock gets in the budgets.
-        build: how parts are made.
-        layout: of the model's parameters.
-        steps_per_update: see `Budget.steps_per_update`.
-        commit_pacing: see `Budget.commit_pacing`.
+def follow_schedule(optimizer: DistributedOptimizer, assembly: Assembly) -> DistributedOptimizer:
+    """Let the server scale its updates by the schedule, or count the samples for the workers' schedule.
 
     Raises:
         ConfigError: a schedule that does not suit the optimizer, or is longer than the budget.
     """
-    schedule = build(schedules.build, config["schedule"])
+    schedule = assembly.schedule
     if schedule is None:
-        return optimizer.local or method, optimizer, None
-    if local.paired(method):
-        raise ConfigError(
-            f"schedule={config['schedule']['name']} local={config['local']['name']}: it is schedule-free; "
-            "set schedule=constant, and local.warmup for a warm-up"
-        )
-    named = f"optimizer={config['optimizer']['name']}"
-    plain = optimizers.build(config["optimizer"], method, config["workers"]).worker  # without a compression
-    at_server = plain.steps.takes == "gradients" or plain.sends == "gradient"
-    clock = schedule.clock or ("updates" if at_server else "steps")
-    if at_server and clock != "updates":
-        raise ConfigError(f"schedule.clock={clock}: {named} takes its steps at the server; set schedule.clock=updates")
-    if (
-        clock == "updates"
-        and not schedule.length
-        and reach["steps"] < math.inf
-        and steps_per_update is None
-        and depends_on_speed(optimizer.worker.steps.until, config["optimizer"]["window"])
-    ):
+        return optimizer
+    clock = str(schedule.clock)
+    horizon = assembly.source.horizon
+    named = f"optimizer={assembly.recipe.optimizer.name}"
+    if clock == "updates" and not schedule.length and _updates_depend_on_speed(optimizer, horizon):
         raise ConfigError(
             f"schedule.clock=updates: {named} gives slower workers shorter windows, so that the number of updates is "
             "not known beforehand; set schedule.clock=steps, or schedule.length"
         )
-    length = _length(schedule, clock, reach[clock])
+    length = _length(schedule, clock, horizon.reach[clock])
     try:
         if clock == "updates":
-            rate = _server_rate(config) if at_server else 1.0
-            moved = build(scheduled.moved, optimizer, schedule, length, rate, steps_per_update, commit_pacing)
-            return optimizer.local or method, moved, None
-        method = build(local.build, config["local"], True, layout, config["release"])
-        rules = build(optimizers.from_config, rules_of(config), method, layout)
-        rules = build(scheduled.counted, rules) if clock == "samples" else rules
+            rate = _server_rate(assembly.recipe) if assembly.steps_at_server else 1.0
+            pace = horizon.steps_per_update, horizon.commit_pacing
+            return assembly.build(scheduled.moved, optimizer, schedule, length, rate, *pace)
+        return assembly.build(scheduled.counted, optimizer) if clock == "samples" else optimizer
     except ValueError as error:
         raise ConfigError(f"schedule.clock={clock} {named}: {error}") from None
-    if rules.local and config["local"]["name"] == local.OWN:
-        return build(local.with_factor, rules.local), rules, schedule._replace(clock=clock)
-    return rules.local or method, rules, schedule._replace(clock=clock)
 
 
-def _server_rate(config: Mapping[str, Any]) -> Any:
+def _updates_depend_on_speed(optimizer: DistributedOptimizer, horizon: Horizon) -> bool:
+    has_own_limits = horizon.reach["steps"] < math.inf and horizon.steps_per_update is None
+    return has_own_limits and depends_on_speed(optimizer.worker.steps.until, horizon.window)
+
+
+def _server_rate(recipe: MethodRecipe) -> Any:
     """Return the learning rate of the steps at the server; 1 if it is unknown, so that the factor is recorded."""
-    server = config["optimizer"].get("server")
-    return (server if isinstance(server, Mapping) else config["local"]).get("learning_rate", 1.0)
+    server = recipe.optimizer.get("server")
+    return (server if isinstance(server, Mapping) else recipe.local).get("learning_rate", 1.0)
 
 
 def _length(schedule: Schedule, clock: str, budget: float) -> float:

@@ -23,12 +23,12 @@ from distopt.compat import corrections
 from distopt.datasets import Dataset
 from distopt.errors import ConfigError
 from distopt.optimizers.parts.carried import carrying
-from distopt.optimizers.parts.federated import weighted
 from distopt.rules import DistributedOptimizer, Evaluated, Params, Statistic
 from distopt.schema.run import RELEASE
 from distopt.system.files.untrusted import reason
 from distopt.tasks import ModelState, Task
-from distopt.training.pipeline.factories import Build, once
+from distopt.training.pipeline.assembly import Assembly
+from distopt.training.spec.resolve import RunSpec
 from distopt.trees import is_key, named, paths
 
 SAMPLES = 1024  # training samples whose statistics are taken
@@ -146,7 +146,7 @@ def list_carried(config: Mapping[str, Any], task: Task, batch: Any) -> list[str]
 
 
 def read_initial_values(
-    config: Mapping[str, Any],
+    spec: RunSpec,
     optimizer: DistributedOptimizer,
     task: Task,
     names: list[str],
@@ -155,7 +155,7 @@ def read_initial_values(
     """Return the state that commits carry, before training.
 
     Args:
-        config: of the experiment.
+        spec: of the run.
         optimizer: its rules.
         task: what is trained.
         names: of that state; see `list_carried`.
@@ -164,33 +164,30 @@ def read_initial_values(
     Raises:
         ConfigError: the model has none, or the optimizer evaluates an ensemble and the mean is asked for.
     """
-    if (which := read_mode(config)) == "recompute" and not names:
+    if (which := read_mode(spec.config)) == "recompute" and not names:
         return ()
     asked = f"model.statistics={which}"
     if not names:
-        norm = "model.norm=batch or " if "norm" in config["model"] else ""
-        told = f"model={config['model']['name']} has no running statistics"
+        norm = "model.norm=batch or " if "norm" in spec.inputs.model else ""
+        told = f"model={spec.inputs.model.name} has no running statistics"
         raise ConfigError(f"{asked}: {told}; set {norm}model.statistics=recompute")
     if which == "average" and optimizer.result and optimizer.result.members:
-        name = config["optimizer"]["name"]
+        name = spec.recipe.optimizer.name
         told = f"optimizer={name} evaluates an ensemble, whose members have their own; set model.statistics=local"
         raise ConfigError(f"{asked}: {told}")
-    init_key, _ = jax.random.split(jax.random.key(config["seed"]))  # as workers do
+    init_key, _ = jax.random.split(jax.random.key(spec.seed))  # as workers do
     found = jax.device_get(jax.jit(lambda key: pick(task.init(key)[1], names))(init_key))
     found = {name: (saved or {}).get(f"{STATE}{name}", array) for name, array in found.items()}
     return tuple(Statistic(name, str(a.dtype), a.shape, a.tobytes()) for name, a in found.items())
 
 
-def with_statistics(
-    config: Mapping[str, Any],
-    optimizer: DistributedOptimizer,
-    initial: tuple[Statistic, ...],
-    build: Build = once,
-) -> DistributedOptimizer:
-    """Return the optimizer whose commits carry statistics with these initial values; without any, the optimizer."""
-    by_samples = weighted(config) and config["fold"]["name"] == "mean" and not config["clients"]["legacy"]
-    each = read_mode(config) == "local" or bool(optimizer.result and optimizer.result.members)
-    return build(carrying, optimizer, initial, each, by_samples) if initial else optimizer
+def carry_statistics(optimizer: DistributedOptimizer, assembly: Assembly) -> DistributedOptimizer:
+    """Let commits carry the source's statistics, if it has any."""
+    initial = assembly.source.statistics
+    if not initial:
+        return optimizer
+    each = assembly.recipe.has_local_statistics or bool(optimizer.result and optimizer.result.members)
+    return assembly.build(carrying, optimizer, initial, each, assembly.recipe.weighs_statistics)
 
 
 def pick(state: ModelState, names: Iterable[str]) -> dict[str, jax.Array]:

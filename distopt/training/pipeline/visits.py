@@ -12,7 +12,7 @@ Such an elastic client adopts the reply to its own commit. Every other one start
 state depends on its window, such as a dual variable, is updated as it leaves, and the rest as it comes.
 """
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from functools import partial
 from itertools import compress
 from typing import Any, NamedTuple
@@ -21,8 +21,6 @@ import jax
 import jax.numpy as jnp
 import optax
 
-from distopt.compat.corrections import DERIVED_RULES, PRESENT_CENTER
-from distopt.optimizers.parts.federated import sampled, weighted
 from distopt.rules import (
     NOBODY,
     Client,
@@ -39,7 +37,7 @@ from distopt.rules import (
     Window,
 )
 from distopt.training.pipeline.adoption import choose_leaves, trace_adoption
-from distopt.training.pipeline.factories import Build, once
+from distopt.training.pipeline.assembly import Assembly
 from distopt.training.pipeline.trial import adopt_reply, drop_scalars, strip_for_adopt
 from distopt.trees import InPlace, norms, repeated
 
@@ -88,20 +86,21 @@ class Needs(NamedTuple):
         return jax.tree.unflatten(structure, chosen)
 
 
-def with_clients(
-    config: Mapping[str, Any],
-    optimizer: DistributedOptimizer,
-    method: optax.GradientTransformation,
-    build: Build = once,
-) -> DistributedOptimizer:
-    """Return the optimizer for sampled or weighted clients, whose workers run `method`; else the optimizer itself."""
-    if not (sampled(config) or weighted(config)):
+def serve_clients(optimizer: DistributedOptimizer, assembly: Assembly) -> DistributedOptimizer:
+    """Let workers train for sampled or weighted clients."""
+    recipe = assembly.recipe
+    clients = recipe.clients
+    if not (clients.are_sampled or clients.are_weighted):
         return optimizer
-    lasts = config["local"]["on_pull"] == "keep" and optimizer.worker.steps.takes != "gradients"
-    if optimizer.per_client is None and DERIVED_RULES.is_missing_from(config):
-        optimizer = optimizer._replace(per_client=optimizer.inherited_per_client)
-    local = method if lasts and sampled(config) else None
-    return build(visited, optimizer, config["workers"], sampled(config), local, PRESENT_CENTER.is_in(config["release"]))
+    if optimizer.per_client is None and recipe.inherits_per_client:
+        optimizer = assembly.build(_inherit_per_client, optimizer)
+    keeps_inner = clients.are_sampled and not recipe.resets_on_pull and optimizer.worker.steps.takes != "gradients"
+    inner = assembly.select_inner(optimizer) if keeps_inner else None
+    return assembly.build(visited, optimizer, clients.total, clients.are_sampled, inner, recipe.adopts_window_once)
+
+
+def _inherit_per_client(optimizer: DistributedOptimizer) -> DistributedOptimizer:
+    return optimizer._replace(per_client=optimizer.inherited_per_client)
 
 
 def visited(

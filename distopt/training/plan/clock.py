@@ -1,24 +1,22 @@
 """A worker's position in its learning-rate schedule."""
 
-from collections.abc import Mapping
 from functools import cached_property
-from typing import Any
 
 import numpy as np
 
-from distopt.compat.corrections import CLIENT_CLOCK
 from distopt.optimizers.schedules import Clock, Schedule
 from distopt.training.plan.budget import UNLIMITED, Budget
 from distopt.training.plan.progress import NO_PROGRESS, Progress
+from distopt.training.spec.limits import Limits
 
 
 class ScheduleClock:
     """Turns a worker's place in its budget, or the progress of all workers, into a position in a schedule."""
 
-    def __init__(self, schedule: Schedule, budget: Budget, config: Mapping[str, Any]) -> None:
+    def __init__(self, schedule: Schedule, budget: Budget, limits: Limits) -> None:
         self._schedule = schedule
         self._budget = budget
-        self._config = config
+        self._follows_rounds = limits.schedules_by_round
 
     def read(self, worker: int, step: int, number: int = 0, progress: Progress = NO_PROGRESS) -> Clock:
         """Return the clock at the beginning of a window.
@@ -84,10 +82,3 @@ class ScheduleClock:
     @cached_property
     def _reach(self) -> dict[str, float]:
         return self._budget.reach
-
-    @property
-    def _follows_rounds(self) -> bool:
-        """Whether the clock of local epochs follows the rounds. A sampled client has no steps of its own."""
-        if self._config["schedule"]["clock"] is None:
-            return not self._config["clients"]["legacy"]
-        return self._budget.clients > self._budget.workers and CLIENT_CLOCK.is_in(self._config["release"])

@@ -5,7 +5,6 @@ from typing import Any
 
 import numpy as np
 
-from distopt.compat.corrections import HONEST_SHARDS
 from distopt.datasets import Dataset
 from distopt.datasets.partition import draw_shards, partition, users
 from distopt.datasets.sampler import steps_for
@@ -13,8 +12,9 @@ from distopt.errors import ConfigError
 from distopt.optimizers.robust import attackers
 from distopt.rules import DistributedOptimizer
 from distopt.schema.choices import packaged
-from distopt.settings import flat
 from distopt.training.plan.budget import UNLIMITED
+from distopt.training.spec.limits import Length
+from distopt.training.spec.resolve import RunSpec
 
 
 def by_key(config: Mapping[str, Any], data: Dataset | None) -> tuple[Mapping[str, Any], Dataset | None]:
@@ -35,7 +35,7 @@ def by_key(config: Mapping[str, Any], data: Dataset | None) -> tuple[Mapping[str
 
 
 def divide(
-    config: Mapping[str, Any], data: Dataset | None, workers: int, samples: int | None = None
+    spec: RunSpec, data: Dataset | None, workers: int, samples: int | None = None
 ) -> tuple[list[np.ndarray], np.ndarray]:
     """Deal the training samples to the workers and turn the budget into local steps.
 
@@ -50,9 +50,10 @@ def divide(
     Raises:
         ConfigError: fewer samples than shards, or a budget that such data do not have.
     """
-    settings, total = config["dataset"], samples or (data.size if data else 0)
-    shared = settings.get("partition") == "shared"  # every worker holds all samples, and takes its part of the budget
-    borrowers = list_borrowers(config, workers)
+    inputs = spec.inputs
+    total = samples or (data.size if data else 0)
+    shared = inputs.partition == "shared"  # every worker holds all samples, and takes its part of the budget
+    borrowers = list_borrowers(spec, workers)
     honest = workers - len(borrowers)
     if data is None or samples:
         small, rest = (total, 0) if shared else divmod(total, honest)
@@ -60,61 +61,61 @@ def divide(
         shards = [longer] * rest + [longer[:small]] * (honest - rest)
         borrowed = [longer[:small]] * len(borrowers)
     else:
-        shards = partition(total, data.keys, honest, settings["partition"], settings.get("alpha", 1.0), config["seed"])
-        borrowed = draw_shards(total, total // honest, len(borrowers), config["seed"])
+        shards = partition(total, data.keys, honest, inputs.partition, inputs.dataset.get("alpha", 1.0), spec.seed)
+        borrowed = draw_shards(total, total // honest, len(borrowers), spec.seed)
     for worker, shard in zip(borrowers, borrowed, strict=True):
         shards.insert(worker, shard)
     sizes = [-(-total // workers)] * workers if shared else [-(-len(shard) * honest // workers) for shard in shards]
-    return shards, steps_of(config, data.shape[0] if data and data.kind == "tokens" else None, sizes)
+    tokens = data.shape[0] if data and data.kind == "tokens" else None
+    return shards, steps_of(spec.limits.length, inputs.batch_size, tokens, sizes)
 
 
-def list_borrowers(config: Mapping[str, Any], workers: int) -> tuple[int, ...]:
+def list_borrowers(spec: RunSpec, workers: int) -> tuple[int, ...]:
     """Return the attackers that get no part of the partition, and borrow samples of the honest workers; ordered.
 
     There are none where each worker is a user with samples of its own, or where nobody is honest.
     """
-    if not (HONEST_SHARDS.is_in(config["release"]) and HONEST_SHARDS.concerns(flat(config))):
+    if not spec.inputs.attackers_borrow_samples:
         return ()
-    attacking = attackers(config["attack"], workers)
+    attacking = attackers(spec.recipe.attack, workers)
     return attacking if len(attacking) < workers else ()
 
 
-def list_own_shards(config: Mapping[str, Any], shards: list[np.ndarray]) -> list[np.ndarray]:
+def list_own_shards(spec: RunSpec, shards: list[np.ndarray]) -> list[np.ndarray]:
     """Return the shards without borrowed samples, so that no sample is in two of them."""
-    borrowers = list_borrowers(config, len(shards))
+    borrowers = list_borrowers(spec, len(shards))
     return [shard[:0] if worker in borrowers else shard for worker, shard in enumerate(shards)]
 
 
-def steps_of(config: Mapping[str, Any], tokens: int | None, sizes: list[int]) -> np.ndarray:
-    """Return the local steps of each worker, int64, shape (n,), by the first of the budgets that is set.
-
-    `steps` are those of each worker; `tokens` are those of all workers together, divided evenly; `epochs` are passes
-    over each worker's shard.
+def steps_of(length: Length | None, batch_size: int, tokens: int | None, sizes: list[int]) -> np.ndarray:
+    """Return the local steps of each worker, int64, shape (n,).
 
     Args:
-        config: with these budgets and the batch size.
+        length: of the run; tokens are divided evenly.
+        batch_size: of a local step.
         tokens: T, predicted in each sample; None if samples are no texts.
         sizes: samples of each worker's shard, 0 without data.
 
     Raises:
         ConfigError: a budget in tokens for samples that have none.
     """
-    workers, batch = len(sizes), config["batch_size"]
-    if config["steps"] is not None:
-        return np.full(workers, config["steps"], np.int64)
-    if config["tokens"] is not None:
-        if tokens is None:
-            raise ConfigError(f"tokens={config['tokens']}: the data are no text; set epochs or steps instead")
-        steps = -(-config["tokens"] // (tokens * batch * workers))
-        if steps > UNLIMITED:
-            raise ConfigError(
-                f"tokens={config['tokens']}: that is {steps:,} steps of each worker, and {UNLIMITED:,} are the most; "
-                "take fewer tokens or a larger batch_size"
-            )
-        return np.full(workers, steps, np.int64)
-    if config["epochs"] is None or not any(sizes):
-        return np.full(workers, UNLIMITED, np.int64)
-    return np.array([steps_for(size, config["epochs"], batch) for size in sizes], np.int64)
+    workers = len(sizes)
+    match length:
+        case Length("steps", steps):
+            return np.full(workers, steps, np.int64)
+        case Length("tokens", total):
+            if tokens is None:
+                raise ConfigError(f"tokens={total}: the data are no text; set epochs or steps instead")
+            steps = -(-total // (tokens * batch_size * workers))
+            if steps > UNLIMITED:
+                raise ConfigError(
+                    f"tokens={total}: that is {steps:,} steps of each worker, and {UNLIMITED:,} are the most; "
+                    "take fewer tokens or a larger batch_size"
+                )
+            return np.full(workers, steps, np.int64)
+        case Length("epochs", epochs) if any(sizes):
+            return np.array([steps_for(size, epochs, batch_size) for size in sizes], np.int64)
+    return np.full(workers, UNLIMITED, np.int64)
 
 
 def whole_portions(budget: np.ndarray, optimizer: DistributedOptimizer, window: int) -> np.ndarray:

@@ -1,7 +1,6 @@
 """What a run evaluates, and how often."""
 
-from collections.abc import Mapping
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 from distopt.records import Metric
 from distopt.rules import DistributedOptimizer
@@ -11,6 +10,7 @@ from distopt.training.pipeline import averaging
 from distopt.training.plan import per_client
 from distopt.training.plan.budget import Budget
 from distopt.training.plan.cadence import Cadence
+from distopt.training.spec.resolve import RunSpec
 
 ASSUMED_UPDATES = 1000  # over which evaluations are spread if nothing says how many there will be
 
@@ -34,7 +34,7 @@ class EvaluationBounds(NamedTuple):
 class EvaluationPlan(NamedTuple):
     """The metrics and the spacing of a run's evaluations, which follow from its other parts."""
 
-    config: Mapping[str, Any]
+    spec: RunSpec
     model: Task
     optimizer: DistributedOptimizer
     budget: Budget
@@ -43,32 +43,27 @@ class EvaluationPlan(NamedTuple):
     @property
     def metrics(self) -> tuple[Metric, ...]:
         """What evaluations record: the metrics of the task, of an average of the center, and of the clients."""
-        of_average = averaging.metrics_of(self.config, self.model.metrics)
-        of_clients = per_client.metrics_of(self.config, self.optimizer, self.model.metrics)
+        of_average = averaging.metrics_of(self.spec.recipe, self.model.metrics)
+        of_clients = per_client.metrics_of(self.spec, self.optimizer, self.model.metrics)
         return *self.model.evaluated, *of_average, *of_clients
 
     @property
     def goals(self) -> list[Goal]:
-        """The values of metrics that end training; `stop.accuracy` and `stop.loss` are short forms."""
-        stop = self.config["stop"]
+        """The values of metrics that end training."""
         metrics = {metric.name: metric for metric in self.metrics}
-        metric_names = {"accuracy": "accuracy", "loss": "loss", "target": stop["metric"]}
-        goals = []
-        for setting, name in metric_names.items():
-            if stop[setting] is not None:
-                goals.append(Goal(metrics[find_column(name, metrics)], stop[setting], f"stop.{setting}"))
-        return goals
+        targets = self.spec.limits.stop.targets
+        return [Goal(metrics[find_column(target.metric, metrics)], target.value, target.key) for target in targets]
 
     @property
     def points(self) -> int:
         """The number of evaluations after the first, unless `evaluate.every` or `evaluate.start` spaces them."""
-        return self.bounds.points if self.bounds else int(self.config["evaluate"]["points"])
+        return self.bounds.points if self.bounds else self.spec.limits.evaluation.points
 
     @property
     def every(self) -> int:
         """The number of updates between two evaluations, unless the time decides: see `make_cadence`."""
-        if self.config["evaluate"]["every"]:
-            return int(self.config["evaluate"]["every"])
+        if every := self.spec.limits.evaluation.every:
+            return every
         local_steps = int(self.budget.steps.sum())  # each update takes one or more
         updates = min(self.budget.expected_updates or ASSUMED_UPDATES, local_steps)
         spacing, rest = divmod(updates, self.points)
@@ -78,11 +73,11 @@ class EvaluationPlan(NamedTuple):
 
     def make_cadence(self) -> Cadence:
         """Return a new record of which updates are evaluated."""
-        settings = self.config["evaluate"]
-        seconds = self.config["stop"]["seconds"]
-        if settings["start"] and not settings["every"]:
-            return Cadence(None, settings["start"], settings["growth"])
-        if settings["every"] or seconds is None:
+        request = self.spec.limits.evaluation
+        seconds = self.spec.limits.stop.seconds
+        if request.first_s:
+            return Cadence(None, request.first_s, request.growth)
+        if request.every or seconds is None:
             return Cadence(self.every)
         counts_updates = self.budget.limited or self.budget.expected_updates
         return Cadence(self.every if counts_updates else None, seconds / self.points)

@@ -1,26 +1,29 @@
-"""One run before training: its problem, its method and its budget."""
+"""One run before training: its spec, its problem, its method and its budget."""
 
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any, NamedTuple
 
 import jax
 
-from distopt import settings
 from distopt.records import Checkpoint
-from distopt.rules import Statistic, modes
+from distopt.rules import DistributedOptimizer, Statistic, modes
+from distopt.settings import changed
+from distopt.training.pipeline.assembly import Horizon, Source
 from distopt.training.pipeline.factories import anew
-from distopt.training.pipeline.stages import Source
+from distopt.training.pipeline.stages import build_rules, unwrapped
 from distopt.training.plan.budget import Budget
 from distopt.training.plan.evaluations import EvaluationBounds, EvaluationPlan
 from distopt.training.plan.method import Method
 from distopt.training.plan.problem import Problem
 from distopt.training.plan.sizes import ProgramSizes
+from distopt.training.spec.participation import Participation
+from distopt.training.spec.resolve import RunSpec, resolve
 
 
 class Experiment(NamedTuple):
     """All that a launcher needs. A function that needs only one part takes that part."""
 
-    config: Mapping[str, Any]
+    spec: RunSpec
     problem: Problem
     method: Method
     budget: Budget
@@ -28,21 +31,37 @@ class Experiment(NamedTuple):
     start: Checkpoint | None = None  # the checkpoint that a run resumes from
 
     @property
+    def config(self) -> Mapping[str, Any]:
+        """The configuration as it is stored; `spec` has what it means."""
+        return self.spec.config
+
+    @property
+    def participation(self) -> Participation:
+        """Who takes part in its updates."""
+        budget = self.budget
+        return Participation(
+            self.spec.outages, budget.clients > budget.workers, budget.synchrony.barrier(budget.workers)
+        )
+
+    @property
+    def unwrapped(self) -> DistributedOptimizer:
+        """The configured optimizer, without what other groups put around it."""
+        return unwrapped(self.spec.recipe, self.problem.layout)
+
+    @property
     def sizes(self) -> ProgramSizes:
         """The sizes and keys of its compiled programs."""
-        return ProgramSizes(self.config, self.problem, self.method, self.budget)
+        return ProgramSizes(self.spec, self.problem, self.method, self.budget)
 
     @property
     def evaluation(self) -> EvaluationPlan:
         """What it evaluates, and how often."""
-        return EvaluationPlan(
-            self.config, self.problem.model, self.method.optimizer, self.budget, self.evaluation_bounds
-        )
+        return EvaluationPlan(self.spec, self.problem.model, self.method.optimizer, self.budget, self.evaluation_bounds)
 
     @property
     def seed(self) -> int:
         """The seed of initial weights, batches and noise."""
-        return int(self.config["seed"])
+        return self.spec.seed
 
     @property
     def workers(self) -> int:
@@ -52,18 +71,17 @@ class Experiment(NamedTuple):
     @property
     def mode(self) -> modes.ModeName:
         """How workers exchange."""
-        optimizer = self.method.optimizer
-        return modes.select(self.config, peers=bool(optimizer.peers), regions=bool(optimizer.above))
+        return self.spec.execution.select_mode(self.method.optimizer)
 
     @property
     def all_reduces(self) -> bool:
         """Whether workers in real processes add up their commits among themselves, without a server."""
-        return self.mode == "allreduce" and self.config["launcher"]["name"] == "ray"
+        return self.mode == "allreduce" and self.spec.execution.is_real
 
     @property
     def guarded(self) -> bool:
         """Whether commits that are not finite are refused while training continues."""
-        return bool(self.config["on_bad_commit"] != "stop")
+        return self.spec.execution.faults.refuses_bad_commits
 
     @property
     def source(self) -> Source | None:
@@ -75,13 +93,12 @@ class Experiment(NamedTuple):
 
     def make_source(self, statistics: tuple[Statistic, ...]) -> Source:
         """Return what rules are built from whose commits carry some model state."""
-        source = Source(self.config, {}, statistics, self.problem.layout)
-        if self.config["schedule"]["name"] == "constant":
+        source = Source(self.spec.recipe, self.problem.layout, statistics)
+        if not source.recipe.is_scheduled:
             return source
         budget = self.budget
-        return source._replace(
-            reach=budget.reach, steps_per_update=budget.steps_per_update, commit_pacing=budget.commit_pacing
-        )
+        horizon = Horizon(budget.reach, budget.steps_per_update, budget.commit_pacing, budget.window)
+        return source._replace(horizon=horizon)
 
     @property
     def without_samples(self) -> "Experiment":
@@ -104,9 +121,11 @@ class Experiment(NamedTuple):
 
     def with_settings(self, values: Mapping[str, Any]) -> "Experiment":
         """Return the experiment with other settings, which may change its rules but neither problem nor budget."""
-        experiment = self._replace(config=settings.changed(self.config, values))
+        experiment = self._replace(spec=resolve(changed(self.config, values)))
+        if experiment.spec.recipe == self.spec.recipe:
+            return experiment
         assert experiment.source is not None, "its rules follow from its configuration"
-        rules = experiment.source.build_rules()
+        rules = build_rules(experiment.source)
         return experiment.with_method(**rules._asdict(), configured=rules)
 
     def with_clients(self, drawn: Callable[[int, int], int | None]) -> "Experiment":
@@ -119,6 +138,6 @@ class Experiment(NamedTuple):
         source = self.source
         if not names or source is None:
             return self
-        changed = source.with_numbers(names, values)
-        rules = changed.build_rules(anew)
-        return self._replace(config=changed.config).with_method(**rules._asdict())
+        traced = source.with_numbers(names, values)
+        rules = build_rules(traced, anew)
+        return self._replace(spec=self.spec._replace(recipe=traced.recipe)).with_method(**rules._asdict())

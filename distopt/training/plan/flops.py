@@ -68,12 +68,12 @@ def step_bytes(experiment: Experiment) -> int:
 
 
 def _batch(experiment: Experiment) -> str:
-    return f"a batch of {experiment.budget.batch_size} in parts of {experiment.config['micro_batch_size']}"
+    return f"a batch of {experiment.budget.batch_size} in parts of {experiment.spec.inputs.micro_batch_size}"
 
 
 def gradient(experiment: Experiment, rewrite: Callable[[Any], Any] = rewritten) -> tuple[Callable[..., Any], tuple]:
     """Return the value and gradient of a batch as a function, and the shapes of its arguments; the first is frozen."""
-    task, micro = experiment.problem.model, experiment.config["micro_batch_size"]
+    task, micro = experiment.problem.model, experiment.spec.inputs.micro_batch_size
 
     # No array is made: nothing may compute before the launcher has begun.
     key, frozen = jax.eval_shape(lambda: jax.random.key(0)), task.converted.frozen if task.converted else {}

@@ -1,6 +1,5 @@
 """The layout of a run's parameters, for the methods that read it."""
 
-from collections.abc import Mapping
 from functools import lru_cache
 from typing import Any
 
@@ -18,22 +17,23 @@ from distopt.tasks import Task
 from distopt.tasks.layers import trace_layout
 from distopt.training.plan.experiment import Experiment
 from distopt.training.plan.teacher import batch_shapes
+from distopt.training.spec.resolve import RunSpec
 
 
-def read_layout(config: Mapping[str, Any], task: Task, data: Dataset | None) -> Layout:
+def read_layout(spec: RunSpec, task: Task, data: Dataset | None) -> Layout:
     """Return the layout of a run's model. Tracing a large model takes seconds, so a run that needs none gets none."""
-    if not (PARAMETER_LAYOUT.is_in(config["release"]) and _needs_layout(config)):
+    if not (PARAMETER_LAYOUT.is_in(spec.release) and _needs_layout(spec)):
         return NO_LAYOUT
-    leaves, structure = jax.tree.flatten(batch_shapes(data, config["micro_batch_size"] or config["batch_size"]))
+    leaves, structure = jax.tree.flatten(batch_shapes(data, spec.inputs.pass_size))
     try:
         return _trace_once(task, structure, tuple(leaves), bool(data and data.sparse))
     except Exception as error:  # models from other packages may raise anything
-        raise ConfigError(f"model={config['model']['name']}: it cannot be traced ({reason(error)})") from error
+        raise ConfigError(f"model={spec.inputs.model.name}: it cannot be traced ({reason(error)})") from error
 
 
 def describe_muon(experiment: Experiment) -> list[str]:
     """Return a line that says which matrices Muon takes, if it is the inner optimizer."""
-    settings = experiment.config["local"]
+    settings = experiment.spec.recipe.local
     if settings["name"] != "muon" or not experiment.problem.layout.parameters:
         return []
     chosen = local.list_muon_matrices(settings, experiment.problem.model.initial[0], experiment.problem.layout)
@@ -43,13 +43,13 @@ def describe_muon(experiment: Experiment) -> list[str]:
     return [f"local=muon: Muon takes {listed(for_muon, 4)}; AdamW takes {listed(['all vectors', *for_adam], 8)}"]
 
 
-def _needs_layout(config: Mapping[str, Any]) -> bool:
+def _needs_layout(spec: RunSpec) -> bool:
     return (
-        config["compression"]["name"] != "none"
-        or config["fragments"]["count"] > 1
-        or config["model"].get("sharding") == "tensor"
-        or local.needs_layout(config["local"])
-        or others.parameter(optimizers.factory(config["optimizer"]["name"]), [ARGUMENT]) is not None
+        spec.recipe.is_compressed
+        or spec.recipe.fragments["count"] > 1
+        or spec.execution.devices.sharding == "tensor"
+        or local.needs_layout(spec.recipe.local)
+        or others.parameter(optimizers.factory(spec.recipe.optimizer.name), [ARGUMENT]) is not None
     )
 
 

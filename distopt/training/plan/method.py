@@ -7,7 +7,7 @@ import optax
 from distopt.optimizers.schedules import Schedule
 from distopt.rules import DistributedOptimizer
 from distopt.rules.peering import Peering
-from distopt.training.pipeline.stages import Rules
+from distopt.training.pipeline.assembly import Rules
 
 
 class Method(NamedTuple):

@@ -16,32 +16,29 @@ from distopt.records import CLIENT_MEAN, WORST_TENTH, Metric
 from distopt.rules import DistributedOptimizer, Params
 from distopt.schema.dataset import SCHEMES
 from distopt.tasks import Batch, ModelState, Sums, Task
+from distopt.training.spec.resolve import RunSpec
 from distopt.trees import Chunks
 
 ROOM = 2**24  # numbers in the sums of single samples that are held at a time
 
 
-def obstacle(config: Mapping[str, Any], optimizer: DistributedOptimizer) -> str | None:
+def obstacle(spec: RunSpec, optimizer: DistributedOptimizer) -> str | None:
     """Return why clients cannot be evaluated; None if they can."""
-    if config["dataset"]["name"] == "none" or config["dataset"].get("partition") == "shared":
+    if spec.inputs.dataset.name == "none" or spec.inputs.partition == "shared":
         return "clients have no samples of their own"
     if optimizer.result and optimizer.result.members:
-        return f"optimizer={config['optimizer']['name']} trains no common model"
-    return "model.statistics=local gives no common model" if config["model"].get("statistics") == "local" else None
+        return f"optimizer={spec.recipe.optimizer.name} trains no common model"
+    return "model.statistics=local gives no common model" if spec.recipe.has_local_statistics else None
 
 
-def wanted(config: Mapping[str, Any], optimizer: DistributedOptimizer) -> bool:
+def wanted(spec: RunSpec, optimizer: DistributedOptimizer) -> bool:
     """Return whether clients are evaluated; by default they are where each is a user."""
-    asked = config["evaluate"].get("clients")
-    by_key = config["dataset"].get("partition") == "key"
-    return bool(by_key if asked is None else asked) and obstacle(config, optimizer) is None
+    return spec.limits.evaluation.of_clients and obstacle(spec, optimizer) is None
 
 
-def metrics_of(
-    config: Mapping[str, Any], optimizer: DistributedOptimizer, metrics: Sequence[Metric]
-) -> tuple[Metric, ...]:
+def metrics_of(spec: RunSpec, optimizer: DistributedOptimizer, metrics: Sequence[Metric]) -> tuple[Metric, ...]:
     """Return what runs can be compared and stopped by: the clients' mean and worst tenth in the primary metric."""
-    prefixes = (CLIENT_MEAN, WORST_TENTH) if wanted(config, optimizer) else ()
+    prefixes = (CLIENT_MEAN, WORST_TENTH) if wanted(spec, optimizer) else ()
     return tuple(metrics[0]._replace(name=f"{prefix}{metrics[0].name}") for prefix in prefixes)
 
 

@@ -65,7 +65,7 @@ def shared(experiment: Experiment, name: str, make: Callable[[], Any], on: Hasha
     key = (experiment.sizes.program_key if on is None else on, name)
     program = _programs.pop(key, None) or make()
     _programs[key] = program
-    while len(_programs) > (KEPT_IN_SEARCHES if experiment.config["launcher"].get("share_programs") else KEPT):
+    while len(_programs) > (KEPT_IN_SEARCHES if experiment.spec.execution.shares_programs else KEPT):
         _programs.popitem(last=False)
     return program
 
@@ -95,7 +95,7 @@ def program(
         donated = () if donate is None else donate + 1
         return jax.jit(function, donate_argnums=donated, compiler_options=choose_options(experiment, options))
 
-    return debugging.bind(experiment.config, shared(experiment, name, compile_it, on=family(experiment)), values)
+    return debugging.bind(experiment.spec.recipe, shared(experiment, name, compile_it, on=family(experiment)), values)
 
 
 def family(experiment: Experiment) -> Hashable:

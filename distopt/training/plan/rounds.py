@@ -1,16 +1,16 @@
 """Windows, budgets and weights of a run whose clients are sampled, weighted, or take local epochs."""
 
 import math
-from collections.abc import Mapping, Sequence
-from typing import Any, NamedTuple
+from collections.abc import Sequence
+from typing import NamedTuple
 
 import numpy as np
 
 from distopt.datasets.sampler import steps_for
 from distopt.errors import ConfigError
-from distopt.optimizers.parts.federated import sampled, weighted
 from distopt.training.plan.budget import UNLIMITED
 from distopt.training.plan.cohorts import BLOCK, Cohorts
+from distopt.training.spec.resolve import RunSpec
 
 MOST_STEPS = 2**20  # of one window: the indices of all its batches are in memory
 
@@ -24,11 +24,11 @@ class Plan(NamedTuple):
     shares: np.ndarray | None  # pₖ, the weight of each client, float32 of shape (n,) with sum 1; None: rules need none
 
 
-def plan(config: Mapping[str, Any], sizes: Sequence[int], steps: np.ndarray, workers: int, *, barrier: bool) -> Plan:
+def plan(spec: RunSpec, sizes: Sequence[int], steps: np.ndarray, workers: int, *, barrier: bool) -> Plan:
     """Deal the budget of all clients to workers that take equally many rounds; with default settings change nothing.
 
     Args:
-        config: of the run.
+        spec: of the run.
         sizes: samples of each client, 0 without data.
         steps: the budget of each client.
         workers: m.
@@ -37,27 +37,31 @@ def plan(config: Mapping[str, Any], sizes: Sequence[int], steps: np.ndarray, wor
     Raises:
         ConfigError: there are no samples to pass over, or to weight by.
     """
-    epochs, window, clients = config["clients"]["epochs"], config["optimizer"]["window"], len(sizes)
-    told = sampled(config) or weighted(config)
+    federation = spec.recipe.clients
+    epochs = federation.local_epochs
+    window = spec.limits.window
+    clients = len(sizes)
+    told = federation.are_sampled or federation.are_weighted
     if epochs is None and not told:
         return Plan(window, steps, None, None)
     if epochs is not None and not any(sizes):
         raise ConfigError(f"clients.epochs={epochs:g}: dataset=none has no samples; set optimizer.window instead")
-    weights = np.array(sizes, np.float64) if weighted(config) and any(sizes) else np.ones(clients)
+    weights = np.array(sizes, np.float64) if federation.are_weighted and any(sizes) else np.ones(clients)
     shares = (weights / weights.sum()).astype(np.float32) if told else None
-    cohorts, total = Cohorts(clients, workers, config["seed"], apart=not barrier), int(steps.sum())
+    cohorts, total = Cohorts(clients, workers, spec.seed, apart=not barrier), int(steps.sum())
     if epochs is None:
         budget = np.full(workers, min(UNLIMITED, -(-total // workers)), np.int64)
-        return Plan(window, budget, cohorts if sampled(config) else None, shares)
-    windows = np.array([max(1, _local_steps(config, size)) for size in sizes], np.int64)
+        return Plan(window, budget, cohorts if federation.are_sampled else None, shares)
+    windows = np.array([max(1, _local_steps(spec, epochs, size)) for size in sizes], np.int64)
     longest = int(windows.max())
     if longest > MOST_STEPS:
         raise ConfigError(
             f"clients.epochs={epochs:g}: the largest client would take {longest:,} steps in a round, and at most "
             f"{MOST_STEPS:,} are possible; set fewer epochs, or a larger batch_size"
         )
-    by_epochs = config["steps"] is None and config["tokens"] is None and config["epochs"] is not None
-    each = config["epochs"] / epochs if by_epochs else total / int(windows.sum())  # rounds of a client, on average
+    length = spec.limits.length
+    # rounds of a client, on average
+    each = length.amount / epochs if length and length.unit == "epochs" else total / int(windows.sum())
     rounds = max(1, math.ceil(round(each * clients / workers, 9)))
     if steps.max() >= UNLIMITED or rounds * longest >= UNLIMITED:
         return Plan(longest, np.full(workers, UNLIMITED, np.int64), cohorts._replace(windows=windows), shares)
@@ -65,10 +69,10 @@ def plan(config: Mapping[str, Any], sizes: Sequence[int], steps: np.ndarray, wor
     return Plan(longest, _steps(cohorts, windows), cohorts, shares)
 
 
-def _local_steps(config: Mapping[str, Any], size: int) -> int:
+def _local_steps(spec: RunSpec, epochs: float, size: int) -> int:
     """Return the steps of a client's round: each whole epoch has its own last batch, as in McMahan's Algorithm 1."""
-    epochs, batch = config["clients"]["epochs"], config["batch_size"]
-    whole = 0 if config["clients"]["legacy"] else int(epochs)
+    batch = spec.inputs.batch_size
+    whole = int(epochs) if spec.limits.has_separate_epochs else 0
     return whole * steps_for(size, 1, batch) + steps_for(size, epochs - whole, batch)
 
 

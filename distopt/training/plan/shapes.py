@@ -44,7 +44,7 @@ def count_gradients(experiment: Experiment) -> int:
     def trace() -> list[Any]:
         params, _ = experiment.problem.model.initial
         losses: list[Any] = find_shapes(
-            experiment.config, lambda p: trial_gradient(rules, p, method.init(p))[0], params
+            experiment.spec.recipe, lambda p: trial_gradient(rules, p, method.init(p))[0], params
         )
         return losses
 
@@ -61,11 +61,11 @@ def _traced(experiment: Experiment) -> tuple[Shapes, bool]:
 def _trace(experiment: Experiment) -> tuple[Shapes, bool]:
     rules = experiment.method.optimizer
     params, _ = experiment.problem.model.initial
-    traced = find_shapes(experiment.config, lambda p: exchange(rules, p, experiment.workers), params)
+    traced = find_shapes(experiment.spec.recipe, lambda p: exchange(rules, p, experiment.workers), params)
     layout = Shapes(params, traced.message, traced.reply, params if rules.worker.pull else ())
     own = traced
     if visits := rules.visits:
-        own = find_shapes(experiment.config, lambda p: exchange(visits.rules, p, experiment.workers), params)
+        own = find_shapes(experiment.spec.recipe, lambda p: exchange(visits.rules, p, experiment.workers), params)
         layout = layout._replace(counted=(tree_bytes(own.message), tree_bytes(own.reply)))
     periodic = measure_periodic(own.message), measure_periodic(own.reply)
     layout = layout._replace(periodic=periodic, replaces_local=own.local is not None)

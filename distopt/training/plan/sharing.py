@@ -1,23 +1,21 @@
 """How a budget and its schedule are kept where workers share the budget, or may be absent."""
 
-from collections.abc import Mapping
 from math import inf
-from typing import Any
 
 import numpy as np
 
-from distopt.compat.corrections import ABSENT_WORKERS
-from distopt.datasets.absences import read_absences
 from distopt.optimizers.schedules import is_stretched
-from distopt.rules import DistributedOptimizer, Judged, WhenFree, modes
+from distopt.rules import DistributedOptimizer, Judged, WhenFree
 from distopt.rules.pacing import Pacing
 from distopt.rules.windows import are_equal
-from distopt.training.pipeline.outages import list_outages
 from distopt.training.plan.attendance import Attendance
 from distopt.training.plan.budget import UNLIMITED, Budget
+from distopt.training.spec.execution import Execution
+from distopt.training.spec.participation import Outages
+from distopt.training.spec.resolve import RunSpec
 
 
-def share_budget(config: Mapping[str, Any], budget: Budget, optimizer: DistributedOptimizer) -> Budget:
+def share_budget(spec: RunSpec, budget: Budget, optimizer: DistributedOptimizer) -> Budget:
     """Return the budget of `budget=shared`.
 
     Workers in lockstep get equal limits, so that their last window is cut short and the total is met. The server counts
@@ -25,9 +23,9 @@ def share_budget(config: Mapping[str, Any], budget: Budget, optimizer: Distribut
     """
     if not optimizer.is_lockstep(budget.workers, budget.window):
         return budget._replace(is_shared=True)
-    if not ABSENT_WORKERS.is_in(config["release"]):
+    if not spec.outages.follows_attendance:
         return budget._replace(is_shared=True) if budget.may_miss_rounds else _equalize_limits(budget)
-    may_shrink = budget.may_miss_rounds or _may_lose_real_workers(config, budget, optimizer)
+    may_shrink = budget.may_miss_rounds or _may_lose_real_workers(spec.execution, budget, optimizer)
     return _equalize_limits(budget)._replace(is_shared=may_shrink and budget.limited)
 
 
@@ -37,32 +35,31 @@ def _equalize_limits(budget: Budget) -> Budget:
     return budget._replace(steps=np.full(budget.workers, -(-budget.steps.sum() // budget.workers), np.int64))
 
 
-def _may_lose_real_workers(config: Mapping[str, Any], budget: Budget, optimizer: DistributedOptimizer) -> bool:
+def _may_lose_real_workers(execution: Execution, budget: Budget, optimizer: DistributedOptimizer) -> bool:
     """Return whether a run on Ray, or the run that is replayed, could go on without a lost worker.
 
     `launcher.on_worker_loss` does not decide that, since it may change when the run resumes. As long as nobody is lost,
     counting gives the bits of equal limits.
     """
-    mode = modes.select(config, peers=bool(optimizer.peers), regions=bool(optimizer.above))
-    if config["launcher"]["name"] == "sim" or mode != "server":
+    if execution.is_simulated or execution.select_mode(optimizer) != "server":
         return False
     synchrony = optimizer.synchrony
     return not (budget.cohorts or synchrony.overlap or synchrony.start_after or optimizer.worker.steps.passes)
 
 
-def expect_absences(config: Mapping[str, Any], budget: Budget, optimizer: DistributedOptimizer) -> Budget:
+def expect_absences(spec: RunSpec, budget: Budget, optimizer: DistributedOptimizer) -> Budget:
     """Return the budget with its `attendance` and its `commit_pacing`, if updates may lack some workers."""
-    if optimizer.peers or optimizer.above or not ABSENT_WORKERS.is_in(config["release"]):
+    if optimizer.peers or optimizer.above or not spec.outages.follows_attendance:
         return budget
     if not budget.synchrony.barrier(budget.workers):
-        return budget._replace(commit_pacing=_pace_quorums(config, budget))
+        return budget._replace(commit_pacing=_pace_quorums(spec, budget))
     if budget.is_shared:
-        return _expect_in_shared_budget(config, budget, optimizer)
+        return _expect_in_shared_budget(spec, budget, optimizer)
     if not budget.may_miss_rounds:
         return budget
-    departing = _list_departing(config, budget)
-    attendance = Attendance(_count_first_round(config, budget, departing), departing)
-    if not (budget.limited and is_stretched(config["schedule"])):
+    departing = _list_departing(spec.outages, budget)
+    attendance = Attendance(_count_first_round(spec.outages, budget, departing), departing)
+    if not (budget.limited and is_stretched(spec.recipe.schedule)):
         return budget._replace(attendance=attendance)
     return budget._replace(
         attendance=attendance._replace(step_pacing=Pacing.from_limits(budget.steps.tolist(), departing)),
@@ -70,49 +67,45 @@ def expect_absences(config: Mapping[str, Any], budget: Budget, optimizer: Distri
     )
 
 
-def _expect_in_shared_budget(config: Mapping[str, Any], budget: Budget, optimizer: DistributedOptimizer) -> Budget:
+def _expect_in_shared_budget(spec: RunSpec, budget: Budget, optimizer: DistributedOptimizer) -> Budget:
     evenly = Pacing.from_limits([UNLIMITED] * budget.workers)
     has_known_windows = not (isinstance(budget.until, Judged | WhenFree) or optimizer.worker.steps.passes)
     attendance = Attendance(
-        _count_first_round(config, budget, ()), step_pacing=evenly, cuts_last_round=budget.limited and has_known_windows
+        _count_first_round(spec.outages, budget, ()),
+        step_pacing=evenly,
+        cuts_last_round=budget.limited and has_known_windows,
     )
     return budget._replace(
         attendance=attendance, commit_pacing=evenly if are_equal(budget.until, budget.window) else None
     )
 
 
-def _pace_quorums(config: Mapping[str, Any], budget: Budget) -> Pacing | None:
+def _pace_quorums(spec: RunSpec, budget: Budget) -> Pacing | None:
     """Return the pacing of a quorum that shrinks while too few workers are present; None if there is no such quorum."""
     synchrony = budget.synchrony
     has_equal_updates = synchrony.max_staleness is None and synchrony.quorums(budget.workers) == [budget.quorum]
-    if budget.quorum == 1 or budget.is_shared or not (has_equal_updates and list_outages(config)):
+    if budget.quorum == 1 or budget.is_shared or not (has_equal_updates and spec.outages.are_expected):
         return None
-    if not (budget.limited and is_stretched(config["schedule"])):
+    if not (budget.limited and is_stretched(spec.recipe.schedule)):
         return None
     return Pacing.from_limits([UNLIMITED] * budget.quorum)
 
 
-def _list_departing(config: Mapping[str, Any], budget: Budget) -> tuple[int, ...]:
+def _list_departing(outages: Outages, budget: Budget) -> tuple[int, ...]:
     """Return the workers that a trace takes away for good, unless that is everyone. A slot finds another client."""
-    path = _find_trace(config)
-    if path is None or budget.clients > budget.workers:
+    absences = outages.absences
+    if absences is None or budget.clients > budget.workers:
         return ()
-    absences = read_absences(path)
     departing = tuple(absences.workers[(absences.ends == inf) & (absences.workers < budget.workers)].tolist())
     return departing if len(departing) < budget.workers else ()
 
 
-def _count_first_round(config: Mapping[str, Any], budget: Budget, departing: tuple[int, ...]) -> int:
+def _count_first_round(outages: Outages, budget: Budget, departing: tuple[int, ...]) -> int:
     """Return how many workers begin the first round, without the departing ones."""
     staying = budget.workers - len(departing)
-    path = _find_trace(config)
-    if path is None or not (absences := read_absences(path)).in_rounds:  # else the others may wait for late joiners
+    absences = outages.absences
+    if absences is None or not absences.in_rounds:  # else the others may wait for late joiners
         return staying
     late = absences.workers[(absences.starts == 0) & (absences.ends > 0)]
     present = budget.clients - len({*late.tolist(), *departing})
     return min(present, staying) if present > 0 else staying
-
-
-def _find_trace(config: Mapping[str, Any]) -> str | None:
-    """Return the path of the trace of absences, unless the run has none or ignores it."""
-    return config["cluster"]["failures"].get("trace") or None if list_outages(config) else None

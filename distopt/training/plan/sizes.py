@@ -1,7 +1,7 @@
 """The sizes on which a run's compiled programs depend, and the keys by which runs share them."""
 
-from collections.abc import Hashable, Mapping
-from typing import Any, NamedTuple
+from collections.abc import Hashable
+from typing import NamedTuple
 
 import jax
 import numpy as np
@@ -10,6 +10,7 @@ from distopt.datasets.dataset import leaves
 from distopt.training.plan.budget import Budget
 from distopt.training.plan.method import Method
 from distopt.training.plan.problem import Problem
+from distopt.training.spec.resolve import RunSpec
 
 RESIDENT = 256 << 20  # bytes of samples in files up to which `dataset.resident=auto` keeps them on the device
 UNLOOPED = 2**18  # parameters from which a single gradient repays a program of its own, without a loop and a sum
@@ -21,7 +22,7 @@ SHARED_INDICES = 2**15  # samples in those batches at most
 class ProgramSizes(NamedTuple):
     """The shapes and devices of a run's programs, which follow from its other parts."""
 
-    config: Mapping[str, Any]
+    spec: RunSpec
     problem: Problem
     method: Method
     budget: Budget
@@ -38,9 +39,9 @@ class ProgramSizes(NamedTuple):
             self.sharding,
             tuple((array.shape, array.dtype) for array in arrays),
             self.shares_programs,
-            self.config.get("matmul_precision"),
-            self.config.get("micro_batch_size"),
-            self.config.get("legacy_kernels"),
+            self.spec.execution.devices.matmul_precision,
+            self.spec.inputs.micro_batch_size,
+            self.spec.execution.devices.has_legacy_kernels,
         )
 
     @property
@@ -75,7 +76,7 @@ class ProgramSizes(NamedTuple):
     @property
     def shares_programs(self) -> bool:
         """Whether few programs matter more than fast ones. Those few have no batches, which a GPU needs."""
-        return bool(self.config["launcher"].get("share_programs")) and jax.default_backend() == "cpu"
+        return self.spec.execution.shares_programs and jax.default_backend() == "cpu"
 
     @property
     def resident(self) -> bool:
@@ -85,9 +86,8 @@ class ProgramSizes(NamedTuple):
             return True
         if dataset.augmented:
             return False
-        setting = self.config["dataset"].get("resident", "auto")
-        if setting != "auto":
-            return bool(setting)
+        if self.spec.inputs.is_resident is not None:
+            return self.spec.inputs.is_resident
         arrays = leaves(dataset.train)
         is_small = not dataset.on_demand and sum(array.nbytes for array in arrays) <= RESIDENT
         return is_small or all(isinstance(array, np.ndarray) for array in arrays)
@@ -104,12 +104,12 @@ class ProgramSizes(NamedTuple):
     @property
     def devices(self) -> int:
         """The number of devices over which each worker's replica lies."""
-        return int(self.config["launcher"].get("devices_per_worker", 1))
+        return self.spec.execution.devices.per_worker
 
     @property
     def sharding(self) -> str:
         """How parameters lie on these devices; see `training.worker.devices`."""
-        return str(self.config["model"].get("sharding", "none"))
+        return self.spec.execution.devices.sharding
 
     @property
     def stages(self) -> int:
@@ -119,4 +119,4 @@ class ProgramSizes(NamedTuple):
     @property
     def precision(self) -> str:
         """What the model computes in: `float32` or `bf16`; see `distopt.tasks.precision`."""
-        return str(self.config["model"].get("precision", "float32"))
+        return self.spec.execution.devices.precision

@@ -27,13 +27,13 @@ REPEATS, TIMING_S = 25, 2.0  # steps that are timed, or fewer after so many seco
 
 def proxy_scale(experiment: Experiment) -> float:
     """Return how many times as many parameters the model of `cluster.proxy_for` has; 1 without one."""
-    large = experiment.config["cluster"]["proxy_for"]
+    large = experiment.spec.execution.cluster["proxy_for"]
     return float(large / experiment.problem.parameters) if large else 1.0
 
 
 def step_seconds(experiment: Experiment) -> float:
     """Return the mean time of a step without a pipeline's bubble; raises ConfigError if it cannot be derived."""
-    step = experiment.config["cluster"]["step"]
+    step = experiment.spec.execution.cluster["step"]
     if (name := step["accelerator"]) is None:
         return float(step["seconds"])
     if name == HERE:
@@ -56,16 +56,16 @@ class Peak(NamedTuple):
 
 def select_peak(experiment: Experiment) -> Peak:
     """Return the peak of the named accelerator in the model's precision."""
-    config = experiment.config
-    peaks = ACCELERATORS[config["cluster"]["step"]["accelerator"]]
-    if config["cluster"]["proxy_for"] or is_stand_in(experiment):
+    spec = experiment.spec
+    peaks = ACCELERATORS[spec.execution.cluster["step"]["accelerator"]]
+    if spec.execution.cluster["proxy_for"] or is_stand_in(experiment):
         return Peak(peaks.half, "16 bits, assumed for a model of which only the size is known")
-    if experiment.sizes.precision != "float32" and not peaks.has_bfloat16 and BFLOAT16_PEAK.is_in(config["release"]):
+    if experiment.sizes.precision != "float32" and not peaks.has_bfloat16 and BFLOAT16_PEAK.is_in(spec.release):
         return Peak(peaks.default, "float32, as it has no bfloat16 units")
-    if experiment.sizes.precision != "float32" or not ACCELERATOR_STEP.is_in(config["release"]):
+    if experiment.sizes.precision != "float32" or not ACCELERATOR_STEP.is_in(spec.release):
         return Peak(peaks.half, "16 bits")
-    if config["matmul_precision"] in ("highest", "float32"):
-        return Peak(peaks.highest, f"float32 at matmul_precision={config['matmul_precision']}")
+    if spec.execution.devices.matmul_precision in ("highest", "float32"):
+        return Peak(peaks.highest, f"float32 at matmul_precision={spec.execution.devices.matmul_precision}")
     return Peak(peaks.default, "float32 at the default matmul precision")
 
 
@@ -86,7 +86,7 @@ def model_flops(experiment: Experiment) -> float:
     if (data := experiment.problem.dataset) is None or data.sparse or data.kind in ("ratings", "ranking"):
         return 0.0  # a sample touches few of the parameters
     if forward_flops(experiment):
-        count = count_model_flops if ACCELERATOR_STEP.is_in(experiment.config["release"]) else step_flops
+        count = count_model_flops if ACCELERATOR_STEP.is_in(experiment.spec.release) else step_flops
         return proxy_scale(experiment) * count(experiment)
     return proxy_scale(experiment) * PASSES * 2 * experiment.problem.parameters * count_tokens(experiment)
 

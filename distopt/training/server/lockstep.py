@@ -11,7 +11,6 @@ import numpy as np
 
 from distopt.optimizers.parts import probes
 from distopt.rules import Evaluated, Message, Params, State, Update
-from distopt.training.pipeline.factories import count_coded_shards
 from distopt.training.plan.experiment import Experiment
 from distopt.training.plan.shapes import shapes
 from distopt.training.server.messages import CommitOrigins
@@ -27,7 +26,7 @@ class LockstepShards(Server):
     def __init__(self, experiment: Experiment, center: Params) -> None:
         shard = view_from_shard(experiment)
         self._shapes = shapes(experiment)
-        self._parts = divide(center, count_coded_shards(experiment.config))
+        self._parts = divide(center, experiment.spec.recipe.coded_shards)
         self._fold_shard = fold_program(shard)
         rules = shard.method.optimizer
         super().__init__(rules, center, experiment.workers, self._fold_shards, guarded=experiment.guarded)

@@ -12,7 +12,6 @@ from distopt.optimizers.compression.sharding import ShardCodes
 from distopt.optimizers.parts.carried import Sent
 from distopt.rules import Evaluated
 from distopt.rules.parts import Part, cut_leaves, divide, join_leaves
-from distopt.training.pipeline.factories import count_coded_shards
 from distopt.training.plan.experiment import Experiment
 from distopt.training.plan.shapes import Shapes
 
@@ -46,6 +45,6 @@ def part_of(layout: Shapes, part: Part) -> Shapes:
 
 def view_from_shard(experiment: Experiment) -> Experiment:
     """Return the experiment with the rules that a shard runs on its part: those of a single server."""
-    if count_coded_shards(experiment.config) == 1:
+    if experiment.spec.recipe.coded_shards == 1:
         return experiment
     return experiment.with_settings({"launcher.servers": 1, "cluster.server.count": 1})

@@ -10,8 +10,9 @@ import jax.numpy as jnp
 from distopt.optimizers.parts import probes
 from distopt.rules import NOBODY, Commits, DistributedOptimizer, Links, Meetings, Message, Params, State, Update
 from distopt.training.pipeline import numbers
+from distopt.training.pipeline.assembly import Source
 from distopt.training.pipeline.factories import anew
-from distopt.training.pipeline.stages import Source
+from distopt.training.pipeline.stages import build_rules
 from distopt.training.plan.experiment import Experiment
 from distopt.training.plan.program_cache import program
 from distopt.trees import either, norms, repeated
@@ -139,7 +140,7 @@ def compile_fold_of(source: Source) -> Callable[..., Folded]:
     names, values = numbers.of(source)
 
     def function(values: jax.Array, *arguments: Any) -> Folded:
-        _, rules, _ = source.with_numbers(names, values).build_rules(anew)
+        _, rules, _ = build_rules(source.with_numbers(names, values), anew)
         return fold_lists(rules)(*arguments)
 
     return in_place(partial(jax.jit(state_first(function), donate_argnums=2), values))

@@ -43,7 +43,7 @@ class Itinerary:
         self.last = 0  # steps of the last window
         self._experiment = experiment
         schedule = experiment.method.schedule
-        self._clock = ScheduleClock(schedule, experiment.budget, experiment.config) if schedule else None
+        self._clock = ScheduleClock(schedule, experiment.budget, experiment.spec.limits) if schedule else None
         data = experiment.problem.dataset
         batch = experiment.budget.batch_size
         self._rows = experiment.sizes.rows

@@ -30,12 +30,13 @@ from distopt.tasks import Batch, ModelState, Task
 from distopt.tasks.accumulation import value_and_grad
 from distopt.training.plan.experiment import Experiment
 from distopt.training.plan.module_device import describe_placed
+from distopt.training.spec.execution import DeviceRequest
+from distopt.training.spec.resolve import RunSpec, count_needed_devices
 from distopt.training.worker.batches import Batches
 from distopt.trees import name_of, paths, tree_bytes
 
 AXIS = "devices"
 SMALL = 1024  # numbers up to which an array is not split: exchanging parts would take longer than it saves
-COUNTS = ("devices_per_worker", "devices")  # the settings of a launcher that ask for devices
 SHOWN = 3  # arrays named in a warning
 
 
@@ -107,7 +108,7 @@ def warnings(experiment: Experiment) -> list[str]:
     sharding = experiment.sizes.sharding
     if k == 1:
         return [f"model.sharding={sharding}: set launcher.devices_per_worker=2 or more"] if sharding != "none" else []
-    words = _warn_of_pipeline(experiment) if sharding == "pipeline" else []
+    words = _warn_of_pipeline(experiment.spec) if sharding == "pipeline" else []
     params, _ = experiment.problem.model.initial
     parts = partition(params, k, sharding, experiment.problem.layout)
     if whole := [f"{part.name} {list(part.shape)}" for part in parts if part.why.startswith("no axis")]:
@@ -122,19 +123,20 @@ def warnings(experiment: Experiment) -> list[str]:
     return words
 
 
-def _warn_of_pipeline(experiment: Experiment) -> list[str]:
+def _warn_of_pipeline(spec: RunSpec) -> list[str]:
     """Return what keeps the stages of a pipeline from working all the time."""
-    config = experiment.config
-    stages = experiment.sizes.stages
+    config = spec.config
+    inputs = spec.inputs
+    stages = spec.execution.devices.per_worker
     words = []
     if micro_batches(config) < stages:
-        fitting = [size for size in range(1, config["batch_size"] // stages + 1) if config["batch_size"] % size == 0]
+        fitting = [size for size in range(1, inputs.batch_size // stages + 1) if inputs.batch_size % size == 0]
         remedy = f"micro_batch_size={fitting[-1]} or less" if fitting else "a larger batch_size, and micro_batch_size=1"
         words.append(
             f"model.sharding=pipeline: with fewer micro-batches than stages, the {stages} devices are idle for "
             f"{100 * bubble(config):.0f} % of each step; set {remedy}"
         )
-    if (layers := config["model"]["layers"]) % stages:
+    if (layers := inputs.model["layers"]) % stages:
         words.append(
             f"model.layers={layers} does not divide into {stages} equal stages, so the layers are stored as with "
             f"model.sharding=fsdp and sent to their stages in every step; a multiple of {stages} avoids that"
@@ -169,11 +171,6 @@ def along(mesh: Mesh, axis: int | None) -> NamedSharding:
     return NamedSharding(mesh, PartitionSpec() if axis is None else PartitionSpec(*[None] * axis, AXIS))
 
 
-def count_needed_devices(config: Mapping[str, Any]) -> int:
-    """Return the number of devices that a process needs to train."""
-    return int(max(config["launcher"].get(key, 1) for key in COUNTS))
-
-
 def request_cpu_devices(config: Mapping[str, Any]) -> None:
     """Ask JAX for as many parts of the CPU as a run has devices; it no longer hears that once it has computed."""
     gpus.allocate_on_demand()
@@ -183,32 +180,27 @@ def request_cpu_devices(config: Mapping[str, Any]) -> None:
 
 
 @contextmanager
-def use_matmul_precision(config: Mapping[str, Any]) -> Iterator[None]:
+def use_matmul_precision(request: DeviceRequest) -> Iterator[None]:
     """Let all threads of this process use `matmul_precision`, if it is set; JAX's own context holds for one thread."""
     before = jax.config.jax_default_matmul_precision  # type: ignore[attr-defined]
-    jax.config.update("jax_default_matmul_precision", config["matmul_precision"] or before)
+    jax.config.update("jax_default_matmul_precision", request.matmul_precision or before)
     try:
         yield
     finally:
         jax.config.update("jax_default_matmul_precision", before)
 
 
-def is_sharded(config: Mapping[str, Any]) -> bool:
-    """Return whether a replica is split over devices, and so may be too large for one."""
-    return config["launcher"].get("devices_per_worker", 1) > 1 and config["model"].get("sharding", "none") != "none"
-
-
-def choose_default(config: Mapping[str, Any]) -> None:
+def choose_default(request: DeviceRequest) -> None:
     """Let all threads make arrays on the host for a sharded run, unless they are placed; else on the first device."""
-    jax.config.update("jax_default_device", gpus.find_host() if is_sharded(config) else None)
+    jax.config.update("jax_default_device", gpus.find_host() if request.is_sharded else None)
 
 
 @contextmanager
-def use_default_device(config: Mapping[str, Any]) -> Iterator[None]:
+def use_default_device(request: DeviceRequest) -> Iterator[None]:
     """Apply `choose_default` during a block."""
     before = jax.config.values["jax_default_device"]
-    if is_sharded(config):
-        choose_default(config)
+    if request.is_sharded:
+        choose_default(request)
     try:
         yield
     finally:
@@ -231,10 +223,9 @@ def describe_device() -> dict[str, Any]:
     return {"device": kind, "peak_device_bytes": _reported if _reported > before else None}
 
 
-def claim(experiment: Experiment, processes: int = 1) -> None:
+def claim(request: DeviceRequest, processes: int = 1) -> None:
     """Raise ConfigError if this process, with the others of its worker, has fewer devices than a run asks for."""
-    for key in COUNTS:
-        count = experiment.config["launcher"].get(key, 1)
+    for key, count in {"devices_per_worker": request.per_worker, "devices": request.simulating}.items():
         if count > 1 and (have := processes * jax.local_device_count()) < count:
             platform = jax.default_backend()
             way = f"start Python with JAX_NUM_CPU_DEVICES={count}" if platform == "cpu" else "set JAX_PLATFORMS=cpu"

@@ -8,19 +8,21 @@ import jax.numpy as jnp
 
 from distopt.optimizers.robust import attackers
 from distopt.tasks import Batch
-from distopt.training.plan.experiment import Experiment
+from distopt.training.plan.budget import Budget
+from distopt.training.plan.problem import Problem
+from distopt.training.spec.recipe import MethodRecipe
 
 
-def mislabeled(experiment: Experiment) -> Callable[[Batch, Any], Batch]:
+def mislabeled(recipe: MethodRecipe, problem: Problem, budget: Budget) -> Callable[[Batch, Any], Batch]:
     """Return a function of a batch and its worker to what the worker learns from.
 
     For attackers class y of C is C − 1 − y; evaluations never see that.
     """
-    attack = experiment.config["attack"]
-    data = experiment.problem.dataset
+    attack = recipe.attack
+    data = problem.dataset
     if attack["name"] != "label_flip" or data is None:
         return lambda batch, worker: batch
-    who = attackers(attack, experiment.budget.clients)
+    who = attackers(attack, budget.clients)
     last = data.classes - 1
 
     def seen(batch: Batch, worker: jax.Array) -> Batch:

@@ -9,7 +9,6 @@ import jax
 import jax.numpy as jnp
 import optax
 
-from distopt.compat.corrections import PRESENT_CENTER, RETURNING_WORKERS
 from distopt.datasets.dataset import length
 from distopt.optimizers.parts import probes
 from distopt.optimizers.schedules import Clock
@@ -49,15 +48,15 @@ class Worker:
         self._rules = experiment.method.optimizer
         self._schedule = experiment.method.schedule
         self._workers = experiment.workers
-        self._rate = experiment.config["local"].get("learning_rate", 1.0)
-        self._micro_batch_size = experiment.config["micro_batch_size"]
+        self._rate = experiment.spec.recipe.local.get("learning_rate", 1.0)
+        self._micro_batch_size = experiment.spec.inputs.micro_batch_size
         self._stages = experiment.sizes.stages
         # The later rewrites are made for whole batches and whole weights on one device.
-        self._legacy = experiment.config.get("legacy_kernels", False) or experiment.sizes.devices > 1
-        self._eager = debugging.is_eager(experiment.config)
-        self._is_told_progress = RETURNING_WORKERS.is_in(experiment.config["release"])
-        self.keeps_scalars = PRESENT_CENTER.is_in(experiment.config["release"])  # a window's loss and rate
-        self._mislabel = mislabeled(experiment)
+        self._legacy = experiment.spec.execution.devices.has_legacy_kernels or experiment.sizes.devices > 1
+        self._eager = debugging.is_eager(experiment.spec.recipe)
+        self._is_told_progress = experiment.spec.outages.tells_progress
+        self.keeps_scalars = experiment.spec.recipe.adopts_window_once  # a window's loss and rate
+        self._mislabel = mislabeled(experiment.spec.recipe, experiment.problem, experiment.budget)
         self.resets_on_pull = experiment.method.resets_on_pull
 
     @property

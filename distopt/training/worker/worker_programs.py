@@ -2,7 +2,7 @@
 
 import weakref
 from collections.abc import Callable, Hashable
-from functools import cached_property
+from functools import cached_property, partial
 from typing import Any
 
 import jax
@@ -20,9 +20,15 @@ from distopt.training.plan.experiment import Experiment
 from distopt.training.plan.program_cache import family, program, quick, shared, without_copies
 from distopt.training.plan.shapes import shapes
 from distopt.training.plan.weights import applied
+from distopt.training.spec.participation import RestartCause
 from distopt.training.worker.batches import Batches, Itinerary
-from distopt.training.worker.devices import Devices, is_sharded
-from distopt.training.worker.restart import keep_after_refusal, read_pulled_params, restart_worker
+from distopt.training.worker.devices import Devices
+from distopt.training.worker.restart import (
+    Remains,
+    ServerView,
+    plan_restarts,
+    restart,
+)
 from distopt.training.worker.state import FinishedWindow, LocalState, OpenWindow, WorkerState
 from distopt.training.worker.worker import Resident, Worker
 from distopt.trees import LARGE, owned, tree_bytes
@@ -42,10 +48,11 @@ class Replica:
         model = experiment.problem.model
         process.expect_model(tree_bytes(model.initial[0]))
         self.worker = Worker(experiment)
+        self.restart_policy = plan_restarts(experiment)
         self._held, self.model_state, step_key = draw_initial_values(experiment)
         self._remember(self._held)
         self.devices = devices or Devices(experiment)
-        if model.converted and is_sharded(experiment.config):
+        if model.converted and experiment.spec.execution.devices.is_sharded:
             model.converted.move_frozen(self.devices.place)  # also for evaluations
         self.step_key = self.devices.spread(step_key)
         self._make_programs(brief and self._can_forget_endpoints())
@@ -112,21 +119,31 @@ class Replica:
 
     def start(self) -> WorkerState:
         """Return a worker's state before training."""
-        return self.restart(self.params)
+        return self.restart(RestartCause.START, ServerView(self.params))
 
-    def restart(self, pulled: Params | Seat, kept: LocalState | None = None, version: int | None = None) -> WorkerState:
-        """Return the state of `restart_worker` on the devices, in buffers of its own that may be donated."""
-        state = owned(lambda: restart_worker(self.experiment.method, pulled, self.model_state, kept, version).kept)
-        return WorkerState(self.devices.place(read_pulled_params(pulled)), *self.devices.own(state))
+    def restart(
+        self, cause: RestartCause, server: ServerView, kept: LocalState | None = None, params: Params | None = None
+    ) -> WorkerState:
+        """Return the state of the pure `restart` on the devices, in buffers of its own that may be donated."""
+        remains = Remains(self.model_state, kept, params)
 
-    def place_state(self, state: WorkerState) -> WorkerState:
-        """Return a state on the devices, as `restart` does."""
-        return WorkerState(self.devices.place(state.params), *self.devices.own(owned(lambda: state.kept)))
+        def make_local_state() -> LocalState:  # nobody else holds it, so `owned` can free it leaf by leaf
+            nonlocal params
+            state = restart(cause, self.experiment.method, self.restart_policy, server, remains)
+            params = state.params
+            return state.kept
+
+        local_state = owned(make_local_state)
+        return WorkerState(self.devices.place(params), *self.devices.own(local_state))
 
     def restart_after_refusal(self, center: Params, finished: FinishedWindow) -> WorkerState:
         """Start over from the center after a refused commit."""
-        policy = self.experiment.config["on_bad_commit"]
-        return self.restart(center, keep_after_refusal(self.experiment.method, policy, finished.kept, self.model_state))
+        return self.restart(RestartCause.REFUSAL, ServerView(center), finished.kept)
+
+    def trace_start(self) -> WorkerState:
+        """Return the shapes of a worker's state."""
+        server = ServerView(shapes(self.experiment).params)
+        return jax.eval_shape(partial(self.restart, RestartCause.START), server)
 
     def compute_window(self, state: WorkerState, batches: Batches) -> FinishedWindow:
         """Take the local steps of one window and make its commit, if the worker rule does not pull before it."""
@@ -210,7 +227,7 @@ class Replica:
     def trace_window(self) -> Any:
         """Return the program of a window, traced for its shapes; its compiler options rule out `jax.eval_shape`."""
         bound: Any = self._window
-        state = jax.eval_shape(self.restart, shapes(self.experiment).params)
+        state = self.trace_start()
         batches = Itinerary(self.experiment, 0).next()
         return bound.func.trace(*bound.args, *state, batches, self.step_key, self.data)
 
@@ -230,7 +247,7 @@ class Replica:
             alike = structure == jax.tree.structure(adopted)
             same.append(alike and jax.tree.all(jax.tree.map(lambda a, b: a is b, adopted, given)))
 
-        debugging.find_shapes(self.experiment.config, probe, layout.reply, layout.params)
+        debugging.find_shapes(self.experiment.spec.recipe, probe, layout.reply, layout.params)
         return all(same) and not self.worker.resets_on_pull and not isinstance(layout.reply, Seat)
 
     def _can_forget_endpoints(self) -> bool:

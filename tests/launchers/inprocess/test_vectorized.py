@@ -60,13 +60,13 @@ def test_a_diverging_batch_keeps_the_last_finite_center(tmp_path: Path) -> None:
 
 @pytest.mark.vectorized
 def test_a_run_compiles_what_an_earlier_one_could_not(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
-    pull, errors = Programs._pull, [MemoryError()]
+    pull, errors = Programs._restart, [MemoryError()]
 
     def fail_once(*arguments: Any) -> Any:
         if errors:
             raise errors.pop()
         return pull(*arguments)
 
-    monkeypatch.setattr(Programs, "_pull", fail_once)
+    monkeypatch.setattr(Programs, "_restart", fail_once)
     words = ["launcher=sim", "workers=5", "epochs=4", "model=logistic", *FAILING, f"output={tmp_path}"]
     assert [distopt.run(words).status for _ in range(2)] == ["failed", "done"]

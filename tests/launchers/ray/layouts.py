@@ -13,4 +13,4 @@ def planned(monkeypatch: pytest.MonkeyPatch, workers: int, cpus: float, gpus: fl
     pretend_gpus(monkeypatch)
     made = experiment("downpour", workers=workers)
     launcher = {**made.config["launcher"], **settings}
-    return layout(made._replace(config={**made.config, "launcher": launcher}), cpus, gpus)
+    return layout(made.with_settings({"launcher": launcher}), cpus, gpus)

@@ -67,15 +67,15 @@ def test_workers_are_dealt_over_all_gpus(monkeypatch: pytest.MonkeyPatch, worker
     sizes = [len(hosted) for hosted in found.hosted]
     assert (len(sizes), max(sizes) - min(sizes) <= 1, found.spare) == (8, True, False)
     assert [worker for hosted in found.hosted for worker in hosted] == list(range(workers))
-    assert unused(found, {"gpus_per_actor": None}, 8, ()) == []
+    assert unused(found, None, 8, ()) == []
 
 
 def test_idle_gpus_are_told_and_one_evaluates(monkeypatch: pytest.MonkeyPatch) -> None:
     few, packed = planned(monkeypatch, 2, 64, 8), planned(monkeypatch, 2, 64, 8, gpus_per_actor=0.25)
     assert few.spare
-    assert unused(few, {"gpus_per_actor": None}, 8, ())[0].startswith("workers use 2 of 8 GPUs: more need more")
-    assert unused(packed, {"gpus_per_actor": 0.25}, 8, ())[0].startswith("workers use 1 of 8 GPUs: Ray packs")
-    assert unused(planned(monkeypatch, 2, 64, 8, gpus_per_actor=0), {"gpus_per_actor": 0}, 8, ()) == []
+    assert unused(few, None, 8, ())[0].startswith("workers use 2 of 8 GPUs: more need more")
+    assert unused(packed, 0.25, 8, ())[0].startswith("workers use 1 of 8 GPUs: Ray packs")
+    assert unused(planned(monkeypatch, 2, 64, 8, gpus_per_actor=0), 0, 8, ()) == []
 
 
 @pytest.mark.ray

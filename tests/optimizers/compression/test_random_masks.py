@@ -10,6 +10,7 @@ from distopt.optimizers.compression.randomk import draw_places
 from distopt.schema.run import RELEASE
 from distopt.training.pipeline.stages import build_exchange
 from distopt.training.pipeline.trial import trial_commit
+from distopt.training.spec.resolve import resolve
 
 DRAWS = 20_000
 
@@ -41,6 +42,6 @@ def test_places_of_a_large_model_differ_and_are_spread_evenly(k, size):
     ],
 )
 def test_only_earlier_releases_shuffle_all_places(overrides, release):
-    _, rules = build_exchange(validate(compose(f"{overrides} release={release}")))
+    rules = build_exchange(resolve(validate(compose(f"{overrides} release={release}"))).recipe).optimizer
     traced = jax.make_jaxpr(lambda params: trial_commit(rules, params)[0])(jnp.zeros(200))
     assert ("sort[" in str(traced)) == (release == "0.4")

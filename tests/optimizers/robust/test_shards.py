@@ -68,7 +68,7 @@ def test_the_correction_concerns_only_runs_whose_shards_change():
 def test_only_honest_clients_are_evaluated():
     experiment = build(f"{ATTACK} dataset.partition=label")
     owners = per_client.owners(
-        experiment.problem.dataset, list_own_shards(experiment.config, experiment.problem.shards), "label"
+        experiment.problem.dataset, list_own_shards(experiment.spec, experiment.problem.shards), "label"
     )
     assert set(owners["train"]) == set(owners["validation"]) == set(HONEST)
 

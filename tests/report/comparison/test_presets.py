@@ -17,6 +17,7 @@ from distopt.search.study.carry_out import tell_guesses
 from distopt.search.tune import build_workloads
 from distopt.settings import flat
 from distopt.training.pipeline.stages import build_exchange, can_weigh
+from distopt.training.spec.resolve import resolve
 
 
 @cache
@@ -75,7 +76,7 @@ def test_all_presets_are_known_and_their_common_values_suit_every_optimizer():
         assert presets == {key: settings.get(key) or settings[f"{key}.name"] for key in SHARED}
         if config["topology"]["name"] != "none":
             on_ring = configure(f"optimizer={name} topology={SHARED['topology'][1]}")
-            assert optimizers.topology_of(on_ring, build_exchange(on_ring)[1]).name == "ring"
+            assert optimizers.topology_of(on_ring, build_exchange(resolve(on_ring).recipe).optimizer).name == "ring"
 
 
 def test_sweep_table_report_and_python_warn(tmp_path, capsys):

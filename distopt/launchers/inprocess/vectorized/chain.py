@@ -60,7 +60,7 @@ def chain_of(turns: Sequence[Turn], itineraries: Sequence[Itinerary], links: Lin
 
 def chain_program(steps: LocalSteps, programs: Programs) -> Program:
     """Return the program for the chains of a fleet of one run. Its loop is the same for chains of every length."""
-    is_unbatched = corrections.SINGLE_WINDOWS.is_in(programs.experiment.config["release"])
+    is_unbatched = corrections.SINGLE_WINDOWS.is_in(programs.experiment.spec.release)
 
     @jax.jit  # so that it is traced once, for its shapes and for the loop
     def update(

@@ -57,8 +57,9 @@ class Chained(Batched):
         self._turns.append(Turn(update.time_s, self.version, commits, True, self._answered(commits), (), self.progress))
         if not regular:
             rows += self._read()
-            self._pool.fly(self._run, [(self._itineraries[commit.worker], commit.steps) for commit in commits])
-            while self._pool.flying(self._run):
+            windows = [(self._itineraries[commit.worker], commit.steps) for commit in commits]
+            self._pool.request_windows(self._run, windows)
+            while self._pool.has_requests(self._run):
                 yield WAITING
             self._share_progress(commit.worker for commit in commits)
             yield from super()._apply()

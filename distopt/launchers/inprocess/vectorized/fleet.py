@@ -59,7 +59,7 @@ class Turns(NamedTuple):
 
     who: Any  # committers, shape (turns, S, q)
     due: Any  # whether it is an update, shape (turns, S)
-    landing: Any  # rows of the workers that go on, shape (turns · S · q,); S·n is nobody
+    adopting: Any  # rows of the workers that go on, shape (turns · S · q,); S·n is nobody
     answers: Any  # the place in `who`, flattened, from which each of them has its reply
     links: Links | None = None  # whom the committers hear among their neighbours; leaves of shape (turns, S, q, D)
     pulls: Pulls | None = None  # if workers pull the center before they commit
@@ -69,13 +69,13 @@ class Sent(NamedTuple):
     """What the server knows of the commits of a turn; every leaf has a leading axis q."""
 
     worker: jax.Array
-    message: Any  # None: it is to be made from the flights
+    message: Any  # None: it is to be made from `finished`
     pulled: Params
     version: jax.Array  # of what was pulled
     steps: jax.Array
     loss: jax.Array
     links: Links | None
-    flights: FinishedWindow | None = None  # of workers that pull the center before they commit
+    finished: FinishedWindow | None = None  # of workers that pull the center before they commit
     before: jax.Array | None = None  # see `Pulls`
 
 

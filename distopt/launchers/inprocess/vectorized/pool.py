@@ -1,6 +1,6 @@
 """Device work of one or several runs that differ only in seed and numbers: windows in batches, turns in stretches.
 
-Windows in flight are independent of each other: a window depends only on what its worker adopted. Runs request work and
+Open windows are independent of each other: a window depends only on what its worker adopted. Runs request work and
 wait. Once all of them wait, the pool computes all requests together.
 """
 
@@ -25,11 +25,11 @@ from distopt.rules import Evaluated, Params
 from distopt.rules.windows import WhenFree
 from distopt.training.pipeline import numbers
 from distopt.training.pipeline.numbers import joined
-from distopt.training.pipeline.outages import Outage, list_outages
 from distopt.training.plan.experiment import Experiment
 from distopt.training.plan.program_cache import family, shared
 from distopt.training.server.messages import FINITE
 from distopt.training.server.nonfinite import all_finite
+from distopt.training.spec.participation import RestartCause
 from distopt.training.worker.batches import Batches, Itinerary
 from distopt.training.worker.state import OpenWindow, WorkerState
 from distopt.training.worker.worker_programs import Replica, identify_step_program
@@ -124,7 +124,7 @@ class Pool:
             get_thread_pool(AT_ONCE) if devices == 1 else get_thread_pool()[:1]
         )  # devices compute side by side anyway
         fleet = f"fleet of {len(experiments)} on {devices}"
-        outages = list_outages(experiments[0].config)
+        outages = experiments[0].spec.outages.causes
         self._rules = experiments[0].method.optimizer
         self._peered = experiments[0].method.peering is not None
         self._programs: Programs = shared(
@@ -140,7 +140,7 @@ class Pool:
         self._ruled = on == family(experiments[0])  # whether rules have a part in local steps
         self._numbers = joined(tuple(numbers.of(experiment.source).values for experiment in experiments))
         self._step_numbers = joined(tuple(numbers.of(experiment.source, names).values for experiment in experiments))
-        self._flights: list[Request] = []
+        self._requests: list[Request] = []
         # Whether windows of other lengths are computed together: where every worker has another one.
         self._varied = on_devices.pads_batches and isinstance(self._rules.worker.steps.until, WhenFree)
         self._stretches = Stretches(experiments)
@@ -157,7 +157,7 @@ class Pool:
         initial = [replica.params for replica in replicas], [replica.model_state for replica in replicas]
         self._fleet: Fleet
         self._central: Central
-        self._fleet, self._central = self._call(self._programs.begin, (), self._numbers, *initial)
+        self._fleet, self._central = self._call(self._programs.start, (), self._numbers, *initial)
 
     def result(self, run: int, *, before_last: bool = False) -> Params | Evaluated:
         """Return what is evaluated of a run after the updates applied so far, or before the last one."""
@@ -190,9 +190,9 @@ class Pool:
         saved = self._devices.load(self.save(), arrays)
         self._fleet, self._central = saved["fleet"], saved["central"]._replace(before=self._central.before)
 
-    def fly(self, run: int, windows: Iterable[tuple[Itinerary, int]]) -> None:
+    def request_windows(self, run: int, windows: Iterable[tuple[Itinerary, int]]) -> None:
         """Request the next windows of some workers of a run, each with its number of steps."""
-        self._flights += [(run * self._workers + itinerary.worker, itinerary, steps) for itinerary, steps in windows]
+        self._requests += [(run * self._workers + itinerary.worker, itinerary, steps) for itinerary, steps in windows]
 
     def serve(self, run: int, turns: list[Turn], early: Mapping[int, int]) -> None:
         """Request the next turns of a run's server, its updates with equally many commits; see `Turns`.
@@ -218,15 +218,16 @@ class Pool:
         """Return what is recorded of the requested turns; None if they are not taken yet."""
         return self._served.pop(run, None)
 
-    def flying(self, run: int) -> bool:
+    def has_requests(self, run: int) -> bool:
         """Return whether windows of a run are requested and not started."""
-        return any(row // self._workers == run for row, *_ in self._flights)
+        return any(row // self._workers == run for row, *_ in self._requests)
 
-    def pull(self, run: int, worker: int, outage: Outage) -> None:
+    def restart(self, run: int, worker: int, cause: RestartCause) -> None:
         """Let a worker of a run start over from the run's center."""
         model = self._replicas[run].model_state
         row = np.int32(run * self._workers + worker)
-        self._fleet = self._call(self._programs.pull[outage], (), self._numbers, self._fleet, self._central, model, row)
+        program = self._programs.restart[cause]
+        self._fleet = self._call(program, (), self._numbers, self._fleet, self._central, model, row)
 
     def finish(self, run: int, updates: int) -> None:
         """Apply what the rule of a run still keeps, by `updates` updates without commits."""
@@ -235,25 +236,25 @@ class Pool:
 
     def work(self) -> None:
         """Compute the requests: windows first, so that the runs that wait for them can request updates as well."""
-        if self._flights:
-            self._fly()
+        if self._requests:
+            self._compute_windows()
         else:
             self._serve()
 
-    def _fly(self) -> None:
+    def _compute_windows(self) -> None:
         """Compute the requested windows, each batch in as many steps as its longest one has.
 
         Every core has a thread of its own that asks for batches; see `distopt.launchers.inprocess.cores`.
         """
         by_steps: dict[int, list[Request]] = {}
-        for flight in sorted(self._flights, key=lambda flight: (flight[2], flight[0])):
-            by_steps.setdefault(0 if self._varied else flight[2], []).append(flight)
-        self._flights = []
-        together = [chunk for flights in by_steps.values() for chunk in self._batches(flights)]
+        for request in sorted(self._requests, key=lambda request: (request[2], request[0])):
+            by_steps.setdefault(0 if self._varied else request[2], []).append(request)
+        self._requests = []
+        together = [chunk for requests in by_steps.values() for chunk in self._batches(requests)]
         for first in range(0, len(together), len(self._threads)):
             others = self._threads if len(together) > 1 else [None]  # a handover costs more than a small batch
             places = [
-                (flight, flight[1].save()) for flights, _ in together[first:][: len(others)] for flight in flights
+                (request, request[1].save()) for requests, _ in together[first:][: len(others)] for request in requests
             ]
             try:
                 begun = [self._take(*each) for each in zip(others, together[first:], strict=False)]
@@ -265,17 +266,17 @@ class Pool:
                 for (_, itinerary, _), place in places:
                     itinerary.load(place)
                 self._most = max(1, together[first][1] // 4)  # the next call of `work` takes them in narrower batches
-                self._flights = [flight for flights, _ in together[first:] for flight in flights]
+                self._requests = [request for requests, _ in together[first:] for request in requests]
                 return
             for rows, progress, batches in taken:
                 given = self._numbers, self._fleet, rows, progress, batches, self._keys
-                self._fleet = self._call(self._programs.arrive, len(rows), *given)
+                self._fleet = self._call(self._programs.close_windows, len(rows), *given)
 
-    def _batches(self, flights: list[Request]) -> Iterator[tuple[list[Request], int]]:
+    def _batches(self, requests: list[Request]) -> Iterator[tuple[list[Request], int]]:
         """Split windows into batches, and return each with its size on a device."""
         queues: list[list[Request]] = [[] for _ in range(self._devices.count)]
-        for flight in flights:
-            queues[flight[0] // self._devices.each].append(flight)
+        for request in requests:
+            queues[request[0] // self._devices.each].append(request)
         return self._split_queues(queues)
 
     def _split_queues(self, queues: Sequence[list[Any]]) -> Iterator[tuple[list[Any], int]]:
@@ -284,29 +285,29 @@ class Pool:
             return
         first = 0
         for _, size in chunks(max(queues, key=len), self._most):
-            yield [flight for queue in queues for flight in queue[first : first + size]], size
+            yield [request for queue in queues for request in queue[first : first + size]], size
             first += size
 
     def _take(
         self, thread: ThreadPoolExecutor | None, batch: tuple[list[Request], int]
     ) -> tuple[np.ndarray, Future[OpenWindow], Batches]:
         """Start to take the steps of a batch of windows; return its rows, and what their commits need."""
-        flights, size = batch
-        each = [itinerary.next(steps) for _, itinerary, steps in flights]
-        devices = np.array([row for row, *_ in flights]) // self._devices.each
-        places = devices * size + np.arange(len(flights)) - np.searchsorted(devices, devices)
+        requests, size = batch
+        each = [itinerary.next(steps) for _, itinerary, steps in requests]
+        devices = np.array([row for row, *_ in requests]) // self._devices.each
+        places = devices * size + np.arange(len(requests)) - np.searchsorted(devices, devices)
         rows = np.full(size * self._devices.count, self._devices.rows, np.int32)  # what is missing is nobody's
         source = np.zeros_like(rows)  # and repeats the first window
-        rows[places], source[places] = [row for row, *_ in flights], range(len(flights))
+        rows[places], source[places] = [row for row, *_ in requests], range(len(requests))
         batches: Batches = jax.tree.map(lambda *leaves: np.array(leaves), *[each[i] for i in source.tolist()])
         if not self._varied:
             batches = batches._replace(steps=each[0].steps)
-        given = self._step_numbers, self._position(self._fleet), rows, batches, self._keys, self._data
+        given = self._step_numbers, self._select_step_state(self._fleet), rows, batches, self._keys, self._data
         program = self._ready(self._steps.take, _sizes(batches), *given)
         progress = thread.submit(program, *given) if thread else make_finished_future(program(*given))
         return rows, progress, batches._replace(indices=None, samples=None)
 
-    def _position(self, fleet: Fleet) -> WorkerState:
+    def _select_step_state(self, fleet: Fleet) -> WorkerState:
         """Return what local steps read of all workers."""
         return fleet.position if self._ruled else fleet.position._replace(rule=())
 
@@ -322,24 +323,24 @@ class Pool:
         """Start to compile, side by side, the programs that most runs need first."""
         runs, data, numbers = len(self._replicas), self._data, self._numbers
         initial = [[each] * runs for each in experiment.problem.model.initial]
-        fleet, central = jax.eval_shape(self._programs.begin.jitted, numbers, *initial)
+        fleet, central = jax.eval_shape(self._programs.start.jitted, numbers, *initial)
         _, w = next(self._split_queues([[None] * runs * self._workers]))
         one = Itinerary(experiment, 0).next()
         batches: Batches = jax.tree.map(lambda leaf: jax.ShapeDtypeStruct((w, *leaf.shape), leaf.dtype), one)
         batches, rows = batches._replace(steps=jax.ShapeDtypeStruct((w,) * self._varied, np.int32)), batches.worker
-        steps = self._step_numbers, self._position(fleet), rows, batches, self._keys, data
+        steps = self._step_numbers, self._select_step_state(fleet), rows, batches, self._keys, data
         _compile(self._steps.take, _sizes(batches), *steps)
         progress = jax.eval_shape(self._steps.take.jitted, *steps)
         ended = batches._replace(indices=None, samples=None)
         updates = min(self._workers // experiment.budget.quorum, experiment.evaluation.every)
         size = self._stretches.padded(updates, experiment.budget.quorum)
         who = jax.ShapeDtypeStruct((size, runs, experiment.budget.quorum), np.int32)
-        due, landing = jax.ShapeDtypeStruct(who.shape[:2], bool), jax.ShapeDtypeStruct((who.size,), np.int32)
-        pulls: Any = Pulls(who, landing, landing) if self._rules.worker.pull else None
-        turns: Any = Turns(who, due, landing, landing, pulls=pulls)
+        due, adopting = jax.ShapeDtypeStruct(who.shape[:2], bool), jax.ShapeDtypeStruct((who.size,), np.int32)
+        pulls: Any = Pulls(who, adopting, adopting) if self._rules.worker.pull else None
+        turns: Any = Turns(who, due, adopting, adopting, pulls=pulls)
         if not self._peered:  # else shapes depend on the graph
             _compile(self._programs.serve, _sizes(turns), numbers, fleet, central, turns)
-        _compile(self._programs.arrive, w, numbers, fleet, rows, progress, ended, self._keys)
+        _compile(self._programs.close_windows, w, numbers, fleet, rows, progress, ended, self._keys)
 
     def _call(self, program: Program, sizes: Hashable, *arguments: Any) -> Any:
         """Call a program."""

@@ -13,7 +13,6 @@ from distopt.launchers.inprocess.vectorized.sharding import OneDevice
 from distopt.rules import NOBODY, Commits, Links, Meetings, Params, State, Window
 from distopt.tasks import ModelState
 from distopt.training.pipeline.numbers import taken
-from distopt.training.pipeline.outages import Outage
 from distopt.training.pipeline.trial import strip_for_adopt
 from distopt.training.plan.experiment import Experiment
 from distopt.training.plan.program_cache import choose_options, quick
@@ -21,9 +20,9 @@ from distopt.training.plan.shapes import shapes
 from distopt.training.server.messages import FINITE
 from distopt.training.server.nonfinite import all_finite
 from distopt.training.server.update import distances, finish, fold
+from distopt.training.spec.participation import RestartCause
 from distopt.training.worker.batches import Batches
-from distopt.training.worker.restart import restart_worker
-from distopt.training.worker.returning import Returns, ServerView
+from distopt.training.worker.restart import Remains, ServerView, plan_restarts, restart
 from distopt.training.worker.state import FinishedWindow, OpenWindow, WorkerState
 from distopt.training.worker.worker import Worker
 from distopt.trees import either, repeated
@@ -50,7 +49,7 @@ class LocalSteps:
     def _take(
         self,
         numbers: jax.Array,
-        position: WorkerState,
+        states: WorkerState,
         rows: jax.Array,
         batches: Batches,
         keys: jax.Array,
@@ -60,7 +59,7 @@ class LocalSteps:
 
         Args:
             numbers: of all runs.
-            position: of all workers; without the state of their rules where these have no part in the steps.
+            states: of all workers; without the state of their rules where these have no part in the steps.
             rows: the workers.
             batches: of their windows.
             keys: one per run.
@@ -69,7 +68,7 @@ class LocalSteps:
         if self._may_sit_out:
             batches = batches._replace(steps=jnp.where(rows[0] < self._devices.rows, batches.steps, 0))
         run = rows // self._experiment.workers
-        return self.windows(numbers[run], _rows(position, self._devices.own(rows)), batches, keys[run], data)
+        return self.windows(numbers[run], _rows(states, self._devices.own(rows)), batches, keys[run], data)
 
     def windows(
         self, numbers: jax.Array, start: WorkerState, batches: Batches, keys: jax.Array, data: Any
@@ -96,6 +95,9 @@ class LocalSteps:
 class Programs:
     """The other programs that advance a fleet. They outlive the run that made them, so they keep none of its data.
 
+    They are the life cycle of `Replica` on many rows: `start`, the steps of `LocalSteps`, `close_windows`, then
+    `serve`, which also adopts the replies, or `restart`.
+
     The first argument of each are the numbers of all runs, float32 of shape (S, K), see `training.pipeline.numbers`.
     """
 
@@ -105,27 +107,30 @@ class Programs:
         self.worker = Worker(experiment.without_samples)
         self.pulls = experiment.method.optimizer.worker.pull
         self._layout = shapes(experiment)
-        self._returns = Returns(experiment)
+        self._restart_policy = plan_restarts(experiment)
         self._names = taken(experiment.source) if experiment.source else ()
         self.options = choose_options(experiment, None)  # of the two programs that short runs need
-        self.begin = Program(devices.pinned(self._begin), options=self.options)
-        self.arrive = Program(devices.by_rows(self._arrive, 1, 2, 3, 4), donate=(1,))
+        self.start = Program(devices.pinned(self._start), options=self.options)
+        self.close_windows = Program(devices.by_rows(self._close_windows, 1, 2, 3, 4), donate=(1,))
         self.serve = Program(devices.by_parameters(self._serve), donate=(1, 2))
-        self.pull = {outage: Program(devices.pinned(partial(self._pull, outage)), donate=(1,)) for outage in Outage}
+        self.restart = {
+            cause: Program(devices.pinned(partial(self._restart, cause)), donate=(1,)) for cause in RestartCause
+        }
         self.finish = Program(devices.pinned(self._finish), donate=(1,))
 
     def _of(self, numbers: jax.Array) -> Experiment:
         """Return the experiment of one run, given its numbers."""
         return self.experiment.with_numbers(self._names, numbers)
 
-    def _begin(self, numbers: jax.Array, params: list[Params], model: list[ModelState]) -> tuple[Fleet, Central]:
+    def _start(self, numbers: jax.Array, params: list[Params], model: list[ModelState]) -> tuple[Fleet, Central]:
         """Return all workers and servers at version 0, from the initial values of each run."""
         n, runs = self.experiment.workers, len(params)
         stacked, state = (jax.tree.map(lambda *leaves: jnp.stack(leaves), *trees) for trees in (params, model))
 
         def one(numbers: jax.Array, params: Params, state: ModelState) -> tuple[WorkerState, State]:
             method = self._of(numbers).method
-            return restart_worker(method, params, state), method.optimizer.server.init(params, n)
+            worker = restart(RestartCause.START, method, self._restart_policy, ServerView(params), Remains(state))
+            return worker, method.optimizer.server.init(params, n)
 
         first, states = jax.vmap(one)(numbers, stacked, state)
         rows: WorkerState = jax.tree.map(lambda leaf: jnp.repeat(jnp.asarray(leaf), n, axis=0), first)
@@ -154,11 +159,11 @@ class Programs:
         rules = self.experiment.method.optimizer
         before = None if rules.peers else jax.vmap(rules.evaluated)(stacked, states)
         reply = None
-        if self._returns.needs_reply:
+        if self._restart_policy.adopts_last_reply:
             reply = jax.tree.map(lambda leaf: jnp.zeros((runs, *leaf.shape), leaf.dtype), self._layout.reply)
         return fleet, Central(stacked, states, jnp.zeros(runs, jnp.int32), jnp.ones(runs, bool), before, reply)
 
-    def _arrive(
+    def _close_windows(
         self, numbers: jax.Array, fleet: Fleet, rows: jax.Array, progress: OpenWindow, batches: Batches, keys: jax.Array
     ) -> Fleet:
         """End the windows of the workers in `rows`, shape (w,), whose steps are taken; `keys` are of the runs.
@@ -167,25 +172,25 @@ class Programs:
         """
         run, rows = rows // self.experiment.workers, self._devices.own(rows)
         start = _rows(fleet.position, rows)
-        flights = self._ended(numbers[run], start, progress, batches, keys[run])
+        finished = self._close_rows(numbers[run], start, progress, batches, keys[run])
         put = partial(_put, rows)
         return fleet._replace(
             position=WorkerState(
                 fleet.position.params,
-                put(fleet.position.local, flights.local),
-                put(fleet.position.model, flights.model),
-                put(fleet.position.rule, flights.rule),
+                put(fleet.position.local, finished.local),
+                put(fleet.position.model, finished.model),
+                put(fleet.position.rule, finished.rule),
             ),
-            window=put(fleet.window, flights.window._replace(start=None)),
-            message=put(fleet.message, flights.message),
-            measured=put(fleet.measured, flights.measured),
-            positions=put(fleet.positions, jax.vmap(self.worker.measure_endpoints)(start.params, flights.window.end)),
+            window=put(fleet.window, finished.window._replace(start=None)),
+            message=put(fleet.message, finished.message),
+            measured=put(fleet.measured, finished.measured),
+            positions=put(fleet.positions, jax.vmap(self.worker.measure_endpoints)(start.params, finished.window.end)),
         )
 
-    def _ended(
+    def _close_rows(
         self, numbers: jax.Array, start: WorkerState, progress: OpenWindow, batches: Batches, keys: jax.Array
     ) -> FinishedWindow:
-        """Return the flights of some windows; every argument has a row for each."""
+        """Close some windows; every argument has a row for each."""
 
         def one(
             numbers: jax.Array, start: WorkerState, progress: OpenWindow, batches: Batches, key: jax.Array
@@ -204,24 +209,24 @@ class Programs:
         links: Links | None,
         keys: jax.Array,
     ) -> tuple[Standing, Central, Served]:
-        """Do `arrive` and `serve` for one update of the only run, on the rows of its q committers alone; pure.
+        """Do `close_windows` and `serve` for one update of the only run, on the rows of its q committers alone; pure.
 
         What is recorded has the shape (1, q).
         """
         run = jnp.zeros_like(batches.worker)
-        flights = self._ended(numbers[run], own.position, progress, batches, keys[run])
-        positions = jax.vmap(self.worker.measure_endpoints)(own.position.params, flights.window.end)
-        measured, positions = jax.tree.map(lambda leaf: leaf.astype(float)[None], (flights.measured, positions))
-        given = batches.worker, flights.message, own.pulled, own.version, flights.window.steps
+        finished = self._close_rows(numbers[run], own.position, progress, batches, keys[run])
+        positions = jax.vmap(self.worker.measure_endpoints)(own.position.params, finished.window.end)
+        measured, positions = jax.tree.map(lambda leaf: leaf.astype(float)[None], (finished.measured, positions))
+        given = batches.worker, finished.message, own.pulled, own.version, finished.window.steps
         sent = Sent(*jax.tree.map(lambda leaf: leaf[None], given), measured["loss"], links)  # type: ignore[call-arg]
         central, (replies, center, now, record) = jax.vmap(self._update)(numbers, central, jnp.ones(1, bool), sent)
-        landed = self._adopted(numbers[run], jax.tree.map(lambda leaf: leaf[0], replies), flights)
+        adopted = self._adopt_rows(numbers[run], jax.tree.map(lambda leaf: leaf[0], replies), finished)
         staleness, norm, distance, metrics = record
-        return Standing(landed, center, now), central, Served(staleness, measured, norm, distance, positions, metrics)
+        return Standing(adopted, center, now), central, Served(staleness, measured, norm, distance, positions, metrics)
 
-    def _adopted(self, numbers: jax.Array, replies: Any, flights: FinishedWindow) -> WorkerState:
+    def _adopt_rows(self, numbers: jax.Array, replies: Any, finished: FinishedWindow) -> WorkerState:
         """Return where some workers are once they have adopted their replies; every argument has a row for each."""
-        return jax.vmap(lambda own, *given: Worker(self._of(own)).adopt_reply(*given))(numbers, replies, flights)
+        return jax.vmap(lambda own, *given: Worker(self._of(own)).adopt_reply(*given))(numbers, replies, finished)
 
     def _serve(self, numbers: jax.Array, fleet: Fleet, central: Central, turns: Turns) -> tuple[Fleet, Central, Served]:
         """Take the next turns of each server, and let the workers that go on adopt their replies."""
@@ -232,7 +237,7 @@ class Programs:
         sent = Sent(turns.who, message, pulled, version, steps, measured["loss"], turns.links)
         seen: Any = ()  # the centers before each turn so far, and their versions
         if turns.pulls:
-            sent = sent._replace(flights=self._flights(fleet, rows), before=turns.pulls.before)
+            sent = sent._replace(finished=self._read_finished(fleet, rows), before=turns.pulls.before)
             now = central.center, central.version
             seen = jax.tree.map(lambda leaf: jnp.zeros((len(turns.who), *leaf.shape), leaf.dtype), now)
 
@@ -253,7 +258,7 @@ class Programs:
             fleet = _committed(fleet, committers, *late)
         replies = jax.tree.map(lambda r: r.reshape(-1, *r.shape[3:])[turns.answers], replies)
         centers, now = jax.tree.map(lambda c: c.reshape(-1, *c.shape[2:])[turns.answers // q], (centers, now))
-        fleet = self._land(numbers, fleet, turns.landing, replies, centers, now)
+        fleet = self._adopt_replies(numbers, fleet, turns.adopting, replies, centers, now)
         if turns.pulls:
             fleet = self._lend(fleet, turns.pulls, *seen)
         staleness, norm, distance, metrics = record
@@ -261,13 +266,13 @@ class Programs:
 
     def _commit(self, numbers: jax.Array, seen: tuple[Params, jax.Array], sent: Sent) -> tuple[Sent, State]:
         """Make the commits of workers of one run that have pulled the center; return their rules' states as well."""
-        assert sent.flights is not None
+        assert sent.finished is not None
         assert sent.before is not None
         since = jax.tree.map(lambda leaf: leaf[sent.before], seen)
         pulled, version = jax.vmap(lambda here, *either: jax.tree.map(partial(jnp.where, here), *either))(
             sent.before >= 0, since, (sent.pulled, sent.version)
         )
-        window, local, model, rule = sent.flights[:4]
+        window, local, model, rule = sent.finished[:4]
         message, rule = jax.vmap(Worker(self._of(numbers)).commit)(window._replace(center=pulled), local, model, rule)
         return sent._replace(message=message, pulled=pulled, version=version), rule
 
@@ -291,7 +296,7 @@ class Programs:
             before, checked = optimizer.evaluated(central.center, central.state), {FINITE: all_finite(central.center)}
             healthy &= checked[FINITE]
         after = Central(folded.update.center, folded.update.state, central.version + 1, healthy, before)
-        if self._returns.needs_reply:
+        if self._restart_policy.adopts_last_reply:
             after = after._replace(reply=jax.tree.map(lambda rows: rows[0], folded.update.replies))
         kept = central._replace(alive=jnp.where(due, healthy, central.alive))
         central = either(due & healthy, after, kept)
@@ -307,31 +312,31 @@ class Programs:
         pulled, version = jax.tree.map(lambda leaf: leaf[pulls.turns, run], (centers, versions))
         return fleet._replace(pulled=put(fleet.pulled, pulled), version=put(fleet.version, version))
 
-    def _flights(self, fleet: Fleet, rows: jax.Array) -> FinishedWindow:
+    def _read_finished(self, fleet: Fleet, rows: jax.Array) -> FinishedWindow:
         """Return the last computed windows of some workers."""
         (start, *state), window = _rows((fleet.position, fleet.window), rows)
         center = _rows(fleet.pulled, rows) if self.pulls else None
         return FinishedWindow(window._replace(start=start, center=center), *state)
 
-    def _land(
+    def _adopt_replies(
         self, numbers: jax.Array, fleet: Fleet, rows: jax.Array, replies: Any, centers: Params, versions: jax.Array
     ) -> Fleet:
         """Let the workers in `rows` adopt their replies."""
-        flights = self._flights(fleet, rows)
-        flights = flights._replace(window=strip_for_adopt(flights.window))
-        landed = self._adopted(numbers.at[rows // self.experiment.workers].get(mode="clip"), replies, flights)
+        finished = self._read_finished(fleet, rows)
+        finished = finished._replace(window=strip_for_adopt(finished.window))
+        adopted = self._adopt_rows(numbers.at[rows // self.experiment.workers].get(mode="clip"), replies, finished)
         put = partial(_put, rows)
         position = fleet.position._replace(
-            params=put(fleet.position.params, landed.params), rule=put(fleet.position.rule, landed.rule)
+            params=put(fleet.position.params, adopted.params), rule=put(fleet.position.rule, adopted.rule)
         )
         if self.worker.resets_on_pull or self.experiment.method.optimizer.visits or self._layout.replaces_local:
-            position = position._replace(local=put(position.local, landed.local))
+            position = position._replace(local=put(position.local, adopted.local))
         return fleet._replace(
             position=position, pulled=put(fleet.pulled, centers), version=put(fleet.version, versions)
         )
 
-    def _pull(
-        self, outage: Outage, numbers: jax.Array, fleet: Fleet, central: Central, model: ModelState, row: jax.Array
+    def _restart(
+        self, cause: RestartCause, numbers: jax.Array, fleet: Fleet, central: Central, model: ModelState, row: jax.Array
     ) -> Fleet:
         """Let one worker start over from the center; in meetings, from its value."""
         run = row // self.experiment.workers
@@ -341,14 +346,11 @@ class Programs:
         if isinstance(rules.peers, Meetings) and rules.result:
             values = rules.result.of(jax.tree.map(lambda leaf: leaf[run], central.state))
             own = jax.tree.map(lambda leaf: leaf[row % self.experiment.workers], values)
-        if self._returns.are_expected:
-            view = ServerView(
-                own, *jax.tree.map(lambda leaf: leaf[run], (central.version, central.state, central.reply))
-            )
-            before = jax.tree.map(lambda leaf: leaf[row], fleet.position)
-            start = self._returns.restart(method, row % self.experiment.workers, before, view, outage)
-        else:
-            start = restart_worker(method, own, model, version=central.version[run])
+        version, state, reply = jax.tree.map(lambda leaf: leaf[run], (central.version, central.state, central.reply))
+        server = ServerView(own, version, state, reply, row % self.experiment.workers)
+        before = jax.tree.map(lambda leaf: leaf[row], fleet.position)
+        remains = Remains(model) if cause is RestartCause.REPLACEMENT else Remains(model, before.kept, before.params)
+        start = restart(cause, method, self._restart_policy, server, remains)
         one = jax.tree.map(lambda leaf: jnp.asarray(leaf)[None], (start, center))
         put = partial(_put, row[None])
         return fleet._replace(

@@ -12,21 +12,21 @@ import numpy as np
 
 from distopt.cluster import Commit, Update
 from distopt.launchers.inprocess.engine import WAITING, Rows, Taking
-from distopt.launchers.inprocess.events import describe_return, find_outage
+from distopt.launchers.inprocess.events import describe_return
 from distopt.launchers.inprocess.foreseen import Foreseen
 from distopt.launchers.inprocess.vectorized.pool import Pool, Recorded
 from distopt.launchers.inprocess.vectorized.turns import STRETCH, Turn
-from distopt.launchers.workload import queued, suspends
+from distopt.launchers.workload import queued
 from distopt.records import Event, commit_row
 from distopt.rules import Params, Seat
 from distopt.rules.windows import Judged, WhenFree
 from distopt.training.pipeline import debugging
-from distopt.training.pipeline.outages import list_outages
 from distopt.training.plan.experiment import Experiment
 from distopt.training.plan.progress import NO_PROGRESS, Progress
 from distopt.training.plan.shapes import replies, shapes, traffic
 from distopt.training.server.admission import Admission
 from distopt.training.server.messages import FINITE, describe_divergence, describe_server_divergence
+from distopt.training.spec.participation import RestartCause
 from distopt.training.worker.batches import Itinerary
 
 UNKNOWN = dict.fromkeys(("commit_norm", "distance"), math.nan)  # of a commit that was dropped
@@ -39,7 +39,7 @@ def unsupported(experiment: Experiment) -> str | None:
     The engine computes windows ahead, many together.
     """
     rules = experiment.method.optimizer
-    if debugging.is_on(experiment.config):
+    if debugging.is_on(experiment.spec.recipe):
         return "debugging (debug=true, JAX_DISABLE_JIT or JAX_DEBUG_NANS)"
     if experiment.problem.model.eager:
         return "a PyTorch module that runs eagerly"
@@ -47,10 +47,9 @@ def unsupported(experiment: Experiment) -> str | None:
         return "replicas over several devices (launcher.devices_per_worker)"
     if experiment.guarded:
         return "commits that may be refused: it cannot leave one out of an update"
-    failures = experiment.config["cluster"]["failures"]
-    if isinstance(shapes(experiment).reply, Seat) and (failures["mean_time_s"] or failures.get("trace")):
+    if isinstance(shapes(experiment).reply, Seat) and experiment.spec.outages.can_occur:
         return "workers that fail, and return with the state of their clients"
-    if not rules.synchrony.direct and suspends(experiment):
+    if not rules.synchrony.direct and experiment.participation.turnover.suspends_workers:
         return "workers that come and go, where commits may be dropped or workers held back"
     if rules.above:
         return "regions with servers of their own"
@@ -79,7 +78,7 @@ class Batched:
         self.events: list[Event] = []
         self._rules = experiment.method.optimizer
         self._spoiled = False  # whether the last update has made the center non-finite
-        self._has_outages = bool(list_outages(experiment.config))
+        self._outages = experiment.spec.outages
         self._has_barrier = experiment.budget.synchrony.barrier(experiment.workers)
         self._departing = experiment.budget.departing
         self._returning: tuple[int, ...] = ()  # workers that the update being taken has yet to restart
@@ -157,15 +156,16 @@ class Batched:
             rows += self._read()
             yield from self._apply()
         for worker in update.returned:  # its window is lost: it takes the same steps again
+            cause = self._outages.find_cause(is_intact=worker in update.intact)
             if self._admission:
                 self._admission.pull(worker)
             if self._peering is None or self._peering.meetings:
-                self._pool.pull(self._run, worker, find_outage(update, worker))
+                self._pool.restart(self._run, worker, cause)
                 if worker not in self._idle:
                     self._itineraries[worker].back()
                     self._idle.add(worker)
             itinerary, sequence = self._itineraries[worker], self._count_commits(worker)
-            kept = self._has_outages and worker in update.intact
+            kept = cause is RestartCause.MISSED_ROUNDS
             self.events.append(describe_return(self._rules, update, self.version, itinerary, sequence, kept=kept))
         self._share_progress(update.returned)
         self._returning = ()
@@ -188,7 +188,7 @@ class Batched:
             rows = self._read()  # of the previous stretch, while the device computes windows
             yield from self._apply()
         if workers & self._idle:
-            yield from self._fly({commit.worker: commit.steps for commit in commits}, coming)
+            yield from self._compute_windows({commit.worker: commit.steps for commit in commits}, coming)
         answered = self._answered(commits)
         self._count_turn(commits, applied=applied)
         self._share_progress(workers)
@@ -233,13 +233,13 @@ class Batched:
             self._pool.finish(self._run, self._period - held)
             self.version += 1
 
-    def _fly(self, due: Mapping[int, int], coming: Foreseen) -> Taking:
+    def _compute_windows(self, due: Mapping[int, int], coming: Foreseen) -> Taking:
         """Compute the next windows of all idle workers that have steps left; `due`: steps of those needed now."""
         idle = [it for it in self._itineraries if it.worker in self._idle and it.remaining > 0]
         windows = [(it, self._steps(it, due, coming)) for it in idle]
-        self._pool.fly(self._run, [(it, steps) for it, steps in windows if steps])
+        self._pool.request_windows(self._run, [(it, steps) for it, steps in windows if steps])
         self._idle = {it.worker for it, steps in windows if not steps}
-        while self._pool.flying(self._run):
+        while self._pool.has_requests(self._run):
             yield WAITING
         return []
 
@@ -251,7 +251,9 @@ class Batched:
         worker = itinerary.worker
         if worker in due:
             return due[worker]
-        if self._has_outages and (self._has_barrier or worker in self._returning or not coming.commits_next(worker)):
+        if self._outages.are_expected and (
+            self._has_barrier or worker in self._returning or not coming.commits_next(worker)
+        ):
             return None
         return coming.steps(worker) if self._cut_off else itinerary.ahead
 

@@ -60,20 +60,20 @@ class Stretches:
         )
         size = self.padded(longest, q)
         who, due = np.zeros((size, every, q), np.int32), np.zeros((size, every), bool)
-        landing, answers = np.full(who.size, every * n, np.int32), np.zeros(who.size, np.int32)
-        landed = 0
+        adopting, answers = np.full(who.size, every * n, np.int32), np.zeros(who.size, np.int32)
+        filled = 0
         for run in runs:
             for i, turn in enumerate(self._asked[run][0]):
                 workers = [commit.worker for commit in turn.commits]
                 who[i, run], due[i, run] = workers, turn.applied
-                first, some = (i * every + run) * q, slice(landed, landed + len(turn.answered))
-                landing[some] = [run * n + worker for worker in turn.answered]
+                first, some = (i * every + run) * q, slice(filled, filled + len(turn.answered))
+                adopting[some] = [run * n + worker for worker in turn.answered]
                 # Committers have the reply to their commit; others are held back, and get the center.
                 own = workers == list(turn.answered)
                 answers[some] = range(first, first + len(workers)) if own else first
-                landed = some.stop
+                filled = some.stop
         links = self.links({run: self._asked[run][0] for run in runs}, who.shape)
-        return Turns(who, due, landing, answers, links, self._pulls(runs, who.shape))
+        return Turns(who, due, adopting, answers, links, self._pulls(runs, who.shape))
 
     def _pulls(self, runs: Sequence[int], shape: tuple[int, ...]) -> Pulls | None:
         """Return when workers pull the center for their commits, if they do."""

@@ -67,7 +67,7 @@ class ClientParts(NamedTuple):
     def open_channel(self, server: int, workers: Sequence[int], slot_sizes: Sequence[int] = ()) -> Channel:
         """Connect some of the hosted workers to the server with an index."""
         fault_seed = self.setup.workers[0] + MANY * self.setup.sender.incarnation
-        link = Link(self.setup.servers[server], self.setup.config["launcher"]["chaos"], fault_seed)
+        link = Link(self.setup.servers[server], self.setup.spec.execution.faults.chaos, fault_seed)
         return Channel(link.open(len(workers)), workers, slot_sizes)
 
 
@@ -105,7 +105,7 @@ class Client:
         """Open shared memory or streams; without endpoints, arrays travel by value."""
         if not endpoints:
             return
-        timeout_s = self._experiment.config["launcher"]["timeout"]
+        timeout_s = self._experiment.spec.execution.faults.timeout_s
         for server, channel in self._channels.items():
             channel.attach(endpoints[server], self._experiment.workers, timeout_s)
 

@@ -29,6 +29,7 @@ from distopt.rules import Params
 from distopt.runs.provenance import peak_memory
 from distopt.runs.stops import Stop
 from distopt.system import process
+from distopt.training.pipeline.stages import build_rules
 from distopt.training.plan.cadence import Cadence
 from distopt.trees import tree_bytes
 
@@ -39,9 +40,9 @@ class Controller(Service):
     def __init__(self, setup: ServerSetup, backend_class: type[Backend]) -> None:
         super().__init__()
         process.expect_model(tree_bytes(setup.shapes.params))
-        rules = setup.source.build_rules().optimizer
+        rules = build_rules(setup.source).optimizer
         server = backend_class.make_server(setup, rules)
-        window = setup.config["optimizer"]["window"]
+        window = setup.spec.limits.window
         self._journal = Journal()
         self._ending = Ending()
         self._local_states = LocalStates(setup.state_shapes, setup.workers)

@@ -9,7 +9,6 @@ import numpy as np
 from distopt.launchers.ray.protocol import StateShapes
 from distopt.launchers.ray.transport.shared_memory import Wire
 from distopt.rules import Rounds
-from distopt.runs.checkpoints import wanted
 from distopt.system.files import scratch
 from distopt.training.plan.experiment import Experiment
 from distopt.training.worker.state import LocalState, WorkerState
@@ -21,9 +20,9 @@ def layout(experiment: Experiment) -> StateShapes:
     Where workers exchange with neighbours nobody takes over what a lost one has left to do. Of one that does so in
     rounds the parameters are kept as well, as they were before its last window.
     """
-    config, on_loss = experiment.config, experiment.config["launcher"]["on_worker_loss"]
-    unused = on_loss == "fail" or (on_loss == "continue" and experiment.method.peering)
-    if unused and not (wanted(config) or config["resume"]):
+    faults = experiment.spec.execution.faults
+    unused = not faults.survives_worker_loss or (faults.continues_without_workers and experiment.method.peering)
+    if unused and not experiment.spec.limits.uses_checkpoints:
         return ()
 
     def initial() -> LocalState | WorkerState:

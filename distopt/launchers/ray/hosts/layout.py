@@ -11,6 +11,7 @@ from distopt.system.gpus import JAX, Framework, explain_disabled, explain_unusab
 from distopt.training.checks.support import spelled
 from distopt.training.plan.experiment import Experiment
 from distopt.training.plan.module_device import select_framework
+from distopt.training.spec.execution import Execution
 
 #: the resources by which Ray labels nodes with GPUs of Apple, AMD, Intel and MetaX
 OTHER_VENDOR = re.compile(r"accelerator_type:(M\d(?!\d)|Apple|AMD|Intel|MXC)", re.IGNORECASE)
@@ -55,27 +56,28 @@ def layout(
     Raises:
         ConfigError: the actors need more cores or GPUs than are available, or their settings contradict each other.
     """
-    settings, n, devices = experiment.config["launcher"], experiment.workers, experiment.sizes.devices
-    team_size = count_team(experiment.config)
+    request = experiment.spec.execution.actors
+    n, devices = experiment.workers, experiment.sizes.devices
+    team_size = count_team(experiment.spec.execution)
     if alone := devices > 1 or experiment.all_reduces:
         _check_alone(experiment)
     without = without_gpus(lacking, select_framework(experiment.config, experiment.problem.model))
-    per_actor = settings["gpus_per_actor"]
+    per_actor = request.gpus_per_actor
     if per_actor and per_actor > 1 and per_actor % 1:
         raise ConfigError(f"launcher.gpus_per_actor={per_actor} must be a whole number, or a share of one GPU")
     if per_actor is None:
         per_actor = devices // team_size if gpus and not without else 0
     elif per_actor and without:
         raise ConfigError(f"launcher.gpus_per_actor={per_actor}: {without}")
-    places = int(cpus / settings["cpus_per_actor"])
+    places = int(cpus / request.cpus_per_actor)
     if per_actor and gpus is not None:
         places = min(places, gpu_places(gpus, per_actor))
-    each = settings["workers_per_actor"] or alone
+    each = request.workers_per_actor or alone
     fitting = n if per_actor or most_actors is None else most_actors
     teams = math.ceil(n / each) if each else max(1, min(n, places, fitting))
     actors = teams * team_size
     if actors > places and not (per_actor and gpus is None):
-        need = f"{actors * settings['cpus_per_actor']:g} CPU" + (f" + {actors * per_actor:g} GPU" if per_actor else "")
+        need = f"{actors * request.cpus_per_actor:g} CPU" + (f" + {actors * per_actor:g} GPU" if per_actor else "")
         have = f"{cpus:g} CPU" + (f" + {gpus:g} GPU" if per_actor else "")
         more = ", launcher.cpus_per_actor or launcher.devices_per_worker"
         more = f", launcher.actors_per_worker{more}" if team_size > 1 else more
@@ -85,24 +87,25 @@ def layout(
             else f"set launcher.workers_per_actor={math.ceil(n / max(places, 1))} or more, or lower "
             "launcher.cpus_per_actor or launcher.gpus_per_actor"
         )
-        if alone and per_actor and actors <= cpus / settings["cpus_per_actor"]:
+        if alone and per_actor and actors <= cpus / request.cpus_per_actor:
             ways += ", or train on CPUs with launcher.gpus_per_actor=0"
         raise ConfigError(f"launcher: {n} workers in {actors} actors need {need}, there are {have}: {ways}")
     ends = [min(n, i * each if each else math.ceil(i * n / teams)) for i in range(teams + 1)]
     spare = bool(per_actor and gpus) and team_size == 1 and gpu_places(gpus or 0, per_actor) > actors
     hosted = [list(range(*pair)) for pair in pairwise(ends)]
-    return Layout(hosted, settings["cpus_per_actor"], per_actor, spare, team_size)
+    return Layout(hosted, request.cpus_per_actor, per_actor, spare, team_size)
 
 
-def count_team(config: Mapping[str, Any]) -> int:
+def count_team(execution: Execution) -> int:
     """Return the number of actors of each worker; raises ConfigError unless they divide its devices."""
-    actors, devices = (config["launcher"].get(key, 1) for key in ("actors_per_worker", "devices_per_worker"))
+    actors = execution.actors.actors_per_worker
+    devices = execution.devices.per_worker
     if devices % actors:
         raise ConfigError(
             f"launcher.actors_per_worker={actors}: must divide launcher.devices_per_worker={devices}, the devices of "
             f"all these actors together; set launcher.devices_per_worker={actors * math.ceil(devices / actors)}"
         )
-    return int(actors)
+    return actors
 
 
 def nvidia_gpus(nodes: Sequence[Mapping[str, Any]]) -> float:
@@ -112,10 +115,14 @@ def nvidia_gpus(nodes: Sequence[Mapping[str, Any]]) -> float:
 
 
 def unused(
-    planned: Layout, settings: Mapping[str, Any], gpus: float, lacking: Sequence[str], framework: Framework | None = JAX
+    planned: Layout,
+    gpus_per_actor: float | None,
+    gpus: float,
+    lacking: Sequence[str],
+    framework: Framework | None = JAX,
 ) -> list[str]:
     """Return a warning if some of a cluster's GPUs train nothing, unless the settings ask for none."""
-    if settings["gpus_per_actor"] == 0 or not gpus:
+    if gpus_per_actor == 0 or not gpus:
         return []
     if not planned.gpus:
         return [f"training on CPUs, although Ray has {gpus:g} GPUs: {without_gpus(lacking, framework)}"]
@@ -166,12 +173,13 @@ def unlike(hosted: Sequence[Sequence[int]], kinds: Sequence[str]) -> list[str]:
 
 def _check_alone(experiment: Experiment) -> None:
     """Raise ConfigError if workers with collectives would not have a process and whole GPUs each."""
-    settings, devices = experiment.config["launcher"], experiment.sizes.devices
+    request = experiment.spec.execution.actors
+    devices = experiment.sizes.devices
     given = f"launcher.devices_per_worker={devices}" if devices > 1 else spelled(experiment.config, "allreduce")[0]
-    if (each := settings["workers_per_actor"]) not in (None, 1):
+    if (each := request.workers_per_actor) not in (None, 1):
         why = "workers that share devices could deadlock" if devices > 1 else "all-reduce needs a process per worker"
         raise ConfigError(f"{given} launcher.workers_per_actor={each}: {why}; set launcher.workers_per_actor=null")
-    actors_devices = devices // count_team(experiment.config)
-    if (gpus := settings["gpus_per_actor"]) and (gpus != actors_devices if devices > 1 else gpus < 1):
+    actors_devices = devices // count_team(experiment.spec.execution)
+    if (gpus := request.gpus_per_actor) and (gpus != actors_devices if devices > 1 else gpus < 1):
         why = "an actor needs a GPU for each device" if devices > 1 else "NCCL needs a GPU for each process"
         raise ConfigError(f"{given} launcher.gpus_per_actor={gpus}: {why}; set launcher.gpus_per_actor=null, or 0")

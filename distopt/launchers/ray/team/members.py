@@ -1,7 +1,7 @@
 """What the worker loop calls, in an actor that has whole workers and in the leader and followers of a team."""
 
 import math
-from collections.abc import Callable, Mapping
+from collections.abc import Callable
 from functools import partial
 from typing import Any, NamedTuple
 
@@ -41,7 +41,7 @@ class Solo:
         """Return whether this actor exchanges with the server."""
         return self.rank == 0
 
-    def join(self, config: Mapping[str, Any]) -> None:
+    def join(self, timeout_s: float) -> None:
         """Meet the other actors of the team, before JAX is first used."""
 
     def open_devices(self, experiment: Experiment, measure: Measure) -> Devices:
@@ -85,12 +85,12 @@ class Member(Solo):
     def __init__(self, membership: Membership) -> None:
         self.size, self.rank = membership.size, membership.rank
 
-    def join(self, config: Mapping[str, Any]) -> None:
+    def join(self, timeout_s: float) -> None:
         """Start JAX's distributed runtime, which ends all processes once one is silent for `launcher.timeout`."""
         import ray
 
         address = self.broadcast(DECISIONS, collective.place(ray.util.get_node_ip_address()) if self.leads else None)
-        seconds = math.ceil(config["launcher"]["timeout"])
+        seconds = math.ceil(timeout_s)
         collective.join_processes(address, self.rank, self.size, timeout=seconds, silence=seconds)
 
     def _make_devices(self, experiment: Experiment) -> Devices:
@@ -155,10 +155,10 @@ class Follower(Member):
         self._link = Link(membership.leader)
         self._mailbox = RemoteMailbox(MailboxApi(self._link), self.rank)
 
-    def join(self, config: Mapping[str, Any]) -> None:
+    def join(self, timeout_s: float) -> None:
         """Connect to the leader, and start JAX's distributed runtime."""
         self._link.open()
-        super().join(config)
+        super().join(timeout_s)
         self._turns = FollowingTurns(partial(self._mailbox.receive, TURNS), self._evaluate_along)
 
     def broadcast(self, topic: str, value: Any) -> Any:

@@ -27,7 +27,7 @@ def test_the_actors_of_a_worker_divide_its_gpus_and_evaluate_on_them(monkeypatch
     layout = planned(monkeypatch, 3, 16, 32, **TEAMS)
     assert (layout.hosted, layout.actors, layout.gpus) == ([[0], [1], [2]], 6, 4)
     assert layout.evaluates_on_worker, "a spare actor would have only half of the devices"
-    assert unused(layout, {"gpus_per_actor": None}, 32, ())[0].startswith("workers use 24 of 32 GPUs")
+    assert unused(layout, None, 32, ())[0].startswith("workers use 24 of 32 GPUs")
 
 
 @pytest.mark.parametrize(

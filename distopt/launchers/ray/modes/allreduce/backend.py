@@ -57,7 +57,7 @@ class Coordinator(Backend):
         """Return a server that only counts."""
         rule = ServerRule(lambda *_: (), lambda *_: Update((), ()))
         counting = rules._replace(server=rule, result=None, carried=None, average=None)
-        guarded = setup.config["on_bad_commit"] != "stop"
+        guarded = setup.spec.execution.faults.refuses_bad_commits
         return Server(counting, np.zeros(1), setup.workers, _fold_norms, guarded=guarded)
 
     @serves(CoordinatorApi.share_address)

@@ -60,7 +60,7 @@ class AllReduceClient(Client):
         (worker,) = setup.workers
         own_address = place(ray.util.get_node_ip_address()) if worker == 0 else None
         address = CoordinatorApi(Link(setup.servers[0])).share_address(own_address)
-        timeout_s = math.ceil(setup.config["launcher"]["timeout"])
+        timeout_s = math.ceil(setup.spec.execution.faults.timeout_s)
         group = Group(address, worker, setup.all_workers, timeout=timeout_s, silence=SILENCE * timeout_s)
         return partial(cls, group=group)
 
@@ -121,7 +121,7 @@ class AllReduceClient(Client):
         announce = partial(self._coordinator.announce_commit, commit)
         plan, reply = self._run_round(announce, message, counts=is_finite_commit(commit.measured["loss"], norm))
         self.progress[commit.worker] = plan.progress
-        starts_over = commit.worker in plan.refused and self._experiment.config["on_bad_commit"] == "restart"
+        starts_over = commit.worker in plan.refused and self._experiment.spec.execution.faults.resets_refused_workers
         self._save_update(plan, None if starts_over else pack_state)
         return plan, reply
 

@@ -55,7 +55,7 @@ class ReplicatedRule:
 
     def _compile_collective(self) -> Callable[[tuple[Message, np.float32]], Message]:
         every = self._gathers
-        bucket_bytes = programs.BUCKET_BYTES if ALLREDUCE_BUCKETS.is_in(self._experiment.config["release"]) else 0
+        bucket_bytes = programs.BUCKET_BYTES if ALLREDUCE_BUCKETS.is_in(self._experiment.spec.release) else 0
 
         def combine(contribution: tuple[Message, jax.Array]) -> Message:
             return programs.total(contribution, programs.gathered_leaves(contribution[0], every=every), bucket_bytes)

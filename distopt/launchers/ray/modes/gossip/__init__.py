@@ -43,11 +43,11 @@ class Gossip(Mode):
     @classmethod
     def list_extra_traffic(cls, experiment: Experiment) -> list[str]:
         """Return warnings of what passes through the driver's node."""
-        on_loss = experiment.config["launcher"]["on_worker_loss"]
+        on_loss = experiment.spec.execution.faults.on_worker_loss
         warnings = []
         if _has_meetings(experiment):
             warnings.append(
-                f"optimizer={experiment.config['optimizer']['name']}: all replicas are kept on the driver's node, so "
+                f"optimizer={experiment.spec.recipe.optimizer.name}: all replicas are kept on the driver's node, so "
                 "every exchange uses that node's link; simulation assumes direct links between the workers"
             )
             warnings += list_state_traffic(experiment)
@@ -101,4 +101,4 @@ def _has_meetings(experiment: Experiment) -> bool:
 
 def _can_push(experiment: Experiment) -> bool:
     """Return whether a run has rounds whose messages need not outlive their senders."""
-    return not _has_meetings(experiment) and experiment.config["launcher"]["on_worker_loss"] == "fail"
+    return not _has_meetings(experiment) and not experiment.spec.execution.faults.survives_worker_loss

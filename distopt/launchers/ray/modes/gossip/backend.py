@@ -33,7 +33,7 @@ class Registry(Backend):
     def __init__(self, parts: ServerParts) -> None:
         super().__init__(parts)
         setup = parts.setup
-        self._on_worker_loss = setup.config["launcher"]["on_worker_loss"]
+        self._faults = setup.spec.execution.faults
         self._params_wire = Wire(setup.shapes.params)
         self._buffers = MessageBuffers(self.server.peering, setup.shapes)
         slot_sizes = self._buffers.list_slot_sizes(Wire(setup.state_shapes))
@@ -45,7 +45,7 @@ class Registry(Backend):
     @classmethod
     def make_server(cls, setup: ServerSetup, rules: DistributedOptimizer) -> Ledger:
         """Return the ledger."""
-        peering = peered(setup.config, rules, setup.workers)
+        peering = peered(setup.spec, rules, setup.workers)
         assert peering, "else there is a server"
         center = jax.tree.map(lambda leaf: np.zeros(leaf.shape, leaf.dtype), setup.shapes.params)
         return ledger(rules, center, peering, cls._count_commits(setup))
@@ -53,7 +53,7 @@ class Registry(Backend):
     @classmethod
     def _count_commits(cls, setup: ServerSetup) -> list[int]:
         """Return the number of each worker's last commit."""
-        window = setup.config["optimizer"]["window"]
+        window = setup.spec.limits.window
         return [count(None, window, 1.0, int(steps)) for steps in setup.step_limits]
 
     def open_endpoint(self, node: str, dispatch: Dispatch | None) -> Endpoint:
@@ -127,7 +127,7 @@ class Registry(Backend):
         """Let the others go on without lost workers that nobody replaces; return whether they leave work undone."""
         leave_work = not self.ending.has_ended and not all(map(self._is_done, workers))
         self._unreplaced.update(newly_lost)
-        will_be_replaced = self._on_worker_loss == "replace" and not self.ending.has_ended
+        will_be_replaced = self._faults.replaces_workers and not self.ending.has_ended
         if not (will_be_replaced or self._is_aborted):
             self._remove_from_graph(newly_lost)
         self._advance_ledger()
@@ -141,7 +141,7 @@ class Registry(Backend):
         self._orphan(gone)
         remaining = sorted(self.server.active)
         graph = self.server.peering.topology
-        if self._on_worker_loss == "continue" and remaining and not graph.connected(remaining):
+        if self._faults.continues_without_workers and remaining and not graph.connected(remaining):
             names = f"worker {gone[0]}" if len(gone) == 1 else f"workers {', '.join(map(str, gone))}"
             reason = f"{names} left: without it topology={graph.name} is disconnected"
             self.request_stop(Stop(Cause.FAILURE, f"{reason}; launcher.on_worker_loss=replace keeps it connected"))
@@ -169,7 +169,7 @@ class Registry(Backend):
     def _make_assignment(self, worker: int, sequence: int, center: Params | None = None) -> Assignment:
         """Return the rest of a worker's budget after one of its commits, with its state there."""
         limit = int(self.setup.step_limits[worker])
-        first_step = min(sequence * self.setup.config["optimizer"]["window"], limit)
+        first_step = min(sequence * self.setup.spec.limits.window, limit)
         local_state = self.local_states.get(worker, sequence) if self.server.applied[worker] else None
         return Assignment(sequence, StepRange(worker, first_step, limit), center, local_state)
 

@@ -50,7 +50,7 @@ class Regional(Mode):
     @classmethod
     def plan_servers(cls, experiment: Experiment, setup: ServerSetup, nodes: NodeMap) -> list[ServerSpec]:
         """Return the global server on the driver's node, and each region's where its first worker is."""
-        limits = {**experiment.config["stop"], "updates": None}  # only the global server knows all updates
+        limits = experiment.spec.limits.stop._replace(updates=None)  # only the global server knows all updates
         policy = StopPolicy(limits, shared_steps=experiment.budget.shared_steps)
         specs = [ServerSpec(GlobalServer, setup, nodes.driver)]
         for index, workers in group_by_server(experiment, range(experiment.workers)).items():

@@ -34,7 +34,7 @@ class RegionServer(ParameterServer):
         self._region = self._make_region()
         self._servers: Sequence[Actor] = ()
         # With `stop.updates`, the global server must learn of every update soon.
-        self._announces_updates = parts.setup.config["stop"]["updates"] is not None
+        self._announces_updates = parts.setup.spec.limits.stop.updates is not None
         self._announcing: asyncio.Task[None] | None = None
         self._committing: asyncio.Task[None] | None = None
         self._merged_sequence = 0  # of the last commit whose reply was adopted

@@ -64,7 +64,7 @@ class ParameterServer(Backend):
             make_zeros(setup.shapes.params),
             setup.workers,
             compile_fold_of(setup.source),
-            guarded=setup.config["on_bad_commit"] != "stop",
+            guarded=setup.spec.execution.faults.refuses_bad_commits,
             members=setup.own_workers,
         )
 
@@ -172,7 +172,7 @@ class ParameterServer(Backend):
         """Write the replies into the slots in which their workers read them."""
         # Commits are views of their slots. Wait first: once answered, a worker overwrites its slot.
         jax.block_until_ready((self.server.center, self.server.state))
-        if self.setup.config["on_bad_commit"] == "restart":
+        if self.setup.spec.execution.faults.resets_refused_workers:
             for worker in applied.refused:
                 self.local_states.drop(worker)
         self._fill_reply_slots(applied.replies)
@@ -195,7 +195,7 @@ class ParameterServer(Backend):
         for worker in newly_lost:
             self._last_pulls.pop(worker, None)
             self._slots.busy[worker] = 0
-        continues = self.setup.config["launcher"]["on_worker_loss"] == "continue"
+        continues = self.setup.spec.execution.faults.continues_without_workers
         if continues and newly_lost and not self.ending.has_ended:
             for applied in self.members.orphan(newly_lost):
                 self.publish(applied, began)

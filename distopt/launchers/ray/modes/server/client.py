@@ -100,7 +100,7 @@ class ServerClient(Client):
         if not self._team.leads:
             return None
         worker = commit.worker
-        if worker not in self._holding_workers or may_inherit_after(self._experiment.config, commit):
+        if worker not in self._holding_workers or may_inherit_after(self._experiment.spec.execution.faults, commit):
             return self._write_local_state(local_state, worker, commit.sequence)
         channel = self._channels[self._first_servers[worker]]
         buffer = channel.write_here(KEPT, self.state_wire, local_state, worker, commit.sequence)

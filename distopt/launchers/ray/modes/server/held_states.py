@@ -5,8 +5,7 @@ the cut, so it still has the state that belongs to the cut.
 """
 
 import asyncio
-from collections.abc import Mapping, Sequence
-from typing import Any
+from collections.abc import Sequence
 
 from distopt.launchers.ray.control.backend import ServerParts
 from distopt.launchers.ray.control.client import make_state_wire
@@ -18,22 +17,23 @@ from distopt.system.files.untrusted import in_words
 from distopt.training.plan.experiment import Experiment
 from distopt.training.plan.shapes import shapes
 from distopt.training.server.messages import Delivery
+from distopt.training.spec.execution import FaultPolicy
 from distopt.trees import tree_bytes
 
 
 def always_sends_state(experiment: Experiment) -> bool:
     """Return whether a replacement continues from a worker's last commit. With shards it does so from a checkpoint."""
-    return experiment.config["launcher"]["on_worker_loss"] == "replace" and experiment.mode != "shards"
+    return experiment.spec.execution.faults.replaces_workers and experiment.mode != "shards"
 
 
-def may_inherit_after(config: Mapping[str, Any], commit: Delivery) -> bool:
+def may_inherit_after(faults: FaultPolicy, commit: Delivery) -> bool:
     """Return whether a worker may be recalled after a commit to do a lost one's work, for which it needs its state."""
-    return commit.last and config["launcher"]["on_worker_loss"] == "continue"
+    return commit.last and faults.continues_without_workers
 
 
 def list_state_traffic(experiment: Experiment) -> list[str]:
     """Return a warning if recovery from a lost worker makes workers upload their states."""
-    policy = experiment.config["launcher"]["on_worker_loss"]
+    policy = experiment.spec.execution.faults.on_worker_loss
     state_bytes = make_state_wire(experiment).payload_bytes
     if not state_bytes:
         return []
@@ -53,7 +53,7 @@ class StateHolders:
     """The workers that hold their own states, as their server knows them."""
 
     def __init__(self, parts: ServerParts, slots: Slots) -> None:
-        self._config = parts.setup.config
+        self._faults = parts.setup.spec.execution.faults
         self._server = parts.server
         self._local_states = parts.local_states
         self._slots = slots
@@ -65,7 +65,7 @@ class StateHolders:
 
     def holds(self, commit: Delivery) -> bool:
         """Return whether the state at a commit has stayed with its worker."""
-        return commit.worker in self._holders and not may_inherit_after(self._config, commit)
+        return commit.worker in self._holders and not may_inherit_after(self._faults, commit)
 
     async def fetch_states(self) -> None:
         """Fetch the states that a checkpoint lacks. The gate must be closed."""
@@ -75,7 +75,7 @@ class StateHolders:
     def _is_missing(self, worker: int) -> bool:
         server = self._server
         has_work_left = worker in server.active or worker in server.pending
-        starts_afresh = worker in server.refused and self._config["on_bad_commit"] == "restart"
+        starts_afresh = worker in server.refused and self._faults.resets_refused_workers
         return has_work_left and not starts_afresh and self._local_states.get(worker, server.applied[worker]) is None
 
     async def _fetch_state(self, worker: int) -> None:

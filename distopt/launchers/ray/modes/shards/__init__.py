@@ -14,15 +14,14 @@ from distopt.launchers.ray.protocol import JournalPosition, Report, ServerApi, S
 from distopt.launchers.ray.remote import Pending
 from distopt.optimizers.parts import probes
 from distopt.records import Row
-from distopt.rules import Params, modes
-from distopt.runs.checkpoints import wanted
+from distopt.rules import Params
 from distopt.runs.stops import Cause, Stop
 from distopt.system.files.untrusted import in_words
 from distopt.training.evaluation.stopping import StopPolicy
-from distopt.training.pipeline.factories import count_coded_shards
 from distopt.training.plan.experiment import Experiment
 from distopt.training.plan.shapes import shapes
 from distopt.training.server.parts import join, view_from_shard
+from distopt.training.spec.limits import StopCriteria
 from distopt.trees import tree_bytes
 
 
@@ -57,7 +56,7 @@ class Sharded(Mode):
         self._followers = [FollowerLog(server) for server in servers[1:]]
         self._unmatched_rows: deque[Row] = deque()  # of the leader, until all followers have sent theirs
         self._is_settled = False
-        self._coded_shards = count_coded_shards(experiment.config)
+        self._coded_shards = experiment.spec.recipe.coded_shards
 
     @classmethod
     def plan_servers(cls, experiment: Experiment, setup: ServerSetup, nodes: NodeMap) -> list[ServerSpec]:
@@ -65,11 +64,14 @@ class Sharded(Mode):
         node_cycle = list_shard_nodes(experiment, nodes)
         source = view_from_shard(experiment).source
         assert source is not None, "actors build their rules from the configuration"
-        setup = setup._replace(source=source, shards=modes.servers(experiment.config))
+        setup = setup._replace(source=source, shards=experiment.spec.execution.servers)
         specs = [ServerSpec(LeaderShard, setup._replace(shapes=find_shard_shapes(experiment, 0)), node_cycle[0])]
         for index in range(1, setup.shards):
             follower_setup = setup._replace(
-                rank=index, shapes=find_shard_shapes(experiment, index), state_shapes=(), stop_policy=StopPolicy({})
+                rank=index,
+                shapes=find_shard_shapes(experiment, index),
+                state_shapes=(),
+                stop_policy=StopPolicy(StopCriteria()),
             )
             specs.append(ServerSpec(FollowerShard, follower_setup, node_cycle[index % len(node_cycle)]))
         return specs
@@ -84,7 +86,7 @@ class Sharded(Mode):
                 f"a stop criterion needs evaluations during training, and for each the shards send the center ({size}) "
                 "to one node, which is not in bytes_down; raise evaluate.every to send less"
             )
-        if experiment.config["launcher"]["on_worker_loss"] == "replace" and not wanted(experiment.config):
+        if experiment.spec.execution.faults.replaces_workers and not experiment.spec.limits.takes_checkpoints:
             warnings.append(
                 "launcher.on_worker_loss=replace: sharded servers recover from checkpoints, and training pauses while "
                 "shards and workers send their states for these; checkpoint.seconds sets how often"
@@ -119,7 +121,7 @@ class Sharded(Mode):
     def _join_row(self, leader_row: Row, follower_rows: Sequence[Row]) -> Row:
         row = {name: value for name, value in leader_row.items() if name not in probes.COLUMNS}  # they see one shard
         row["distance"] = math.sqrt(sum(shard["distance"] ** 2 for shard in (leader_row, *follower_rows)))
-        if self.experiment.config["launcher"]["consistency"] == "per_shard":
+        if not self.experiment.spec.execution.shards_share_order:
             for index, shard in enumerate(follower_rows, 1):
                 row |= {f"update_{index}": shard["update"], f"staleness_{index}": shard["staleness"]}
         if self._coded_shards > 1:  # which a replay must know

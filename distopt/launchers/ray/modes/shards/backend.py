@@ -152,7 +152,7 @@ class FollowerShard(Shard):
     def __init__(self, parts: ServerParts) -> None:
         super().__init__(parts)
         has_barrier = parts.rules.synchrony.barrier(parts.setup.workers)
-        self._order = Order(strict=parts.setup.config["launcher"]["consistency"] == "snapshot" and not has_barrier)
+        self._order = Order(strict=parts.setup.spec.execution.shards_share_order and not has_barrier)
         self._leaders_stop: Stop | None = None
 
     @serves(FollowerApi.announce_commits)

@@ -17,7 +17,7 @@ from distopt.launchers.ray.transport.shared_memory import Wire, make_zeros, near
 from distopt.optimizers import compression
 from distopt.optimizers.compression.sharding import ShardCodes
 from distopt.optimizers.parts.carried import Sent
-from distopt.rules import Message, Params, modes
+from distopt.rules import Message, Params
 from distopt.training.plan.experiment import Experiment
 from distopt.training.plan.shapes import Shapes, shapes
 from distopt.training.server.messages import Delivery
@@ -28,7 +28,7 @@ from distopt.trees import norms
 def find_shard_shapes(experiment: Experiment, index: int) -> Shapes:
     """Return the shapes of what one shard receives and sends."""
     whole = shapes(experiment)
-    return part_of(whole, divide(whole.params, modes.servers(experiment.config))[index])
+    return part_of(whole, divide(whole.params, experiment.spec.execution.servers)[index])
 
 
 class ShardClient(ServerClient):
@@ -91,7 +91,7 @@ def measure_norm(experiment: Experiment, message: Message) -> jax.Array:
     if isinstance(message, ENVELOPES):
         return measure_norm(experiment, message.rule)
     if isinstance(message, ShardCodes):
-        settings = experiment.config["compression"]
+        settings = experiment.spec.recipe.compression
         method = compression.build_for_commits(settings, experiment.problem.layout, len(message.by_rank))
         message = method.decode(message, experiment.problem.model.initial[0])
     return norms(jax.tree.map(lambda leaf: leaf[None], message))[0]

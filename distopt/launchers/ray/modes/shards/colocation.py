@@ -17,7 +17,7 @@ ASKED = f"{modes.COLOCATED}=true"
 
 def list_shard_nodes(experiment: Experiment, nodes: NodeMap) -> list[str]:
     """Return the nodes that take shards in turn; the driver's is the first, if it takes any."""
-    hosts = nodes.of_workers if modes.is_colocated(experiment.config) else [nodes.driver, *nodes.alive]
+    hosts = nodes.of_workers if experiment.spec.execution.colocates_servers else [nodes.driver, *nodes.alive]
     return sorted(set(hosts), key=lambda node: (node != nodes.driver, node))
 
 
@@ -27,7 +27,7 @@ def colocate_server(experiment: Experiment, nodes: NodeMap) -> tuple[Experiment,
     Raises:
         ConfigError: it resumes from a checkpoint of shards, with settings that shards refuse.
     """
-    if not modes.is_colocated(experiment.config) or experiment.mode != "server":
+    if not experiment.spec.execution.colocates_servers or experiment.mode != "server":
         return experiment, []
     hosts = len(list_shard_nodes(experiment, nodes))
     wanted = min(hosts, experiment.problem.parameters)

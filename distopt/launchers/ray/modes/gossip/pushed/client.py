@@ -76,7 +76,7 @@ class PushClient(MixingClient):
     @serves(PeerApi.connect_peers)
     async def connect_peers(self, peers: Sequence[Peer]) -> None:
         """Connect to the other actors whose workers hear one of these in some round."""
-        timeout_s = self._experiment.config["launcher"]["timeout"]
+        timeout_s = self._experiment.spec.execution.faults.timeout_s
         for peer in peers:
             workers = peer.inbox.workers
             hears = self._peering.whole or self._peering.topology.ever[np.ix_(workers, self._workers)].any()

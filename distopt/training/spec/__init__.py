@@ -1,0 +1,1 @@
+"""What a configuration means: `resolve` turns it into frozen records, which the rest of training reads."""

@@ -1,0 +1,25 @@
+"""What a run trains on, as far as that matters once its model and its data are loaded."""
+
+from typing import NamedTuple
+
+from distopt.training.spec.choice import Choice
+
+
+class Inputs(NamedTuple):
+    """The model, the data and their batches."""
+
+    model: Choice
+    dataset: Choice
+    partition: str  # empty without data
+    attackers_borrow_samples: bool  # they get no part of the partition
+    is_resident: bool | None  # the device keeps all training samples; None: by their size
+    batch_size: int
+    micro_batch_size: int | None  # None: gradients are not accumulated
+    label_smoothing: float
+    teacher: str | None
+    requires_exact_conversion: bool  # a module that would train unlike in PyTorch is refused
+
+    @property
+    def pass_size(self) -> int:
+        """The samples of one forward and backward pass."""
+        return self.micro_batch_size or self.batch_size

@@ -1,0 +1,63 @@
+"""How long a run trains, and when it is evaluated and saved."""
+
+from collections.abc import Mapping
+from typing import Any, NamedTuple
+
+
+class Length(NamedTuple):
+    """The budget that counts, of those that are set."""
+
+    unit: str  # `steps` of each worker, `tokens` of all, or `epochs` over each shard
+    amount: float
+
+
+class Target(NamedTuple):
+    """A value that ends training."""
+
+    key: str  # the setting that holds the value
+    metric: str
+    value: float
+
+
+class StopCriteria(NamedTuple):
+    """What ends a run before its budget does; None: not used."""
+
+    updates: int | None = None
+    seconds: float | None = None
+    targets: tuple[Target, ...] = ()
+    hold: float | None = None  # a target reached at time t must hold until `hold` · t
+    deadline: float | None = None  # seconds after which an evaluation that misses the target ends the run
+
+
+class EvaluationRequest(NamedTuple):
+    """The evaluations that a run asks for. They are spaced by `every`, by `first_s`, or else evenly."""
+
+    points: int
+    every: int | None  # updates
+    first_s: float | None  # from which their times grow by the factor `growth`
+    growth: float
+    train_samples: int
+    compute_share: float | None  # of a large model's operations that they may take
+    of_replicas: bool
+    of_clients: bool  # where that is possible
+    requires_clients: bool  # the user has asked for them
+
+
+class Limits(NamedTuple):
+    """The extent of a run."""
+
+    length: Length | None  # None: only `stop` ends it
+    is_shared: bool  # all workers train until together they have used the budget
+    window: int  # λ
+    has_separate_epochs: bool  # each local epoch ends with a batch of its own
+    schedules_by_round: bool  # with local epochs a schedule counts rounds, and not a worker's steps
+    stop: StopCriteria
+    evaluation: EvaluationRequest
+    checkpoints: Mapping[str, Any]  # arguments of `checkpoints.Due`
+    takes_checkpoints: bool
+    resumed: str | None  # the folder of the run that it continues
+
+    @property
+    def uses_checkpoints(self) -> bool:
+        """Whether the run writes checkpoints, or starts from one."""
+        return self.takes_checkpoints or bool(self.resumed)

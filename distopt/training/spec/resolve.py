@@ -1,0 +1,274 @@
+"""The one interpretation of a validated configuration."""
+
+import inspect
+from collections.abc import Mapping
+from typing import Any, NamedTuple
+
+from distopt import optimizers
+from distopt.compat import corrections
+from distopt.compat.settings import complete_request
+from distopt.datasets.absences import read_absences
+from distopt.errors import ConfigError
+from distopt.optimizers import compression
+from distopt.rules import modes
+from distopt.runs import checkpoints
+from distopt.schema import SAMPLE_BUDGETS, SETTINGS
+from distopt.schema.choices import packaged
+from distopt.settings import flat
+from distopt.training.spec.choice import Choice
+from distopt.training.spec.execution import ActorRequest, DeviceRequest, Execution, FaultPolicy
+from distopt.training.spec.inputs import Inputs
+from distopt.training.spec.limits import EvaluationRequest, Length, Limits, StopCriteria, Target
+from distopt.training.spec.participation import Outages, RestartCause
+from distopt.training.spec.recipe import CenterAverage, Clients, MethodRecipe
+
+Config = Mapping[str, Any]
+#: the settings that decide what workers exchange, and when
+EXCHANGE_KEYS = (
+    *("optimizer", "local", "workers", "clients", "quorum"),
+    *("fold", "diagnostics", "attack", "fragments", "compression"),
+)
+
+
+class RunSpec(NamedTuple):
+    """What a configuration decides."""
+
+    config: Config  # for storing it, for loading model and data, and for the tables that quote its keys
+    seed: int
+    release: str
+    inputs: Inputs
+    recipe: MethodRecipe
+    topology: Choice  # no part of the recipe, since programs get the graph as an argument
+    execution: Execution
+    outages: Outages
+    limits: Limits
+
+
+def resolve(config: Config) -> RunSpec:
+    """Return the decisions of a validated configuration; raises ConfigError."""
+    execution = _resolve_execution(config)
+    outages = _resolve_outages(config, execution)
+    loses_commits = config["quorum"]["size"] is not None or execution.faults.refuses_bad_commits
+    skip_rounds = outages.causes == (RestartCause.MISSED_ROUNDS,) and not loses_commits
+    recipe = _resolve_recipe(config, skip_rounds=skip_rounds, coded_shards=_count_coded_shards(config, execution))
+    return RunSpec(
+        config=config,
+        seed=config["seed"],
+        release=config["release"],
+        inputs=_resolve_inputs(config),
+        recipe=recipe,
+        topology=Choice("topology", config["topology"]),
+        execution=execution,
+        outages=outages,
+        limits=_resolve_limits(config, recipe.clients),
+    )
+
+
+def resolve_exchange(config: Config, *, skip_rounds: bool = False) -> MethodRecipe:
+    """Return the recipe of `EXCHANGE_KEYS` alone, for a configuration that may be incomplete or invalid elsewhere."""
+    settings = complete_request({"workers": 1, "local": {}, "model": {}, "evaluate": {}})
+    for key in EXCHANGE_KEYS:
+        if isinstance(neutral := settings.get(key), Mapping):
+            settings[key] = {**neutral, **(config.get(key) or {})}
+        elif key in config:
+            settings[key] = config[key]
+    return _resolve_recipe(settings, skip_rounds=skip_rounds)
+
+
+def resolve_devices(config: Config) -> DeviceRequest:
+    """Return a run's devices alone, which a process sets up before it builds anything."""
+    launcher = _complete_launcher(config)
+    model = config["model"]
+    return DeviceRequest(
+        per_worker=launcher["devices_per_worker"],
+        simulating=launcher["devices"],
+        sharding=model.get("sharding", SETTINGS["model.sharding"].absent),
+        precision=model.get("precision", SETTINGS["model.precision"].absent),
+        matmul_precision=config["matmul_precision"],
+        has_legacy_kernels=config["legacy_kernels"],
+    )
+
+
+def count_needed_devices(config: Config) -> int:
+    """Return the devices that a process needs to train; a sweep asks before it validates its configurations."""
+    defaults = packaged("launcher/sim")
+    return int(max(config["launcher"].get(key, defaults[key]) for key in ("devices_per_worker", "devices")))
+
+
+def _complete_launcher(config: Config) -> dict[str, Any]:
+    """Return the launcher's settings, with the defaults of those that only other launchers have."""
+    return {**packaged("launcher/ray"), **packaged("launcher/sim"), "address": None, **config["launcher"]}
+
+
+def _resolve_execution(config: Config) -> Execution:
+    launcher = _complete_launcher(config)
+    faults = FaultPolicy(
+        on_bad_commit=config["on_bad_commit"],
+        on_worker_loss=launcher["on_worker_loss"],
+        restores_servers=launcher["on_server_loss"] == "restore",
+        timeout_s=launcher["timeout"],
+        chaos=launcher["chaos"],
+    )
+    return Execution(
+        launcher=launcher["name"],
+        exchange=modes.select(config, peers=False, regions=False),
+        servers=modes.servers(config),
+        colocates_servers=modes.is_colocated(config),
+        has_collective=modes.collective(config) != "server",
+        shards_share_order=launcher["consistency"] == "snapshot",
+        devices=resolve_devices(config),
+        actors=ActorRequest(*(launcher[key] for key in ActorRequest._fields)),
+        faults=faults,
+        cluster=modes.cluster_settings(config),
+        batch_width=launcher["width"],
+        shares_programs=launcher["share_programs"],
+        replayed=launcher.get("trace"),
+    )
+
+
+def _resolve_outages(config: Config, execution: Execution) -> Outages:
+    release = config["release"]
+    workers_return = corrections.RETURNING_WORKERS.is_in(release)
+    follows_cluster = execution.is_simulated or (execution.launcher == "replay" and workers_return)
+    failures = execution.cluster["failures"] if follows_cluster else {}
+    absences = read_absences(failures["trace"]) if failures.get("trace") else None
+    causes = []
+    if failures.get("mean_time_s") or (absences is not None and not absences.in_rounds):
+        causes.append(RestartCause.CRASH)
+    if absences is not None and absences.in_rounds:
+        causes.append(RestartCause.MISSED_ROUNDS)
+    return Outages(
+        can_occur=bool(causes),
+        absences=absences,
+        continues=bool(causes) and execution.faults.continues_without_workers,
+        causes=tuple(causes) if workers_return else (),
+        keeps_estimates=corrections.KEPT_ESTIMATES.is_in(release),
+        follows_attendance=corrections.ABSENT_WORKERS.is_in(release),
+        tells_progress=workers_return,
+    )
+
+
+def _resolve_recipe(config: Config, *, skip_rounds: bool, coded_shards: int = 1) -> MethodRecipe:
+    release = config["release"]
+    federation = config["clients"]
+    evaluate = config["evaluate"]
+    clients = Clients(
+        total=config["workers"],
+        share=federation["share"],
+        are_weighted=federation["weighting"] == "samples",
+        local_epochs=federation["epochs"],
+        skip_rounds=skip_rounds,
+    )
+    optimizer = config["optimizer"]
+    fragments = config["fragments"]
+    return MethodRecipe(
+        optimizer=Choice("optimizer", _pin_masks(_drop_unused_window(optimizer), release)),
+        local=Choice("local", config["local"]),
+        schedule=Choice("schedule", config["schedule"]),
+        compression=Choice("compression", _pin_masks(config["compression"], release)),
+        fold=Choice("fold", config["fold"]),
+        attack=Choice("attack", config["attack"]),
+        fragments={**fragments, "window": optimizer["window"]} if fragments["overlap"] else fragments,
+        quorum=config["quorum"],
+        diagnostics=config["diagnostics"],
+        clients=clients,
+        coded_shards=coded_shards,
+        average=CenterAverage(evaluate["average"], evaluate["decay"]) if evaluate["average"] else None,
+        resets_on_pull=config["local"].get("on_pull") == "reset",
+        has_local_statistics=config["model"].get("statistics") == "local",
+        weighs_statistics=clients.are_weighted and config["fold"]["name"] == "mean" and not federation["legacy"],
+        inherits_per_client=corrections.DERIVED_RULES.is_missing_from(config),
+        adopts_window_once=corrections.PRESENT_CENTER.is_in(release),
+        is_debugged=config["debug"],
+        release=release,
+    )
+
+
+def _count_coded_shards(config: Config, execution: Execution) -> int:
+    """Return the shards of a real run, or those that its replay was told, if each has codes of its own; else 1."""
+    settings = config["compression"]
+    if execution.is_simulated or settings["name"] == "none" or compression.find_unshardable(settings):
+        return 1
+    return execution.servers if execution.is_real else _complete_launcher(config)["servers"]
+
+
+def _drop_unused_window(optimizer: Config) -> Config:
+    """Return an optimizer's settings without a window that only launchers read, so that all windows share programs."""
+    if "window" in inspect.signature(optimizers.factory(optimizer["name"])).parameters:
+        return optimizer
+    return {key: value for key, value in optimizer.items() if key != "window"}
+
+
+def _pin_masks(settings: Any, release: str) -> Any:
+    """Return settings in which every random-k, also as the encoder of another method, draws its release's masks."""
+    if corrections.RANDOM_MASKS.is_in(release) or not isinstance(settings, Mapping):
+        return settings
+    nested = {key: _pin_masks(value, release) for key, value in settings.items()}
+    return nested | {"release": release} if settings.get("name") == "randomk" else nested
+
+
+def _resolve_inputs(config: Config) -> Inputs:
+    release = config["release"]
+    dataset = config["dataset"]
+    resident = dataset.get("resident")
+    honest_shards = corrections.HONEST_SHARDS
+    return Inputs(
+        model=Choice("model", config["model"]),
+        dataset=Choice("dataset", dataset),
+        partition=dataset.get("partition", ""),
+        attackers_borrow_samples=honest_shards.is_in(release) and honest_shards.concerns(flat(config)),
+        is_resident=None if resident == "auto" else resident,
+        batch_size=config["batch_size"],
+        micro_batch_size=config["micro_batch_size"],
+        label_smoothing=config["label_smoothing"],
+        teacher=config["teacher"],
+        requires_exact_conversion=config["conversion_check"] == "error" and corrections.OWN_MODELS.is_in(release),
+    )
+
+
+def _resolve_limits(config: Config, clients: Clients) -> Limits:
+    is_legacy = config["clients"]["legacy"]
+    if config["schedule"].get("clock") is None:
+        schedules_by_round = not is_legacy
+    else:  # a sampled client has no steps of its own
+        schedules_by_round = clients.are_sampled and corrections.CLIENT_CLOCK.is_in(config["release"])
+    lengths = (Length(unit, config[unit]) for unit in SAMPLE_BUDGETS if config[unit] is not None)
+    return Limits(
+        length=next(lengths, None),
+        is_shared=config["budget"] == "shared",
+        window=config["optimizer"]["window"],
+        has_separate_epochs=not is_legacy,
+        schedules_by_round=schedules_by_round,
+        stop=_resolve_stop(config["stop"]),
+        evaluation=_resolve_evaluation(config),
+        checkpoints=config["checkpoint"],
+        takes_checkpoints=checkpoints.wanted(config),
+        resumed=config["resume"],
+    )
+
+
+def _resolve_stop(stop: Config) -> StopCriteria:
+    """Return the criteria of the group `stop`; raises ConfigError for half a target."""
+    if (stop["metric"] is None) != (stop["target"] is None):
+        raise ConfigError("stop.metric and stop.target: give both or neither")
+    metrics = {"accuracy": "accuracy", "loss": "loss", "target": stop["metric"]}
+    targets = tuple(
+        Target(f"stop.{key}", metric, stop[key]) for key, metric in metrics.items() if stop[key] is not None
+    )
+    return StopCriteria(stop["updates"], stop["seconds"], targets, stop["hold"], stop["deadline"])
+
+
+def _resolve_evaluation(config: Config) -> EvaluationRequest:
+    evaluate = config["evaluate"]
+    clients_are_users = config["dataset"].get("partition") == "key"
+    return EvaluationRequest(
+        points=evaluate["points"],
+        every=evaluate["every"],
+        first_s=None if evaluate["every"] else evaluate["start"],
+        growth=evaluate["growth"],
+        train_samples=evaluate["samples"],
+        compute_share=evaluate["share"],
+        of_replicas=evaluate["replicas"],
+        of_clients=clients_are_users if evaluate["clients"] is None else evaluate["clients"],
+        requires_clients=bool(evaluate["clients"]),
+    )

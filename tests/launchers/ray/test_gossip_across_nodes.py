@@ -14,7 +14,7 @@ import pytest
 import distopt
 from distopt.launchers.ray.control.backend import Backend
 from distopt.launchers.ray.control.checkpointer import Checkpointer
-from distopt.launchers.ray.control.client import Ended
+from distopt.launchers.ray.control.client import Client, Ended
 from distopt.launchers.ray.modes.gossip.pushed import history
 from distopt.launchers.ray.modes.gossip.pushed.client import PushClient
 from distopt.launchers.ray.modes.gossip.pushed.connections import Inbox, Sender
@@ -240,6 +240,18 @@ def test_meetings_resume_with_the_workers_states_despite_lost_calls(tmp_path, mo
     assert returns["kept"].tolist() == (returns["sequence"] > 0).tolist()
     assert any("of state" in warning for warning in run.info["warnings"]) == (loss == "replace")
     assert command("replay", str(run.folder), cwd=tmp_path).returncode == 0
+
+
+def test_the_server_of_meetings_outlives_a_failed_worker(tmp_path, monkeypatch):
+    def fail(client, worker, sequence, state):
+        if (worker, sequence) == (3, 4):
+            raise RuntimeError("broken")
+
+    spread_actors(monkeypatch, 0, 1)
+    monkeypatch.setattr(Client, "begin_window", fail)
+    run = train(tmp_path, f"{PAIRS} optimizer=adpsgd")
+    assert run.info["reason"].endswith("failed: RuntimeError: broken")
+    assert run.evals["update"].max() == run.commits["update"].max()
 
 
 def test_rounds_that_survive_a_lost_worker_state_their_cost(tmp_path, traffic):

@@ -93,12 +93,6 @@ class MeetingServer(MeetingRegistry):
         self.end_meeting(SenderId.read(commit), commit.worker, commit.sequence)
         return new_values[0]
 
-    def continue_without(self, workers: Sequence[int], newly_lost: Sequence[int]) -> bool:
-        """Forget where lost workers held their states, and let the others go on."""
-        for worker in newly_lost:
-            self._state_holders.remove(worker)
-        return super().continue_without(workers, newly_lost)
-
     async def pause_at_cut(self) -> Sequence[Checkpoint]:
         """Pause between two meetings, and fetch the states that workers hold."""
         self.gate.close()

@@ -15,6 +15,7 @@ from distopt.errors import ConfigError
 from distopt.training.building import build
 from distopt.training.checks.runnable import require_runnable
 from distopt.training.plan.division import steps_of
+from distopt.training.spec.limits import Length
 from scripts.tools.manual import DOCS, blocks, commands, write_sources
 
 PAGE = DOCS / "tutorials" / "pretrain.md"
@@ -65,4 +66,4 @@ def test_at_full_size_evaluation_costs_under_a_tenth_of_one_workers_training(opt
 
 def test_more_tokens_than_a_worker_can_count_in_steps_are_refused():
     with pytest.raises(ConfigError, match="tokens=4294967296: that is 2,147,483,648 steps of each worker"):
-        steps_of({"steps": None, "tokens": 2**32, "batch_size": 1}, 2, [10])
+        steps_of(Length("tokens", 2**32), 1, 2, [10])

@@ -202,7 +202,7 @@ def of_clients():
     def exchange(center, commit):
         known = center, rules.server.init(center, 2), commit
         update = programs.apply_summed(rules, programs.gathered_leaves(commit, every=False), *known, who, who + 1)
-        return update, programs.own_commit(rules, *known), programs.own_norm(*known), measure_norm(commit)
+        return update, programs.own_commit(rules, *known), programs.own_norm(*known), measure_norm(run, commit)
 
     mixing, weights = make_mixer(gossip.method.optimizer.peers, shapes(gossip)), np.full(2, 0.5, np.float32)
     return for_cuda(exchange, *shapes(run)[:2]), for_cuda(lambda own: mixing(own, [own], weights), message)

@@ -21,7 +21,7 @@ def layout(experiment: Experiment) -> StateShapes:
     rounds the parameters are kept as well, as they were before its last window.
     """
     faults = experiment.spec.execution.faults
-    unused = not faults.survives_worker_loss or (faults.continues_without_workers and experiment.method.peering)
+    unused = faults.on_worker_loss == "fail" or (faults.continues_without_workers and experiment.method.peering)
     if unused and not experiment.spec.limits.uses_checkpoints:
         return ()
 

@@ -146,6 +146,22 @@ class Network:
         for host in self._names:
             self.tell(f"rate {self.ip(host)} {value}")
 
+    def set_links(self, bytes_per_s: float = 0, latency_s: float = 0) -> None:
+        """Change the bandwidth and the one-way latency of all links; by default they take no time."""
+        self.rate(bytes_per_s)
+        self.tell(f"delay {latency_s}")
+
+    def run_on_all(self, *command: str) -> None:
+        """Run a command on every host."""
+        for host in self._names:
+            subprocess.run([*self.on(host), *command], check=True)
+
+    def count_sent_bytes(self) -> int:
+        """Return what the interfaces of all hosts have sent to each other, headers included."""
+        self.tell("count")
+        assert self._switch.stdout
+        return int(self._switch.stdout.readline())
+
     def cut(self, host: int) -> None:
         """Cut a host's line."""
         self.tell(f"cut {self.ip(host)}")

@@ -1,8 +1,8 @@
 """A network switch in user space: joins network namespaces by TUN devices, with a rate for each port and a delay.
 
 `python switch.py NAMESPACE=IP...` prints `ready`, then reads commands from standard input, one a line: `rate IP X`
-(bytes per second each way; 0: no limit), `delay S` (seconds from port to port), `cut IP` and `heal IP`. It ends with
-its input.
+(bytes per second each way; 0: no limit), `delay S` (seconds from port to port), `cut IP` and `heal IP`; `count`
+prints the bytes that the ports have sent. It ends with its input.
 A packet takes its time on its sender's line, and then on its receiver's. The next one follows when it is due, and not
 when this process gets to it: else lines would be slower the more there is to do.
 """
@@ -82,6 +82,7 @@ class Switch:
         self._ports = ports
         self._up, self._down = ({ip: Line() for ip in ports} for _ in range(2))
         self._delay = 0.0
+        self._sent_bytes = 0
         self._cut: set[bytes] = set()
         self._due: list[
             tuple[float, int, Line | None, bytes]
@@ -100,6 +101,8 @@ class Switch:
                 self._cut.add(socket.inet_aton(ip))
             case ["heal", ip]:
                 self._cut.discard(socket.inet_aton(ip))
+            case ["count"]:
+                print(self._sent_bytes, flush=True)
             case _:
                 raise ValueError(line)
 
@@ -125,6 +128,7 @@ class Switch:
             except BlockingIOError:
                 return
             if packet[16:20] in self._ports:  # nothing else is there, as where packets of IPv6 go
+                self._sent_bytes += len(packet)
                 self._wait_for(self._up[packet[12:16]], packet, now)
 
     def _happen(self, now: float, line: Line | None, packet: bytes) -> None:

@@ -13,6 +13,7 @@ from distopt.launchers.ray.modes.allreduce.backend import Coordinator
 from distopt.launchers.ray.transport.channel import Endpoint
 from distopt.runs.stops import Stop
 from tests.launchers.ray.thread_group import LIMIT_S, replace_group
+from tests.launchers.ray.thread_nodes import spread_actors
 
 pytestmark = pytest.mark.threads
 
@@ -100,6 +101,14 @@ def test_snapshots_cross_nodes_only_when_they_are_needed(train, tmp_path, is_rem
     simulated = distopt.run(f"{TASK} launcher=sim output={tmp_path}")
     np.testing.assert_array_equal(run.evals["loss"], simulated.evals["loss"])
     np.testing.assert_array_equal(run.evals["time_s"][1:], run.commits["time_s"][::2])
+
+
+@pytest.mark.parametrize("other_node", [0, 1])
+def test_a_run_across_nodes_states_what_a_target_and_recovery_cost(train, monkeypatch, other_node):
+    spread_actors(monkeypatch, 0, other_node)
+    warnings = " ".join(train(Coordinator, "stop.loss=1e-9 launcher.on_worker_loss=replace").info["warnings"])
+    assert ("stop.loss needs evaluations during training" in warnings) == bool(other_node)
+    assert ("recover from checkpoints" in warnings) == bool(other_node)
 
 
 def test_held_snapshots_are_copies_and_go_to_files_beyond_a_limit(monkeypatch):

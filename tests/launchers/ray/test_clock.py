@@ -8,13 +8,25 @@ import pytest
 
 import distopt
 from distopt.launchers.ray.control.journal import Journal
+from distopt.launchers.ray.driver import Driver
+from distopt.launchers.ray.modes import MODES
 from distopt.records import Watch
+from distopt.runs.stops import DONE
+from tests.launchers.ray.thread_group import replace_group
 from tests.launchers.ray.thread_nodes import spread_actors
 
 pytestmark = pytest.mark.threads
 
 TASK = "model=logistic workers=2 launcher.workers_per_actor=2 steps=24 local=sgd optimizer.window=4 evaluate.samples=8"
 COMPILED = "/jax/core/compile/backend_compile_duration"
+STREAMING = "optimizer=diloco fragments.count=2 fragments.overlap=2 compression=int8 evaluate.average=ema"
+BY_MODE = {
+    "server": STREAMING,
+    "shards": "optimizer=diloco launcher.servers=2 fragments.overlap=2 compression=int8",
+    "regions": "optimizer=halos optimizer.period=2",
+    "allreduce": f"{STREAMING} launcher.exchange=allreduce",
+    "gossip": "optimizer=sgp optimizer.overlap=1",
+}
 
 
 @pytest.fixture
@@ -45,8 +57,6 @@ def compilations(monkeypatch):
         "optimizer=diloco compression=int8 evaluate.average=ema",
         "optimizer=zealous",
         "optimizer=adag launcher.servers=2",
-        "optimizer=diloco launcher.servers=2 compression=int8 checkpoint.every=1",
-        "optimizer=halos optimizer.period=2",
         "optimizer=sgp optimizer.overlap=1",
         "optimizer=adpsgd",
     ],
@@ -61,4 +71,21 @@ def test_gossip_across_nodes_compiles_nothing_on_the_clock(tmp_path, monkeypatch
     spread_actors(monkeypatch, 0, 1)
     unequal = "workers=4 topology=complete steps=null epochs=3 dataset.partition=dirichlet"
     assert distopt.run(f"{TASK} {unequal} {method} output={tmp_path}").status == "done"
+    assert not compilations, "\n".join(map(str, compilations))
+
+
+@pytest.mark.parametrize("mode", MODES)
+def test_no_mode_compiles_for_evaluations_or_checkpoints(tmp_path, monkeypatch, compilations, mode):
+    replace_group(monkeypatch, workers=2)
+    spread_actors(monkeypatch, 0, 1)
+    endless = "launcher.workers_per_actor=1 steps=null epochs=null stop.seconds=600 evaluate.every=2 checkpoint.every=1"
+    download = Driver._download_checkpoint
+
+    def stop_after_checkpoint(driver, *arguments):
+        driver._mode.first_server.request_stop(DONE)
+        return download(driver, *arguments)
+
+    monkeypatch.setattr(Driver, "_download_checkpoint", stop_after_checkpoint)
+    run = distopt.run(f"{TASK} {endless} {BY_MODE[mode]} output={tmp_path}")
+    assert (run.status, run.info["mode"]) == ("done", mode)
     assert not compilations, "\n".join(map(str, compilations))

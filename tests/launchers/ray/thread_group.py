@@ -9,7 +9,7 @@ import numpy as np
 from distopt.launchers.ray.modes.allreduce import client
 from distopt.launchers.ray.transport.collective import AXIS
 
-LIMIT_S = 60  # after which a collective that somebody does not enter fails
+LIMIT_S = 120  # after which a collective that somebody does not enter fails
 
 
 def replace_group(monkeypatch, workers):

@@ -105,3 +105,13 @@ class Mode:
     def describe(self) -> Row:
         """Return what `run.json` says about the servers."""
         return self.first_server.describe()
+
+
+def list_restart_traffic(experiment: Experiment) -> list[str]:
+    """Return the warning of a mode that `restarts`, if it takes checkpoints that nobody has asked for."""
+    if experiment.spec.limits.takes_checkpoints or not experiment.spec.execution.faults.replaces_workers:
+        return []
+    return [
+        "launcher.on_worker_loss=replace: all-reduce and sharded servers recover from checkpoints, and training pauses "
+        "while the states are sent for these; checkpoint.seconds sets how often"
+    ]

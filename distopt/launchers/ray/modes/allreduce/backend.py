@@ -5,7 +5,6 @@ from collections.abc import Sequence
 from typing import NamedTuple
 
 import jax
-import jax.numpy as jnp
 import numpy as np
 
 from distopt.launchers.ray.control.backend import Arrays, Backend, Numbers, ServerParts
@@ -22,6 +21,7 @@ from distopt.records import Checkpoint, Row
 from distopt.rules import DistributedOptimizer, Evaluated, Params, ServerRule, State, Update
 from distopt.runs.stops import DONE, Cause, Stop
 from distopt.training.server.messages import Applied, Delivery, describe_server_divergence
+from distopt.training.server.nonfinite import all_finite
 from distopt.training.server.server import Server
 from distopt.training.server.update import Folded
 
@@ -59,6 +59,10 @@ class Coordinator(Backend):
         counting = rules._replace(server=rule, result=None, carried=None, average=None)
         guarded = setup.spec.execution.faults.refuses_bad_commits
         return Server(counting, np.zeros(1), setup.workers, _fold_norms, guarded=guarded)
+
+    def compile(self) -> None:
+        """Compile the only program of the counting server."""
+        all_finite(self.server.center)
 
     @serves(CoordinatorApi.share_address)
     async def share_address(self, address: str | None) -> str:
@@ -219,7 +223,7 @@ class Coordinator(Backend):
         if local_state is not None:
             self.local_states.put(worker, self.server.applied[worker], np.array(local_state))
         if shared is not None:
-            self._replicated = jax.tree.map(jnp.array, shared)
+            self._replicated = jax.tree.map(np.array, shared)
 
     @serves(CoordinatorApi.fetch_restored_state)
     def fetch_restored_state(self) -> tuple[int, ReplicatedState]:

@@ -72,6 +72,7 @@ class AllReduceClient(Client):
             plan = UpdatePlan(0, workers=tuple(range(size)), steps=(1,) * size)
             reply = self._apply_plan(plan, self._rule.combine_messages(example.message, 0, counts=True))
         self._rule.take_snapshot()
+        make_zeros(self._shapes.message)  # for rounds without a commit
         jax.block_until_ready(self._replica.adopt_reply(reply, example))
         self._replica.warm_up_overlap(reply)
         self._rule.reset(self._replica.params)

@@ -5,7 +5,7 @@ from collections import deque
 from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
 
-from distopt.launchers.ray.control.mode import Mode, NodeMap, ServerSpec
+from distopt.launchers.ray.control.mode import Mode, NodeMap, ServerSpec, list_restart_traffic
 from distopt.launchers.ray.modes.shards.backend import FollowerShard, LeaderShard
 from distopt.launchers.ray.modes.shards.client import ShardClient, find_shard_shapes
 from distopt.launchers.ray.modes.shards.colocation import list_shard_nodes
@@ -86,12 +86,7 @@ class Sharded(Mode):
                 f"a stop criterion needs evaluations during training, and for each the shards send the center ({size}) "
                 "to one node, which is not in bytes_down; raise evaluate.every to send less"
             )
-        if experiment.spec.execution.faults.replaces_workers and not experiment.spec.limits.takes_checkpoints:
-            warnings.append(
-                "launcher.on_worker_loss=replace: sharded servers recover from checkpoints, and training pauses while "
-                "shards and workers send their states for these; checkpoint.seconds sets how often"
-            )
-        return warnings
+        return warnings + list_restart_traffic(experiment)
 
     def fetch_report(self, checkpointed_update: int) -> Report:
         """Return the commits that all shards have applied, and the number of snapshots that all have."""

@@ -10,13 +10,13 @@ import pandas as pd
 from distopt.system import process
 
 RESULTS = Path(__file__).parents[2] / "results" / "advice"
-PARTS = ("gpus", "retiming", "problems", "hosts")
+PARTS = ("gpus", "retiming", "problems", "hosts", "pasted")
 
 
 def main() -> None:
     """Measure the chosen parts."""
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("parts", nargs="+", choices=PARTS, help="hosts needs root on Linux, and idle cores")
+    parser.add_argument("parts", nargs="+", choices=PARTS, help="hosts and pasted need root on Linux, and idle cores")
     process.set_up()
     RESULTS.mkdir(parents=True, exist_ok=True)
     for part in parser.parse_args().parts:

@@ -6,6 +6,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from scripts.bench import augmented, converted, exchange, memory, readers, scan, sim, team, waiting
+from scripts.bench.networks.rounds import measure_rounds
 from scripts.bench.peers import compare, work
 from scripts.bench.tools import Measure
 
@@ -47,6 +48,10 @@ PARTS = {
             "team": team.measure_two_actors,
             "network": exchange.between_nodes,
         },
+    ),
+    "networks": Part(
+        "Real rounds beside predicted ones",
+        {"tuned_tcp": partial(measure_rounds, tunes_tcp=True), "default_tcp": partial(measure_rounds, tunes_tcp=False)},
     ),
     "pytorch": Part("PyTorch models", each(converted.step, converted.MODELS) | {"augmented": augmented.augmented}),
     "estimates": Part("Peak memory", each(memory.estimate, memory.RUNS)),

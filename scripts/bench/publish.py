@@ -1,8 +1,7 @@
-"""Writes results/performance/table.md, and the table of docs/speed.md, from results/performance/measured.json."""
+"""Writes results/performance/table.md from results/performance/measured.json."""
 
 import argparse
 import json
-import re
 import statistics
 from collections.abc import Sequence
 from pathlib import Path
@@ -12,8 +11,7 @@ from scripts.bench.parts import PARTS
 from scripts.bench.tools import Measure
 
 ROOT = Path(__file__).parents[2]
-MEASURED, MANUAL = ROOT / "results" / "performance" / "measured.json", ROOT / "docs" / "speed.md"
-GENERATED = re.compile(r"^\| work \| peer \|.*?^Measured on [^\n]*\n", re.MULTILINE | re.DOTALL)
+MEASURED = ROOT / "results" / "performance" / "measured.json"
 INTRODUCTION = """# Speed and memory
 
 Measured on {machine}, with `make bench`.
@@ -25,13 +23,13 @@ Record = dict[str, Any]
 
 
 def write(record: Record) -> None:
-    """Save the measurements, and the pages that show them."""
+    """Save the measurements, and the page that shows them."""
     for file, text in ({MEASURED: json.dumps(record, indent=1) + "\n"} | pages(record)).items():
         file.write_text(text, encoding="utf-8")
 
 
 def pages(record: Record) -> dict[Path, str]:
-    """Return the text of both pages."""
+    """Return the text of the page, by its file."""
     sections: dict[tuple[str, str], list[Measure]] = {}
     for key, measures in record["rows"].items():
         machine = record.get("other_machines", {}).get(key, record["machine"])
@@ -41,28 +39,17 @@ def pages(record: Record) -> dict[Path, str]:
         title = PARTS[name].title if machine == record["machine"] else f"{PARTS[name].title}, on {machine}"
         head = _head("measurement", "distopt", "compared with", "its figure", "ratio")
         text += [f"## {title}\n", head, *map(row, measures), ""]
-    peers = f"{peers_table(sections.get(('peers', record['machine']), []))}\n\nMeasured on {record['machine']}.\n"
-    manual = GENERATED.sub(lambda _: peers, MANUAL.read_text(encoding="utf-8"), count=1)
-    return {MEASURED.with_name("table.md"): "\n".join(text), MANUAL: manual}
+    return {MEASURED.with_name("table.md"): "\n".join(text)}
 
 
 def row(measure: Measure) -> str:
-    """Return a row of the long table."""
+    """Return a row of the table."""
 
     def figure(values: Sequence[float]) -> str:
         spread = f" ({_shown([min(values)])} to {_shown([max(values)])})" if len(values) > 1 else ""
         return f"{_shown(values)} {measure.unit}{spread}" if values else ""
 
     return _cells(measure.what, figure(measure.values), measure.other, figure(measure.others), _ratio(measure))
-
-
-def peers_table(measures: Sequence[Measure]) -> str:
-    """Return the manual's table, from a rate and a duration for each peer."""
-    text = [_head("work", "peer", "distopt, steps/s", "peer, steps/s", "ratio", "distopt, command", "peer, command")]
-    for rate, command in zip(measures[::2], measures[1::2], strict=True):
-        seconds = (f"{_shown(side)} s" for side in (command.values, command.others))
-        text.append(_cells(rate.what, rate.other, _shown(rate.values), _shown(rate.others), _ratio(rate), *seconds))
-    return "\n".join(text)
 
 
 def _rounded(values: Sequence[float]) -> float:

@@ -27,8 +27,8 @@ def test_the_rate_leaves_out_the_first_quarter():
 def test_the_ratio_is_that_of_the_figures_beside_it():
     ours = [(20.0, Result(rate, 5, 1.0)) for rate in (50.0, 60.04, 400.0)]
     theirs = [(10.0, Result(rate, 5, 1.1)) for rate in (10.0, 80.0, 40.0)]
-    row = publish.peers_table([*measures(WORK, ours, "PyTorch", theirs)]).splitlines()[-1]
-    assert row == f"| {WORK.title} | PyTorch | 60.0 | 40.0 | 1.50 | 20.0 s | 10.0 s |"
+    rate, _ = measures(WORK, ours, "PyTorch", theirs)
+    assert publish.row(rate).endswith("| 60.0 steps/s (50.0 to 400) | PyTorch | 40.0 steps/s (10.0 to 80.0) | 1.50 |")
 
 
 def test_the_pages_show_what_was_measured():
@@ -37,8 +37,7 @@ def test_the_pages_show_what_was_measured():
 
 
 def test_rows_are_saved_one_by_one_and_a_second_call_measures_what_failed(tmp_path, monkeypatch):
-    for name in ("MEASURED", "MANUAL"):
-        monkeypatch.setattr(publish, name, Path(shutil.copy(getattr(publish, name), tmp_path)))
+    monkeypatch.setattr(publish, "MEASURED", Path(shutil.copy(publish.MEASURED, tmp_path)))
     divisors = iter([0, 4, 2])
     rows = {key: lambda data, key=key: [Measure(key, "s", [1 / next(divisors)])] for key in ("sim/a", "sim/b")}
     monkeypatch.setattr(bench, "ROWS", rows)

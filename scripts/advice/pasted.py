@@ -1,0 +1,58 @@
+"""Advice for four test hosts on wide-area links, and real runs of its three best settings there."""
+
+import shlex
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+import numpy as np
+
+from distopt.runner.display import Terminal
+from distopt.runs import results
+from distopt.search.advice import answer, ladder
+from distopt.search.advice.measure import final_seeds, measure
+from distopt.search.advice.plan import plan
+from distopt.search.advice.question import ask
+from scripts.bench.networks.hosts import HOSTS, WIDE_AREA, start_hosts
+from scripts.tools.network import Network
+from scripts.tools.processes import Launched
+
+PROBLEM = f"workers={HOSTS} model.hidden=[256,256] batch_size=8 steps=800 optimizer.window=16".split()
+QUESTION = ["optimizer=synchronous,diloco,agn,sgp", "target=0.97", "final_seeds=3"]
+BEST = 3
+
+
+def rows(folder: Path) -> Iterator[dict[str, Any]]:
+    """Yield the advised and the real time to the target of each setting, on the same seeds."""
+    with start_hosts(tunes_tcp=True) as network:
+        (pilot,) = _run_on_hosts(network, folder / "pilot", "optimizer=averaging")
+        step_s = (pilot.commits["compute_s"] / pilot.commits["steps"]).median()
+        cluster = [f"cluster.step.seconds={step_s:.2g}", *WIDE_AREA.list_overrides()]
+        planned = plan(ask([*PROBLEM, *QUESTION, *cluster, f"output={folder / 'advice'}"], str(folder)))
+        advice = answer.table(measure(planned, Terminal()))
+        seeds = f"seed={','.join(map(str, final_seeds(planned)))}"
+        network.set_links(*WIDE_AREA)
+        for row in advice.nsmallest(BEST, "ray_time_s").to_dict("records"):
+            scoring = planned.goal.stop.merge(ladder.evaluations(row["ray_time_s"] / ladder.EARLY))
+            overrides = [*shlex.split(row["ray_setting"]), *scoring.to_args(), seeds]
+            scores = [planned.goal.score(run) for run in _run_on_hosts(network, folder / row["optimizer"], *overrides)]
+            times = [score.value for score in scores]
+            yield {
+                "setting": row["ray_setting"],
+                "step_s": step_s,
+                "predicted_s": row["ray_time_s"],
+                "real_s": np.median(times),
+                "real_low": min(times),
+                "real_high": max(times),
+                "predicted_updates": row["updates"],
+                "real_updates": np.median([score.updates for score in scores]),
+            }
+
+
+def _run_on_hosts(network: Network, output: Path, *overrides: str) -> list[results.Run]:
+    placement = f"launcher.address={network.address}", "launcher.placement=STRICT_SPREAD"
+    arguments = "run", "-m", *placement, *PROBLEM, *overrides, f"output={output}"
+    with Launched(*arguments, cwd=output.parent, before=network.on(1), **network.environment) as launched:
+        if launched.end():
+            raise SystemExit(launched.output)
+    return results.load_all([output])[0]

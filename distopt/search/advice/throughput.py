@@ -1,9 +1,7 @@
 """Advice without a target: utilisation against window, and memory. Nothing is trained or allocated."""
 
-from collections.abc import Mapping, Sequence
-from contextlib import suppress
-from functools import cache
-from typing import Any, NamedTuple
+from collections.abc import Mapping
+from typing import Any
 
 import numpy as np
 
@@ -12,44 +10,20 @@ from distopt.errors import ConfigError
 from distopt.launchers import footprint
 from distopt.metrics.traffic import sent
 from distopt.runs.summary import twice
-from distopt.schema.overrides import NO_OVERRIDES, Overrides
 from distopt.search.advice import extras
 from distopt.search.advice.ladder import given_windows
+from distopt.search.advice.options import Option, Options, OptionSearch, read_fragments
 from distopt.search.advice.question import Question
-from distopt.search.advice.timing import Build, Exchanges, Timing, describe_servers, pick_fastest
+from distopt.search.advice.timing import Build, describe_servers
 from distopt.search.tuning.contenders import Contender
 from distopt.search.tuning.starts import WINDOW
 from distopt.training.checks.real_cluster import explain_simulated_only
-from distopt.training.checks.runnable import require_runnable
 from distopt.training.plan.experiment import Experiment
 from distopt.trees import tree_bytes
 
 WINDOWS = (1, 8, 32, 128, 512)
 ENOUGH = 0.8  # of a method's best utilisation; the shortest window that has it is shown as a setting
-GAIN = 1.02  # of utilisation, from which compression or overlap is shown
 WAITING, BUSY = 0.2, 0.9  # shares of the workers' and of the server's time that are worth a word
-REQUANTIZE = Overrides({"cluster.network.requantize": True})
-
-
-class Option(NamedTuple):
-    """A setting with its prediction."""
-
-    setting: Overrides
-    timing: Timing
-    predicted: Mapping[str, Any]
-
-    @property
-    def utilisation(self) -> float:
-        """The share of its time in which a worker takes steps."""
-        return float(self.predicted["utilisation"])
-
-
-class Options(NamedTuple):
-    """The best settings of a method at one window."""
-
-    plain: Option
-    best: Option  # with compression and overlap, where they pay
-    modelled: Option  # also with quantized all-reduce, of which distopt has only the time
 
 
 def table(question: Question, build: Build) -> tuple[list[dict[str, Any]], Question]:
@@ -57,7 +31,7 @@ def table(question: Question, build: Build) -> tuple[list[dict[str, Any]], Quest
     rows, unfit = [], {}
     for method in question.methods:
         try:
-            rows.append(_row(question, method, _by_window(question, method, build), build))
+            rows.append(_row(question, method, _search_windows(question, method, build), build))
         except ConfigError as error:
             unfit[method.label] = error.problems[0]
     question = question.without(unfit)
@@ -66,85 +40,20 @@ def table(question: Question, build: Build) -> tuple[list[dict[str, Any]], Quest
     return rows, question
 
 
-def _by_window(question: Question, method: Contender, build: Build, ray_window: int = 0) -> dict[int, Options]:
-    """Return a method's best settings; with `ray_window`, at that window alone and among those that run on Ray."""
-
-    @cache
-    def exchanges(setting: Overrides) -> Exchanges:
-        return Exchanges.of(method, setting, build)
-
-    @cache
-    def overlaps(setting: Overrides) -> bool:
+def _search_windows(question: Question, method: Contender, build: Build) -> dict[int, Options]:
+    """Return a method's best settings at each window that has a prediction."""
+    search = OptionSearch(question, method, build)
+    windows = given_windows(method, search.experiment) or [each for each in WINDOWS if method.accepts({WINDOW: each})]
+    by_window = {}
+    errors = []
+    for window in windows or [search.experiment.budget.window]:
         try:
-            build(validate(method.config(setting, {WINDOW: 2}, extras.overlap(question, experiment, 2, 1))))
-        except ConfigError:
-            return False
-        return True
-
-    def options(window: int, setting: Overrides, requantize: bool = False) -> list[Option]:
-        """Return a setting with each way to exchange; windows and overlap change no message, so they build nothing."""
-        ways = exchanges(setting.without("fragments"))
-        if requantize:
-            among = [each.with_links(requantize=True) for each in ways.timings if each.model.collective]
-            ways, setting = ways._replace(timings=tuple(among)), setting.merge(REQUANTIZE)
-        if "compression" in setting:
-            ways = ways.select_smaller(exchanges(NO_OVERRIDES))
-        if ray_window:
-            ways = ways.adapt_to_ray(_read_fragments(setting))
-        steps = int(setting.get(extras.OVERLAP, experiment.config["fragments"]["overlap"]))
-        return [
-            Option(setting.merge(ways.spell_exchange(each)), each, each.steady(window, steps)) for each in ways.on()
-        ]
-
-    def improved(window: int, option: Option, choices: Sequence[Overrides], requantize: bool = False) -> Option:
-        """Return the option with compression, overlap or both, as far as each pays."""
-        found: dict[Overrides, list[Option]] = {NO_OVERRIDES: [option]}
-        for setting in choices:
-            with suppress(ConfigError):
-                found[setting] = options(window, setting, requantize)
-        option = _paying(option, [each for own in found.values() for each in own])
-        for setting, own in found.items():
-            steps = min((each.predicted["exchange_s"] / each.timing.model.step.seconds for each in own), default=0)
-            if (
-                GAIN * option.utilisation < 1
-                and (hidden := extras.overlap(question, experiment, window, steps))
-                and overlaps(setting)
-            ):
-                option = _paying(option, options(window, setting.merge(hidden), requantize and bool(setting)))
-        return option
-
-    experiment, found = exchanges(NO_OVERRIDES).timings[0].experiment, {}
-    require_runnable(experiment)
-    compressions, errors = extras.compressions(question, experiment), []
-    windows = given_windows(method, experiment) or [each for each in WINDOWS if method.accepts({WINDOW: each})]
-    if ray_window:
-        if not exchanges(NO_OVERRIDES).adapt_to_ray({}).timings:
-            return {}
-        windows = [ray_window]
-    for window in windows or [experiment.budget.window]:
-        try:
-            plain = best = modelled = pick_fastest(options(window, NO_OVERRIDES), lambda each: 1 / each.utilisation)
+            by_window[window] = search.find_best(window)
         except ConfigError as error:  # such as a window that failures never let end
             errors.append(error)
-            continue
-        if plain.utilisation * GAIN < 1:
-            best = modelled = improved(window, plain, compressions)
-            if extras.INT8 in compressions and experiment.mode == "allreduce" and not ray_window:
-                modelled = _paying(best, [improved(window, plain, [extras.INT8], requantize=True)])
-        found[window] = Options(plain, best, modelled)
-    if not found:
+    if not by_window:
         raise errors[0]
-    return found
-
-
-def _read_fragments(setting: Overrides) -> dict[str, float]:
-    """Return the settings of an option that its timing was not built with."""
-    return {key: float(value) for key, value in setting.select("fragments").items()}
-
-
-def _paying(option: Option, others: Sequence[Option]) -> Option:
-    best = pick_fastest(others or [option], lambda each: 1 / each.utilisation)
-    return best if best.utilisation >= GAIN * option.utilisation else option
+    return by_window
 
 
 def _row(question: Question, method: Contender, found: Mapping[int, Options], build: Build) -> dict[str, Any]:
@@ -164,10 +73,11 @@ def _row(question: Question, method: Contender, found: Mapping[int, Options], bu
     rates = rates_of(experiment, option.predicted)
     bounds = experiment.method.optimizer.warnings(experiment.workers, window)
     served = experiment.mode not in ("allreduce", "gossip")
-    reason = explain_simulated_only(option.timing.experiment, _read_fragments(option.setting))
+    reason = explain_simulated_only(option.timing.experiment, read_fragments(option.setting))
     real: Option | None = option
     if reason:
-        real = next((each.best for each in _by_window(question, method, build, window).values()), None)
+        search = OptionSearch(question, method, build, on_ray=True)
+        real = search.find_best(window).best if search.runs_on_ray else None
     return {
         "optimizer": method.label,
         "window": window,

@@ -132,3 +132,37 @@ def test_others_send_the_last_center_only_in_place_of_a_lost_uploader(is_lost):
         assert await asyncio.wait_for(other, 60) == is_lost
 
     asyncio.run(scene())
+
+
+def test_a_late_registration_leaves_the_uploader_that_holds_earlier_snapshots():
+    async def scene():
+        run = coordinator()
+        await asyncio.gather(*[commit(run, worker, 1) for worker in range(3)])
+        run.backend.register_local_worker(2)
+        plans = await asyncio.gather(*[commit(run, worker, 2) for worker in range(3)])
+        assert [plan.uploader for plan in plans] == [0, 0, 0]
+
+    asyncio.run(scene())
+
+
+def test_a_worker_that_is_one_plan_behind_gets_none_after_a_failure():
+    async def scene():
+        run = coordinator()
+        await asyncio.gather(*[commit(run, worker, 1, last=worker == 0) for worker in range(3)])
+        await asyncio.gather(*[commit(run, worker, 2) for worker in (1, 2)])
+        run.request_stop(Stop(Cause.FAILURE, "worker 2 is gone"))
+        assert await run.backend.join_next_update(SenderId(), 0, CompletedUpdate(1)) is None
+
+    asyncio.run(scene())
+
+
+@pytest.mark.parametrize("is_confirmed", [False, True])
+def test_a_lost_worker_is_needed_until_the_last_update_is_confirmed(is_confirmed):
+    async def scene():
+        run = coordinator()
+        await asyncio.gather(*[commit(run, worker, 1, last=True) for worker in range(3)])
+        if is_confirmed:
+            await run.backend.join_next_update(SenderId(), 0, CompletedUpdate(1))
+        assert run.lose_workers([2], 0, "gone") == (not is_confirmed)
+
+    asyncio.run(scene())

@@ -40,6 +40,12 @@ VARIANTS = {
     "asynchronous regions": ("halos",),
     "meetings": ("adpsgd",),
 }
+#: exchanges that differ between hosts from those on one machine; a lost worker ends their runs
+ACROSS_HOSTS = {
+    "colocated": ("diloco", "cluster.server.colocated=true", "compression=int8"),
+    "pushed": ("sgp", "optimizer.window=4", "optimizer.overlap=1"),
+    "meetings": ("adpsgd", "optimizer.window=4"),
+}
 TRAINING_S = 12  # at least, by the latency of calls: else a fault may come when the work is done
 PATIENCE_S = 300  # a busy machine must not be taken for a silent one
 
@@ -67,12 +73,22 @@ def scenes(seed: int) -> list[Scene]:
         Scene("adag/silence", "adag", "continue", [Fault("worker silenced", 0.2)], seed, timeout=60),
         *(_of_mode(f"{name}/kills", words, kills, seed) for name, words in (MODES | VARIANTS).items()),
         *(_of_mode(f"{name}/links", words, cuts, seed) for name, words in MODES.items() if not unavailable()),
+        *([] if unavailable() else _list_scenes_across_hosts(seed)),
         Scene("adag/nodes", "adag", "replace", [Fault("node removed", 0.2)], seed, second_node=True),
     ]
 
 
 def _of_mode(name: str, words: Sequence[str], faults: Sequence[Fault], seed: int) -> Scene:
     return Scene(name.replace(" ", "_"), words[0], "replace", faults, seed, settings=words[1:])
+
+
+def _list_scenes_across_hosts(seed: int) -> list[Scene]:
+    """Cut a link, and resume from a checkpoint of the states that the workers' hosts held."""
+    faults = [Fault("link cut", 0.15), Fault("driver killed", 0.5)]
+    return [
+        Scene(f"{name}/hosts", optimizer, "fail", faults, seed, settings=overrides)
+        for name, (optimizer, *overrides) in ACROSS_HOSTS.items()
+    ]
 
 
 def _common(optimizer: str, number: int, seed: int) -> Scene:

@@ -37,6 +37,7 @@ def rows(folder: Path) -> Iterator[dict[str, Any]]:
             overrides = [*shlex.split(row["ray_setting"]), *scoring.to_args(), seeds]
             scores = [planned.goal.score(run) for run in _run_on_hosts(network, folder / row["optimizer"], *overrides)]
             times = [score.value for score in scores]
+            updates = [score.updates if np.isfinite(score.value) else np.inf for score in scores]
             yield {
                 "setting": row["ray_setting"],
                 "step_s": step_s,
@@ -45,7 +46,7 @@ def rows(folder: Path) -> Iterator[dict[str, Any]]:
                 "real_low": min(times),
                 "real_high": max(times),
                 "predicted_updates": row["updates"],
-                "real_updates": np.median([score.updates for score in scores]),
+                "real_updates": np.median(updates),
             }
 
 

@@ -8,6 +8,7 @@ from typing import NamedTuple
 from distopt.errors import ResultsError
 from distopt.report.comparison.concealed import Concealer
 from distopt.report.tuning import record
+from distopt.report.tuning.goal import has_search_settings
 from distopt.report.tuning.recovered import recovered
 from distopt.report.tuning.result import TuningResult, assembled
 from distopt.runs.results import Run, load_all
@@ -93,9 +94,8 @@ def _finals(tunings: Sequence[TuningResult]) -> list[Path]:
 
 
 def is_of_tuning(run: Run) -> bool:
-    """Return whether a tuning may have made a run: it names none, and uses half of the held-out samples or a hold."""
-    searched = run.config.get("held_out") or run.config["stop"].get("hold")
-    ordinary = run.config.get("name") or (not searched and "validation" in [*run.columns["split"]])
+    """Return whether a tuning may have made a run: it has no name, and the settings of a search."""
+    ordinary = run.config.get("name") or (not has_search_settings(run) and "validation" in [*run.columns["split"]])
     return not ordinary and any((run.folder.parent / name).exists() for name in (record.NAME, record.JOURNAL))
 
 

@@ -204,3 +204,10 @@ class Goal(NamedTuple):
             return Curve(found.x[:0], found.y[:0])
         end = np.interp(self.within, found.x, found.y)
         return Curve(np.append(found.x[:before], self.within), np.append(found.y[:before], end))
+
+
+def has_search_settings(run: Run) -> bool:
+    """Return whether a run has what a search sets: half of the held-out samples, `Goal.stop`, or `WHOLE_BUDGET`."""
+    evaluate = run.config["evaluate"]
+    is_whole_budget_trial = evaluate.get("start") and evaluate.get("replicas") is False
+    return bool(run.config.get("held_out") or run.config["stop"].get("hold") or is_whole_budget_trial)

@@ -10,7 +10,7 @@ import numpy as np
 from distopt.runner.display import Terminal
 from distopt.runs import results
 from distopt.search.advice import answer, ladder
-from distopt.search.advice.measure import final_seeds, measure
+from distopt.search.advice.measure import count_updates, final_seeds, measure
 from distopt.search.advice.plan import plan
 from distopt.search.advice.question import ask
 from scripts.bench.networks.hosts import HOSTS, WIDE_AREA, start_hosts
@@ -37,7 +37,6 @@ def rows(folder: Path) -> Iterator[dict[str, Any]]:
             overrides = [*shlex.split(row["ray_setting"]), *scoring.to_args(), seeds]
             scores = [planned.goal.score(run) for run in _run_on_hosts(network, folder / row["optimizer"], *overrides)]
             times = [score.value for score in scores]
-            updates = [score.updates if np.isfinite(score.value) else np.inf for score in scores]
             yield {
                 "setting": row["ray_setting"],
                 "step_s": step_s,
@@ -46,7 +45,7 @@ def rows(folder: Path) -> Iterator[dict[str, Any]]:
                 "real_low": min(times),
                 "real_high": max(times),
                 "predicted_updates": row["updates"],
-                "real_updates": np.median(updates),
+                "real_updates": count_updates(scores),
             }
 
 

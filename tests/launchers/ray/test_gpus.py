@@ -89,8 +89,10 @@ def test_the_nodes_decide_whether_logical_gpus_are_used(tmp_path, plugin):
     info = distopt.load(tmp_path / "results" / "run").info
     assert "devices     2 actors on cpu" in launched.output
     assert info["gpus_per_actor"] == plugin
-    (warning,) = [each for each in info["warnings"] if "GPU" in each]
+    *sharing, warning = [each for each in info["warnings"] if "GPU" in each]
+    assert len(sharing) == plugin
     if plugin:
+        assert sharing[0].startswith("because of stop.loss, evaluations share the first worker's GPU")
         assert warning == "2 of 2 actors hold a GPU that they do not find; see `distopt doctor`"
     else:
         assert warning.startswith("training on CPUs, although Ray has 2 GPUs: JAX on 127.0.0.1 has no CUDA support")

@@ -163,6 +163,10 @@ class ServerApi(ActorApi):
         """Take a part of the arrays of the checkpoint that `initialize` restores."""
 
     @remote_call
+    def download_initial_center(self, worker: Actor, shapes: Params) -> Params:
+        """Return the initial parameters of a worker actor on another node."""
+
+    @remote_call
     def initialize(self, center: Params, cadence: Cadence, checkpoint: Checkpoint | None) -> None:
         """Take the initial center, restore a checkpoint if there is one, and keep the first snapshot."""
 
@@ -233,6 +237,10 @@ class WorkerApi(EvaluatorApi):
     @remote_call
     def fetch_initial_center(self) -> Params:
         """Return the initial parameters."""
+
+    @remote_call
+    def read_initial_center(self, offset: int, size: int) -> np.ndarray:
+        """Return some bytes of the initial parameters."""
 
     @remote_call
     def time_steps(self) -> dict[int, float]:

@@ -72,7 +72,6 @@ class CompiledActors(NamedTuple):
     """What is known once all actors have compiled their programs."""
 
     experiment: Experiment  # with the workers' speeds
-    center: Pending[Params]  # the initial one, which does not pass through the driver
     warnings: list[str]
 
 
@@ -100,7 +99,7 @@ def start_actors(
     watch.enter("compile")
     compiled = compile_actors(placed, placed.mode.experiment, waiter)
     connect_actors(placed, compiled, waiter)
-    initialize_servers(placed.mode.servers, compiled, waiter)
+    initialize_servers(placed, compiled, waiter)
     warm_up_evaluator(placed, interrupted)
     watch.enter("train")  # before the servers' clock starts, so that no commit is later than training
     return start_training(placed, compiled, waiter)
@@ -215,12 +214,11 @@ def compile_actors(placed: PlacedActors, experiment: Experiment, waiter: Startup
     worker_calls = [worker.compile.submit() for worker in workers]
     waiter.gather(server_calls, "the servers to compile")
     device_reports = waiter.gather(worker_calls, "a silent worker to compile", busy=workers)
-    center = workers[0].fetch_initial_center.submit()
     if plan_of(experiment.method.optimizer.worker.steps.until):
         speeds = experiment.start.numbers["speeds"] if experiment.start else _measure_speeds(workers, waiter)
         experiment = experiment.with_budget(speeds=tuple(speeds))
     warnings = _warn_of_devices(placed.teams, device_reports) if placed.pool.layout.gpus else []
-    return CompiledActors(experiment, center, warnings)
+    return CompiledActors(experiment, warnings)
 
 
 def _measure_speeds(workers: Sequence[WorkerApi], waiter: StartupWaiter) -> list[float]:
@@ -253,20 +251,37 @@ def connect_actors(placed: PlacedActors, compiled: CompiledActors, waiter: Start
     waiter.gather([server.connect.submit(server_actors) for server in servers])
 
 
-def initialize_servers(servers: Sequence[ServerApi], compiled: CompiledActors, waiter: StartupWaiter) -> None:
+def initialize_servers(placed: PlacedActors, compiled: CompiledActors, waiter: StartupWaiter) -> None:
     """Give the servers the initial center, and their states if the run continues from a checkpoint."""
     experiment = compiled.experiment
+    servers = placed.mode.servers
     states: list[Checkpoint | None] = [None] * len(servers)
     if experiment.start:
         pairs = zip(servers, split_states(experiment.start), strict=True)
         states = [_upload_arrays(server, state, waiter) for server, state in pairs]
     # The first server alone decides which updates are evaluated.
     cadences = [experiment.evaluation.make_cadence(), *(Cadence(None) for _ in servers[1:])]
-    center = compiled.center.as_argument()
-    waiter.gather(
-        server.initialize.submit(center, cadence, state)
-        for server, cadence, state in zip(servers, cadences, states, strict=True)
-    )
+    centers = _request_initial_centers(placed)
+    calls = [
+        server.initialize.submit(center.as_argument(), cadence, state)
+        for server, center, cadence, state in zip(servers, centers, cadences, states, strict=True)
+    ]
+    waiter.gather(calls, "the servers to get the initial center", busy=[*servers, *placed.workers])
+
+
+def _request_initial_centers(placed: PlacedActors) -> list[Pending[Params]]:
+    """Return the initial center for each server: from a worker of its node, or else from the first worker."""
+    worker_nodes = dict(zip(placed.workers, placed.placement.workers, strict=True))
+    leaders = {worker_nodes[team.actors[0]]: team.actors[0] for team in reversed(placed.teams)}
+    server_nodes = [placed.placement.server, *placed.placement.shards]
+    center_shapes = shapes(placed.mode.experiment).params
+    centers = {}
+    for node, server in dict(zip(server_nodes, placed.mode.servers, strict=True)).items():
+        if node in leaders:
+            centers[node] = leaders[node].fetch_initial_center.submit()
+        else:
+            centers[node] = server.download_initial_center.submit(placed.workers[0].link.actor, center_shapes)
+    return [centers[node] for node in server_nodes]
 
 
 def warm_up_evaluator(placed: PlacedActors, interrupted: Interrupted) -> None:

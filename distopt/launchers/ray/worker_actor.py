@@ -20,6 +20,7 @@ from distopt.launchers.ray.protocol import DeviceReport, EvaluatorApi, Snapshot,
 from distopt.launchers.ray.remote import Result, Service, serves
 from distopt.launchers.ray.team.members import Leader, make_team
 from distopt.launchers.ray.transport.channel import Endpoint
+from distopt.launchers.ray.transport.download import read_bytes
 from distopt.launchers.ray.worker_loop import WorkerLoop
 from distopt.records import Row
 from distopt.rules import Params
@@ -136,6 +137,11 @@ class WorkerService(EvaluatorService):
     def fetch_initial_center(self) -> Params:
         """Return the initial parameters."""
         return jax.tree.map(np.asarray, self._loading.result().replica.params)
+
+    @serves(WorkerApi.read_initial_center)
+    def read_initial_center(self, offset: int, size: int) -> np.ndarray:
+        """Return some bytes of the initial parameters."""
+        return read_bytes(self._loading.result().replica.params, offset, size)
 
     @serves(WorkerApi.time_steps)
     async def time_steps(self) -> dict[int, float]:

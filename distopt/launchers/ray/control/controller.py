@@ -20,9 +20,11 @@ from distopt.launchers.ray.protocol import (
     ServerApi,
     ServerSetup,
     Snapshot,
+    WorkerApi,
 )
 from distopt.launchers.ray.remote import Service, serves
 from distopt.launchers.ray.transport.channel import Endpoint
+from distopt.launchers.ray.transport.download import download_tree
 from distopt.launchers.ray.transport.link import Actor, Link
 from distopt.records import Checkpoint, Row
 from distopt.rules import Params
@@ -73,6 +75,11 @@ class Controller(Service):
         if len(servers) > 1:
             await asyncio.gather(*(ServerApi(Link(server)).ping.call_async() for server in servers))
         self.backend.connect(servers)
+
+    @serves(ServerApi.download_initial_center)
+    async def download_initial_center(self, worker: Actor, shapes: Params) -> Params:
+        """Return the initial parameters of a worker actor on another node."""
+        return await download_tree(shapes, WorkerApi(Link(worker)).read_initial_center.call_async)
 
     @serves(ServerApi.initialize)
     def initialize(self, center: Params, cadence: Cadence, checkpoint: Checkpoint | None) -> None:

@@ -136,12 +136,21 @@ assert "constants.py" in plugins.bundle_of("__main__:rule").files
     assert len({*first.split()}) == 2
 
 
-def test_a_sweep_prints_each_warning_once_and_no_summaries(capsys):
-    words = [*BOOTH.split(), "optimizer=sequential", "batch_size=1,2", "evaluate.points=8", "optimizer.window=2"]
+@pytest.mark.parametrize(
+    ("swept", "text", "count"),
+    [
+        pytest.param("seed=1,2", "seed=1, and perhaps others: still improving", 1, id="a warning for seeds"),
+        pytest.param("local.learning_rate=0.001,0.002", "2 of 2 runs were still", 1, id="a count for rivals"),
+        pytest.param("batch_size=1,2", "still improving", 2, id="the health of each workload"),
+    ],
+)
+def test_a_sweep_prints_each_warning_once_and_no_summaries(capsys, swept, text, count):
+    words = [*BOOTH.split(), "optimizer=sequential", swept, "evaluate.points=8", "optimizer.window=2"]
     assert main(["run", "-m", *words]) == 0
     out, err = capsys.readouterr()
     assert err.count("uses 1 of the 2 workers") == 1
-    assert (out + err).count("still falling") == err.count("batch_size=1, and perhaps others") == 1
+    assert (out + err).count(text) == count
+    assert (out + err).count("still falling") == swept.startswith("seed")
     assert "start-up" not in out
     assert out.endswith("2 runs: 2 done\n")
 

@@ -13,7 +13,7 @@ from distopt.config.spaces import Choices, Range
 from distopt.schema.overrides import Overrides
 from distopt.search.tuning.edges import list_edges
 from distopt.search.tuning.refine import FIRST, LAST, RATE, find_span, neighbour, refine
-from distopt.search.tuning.starts import STRIDE, Domain
+from distopt.search.tuning.starts import STRIDE, WINDOW, Domain
 
 SAMPLED = 4  # quasi-random trials
 RESCUES = 4  # further strides down from a learning rate at which every run diverges
@@ -42,11 +42,15 @@ class Proposer:
         for defaults in self._domain.defaults:
             yield from self._try(defaults, "defaults")
 
+        starts = list(self._domain.starts)
+        if self._domain.pilot:
+            starts[:1] = yield from self._locate_starts(self._domain.pilot, starts[0])
+
         bracketed = []
-        for start in self._domain.starts:
+        for start in starts:
             bracketed.append((yield from self._bracket_rate(start)))
 
-        for start in sorted(bracketed, key=self._cost)[: 1 + restarts]:
+        for start in sorted(dict.fromkeys(bracketed), key=self._cost)[: 1 + restarts]:
             yield from self._cross_ranges(start)
 
         yield from self._descend(self._best, FIRST**0.5)
@@ -59,6 +63,13 @@ class Proposer:
             yield from self._descend(start, FIRST)
 
         yield from self._descend(self._best, LAST)
+
+    def _locate_starts(self, pilot: Overrides, start: Overrides) -> Generator[Proposal, None, list[Overrides]]:
+        """Search learning rate and window of the pilot; return its best setting, and a start with these two values."""
+        best = yield from self._bracket_rate(pilot)
+        best = yield from self._stride(best, WINDOW, -1)
+        moved = start.merge(best.select(RATE, WINDOW))
+        return [best, moved if self._domain.accepts(moved) else start]
 
     def _bracket_rate(self, start: Overrides) -> Stage:
         """Move the learning rate in long strides, until a higher and a lower one are worse."""
@@ -73,23 +84,27 @@ class Proposer:
         return (yield from self._follow_rate(best, 1 / STRIDE, "bracket"))
 
     def _cross_ranges(self, best: Overrides) -> Stage:
-        """Move each other number towards the far end of its range in long strides, for as long as that gains.
-
-        Less momentum, a shorter window or a lower outer rate all shorten the steps, so a stride is judged only after
-        the learning rate has made up for it. That also leads away from the tiny rates that unstable defaults need.
-        """
+        """Move each other number towards the far end of its range, the one that is farthest from it first."""
         places = {}
         for key, dimension in self._domain.select_space(best).items():
             if key != RATE and (span := find_span(dimension)):
                 places[key] = span.locate(float(best[key]))
         for key in sorted(places, key=lambda key: -abs(places[key] - 0.5)):
-            direction = 1 if places[key] < 0.5 else -1
-            while moved := self._move(best, key, STRIDE**direction):
-                moved = yield from self._try(moved, "stride")
-                moved = yield from self._follow_rate(moved, FIRST**-direction, "stride")
-                if self._cost(moved) >= self._cost(best):
-                    break
-                best = moved
+            best = yield from self._stride(best, key, 1 if places[key] < 0.5 else -1)
+        return best
+
+    def _stride(self, best: Overrides, key: str, direction: int) -> Stage:
+        """Move a number up (1) or down (-1) in long strides, for as long as that gains.
+
+        Less momentum, a shorter window or a lower outer rate all shorten the steps, so a stride is judged only after
+        the learning rate has made up for it. That also leads away from the tiny rates that unstable defaults need.
+        """
+        while moved := self._move(best, key, STRIDE**direction):
+            moved = yield from self._try(moved, "stride")
+            moved = yield from self._follow_rate(moved, FIRST**-direction, "stride")
+            if self._cost(moved) >= self._cost(best):
+                break
+            best = moved
         return best
 
     def _follow_rate(self, best: Overrides, factor: float, origin: str) -> Stage:

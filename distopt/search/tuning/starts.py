@@ -32,6 +32,7 @@ class Domain(NamedTuple):
     accepts: Callable[[Overrides], bool]  # whether a run could have a setting
     given: frozenset[str] = frozenset()  # the keys whose space the user gave
     special: frozenset[tuple[str, str]] = frozenset()  # the keys and values that make the method a special case
+    pilot: Overrides | None = None  # with many workers: the setting that finds a learning rate and a window first
 
     def select_space(self, setting: Overrides) -> Space:
         """Return the hyperparameters of a setting that can move; a number that stands for infinity cannot."""
@@ -44,16 +45,17 @@ class Domain(NamedTuple):
 
 
 def build_domain(contender: Contender) -> Domain:
-    """Return a contender's domain. With many workers its defaults may not suit, so a special case is a start too."""
+    """Return a contender's domain. With many workers its defaults may not suit, so a special case is the pilot."""
     variants = (contender, *contender.variants)
     defaults = [_read_defaults(variant) for variant in variants]
     starts = list(map(_lengthen_window, variants, defaults))
+    pilot = None
     if _compute_growth(contender) > 1:
         simpler = [reduced(contender, starts[0], relation) for relation in simplifications(contender)]
-        starts = list(filter(contender.accepts, simpler))[:1] + starts
+        pilot = next(filter(contender.accepts, simpler), starts[0])
     spaces = {variant.inner.get("local"): widen_windows(variant) for variant in variants}
     special = frozenset(pair for relation in contender.includes for pair in relation.set.items())
-    return Domain(defaults, starts, spaces, cache(contender.accepts), contender.given, special)
+    return Domain(defaults, starts, spaces, cache(contender.accepts), contender.given, special, pilot)
 
 
 def find_nearest(dimension: Range | Choices, default: Any) -> str:

@@ -144,6 +144,20 @@ def test_the_rate_is_bracketed_at_a_window_that_follows_the_workers():
     assert select(search("optimizer=agn workers=64", far, seed=1), "sampled") != sampled
 
 
+@pytest.mark.parametrize("optimizer", ["diloco", "adag", "agn"])
+def test_with_many_workers_a_short_window_is_found_within_twelve_trials(optimizer):
+    def seconds(setting):
+        return 1 + distance(setting, 1, 0.016)
+
+    assert min(map(seconds, search(f"optimizer={optimizer} workers=32", seconds, trials=12))) == 1
+
+
+def test_the_method_itself_starts_where_its_special_case_is_best():
+    _, *settings = search("optimizer=diloco workers=32", lambda setting: 1 + distance(setting, 16, 0.016))
+    first = next(setting for setting in settings if setting[MOMENTUM] != "0")
+    assert first == {MOMENTUM: "0.9", "optimizer.learning_rate": "0.7", WINDOW: "16", RATE: "0.016"}
+
+
 def test_with_many_workers_fedbuff_also_starts_as_agn():
     agn = {"optimizer.buffer": "1", "optimizer.exponent": "0", "optimizer.learning_rate": "0.015625"}
     settings = search("optimizer=fedbuff workers=64", far, trials=7)

@@ -190,7 +190,7 @@ class ActorPool:
         if self._is_kept:
             self._idle.keep(self._reuse_key, self._placement_group, self._reuse_keys)
             return
-        for actor in self._reuse_keys:
+        for actor in reversed(self._reuse_keys):  # workers first: JAX aborts those that lose their coordinator
             self._ray.kill(actor)
         remove_placement_group(self._placement_group)
 

@@ -115,6 +115,18 @@ def test_a_lost_worker_ends_the_run_which_says_why(
     assert np.isfinite(center(run)).all()
 
 
+@pytest.mark.ray
+@pytest.mark.parametrize("which", [0, 1])  # of the processes, whose order is not that of the workers
+def test_either_survivor_saves_the_latest_center(tmp_path, which):
+    folder = tmp_path / "results" / "run"
+    with Launched("run", *ENDLESS, "workers=2", "evaluate.every=100000", cwd=tmp_path) as launched:
+        launched.wait_for(lambda: launched.process.poll() is None and recorded(folder) > 100)
+        launched.workers()[which].kill()
+        assert launched.end() == 1
+    run = results.load(folder)
+    assert run.evals["update"].max() >= run.commits["update"].max() - 1 > 0, run.info["reason"]
+
+
 @pytest.mark.parametrize(
     ("words", "why"),
     [

@@ -38,7 +38,14 @@ def require_reachable(address: str, timeout_s: float) -> None:
         raise ConnectionError(f"{problem}; {sockets.FIREWALL_REMEDY}") from None
 
 
-def join_processes(address: str, rank: int, size: int, timeout: int, silence: int) -> None:
+def start_service(address: str, size: int, timeout: int, silence: int) -> object:
+    """Start JAX's coordination service outside a group. It runs while the result is kept; its end aborts the group."""
+    from jaxlib import _jax
+
+    return _jax.get_distributed_runtime_service(address, size, heartbeat_timeout=silence, shutdown_timeout=timeout)
+
+
+def join_processes(address: str, rank: int, size: int, timeout: int, silence: int, is_served: bool = False) -> None:
     """Start JAX's distributed runtime; see `Group` for the arguments."""
     jax.config.update("jax_enable_preemption_service", False)  # it would keep the process when it is told to end
     # On GPUs the processes autotune together, so all would wait for one that finds the program in its own cache.
@@ -50,7 +57,7 @@ def join_processes(address: str, rank: int, size: int, timeout: int, silence: in
         initialization_timeout=timeout,
         heartbeat_timeout_seconds=silence,
         shutdown_timeout_seconds=timeout,
-        coordinator_bind_address=address,
+        coordinator_bind_address="localhost:0" if is_served else address,  # process 0 always starts a service
     )
     _listen_at(_own_address(address))
 
@@ -68,18 +75,21 @@ class Group:
     Make it before the process first uses JAX, and in all processes at the same time.
 
     Args:
-        address: where the group meets: the `place` that was found in process 0.
+        address: where the group meets: the `place` that was found in process 0, or that of `start_service`.
         rank: this process, from 0.
         size: how many there are.
         timeout: seconds in which all must have come.
         silence: seconds after which a process that is not heard of counts as lost.
+        is_served: whether `start_service` runs at the address, so that the others outlive process 0.
 
     Raises:
         RuntimeError: somebody did not come.
     """
 
-    def __init__(self, address: str, rank: int, size: int, timeout: int = 60, silence: int = 30) -> None:
-        join_processes(address, rank, size, timeout, silence)
+    def __init__(
+        self, address: str, rank: int, size: int, timeout: int = 60, silence: int = 30, is_served: bool = False
+    ) -> None:
+        join_processes(address, rank, size, timeout, silence, is_served)
         first = {device.process_index: device for device in reversed(jax.devices())}
         self.size = size
         self.mesh = Mesh(np.array([first[process] for process in range(size)]), AXIS, axis_types=(AxisType.Auto,))

@@ -1,6 +1,7 @@
 """The coordinator of workers that add up their commits among themselves."""
 
 import asyncio
+import math
 from collections.abc import Sequence
 from typing import NamedTuple
 
@@ -12,11 +13,13 @@ from distopt.launchers.ray.control.gate import wait_until
 from distopt.launchers.ray.modes.allreduce.protocol import (
     CompletedUpdate,
     CoordinatorApi,
+    Rendezvous,
     ReplicatedState,
     UpdatePlan,
 )
 from distopt.launchers.ray.protocol import SenderId, ServerSetup
 from distopt.launchers.ray.remote import serves
+from distopt.launchers.ray.transport import collective
 from distopt.records import Checkpoint, Row
 from distopt.rules import DistributedOptimizer, Evaluated, Params, ServerRule, State, Update
 from distopt.runs.stops import DONE, Cause, Stop
@@ -24,6 +27,8 @@ from distopt.training.server.messages import Applied, Delivery, describe_server_
 from distopt.training.server.nonfinite import all_finite
 from distopt.training.server.server import Server
 from distopt.training.server.update import Folded
+
+SILENCE = 10  # times `launcher.timeout` until JAX ends processes because one is silent: the driver notices before
 
 
 class UpdateTime(NamedTuple):
@@ -38,8 +43,7 @@ class Coordinator(Backend):
 
     def __init__(self, parts: ServerParts) -> None:
         super().__init__(parts)
-        self._address = ""  # at which the workers' processes meet
-        self._has_address = asyncio.Event()
+        self._rendezvous: Rendezvous | None = None
         self._replicated = ReplicatedState((), ())  # of the start or of a checkpoint, until the next update
         self._plans: dict[int, UpdatePlan] = {}  # of the last two updates: a worker without commits may be one behind
         self._plan_changed = asyncio.Event()
@@ -64,14 +68,17 @@ class Coordinator(Backend):
         """Compile the only program of the counting server."""
         all_finite(self.server.center)
 
-    @serves(CoordinatorApi.share_address)
-    async def share_address(self, address: str | None) -> str:
-        """Return where the workers' processes meet, once the first of them has said so."""
-        if address is not None:
-            self._address = address
-            self._has_address.set()
-        await self._has_address.wait()
-        return self._address
+    @serves(CoordinatorApi.open_rendezvous)
+    def open_rendezvous(self) -> Rendezvous:
+        """Return where the workers' processes meet. JAX's service runs here, so that they outlive any one of them."""
+        import ray
+
+        if self._rendezvous is None:
+            timeout_s = math.ceil(self.setup.spec.execution.faults.timeout_s)
+            address = collective.place(ray.util.get_node_ip_address())
+            self._service = collective.start_service(address, self.setup.workers, timeout_s, SILENCE * timeout_s)
+            self._rendezvous = Rendezvous(address, timeout_s, SILENCE * timeout_s)
+        return self._rendezvous
 
     @serves(CoordinatorApi.register_local_worker)
     def register_local_worker(self, worker: int) -> None:

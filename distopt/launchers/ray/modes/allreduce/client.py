@@ -4,7 +4,6 @@ No worker asks before it enters a collective. All enter the next one unless the 
 discard its result if training has ended since. A worker that has used up its budget stays, and adds nothing.
 """
 
-import math
 import threading
 from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
@@ -21,15 +20,13 @@ from distopt.launchers.ray.modes.allreduce.protocol import CompletedUpdate, Coor
 from distopt.launchers.ray.modes.allreduce.replicated_rule import ReplicatedRule
 from distopt.launchers.ray.protocol import Assignment, WorkerSetup
 from distopt.launchers.ray.transport.channel import Endpoint
-from distopt.launchers.ray.transport.collective import Group, place, require_reachable
+from distopt.launchers.ray.transport.collective import Group, require_reachable
 from distopt.launchers.ray.transport.link import Link
 from distopt.launchers.ray.transport.shared_memory import make_zeros
 from distopt.rules import Message, Params, Reply, Update
 from distopt.training.server.messages import Delivery, is_finite_commit
 from distopt.training.worker.batches import Itinerary
 from distopt.training.worker.state import FinishedWindow, WorkerState
-
-SILENCE = 10  # times `launcher.timeout` until JAX ends processes because one is silent: the driver notices before
 
 PackState = Callable[[], np.ndarray | None]  # returns a worker's local state as a buffer
 RequestPlan = Callable[[CompletedUpdate], UpdatePlan | None]
@@ -60,14 +57,10 @@ class AllReduceClient(Client):
     @classmethod
     def prepare_process(cls, setup: WorkerSetup) -> Callable[[ClientParts], Client]:
         """Meet the processes of the other workers."""
-        import ray
-
         (worker,) = setup.workers
-        own_address = place(ray.util.get_node_ip_address()) if worker == 0 else None
-        address = CoordinatorApi(Link(setup.servers[0])).share_address(own_address)
-        timeout_s = math.ceil(setup.spec.execution.faults.timeout_s)
+        address, timeout_s, silence_s = CoordinatorApi(Link(setup.servers[0])).open_rendezvous()
         require_reachable(address, timeout_s)
-        group = Group(address, worker, setup.all_workers, timeout=timeout_s, silence=SILENCE * timeout_s)
+        group = Group(address, worker, setup.all_workers, timeout_s, silence_s, is_served=True)
         return partial(cls, group=group)
 
     def _compile_updates(self, example: FinishedWindow) -> None:

@@ -12,6 +12,14 @@ from distopt.training.plan.progress import NO_PROGRESS, Progress
 from distopt.training.server.messages import Delivery
 
 
+class Rendezvous(NamedTuple):
+    """The arguments of the workers' `Group`."""
+
+    address: str
+    timeout_s: int
+    silence_s: int
+
+
 class UpdatePlan(NamedTuple):
     """The update that every worker makes from the result of a collective."""
 
@@ -45,8 +53,8 @@ class CoordinatorApi(ServerApi):
     """Workers ask for the plan of an update while its collective runs. It counts once a worker has completed it."""
 
     @remote_call
-    def share_address(self, address: str | None) -> str:
-        """Return where the workers' processes meet, once the first of them has given that address."""
+    def open_rendezvous(self) -> Rendezvous:
+        """Return where the workers' processes meet."""
 
     @remote_call
     def register_local_worker(self, worker: int) -> None:

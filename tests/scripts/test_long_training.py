@@ -31,6 +31,16 @@ def test_the_search_climbs_to_the_minimum_of_a_bowl():
     assert protocol.search_setting(protocol.LOCAL_SGD, 2.1, protocol.LOCAL_SGD.start, measure) == best
 
 
+def test_the_search_stays_where_a_neighbour_ends_at_the_same_evaluation():
+    def measure(planned):
+        return {"time_s": 934.504 if planned.labels["setting"] == protocol.ONE_WORKER.start else 934.458}
+
+    assert (
+        protocol.search_setting(protocol.ONE_WORKER, 2.1, protocol.ONE_WORKER.start, measure)
+        == protocol.ONE_WORKER.start
+    )
+
+
 def test_the_search_follows_a_diagonal_valley():
     def measure(planned):
         rate, window = (protocol.GRIDS[key].index(planned.labels["setting"][key]) for key in (RATE, WINDOW))

@@ -20,12 +20,16 @@ RATE = "local.learning_rate"
 WINDOW = "optimizer.window"
 OUTER_RATE = "optimizer.learning_rate"
 MOMENTUM = "optimizer.momentum"
+ADAM_MOMENTUM = "local.b1"
+MOMENTA = (0.0, 0.3, 0.5, 0.7, 0.8, 0.9, 0.95)
 GRIDS: dict[str, tuple[float, ...]] = {
     RATE: (0.0005, 0.001, 0.002, 0.004, 0.008, 0.016, 0.032, 0.064, 0.128, 0.256, 0.512),
     WINDOW: (1, 4, 16, 64, 256, 1024),
     OUTER_RATE: (0.25, 0.35, 0.5, 0.7, 1.0, 1.4, 2.0, 2.8),
-    MOMENTUM: (0.3, 0.5, 0.7, 0.8, 0.9, 0.95),
+    MOMENTUM: MOMENTA,
+    ADAM_MOMENTUM: MOMENTA,
 }
+TIE = 1.015  # half the spacing of evaluations; runs that end within this factor are equally fast
 Setting = Mapping[str, float]
 Measure = Callable[[Planned], Summary]
 
@@ -61,9 +65,9 @@ class Method(NamedTuple):
 
 
 ONE_WORKER = Method(
-    "one worker", ("optimizer=averaging", "workers=1"), {RATE: 0.008, WINDOW: 1}, 0.3, format_accumulation
+    "one worker", ("optimizer=sequential", "workers=1"), {RATE: 0.008, WINDOW: 1}, 0.3, format_accumulation
 )
-SYNCHRONOUS = Method("synchronous SGD", ("optimizer=synchronous",), {RATE: 0.032, WINDOW: 16}, 0.12)
+SYNCHRONOUS = Method("synchronous SGD", ("optimizer=synchronous",), {RATE: 0.032, WINDOW: 16, ADAM_MOMENTUM: 0.7}, 0.12)
 LOCAL_SGD = Method("local SGD", ("optimizer=averaging",), {RATE: 0.016, WINDOW: 16}, 0.08)
 DILOCO = Method("DiLoCo", ("optimizer=diloco",), {RATE: 0.016, WINDOW: 16, OUTER_RATE: 0.7, MOMENTUM: 0.7}, 0.06)
 #: those whose times are compared
@@ -112,7 +116,7 @@ def list_diagonals(setting: Setting) -> list[Setting]:
 def search_setting(method: Method, target: float, start: Setting, measure: Measure) -> Setting:
     """Return a setting that no neighbour and no diagonal beats, by hill climbing.
 
-    A trial ends once it is slower than the best one.
+    A trial ends once it is slower than the best one, which stays in a tie.
     """
     best = start
     best_s = math.inf
@@ -121,7 +125,7 @@ def search_setting(method: Method, target: float, start: Setting, measure: Measu
     while candidates:
         for setting in candidates:
             time_s = measure(plan_run(method, target, setting, SEARCH_SEED, best_s))["time_s"]
-            if time_s is not None and time_s < best_s:
+            if time_s is not None and TIE * time_s < best_s:
                 best = setting
                 best_s = time_s
         tried += candidates

@@ -1,4 +1,4 @@
-"""Advice for four test hosts on wide-area links, and real runs of its three best settings there."""
+"""Advice for four test hosts on slow links, and real runs of its three best settings there."""
 
 import shlex
 from collections.abc import Iterator
@@ -13,13 +13,14 @@ from distopt.search.advice import answer, ladder
 from distopt.search.advice.measure import count_updates, final_seeds, measure
 from distopt.search.advice.plan import plan
 from distopt.search.advice.question import ask
-from scripts.bench.networks.hosts import HOSTS, WIDE_AREA, start_hosts
+from scripts.bench.networks.hosts import HOSTS, Links, start_hosts
 from scripts.tools.network import Network
 from scripts.tools.processes import Launched
 
 PROBLEM = f"workers={HOSTS} model.hidden=[256,256] batch_size=8 steps=800 optimizer.window=16".split()
 QUESTION = ["optimizer=synchronous,diloco,agn,sgp", "target=0.97", "final_seeds=3"]
 BEST = 3
+LINKS = Links(1.25e6, 0.5)  # so slow that the processors, which all hosts share, do not matter
 
 
 def rows(folder: Path) -> Iterator[dict[str, Any]]:
@@ -27,11 +28,11 @@ def rows(folder: Path) -> Iterator[dict[str, Any]]:
     with start_hosts(tunes_tcp=True) as network:
         (pilot,) = _run_on_hosts(network, folder / "pilot", "optimizer=averaging")
         step_s = (pilot.commits["compute_s"] / pilot.commits["steps"]).median()
-        cluster = [f"cluster.step.seconds={step_s:.2g}", *WIDE_AREA.list_overrides()]
+        cluster = [f"cluster.step.seconds={step_s:.2g}", *LINKS.list_overrides()]
         planned = plan(ask([*PROBLEM, *QUESTION, *cluster, f"output={folder / 'advice'}"], str(folder)))
         _, advice = answer.rank_measured(measure(planned, Terminal()))
         seeds = f"seed={','.join(map(str, final_seeds(planned)))}"
-        network.set_links(*WIDE_AREA)
+        network.set_links(*LINKS)
         for row in advice.nsmallest(BEST, "ray_time_s").to_dict("records"):
             scoring = planned.goal.stop.merge(ladder.evaluations(row["ray_time_s"] / ladder.EARLY))
             overrides = [*shlex.split(row["ray_setting"]), *scoring.to_args(), seeds]

@@ -11,6 +11,10 @@ def test_the_distance_is_from_the_mean_of_those_that_train():
     assert measure_consensus({"x": np.array([[1.0], [50], [5]])}, np.array([True, False, True])) == pytest.approx(2)
 
 
+def test_after_a_lost_worker_all_survivors_count():
+    assert measure_consensus({"x": np.array([[1.0], [5]])}, np.array([True, False, True])) == pytest.approx(2)
+
+
 def test_a_complete_graph_has_consensus_until_one_worker_is_left():
     run = trained(built("optimizer=dpsgd topology=complete local=sgd epochs=1 stop.updates=null evaluate.every=1"))
     distances = run.evals.groupby("update")["consensus_distance"].first().iloc[1:]

@@ -36,8 +36,12 @@ def list_last_rounds(experiment: Experiment) -> np.ndarray:
 
 
 def measure_consensus(replicas: Params, is_training: np.ndarray) -> float:
-    """Return the consensus distance of the workers that have not finished; NaN if only one of several is left."""
-    if is_training.any() and not is_training.all():
+    """Return the consensus distance of the workers that have not finished; NaN if only one of several is left.
+
+    Replicas that lack a lost worker do not say whose they are, so all of them count.
+    """
+    has_all_workers = len(jax.tree.leaves(replicas)[0]) == len(is_training)
+    if has_all_workers and is_training.any() and not is_training.all():
         if is_training.sum() == 1:
             return float("nan")
         replicas = jax.tree.map(lambda rows: rows[is_training], replicas)

@@ -60,7 +60,7 @@ class AllReduceClient(Client):
         (worker,) = setup.workers
         address, timeout_s, silence_s = CoordinatorApi(Link(setup.servers[0])).open_rendezvous()
         require_reachable(address, timeout_s)
-        group = Group(address, worker, setup.all_workers, timeout_s, silence_s, is_served=True)
+        group = Group(address, worker, setup.all_workers, timeout=timeout_s, silence=silence_s, is_served=True)
         return partial(cls, group=group)
 
     def _compile_updates(self, example: FinishedWindow) -> None:

@@ -23,6 +23,7 @@ TITLES = {"mnist": "MNIST, non-IID; equally fast workers", "text": "text, IID; e
 #: the baselines of the README's figure, and their labels there
 SHOWN = {
     "synchronous": "synchronous",
+    "synchronous compression=both commits=int8": "synchronous int8",
     "diloco": "diloco",
     "diloco compression=both commits=int8": "diloco int8",
     "scaffold": "scaffold",

@@ -21,7 +21,6 @@ from distopt.search.tuning.contenders import build_contenders
 from scripts.benchmark import page, placebos
 from scripts.benchmark.__main__ import RESULTS
 from scripts.benchmark.finalists import CONDITIONS, choose_finalists
-from scripts.benchmark.renew import stage_version
 from scripts.tools import manual, mnist
 
 BENCHMARK = read_benchmark()
@@ -56,7 +55,7 @@ def test_an_incomplete_installation_warns(command, tmp_path, monkeypatch):
 
     monkeypatch.setattr(schedule, "read_search", read_all_but_one)
     _, printed, errors = command("benchmark", "workload=text", f"output={tmp_path}", "--format", "json")
-    assert "text: 1 of the baselines' 20 searches are not stored" in errors
+    assert "text: 1 of the baselines' 22 searches are not stored" in errors
     assert {row["optimizer"] for row in json.loads(printed) if row["searches"] < 2} == {"sgp"}
 
 
@@ -89,7 +88,7 @@ def test_the_page_follows_from_the_stored_searches_and_controls():
 
 def test_the_readmes_figure_has_every_method_that_it_names():
     texts = page.draw_overview(read_request(["workload=text"])).findobj(lambda artist: hasattr(artist, "get_text"))
-    assert {text.get_text() for text in texts} >= {"Synchronous SGD", "DiLoCo int8"}
+    assert {text.get_text() for text in texts} >= {"Synchronous SGD", "Synchronous SGD int8", "DiLoCo int8"}
 
 
 @pytest.mark.parametrize("workload", BENCHMARK.workloads)
@@ -122,7 +121,9 @@ def test_a_narrow_terminal_gets_whole_rows_without_intervals():
 def test_a_trained_row_is_no_finalist():
     baselines = schedule.read_baselines(read_request(["workload=text"]))
     finalists = choose_finalists(baselines, BENCHMARK.ratios, CONDITIONS[0])
-    assert [*finalists] == ["synchronous", "sgp", "agn"], "ADAG is faster there, but was trained"
+    assert [*finalists] == ["synchronous compression=both commits=int8", "synchronous", "agn"], (
+        "ADAG is faster there, but was trained"
+    )
 
 
 def test_the_cost_of_a_workload_follows_from_its_own_baselines(tmp_path, monkeypatch):
@@ -200,9 +201,8 @@ def test_a_later_correction_warns_of_the_baselines_that_it_concerns(monkeypatch)
 
 
 @pytest.mark.parametrize("method", BENCHMARK.optimizers, ids=str)
-def test_the_next_version_keeps_the_baselines_without_momentum_at_the_server(tmp_path, method):
-    staged = stage_version(BENCHMARK, tmp_path)
-    assert (staged.server_momentum, len(staged.optimizers)) == (True, len(BENCHMARK.optimizers) + 1)
+def test_a_baseline_with_momentum_at_the_server_has_searched_it(method):
     (contender,) = build_contenders(method)
-    expected = None if contender.at_server else read_search(BENCHMARK, "text", method, 1)
-    assert read_search(staged, "text", method, 1) == expected
+    for workload in BENCHMARK.workloads:
+        for attempt in read_search(BENCHMARK, workload, method, 1).attempts:
+            assert ("local.b1" in attempt.setting) == bool(contender.at_server)

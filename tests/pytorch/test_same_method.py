@@ -63,9 +63,14 @@ def test_nnx_has_the_layout_of_linen():
 
 
 def take_step(model, overrides):
-    method = build_twin(model, f"optimizer=averaging {overrides}").method.local
-    step = compile_quickly(lambda gradient, params: method.update(gradient, method.init(params), params)[0])
-    return step(draw_tree(model, 1), draw_tree(model, 0))
+    """Return the step of an inner optimizer at the server, where the schedule-free ones run too."""
+    server = build_twin(model, f"optimizer=synchronous {overrides}").method.optimizer.server
+
+    def step(gradient, params):
+        commits = Commits(jnp.arange(2), jnp.zeros(2, int), *repeated((gradient, params), 2), jnp.ones(2, int))
+        return jax.tree.map(jnp.subtract, server.update(commits, server.init(params, 2), params).center, params)
+
+    return compile_quickly(step)(draw_tree(model, 1), draw_tree(model, 0))
 
 
 @pytest.mark.parametrize("method", [*descriptions("local"), "sgd local.max_norm=1", "muon local.rms=0.2"])

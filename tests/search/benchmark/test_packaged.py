@@ -88,7 +88,11 @@ def test_the_page_follows_from_the_stored_searches_and_controls():
 
 def test_the_readmes_figure_has_every_method_that_it_names():
     texts = page.draw_overview(read_request(["workload=text"])).findobj(lambda artist: hasattr(artist, "get_text"))
-    assert {text.get_text() for text in texts} >= {"Synchronous SGD", "Synchronous SGD int8", "DiLoCo int8"}
+    assert {" ".join(text.get_text().split()) for text in texts} >= {
+        "Synchronous SGD",
+        "Synchronous SGD int8",
+        "DiLoCo int8",
+    }
 
 
 @pytest.mark.parametrize("workload", BENCHMARK.workloads)

@@ -125,9 +125,8 @@ def test_a_narrow_terminal_gets_whole_rows_without_intervals():
 def test_a_trained_row_is_no_finalist():
     baselines = schedule.read_baselines(read_request(["workload=text"]))
     finalists = choose_finalists(baselines, BENCHMARK.ratios, CONDITIONS[0])
-    assert [*finalists] == ["synchronous compression=both commits=int8", "synchronous", "agn"], (
-        "ADAG is faster there, but was trained"
-    )
+    with_int8 = "synchronous compression=both compression@compression.commits=int8"
+    assert [*finalists] == [with_int8, "synchronous", "agn"], "ADAG is faster there, but was trained"
 
 
 def test_the_cost_of_a_workload_follows_from_its_own_baselines(tmp_path, monkeypatch):

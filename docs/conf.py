@@ -1,6 +1,7 @@
 """Sphinx settings. The source folder is the repository, so relative links work as they do on a git host."""
 
 import re
+from pathlib import Path
 from typing import Any
 
 from sphinx.application import Sphinx
@@ -12,6 +13,8 @@ highlight_language = "text"
 html_theme = "furo"
 html_title = "distopt"
 html_show_copyright = False
+html_static_path = ["static"]
+html_css_files = ["width.css"]
 root_doc = "docs/index"
 include_patterns = ["docs/*.md", "docs/reference/**.md", "docs/tutorials/*.md"]
 include_patterns += ["README.md", "CHANGELOG.md", "CONTRIBUTING.md"]
@@ -28,9 +31,15 @@ def _navigation(app: Sphinx, name: str, source: list[str]) -> None:
             title, pages = part.partition("\n")[0], "\n".join(re.findall(r"\]\((\S+)\.md\)", part))
             source[0] += f"\n```{{toctree}}\n:hidden:\n:caption: {title}\n\n{pages}\n```\n"
     elif name == "docs/reference/optimizers":
-        source[0] += "\n```{toctree}\n:hidden:\n:glob:\n\noptimizers/*\n```\n"
+        files = sorted((app.srcdir / name).glob("*.md"), key=lambda file: _read_title(file).casefold())
+        pages = "\n".join(f"optimizers/{file.stem}" for file in files)
+        source[0] += f"\n```{{toctree}}\n:hidden:\n\n{pages}\n```\n"
     elif name.startswith("results/"):
         source[0] = f"---\norphan: true\n---\n{source[0]}"
+
+
+def _read_title(page: Path) -> str:
+    return next(line for line in page.read_text("utf-8").splitlines() if line.startswith("# "))
 
 
 def _place_accents(app: Sphinx, name: str, template: str, context: dict[str, Any], doctree: object) -> None:

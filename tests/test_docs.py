@@ -82,11 +82,11 @@ def test_the_site_loads_nothing_from_other_hosts(site):
     assert [file.name for file in site.rglob("*.html") if remote.search(read(file))] == []
 
 
-def test_no_equation_or_signature_is_clipped_in_a_browser(site):
+def test_no_answer_equation_or_signature_is_clipped_in_a_browser(site):
     if not (executable := browser.executable()):
         pytest.skip(f"no browser: none of {', '.join(browser.NAMES)} is installed")
-    methods = [read((site / named(page)).with_suffix(".html")) for page in METHODS]
-    articles = "".join(re.search(r"<article.*?>(.*)</article>", html, re.DOTALL)[1] for html in methods)
+    pages = [read((site / named(page)).with_suffix(".html")) for page in (README, QUICKSTART, *METHODS)]
+    articles = "".join(re.search(r"<article.*?>(.*)</article>", html, re.DOTALL)[1] for html in pages)
     with browser.launched(executable) as chromium:
         tab = chromium.new_page(viewport={"width": 1400, "height": 900}, offline=True)
         tab.set_default_timeout(browser.TIMEOUT_MS)

@@ -77,6 +77,12 @@ EVIDENCE = (
         "tests/clients/test_flower.py",
     ),
     Evidence(
+        IMPLEMENTATION,
+        ("averaging", "synchronous"),
+        "Whole runs with AdamW, clipping and a window agree with `torch.distributed` on three processes.",
+        "tests/pytorch/test_baselines.py",
+    ),
+    Evidence(
         EQUATIONS_ONLY,
         ("adag", "aeasgd", "agn", "averaging", "downpour", "dynsgd", "easgd", "synchronous"),
         "Whole runs follow this project's own NumPy reference, which could share a misreading of the paper.",

@@ -54,6 +54,8 @@ def read_optimizers(source):
         return {re.search(r"optimizer=(\w+)", test_flower.OURS[strategy])[1] for strategy in flower.STRATEGIES}
     if source == "tests/optimizers/test_conformance.py":
         return {test_conformance.NAMES.get(case["optimizer"], case["optimizer"]) for case in test_conformance.CASES}
+    if source.startswith("tests/pytorch/"):  # which cannot be imported without PyTorch
+        return set(re.findall(r"optimizer=(\w+)", (ROOT / source).read_text("utf-8")))
     stored = "thesis/runs/table" if source == "thesis" else f"reproductions/runs/{source}"
     summaries = [json.loads(line) for line in (ROOT / "results" / f"{stored}.jsonl").read_text("utf-8").splitlines()]
     if source == "thesis":

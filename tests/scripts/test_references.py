@@ -57,6 +57,12 @@ def test_a_command_gives_the_result_on_its_page(name):
     assert examples.measure_result(overrides) == pytest.approx(optimizers.read_results()[overrides], rel=0.02)
 
 
+def test_a_result_tells_sent_from_received_bytes():
+    result = examples.measure_result("launcher=sim model=logistic optimizer=diloco compression=int8 steps=10")
+    assert result.bytes_down == 4 * result.parameters
+    assert result.bytes_up == pytest.approx(result.parameters, rel=0.1)
+
+
 @pytest.mark.parametrize("sections", ["Use: Tests.", "Family: federated.", "Family: other.\nUse: Tests."])
 def test_a_method_without_a_use_or_a_known_family_is_refused(sections):
     with pytest.raises(ValueError, match="the docstring of mine needs"):

@@ -28,10 +28,11 @@ def domain_of(overrides):
     )
 
 
-def search(overrides, seconds, trials=30, restarts=1, seed=0):
+def search(overrides, seconds, trials=30, restarts=1, seed=0, **changes):
     """Return the origin of each setting, in the order of the trials. An infinite time is a divergence."""
     made, origins = {}, {}
-    for setting, origin in islice(Proposer(domain_of(overrides), TIME, made).propose(restarts, seed), trials):
+    domain = domain_of(overrides)._replace(**changes)
+    for setting, origin in islice(Proposer(domain, TIME, made).propose(restarts, seed), trials):
         assert setting not in made
         value = seconds(setting)
         made[setting] = Trial(setting, (score(value, ending="failed" if value == inf else "scored"),))
@@ -156,6 +157,20 @@ def test_the_method_itself_starts_where_its_special_case_is_best():
     _, *settings = search("optimizer=diloco workers=32", lambda setting: 1 + distance(setting, 16, 0.016))
     first = next(setting for setting in settings if setting[MOMENTUM] != "0")
     assert first == {MOMENTUM: "0.9", "optimizer.learning_rate": "0.7", WINDOW: "16", RATE: "0.016"}
+
+
+def test_a_method_keeps_its_own_start_if_it_refuses_the_window_of_its_special_case():
+    def accepts(setting):
+        return int(setting[WINDOW]) >= (1 if setting[MOMENTUM] == "0" else 20)
+
+    origins = search("optimizer=diloco workers=32", lambda setting: 1 + distance(setting, 4, 0.016), accepts=accepts)
+    assert all(map(accepts, origins))
+    assert {setting[WINDOW] for setting in select(origins, "bracket") if setting[MOMENTUM] != "0"} == {"64"}
+
+
+def test_with_many_workers_the_rate_of_each_inner_optimizer_is_bracketed():
+    bracketed = select(search("optimizer=averaging workers=64", far), "bracket")
+    assert {setting.get("local") for setting in bracketed} == {None, "sgd"}
 
 
 def test_with_many_workers_fedbuff_also_starts_as_agn():

@@ -98,14 +98,16 @@ def test_a_killed_server_side_actor_is_restored(tmp_path, victim, settings):
 def test_a_server_lost_before_the_last_evaluation_is_restored(tmp_path, monkeypatch):
     from distopt.launchers.ray.driver import Driver
 
-    final, killed = Driver._fetch_final_center, []
+    supervise_training = Driver._supervise_training
+    killed = []
 
-    def kill_first(driver):
+    def kill_server_after_training(driver):
+        stop = yield from supervise_training(driver)
         if not killed:
             killed.append(driver._mode.first_server.kill())
-        return final(driver)
+        return stop
 
-    monkeypatch.setattr(Driver, "_fetch_final_center", kill_first)
+    monkeypatch.setattr(Driver, "_supervise_training", kill_server_after_training)
     run = distopt.run([*TRAIN[1:], "optimizer=adag", "workers=2", "steps=4000", f"output={tmp_path}"])
     (entry,) = assert_whole(run.folder, 2, 4000).info["resumed"]
     assert "the parameter server failed" in entry["reason"]

@@ -18,6 +18,7 @@ SPARE_COLORS = (
 )
 DISTINCT = 0.3  # distance between two colours, in red, green and blue
 MARKERS = ("o", "s", "^", "D", "v", "P", "*", "<", ">", "p", "h", "d")
+ROUND_MARKERS = {"o", "p", "h"}  # at their printed size, a pentagon and a hexagon look like a circle
 DASHES = ("-", "--", "-.", (0, (1, 1)), (0, (6, 2)), (0, (4, 1, 1, 1, 1, 1)))
 
 
@@ -79,7 +80,8 @@ def _choose_marker(usual: str, shade: Color, taken: Sequence[Look]) -> str:
     """Return the marker that the fewest lines have, above all those of one colour; the usual one if that is such."""
     of_color = Counter(look.marker for look in taken if look.color == shade)
     of_all = Counter(look.marker for look in taken)
-    return min((usual, *MARKERS), key=lambda candidate: (of_color[candidate], of_all[candidate]))
+    similar = ROUND_MARKERS if ROUND_MARKERS & of_color.keys() else set()
+    return min((usual, *MARKERS), key=lambda candidate: (of_color[candidate], candidate in similar, of_all[candidate]))
 
 
 def appearance(configurations: Sequence[Configuration]) -> list[tuple[Configuration, Color, str]]:

@@ -75,6 +75,12 @@ def test_looks_do_not_depend_on_the_order_and_all_differ():
     assert len({look[:2] for look in choose_looks([f"agn window={i}" for i in range(100)])}) == 100
 
 
+def test_lines_of_one_colour_do_not_differ_only_by_a_circle_and_a_polygon_that_looks_round():
+    for name in descriptions("optimizer"):
+        _, *looks = choose_looks(["mine", name, name, name])
+        assert sum(look.marker in "oph" for look in looks) <= 1, name
+
+
 def test_groups_are_panels_of_one_overview(tmp_path):
     for name, batch_size in product(("adag", "agn"), (4, 64)):
         write_run(tmp_path, name, batch_size=batch_size)

@@ -89,7 +89,7 @@ def list_duels(method: Sequence[Searched], baselines: Sequence[Searched], grid: 
     for workload, target in grid.targets.items():
         searches = [searched for searched in (*method, *baselines) if searched.workload == workload]
         crossings = collect_crossings(searches, target)
-        runs = max(len(result.curves) for searched in searches for result in searched.results)
+        runs = max((len(result.curves) for searched in searches for result in searched.results), default=1)
         for cluster, (index, ratio) in product(grid.clusters, enumerate(grid.ratios)):
             choices = choose_settings(crossings, cluster, index)
             times = {label: stack_times(by_search, runs) for label, by_search in choices.items()}

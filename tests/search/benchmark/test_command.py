@@ -88,7 +88,8 @@ def test_a_search_has_the_budget_the_own_settings_and_the_special_case(searched)
         assert [curve.seed for curve in outer.curves] == [1, 2], "the seed that chose the setting is left out"
 
 
-def test_a_method_that_cannot_be_retimed_is_trained_and_resumes(command, copy, tmp_path):
+def test_a_method_that_cannot_be_retimed_is_trained_and_resumes(command, copy, tmp_path, monkeypatch):
+    monkeypatch.setattr("distopt.search.benchmark.protocol.PATIENCE", 20)  # it oscillates before it holds the target
     method = "optimizer=fedbuff", "optimizer.buffer=2", "optimizer.window=8", "optimizer.learning_rate=0.5"
     arguments = copy, *method, "optimizer.exponent=0", f"output={tmp_path}/out"
     rows = [row for row in read_rows(command, *arguments).values() if not row["baseline"]]
@@ -102,8 +103,9 @@ def test_a_method_that_cannot_be_retimed_is_trained_and_resumes(command, copy, t
     assert sorted((tmp_path / "out" / "bowl").iterdir()) == folders
 
 
-def test_a_method_that_misses_fails_the_command(command, copy, tmp_path):
-    method = "optimizer=averaging", "optimizer.window=8", "local.learning_rate=1e-6"
+@pytest.mark.parametrize("optimizer", ["averaging", "fedbuff"], ids=["re-timed", "trained"])
+def test_a_method_that_misses_fails_the_command(command, copy, tmp_path, optimizer):
+    method = f"optimizer={optimizer}", "optimizer.window=8", "local.learning_rate=1e-6"
     code, printed, errors = command("benchmark", copy, *method, f"output={tmp_path}/out", "processes=1")
     assert code == 1
     assert "cost: 1 search" in errors

@@ -81,7 +81,7 @@ def _choose_marker(usual: str, shade: Color, taken: Sequence[Look]) -> str:
     of_color = Counter(look.marker for look in taken if look.color == shade)
     of_all = Counter(look.marker for look in taken)
     similar = ROUND_MARKERS if ROUND_MARKERS & of_color.keys() else set()
-    return min((usual, *MARKERS), key=lambda candidate: (of_color[candidate], candidate in similar, of_all[candidate]))
+    return min((usual, *MARKERS), key=lambda candidate: (of_color[candidate], of_all[candidate], candidate in similar))
 
 
 def appearance(configurations: Sequence[Configuration]) -> list[tuple[Configuration, Color, str]]:

@@ -80,6 +80,11 @@ def _standardizes_table(settings: Settings) -> bool:
     return has_features and bool(settings.get("dataset.standardize"))
 
 
+def _reads_later_table(settings: Settings) -> bool:
+    has_trained_model = bool(settings.get("init_from") or settings.get("teacher"))
+    return settings.get("dataset.name") == "csv" and has_trained_model
+
+
 def _has_unequal_clients(settings: Settings) -> bool:
     carried = settings.get("model.statistics", "recompute") != "recompute"
     return settings.get("clients.epochs") is not None or (carried and settings.get("clients.weighting") == "samples")
@@ -321,6 +326,14 @@ RETURNING_CLIENTS = Correction(
     lambda settings: bool(settings.get("cluster.failures.trace")) and _has_own_optimizer(settings),
     "a worker that has missed rounds keeps what its rule took from an old reply",
 )
+LOOP_GRADIENTS = Correction(
+    "0.10",
+    lambda settings: settings.get("model.precision") == "bf16",
+    "the gradients of weights that a loop reuses are summed in bfloat16",
+)
+INHERITED_CELLS = Correction(
+    "0.10", _reads_later_table, "a table does not take the decimal sign from the training file or the trained model"
+)
 #: these change at most the rounding of sound runs, so they are not among the `CORRECTIONS` that warn and set rows apart
 SHORT_RUNS = Correction("0.6", lambda settings: False, "short simulations are vectorized")
 UNBATCHED_CHAINS = Correction("0.6", lambda settings: False, "short windows of large replicas are computed one by one")
@@ -328,6 +341,8 @@ SINGLE_WINDOWS = Correction("0.6", lambda settings: False, "a chain computes a s
 WRAPPED_RULES = Correction("0.6", lambda settings: False, "rules that a wrapper changes are not refused")
 EAGER_DEVICE = Correction("0.6", lambda settings: False, "an eager module computes on the CPU beside a GPU")
 ENVIRONMENT = Correction("0.6", lambda settings: False, "runs do not record which settings came from the environment")
+ENGINE_CHOICE = Correction("0.10", lambda settings: False, "runs with few workers or a sweep's runs are not chained")
+CONSTANT_COLUMNS = Correction("0.10", lambda settings: False, "a column that varies only by rounding is standardized")
 CORRECTIONS = (
     PARAMETER_LAYOUT,
     CLIENT_CLOCK,
@@ -356,6 +371,8 @@ CORRECTIONS = (
     GRADIENT_SUMS,
     ONE_WORKER,
     RETURNING_CLIENTS,
+    LOOP_GRADIENTS,
+    INHERITED_CELLS,
 )
 
 

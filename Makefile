@@ -21,7 +21,7 @@ CUDA := build/cuda
 NVCC := nvidia-cuda-nvcc-cu12==12.9.86
 SAME_PYTHON = $(if $(filter file,$(origin PYTHON)),true,test "$$($(PYTHON) -V)" = "$$($(BIN)/python -V)")
 SHARD = $(shell cat .ci/shard)
-MAIN_JOB := workers=4 local.learning_rate=0.02
+MAIN_JOB := optimizer=adag workers=16 epochs=400 budget=shared
 
 .PHONY: run test test-changed test-ci test-gpu-compile test-thorough test-all test-durations test-lowest run-newest pins check-pins fuzz chaos plots lint docs images bench thesis reproduce benchmark clean FORCE
 .DEFAULT_GOAL := $(READY)
@@ -73,7 +73,7 @@ $(CUDA)/.ready: $(RUNTIME)
 	  && $(PIP_INSTALL) --quiet --no-deps --target $(CUDA) jax-cuda12-plugin==$$version jax-cuda12-pjrt==$$version $(NVCC)
 	touch $@
 
-run: $(RUNTIME)  ## the main job: ADAG on the digits with 4 workers on real processes, at a tuned learning rate
+run: $(RUNTIME)  ## the README's first run: ADAG on the digits, with 16 workers on real processes
 	$(BIN)/distopt run $(MAIN_JOB)
 
 test: $(READY)  ## the quick tests: the cheapest cases, every command and launcher, one real Ray run, a browser

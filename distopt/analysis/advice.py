@@ -57,6 +57,8 @@ class Advice(NamedTuple):
     step_saving: float
     assumptions: Sequence[str]  # of the cluster model
     titles: Mapping[str, str]  # of the user's optimizers, by label
+    commands: Mapping[str, str]  # of each best setting that has reached the target, by label
+    ray_commands: Mapping[str, str]  # the same for the best setting on Ray, where that is another one
 
 
 def rank_methods(methods: Sequence[Timed], goal: Goal) -> Standings:

@@ -28,11 +28,11 @@ class Selection(NamedTuple):
     """A contender's setting, and how it was chosen."""
 
     setting: str = ""  # as tables give it
-    overrides: tuple[str, ...] = ()  # with which `distopt run` trains the contender at this setting
     tried: int = 1  # the settings from which it was chosen
     keys: tuple[str, ...] = ()  # in which those of a sweep differ
     searches: int = 0  # 0: a sweep chose it, by the very runs that it reports
     special_cases: tuple[str, ...] = ()  # the simpler methods that the contender equals at this setting
+    run: Run | None = None  # a stored run with the median score, which the printed command repeats
 
 
 class Entry(NamedTuple, Generic[Scores]):

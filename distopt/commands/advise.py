@@ -2,7 +2,6 @@
 
 import argparse
 import json
-import shlex
 import sys
 from collections.abc import Iterable, Mapping, Sequence
 from functools import partial
@@ -208,11 +207,8 @@ def _measured(args: argparse.Namespace, question: "Question") -> int:
     names = Names(own_titles=index_titles(advice.titles))
     statement, standings = display.state_advice(advice.standings, names)
     _print_times(args.format, advice, statement, names)
-    _after(args, [statement] if args.format in ("csv", "json") else [])
+    _after(args, [statement, *display.list_best_settings(advice)] if args.format in ("csv", "json") else [])
     _after(args, summarize_caveats([standings], names))
-    if confirming := answer.confirmation(found, advice.rows):
-        best = names.name_contender(advice.rows["optimizer"][0], in_sentence=True)
-        _after(args, [f"Repeat a typical run of {best}; another seed confirms it", _command(args, "run", confirming)])
     answer.write_record(found, advice.standings)
     _after(args, [f"{name}: {path}" for name, path in write_advice(advice, planned.folder, names).items()])
     return int(not (advice.rows["time_to_target_s"] < float("inf")).any())
@@ -239,11 +235,6 @@ def _print_times(format: str, advice: "Advice", statement: str, names: "Names") 
         say(titled(format, *display.tabulate_times(advice, names), HEADINGS, WIDTH))
         parts = remarks(format, [statement], WIDTH), _format_settings(format, display.list_best_settings(advice))
         say(*filter(None, parts), sep="\n\n")
-
-
-def _command(args: argparse.Namespace, name: str, overrides: Overrides) -> str:
-    options = ["--config-dir", args.config_dir] if args.config_dir else []
-    return "  " + shlex.join(["distopt", name, *options, *overrides.to_args()])
 
 
 def _after(args: argparse.Namespace, lines: Sequence[str]) -> None:

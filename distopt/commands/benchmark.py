@@ -158,5 +158,5 @@ def _print_answer(format: str, rows: "pd.DataFrame") -> None:
         title, table, statements, settings = section.fit(columns(width)) if format == "table" else section
         say(titled(format, [title], table, {}, width, overhang=True))
         print_paragraph(statements, WIDTH)
-        print_paragraph(settings and ["Best settings", *(f"  {setting}" for setting in settings)])
+        print_paragraph([line for where, command in settings for line in (f"Best setting on {where}", f"  {command}")])
     print_paragraph(summarize_caveats([benchmark.collect_findings(rows)], benchmark.read_names(rows)))

@@ -83,20 +83,21 @@ def state_advice(standings: Standings, names: Names) -> tuple[str, Standings]:
 
 
 def list_best_settings(advice: Advice) -> Iterator[str]:
-    """Yield headings and indented settings: of one worker if it leads, of the best method, and of the best on Ray."""
+    """Yield headings and indented commands: of one worker if it leads, of the best method, and of the best on Ray."""
     rows = {row["optimizer"]: row for row in advice.rows.to_dict("records")}
     heading = "Best setting"
     if (alone := advice.standings.find_place(ONE_WORKER_LABEL)) and alone.is_leader:
-        yield from (heading, f"  {alone.entry.selection.setting}")
+        yield from (heading, f"  {advice.commands[ONE_WORKER_LABEL]}")
         heading = "Best distributed setting"
     best = next(iter(rows.values()))
     if not np.isfinite(best[TIME]):
         return
-    yield from (heading, f"  {best['setting']}")
+    yield from (heading, f"  {advice.commands[best['optimizer']]}")
     if best["simulated_only"]:
         yield f"This setting is only simulated ({best['simulated_only']})."
         for place in rank_tabulated(rows, advice.rows["ray_time_s"]).leaders[:1]:
-            yield from (f"Best setting on Ray ({place.estimate.cost:.3g} s)", f"  {rows[place.name]['ray_setting']}")
+            command = advice.ray_commands.get(place.name) or advice.commands[place.name]
+            yield from (f"Best setting on Ray ({place.estimate.cost:.3g} s)", f"  {command}")
 
 
 def describe_simulated(rows: pd.DataFrame, names: Names) -> Iterator[str]:

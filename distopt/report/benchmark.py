@@ -42,7 +42,7 @@ class Section(NamedTuple):
     title: str
     table: pd.DataFrame
     statements: Sequence[str] = ()
-    settings: Sequence[str] = ()
+    settings: Sequence[tuple[str, str]] = ()  # a title and a command
 
     def fit(self, width: int | None) -> "Section":
         """Return the section without intervals if they would break its table into blocks on a terminal."""
@@ -65,6 +65,8 @@ def read_rows(path: Path) -> pd.DataFrame:
             rows = _add_single_class(rows)
         if "inner" not in rows:  # which releases before 0.8 did not write
             rows = rows.assign(inner="", missing_windows=None, compressing_baseline=None)
+        if "command" not in rows:  # nor those before 0.10 this
+            rows = rows.assign(command="")
         [*list_verdicts(rows), *list_tables(rows), *describe_regimes(rows), collect_findings(rows)]
     except BROKEN as error:
         raise ResultsError(f"{path}: cannot be read ({reason(error)}); repeat the benchmark command") from None

@@ -44,13 +44,20 @@ def _describe_class(duels: pd.DataFrame) -> str:
     return f"{line}. Rival{'s' * (len(rivals) > 1)}: {listed(rivals)}."
 
 
-def list_settings(duels: pd.DataFrame) -> Iterator[str]:
-    """Yield for each workload and class of links the setting that a method has in most conditions."""
+def list_settings(duels: pd.DataFrame) -> Iterator[tuple[str, str]]:
+    """Yield the command of the setting that a method has in most conditions of a workload and class of links.
+
+    Each follows a title with its conditions. Rows of earlier releases have only the searched values.
+    """
     reached = duels[duels["setting"] != ""].sort_values(["workload", "ratio"], kind="stable")
+    titles: dict[str, list[str]] = {}
     for (workload, links), rows in reached.groupby(["workload", "links"], sort=False):
-        ((setting, count),) = Counter(map(_spell_setting, rows["setting"], rows["inner"])).most_common(1)
+        settings = list(map(_spell_setting, rows["setting"], rows["inner"]))
+        ((setting, count),) = Counter(settings).most_common(1)
         share = f" ({count} of {len(rows)} conditions)" if count < len(rows) else ""
-        yield f"{workload}, {links} links{share}: {setting}"
+        command = rows["command"].iloc[settings.index(setting)] or setting
+        titles.setdefault(command, []).append(f"{workload}, {links} links{share}")
+    return (("; ".join(own), command) for command, own in titles.items())
 
 
 def _spell_setting(setting: str, inner: str) -> str:

@@ -9,13 +9,16 @@ import numpy as np
 import pytest
 
 import distopt
+from distopt.analysis.comparison import grid
 from distopt.analysis.comparison.compare import compare_runs
+from distopt.analysis.comparison.contests import select_best
 from distopt.analysis.comparison.sources import gather
 from distopt.analysis.tuning.record import Record
 from distopt.analysis.tuning.result import TuningResult
 from distopt.commands.best import render_best
 from distopt.records import ACCURACY, LOSS
 from distopt.report.answer.screen import render_screen
+from distopt.report.figures import over_setting, sensitivity
 from distopt.report.page.answers import list_answers
 from scripts.tools import folders
 from tests.report.comparison.curves import TIMES, write_run
@@ -117,3 +120,44 @@ def test_a_tuning_has_one_ranking(tmp_path, seed, searches):
     for line in axes.lines:
         (value,), (row,) = line.get_data()
         assert line.get_marker() == "x" or value == pytest.approx(abs(costs[rows[row]][1]))
+
+
+@pytest.mark.parametrize("seed", range(6))
+def test_grids_and_figures_choose_the_best_setting_of_the_ranking(tmp_path, seed):
+    rng = np.random.default_rng(seed)
+    for workers, window, rate in product((2, 4), (1, 8), (0.1, 0.2, 0.4)):
+        final, arrival_s = rng.choice([0.85, 0.9, 0.95]), rng.choice([4, 8, 12])
+        for number, status in enumerate(["done", rng.choice(["done", "diverged"])]):
+            settings = {"workers": workers, "seed": number, "optimizer": {"name": "agn", "window": window}}
+            write_run(tmp_path, "agn", final, arrival_s, rate, folders.info(status), **settings)
+    comparison = compare_runs(gather([tmp_path]), target=0.8)
+    ((group, rows),) = comparison.parts
+    by_runs = dict(zip((each.runs for each in group.configurations), rows.to_dict("records"), strict=True))
+
+    def find_best(is_timed, **wanted):
+        members = [each for each in group.configurations if wanted.items() <= by_runs[each.runs].items()]
+        goal = comparison.goals[0] if is_timed else comparison.goals[0]._replace(target=None)
+        return by_runs[select_best(members, goal, lambda _: "")[0].runs]
+
+    for workers, row in zip((2, 4), comparison.sensitivity.to_dict("records"), strict=True):
+        best = find_best(False, workers=workers)
+        assert row["best_setting"] == f"learning_rate={best['local.learning_rate']} window={best['optimizer.window']}"
+    for (workers, window), final in grid.over_grid(group, rows)["agn"].stack().items():
+        assert final == find_best(False, workers=workers, **{"optimizer.window": window})["final"]
+    for row in grid.fastest(grid.located(group, rows), ["workers"]).to_dict("records"):
+        assert row["time"] == find_best(True, workers=row["workers"])["time_to_hold_s"]
+    for column in ("final", "time_to_hold_s"):
+        _, points = over_setting.read_result(rows, column, group.configurations)
+        chosen = over_setting.select_best(points.assign(line="", x=rows["workers"].to_numpy()))
+        expected = [find_best(column != "final", workers=workers)["configuration"] for workers in (2, 4)]
+        assert sorted(rows["configuration"].iloc[chosen.index]) == sorted(expected)
+    (kept,) = sensitivity._select_best_grids(list(grid.grids(group, rows)))
+    assert find_best(False)["final_order"] in kept.rows["final_order"].tolist()
+
+
+def test_a_setting_that_diverges_is_not_near_the_best(tmp_path):
+    for rate, final, status in ((0.1, 0.9, "done"), (0.2, 0.902, "diverged"), (0.4, 0.899, "done")):
+        write_run(tmp_path, "agn", final, rate=rate)
+        write_run(tmp_path, "agn", final, rate=rate, facts=folders.info(status), seed=1)
+    (row,) = compare_runs(gather([tmp_path])).sensitivity.to_dict("records")
+    assert (row["best_setting"], row["within_0.005"]) == ("learning_rate=0.1", pytest.approx(2 / 3))

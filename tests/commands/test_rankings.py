@@ -1,8 +1,10 @@
 """A law over all commands: different problems never share a ranking, and different methods never share a row."""
 
+import html
 import io
 import json
 import re
+import shlex
 from pathlib import Path
 
 import numpy as np
@@ -11,6 +13,8 @@ import pytest
 
 import distopt
 from distopt.cli import COMMANDS
+from distopt.config import compose, fingerprint, validate
+from distopt.runs.results import load_all
 from distopt.search.benchmark import conditions
 from tests.launchers.ray.replays import run_here
 
@@ -101,6 +105,29 @@ def test_a_command_that_trains_keeps_methods_and_problems_apart(command):
             rankings.insert(0, ["averaging"])
             assert list_rankings(distopt.compare(["out"])) == rankings, ended.stderr
         write(0)
+
+
+def find_commands(text):
+    lines = html.unescape(re.sub(r"</?pre>", "\n", text)).replace("\\\n", " ").splitlines()
+    return [shlex.split(line)[2:] for line in lines if line.strip().startswith("distopt run optimizer=")]
+
+
+@pytest.mark.parametrize("command", TRAINERS)
+def test_every_printed_command_repeats_a_stored_run(command):
+    ended = train(command, "./v1.py,averaging", *["local.learning_rate=0.1,0.3"] * (command == "run"))
+    if command == "run":
+        run_here(["report", "out"], ".")
+    (page,) = Path("out").glob("advice.html" if command == "advise" else "report.html")
+    stored = {fingerprint(run.config): run for run in load_all(["out"])[0]}
+    on_screen, in_report = find_commands(ended.stdout + ended.stderr), find_commands(page.read_text())
+    assert on_screen
+    assert all(overrides in in_report for overrides in on_screen)
+    assert {overrides[0] for overrides in in_report} >= {"optimizer=./v1.py:method", "optimizer=averaging"}
+    for overrides in in_report:
+        assert fingerprint(validate(compose(overrides))) in stored, overrides
+    again = distopt.run(on_screen[0])
+    for name, weights in distopt.load(stored[fingerprint(again.config)].folder).params.items():
+        np.testing.assert_array_equal(again.params[name], weights)
 
 
 def test_a_command_that_reads_keeps_them_apart_too():

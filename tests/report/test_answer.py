@@ -2,6 +2,7 @@
 
 import json
 import re
+import shlex
 from dataclasses import replace
 from itertools import product
 
@@ -16,6 +17,7 @@ from distopt.analysis.tuning.record import Record
 from distopt.analysis.tuning.result import TuningResult
 from distopt.commands.best import render_best
 from distopt.records import Event
+from distopt.report.answer.commands import wrap_command
 from distopt.report.answer.screen import render_screen
 from distopt.schema.overrides import Overrides
 from scripts.tools import folders
@@ -73,7 +75,7 @@ def test_a_method_is_not_tied_with_itself(tmp_path):
     assert "DiLoCo and local SGD are tied." in show(TuningResult(tmp_path, [record]))
     screen = show(TuningResult(tmp_path, [replace(record, special={"diloco": {"averaging": 1}})]))
     assert "Local SGD leads. DiLoCo's best setting is local SGD." in screen
-    assert "\n  optimizer=averaging " in screen
+    assert "removed. Local SGD had " in screen
     assert "few" not in screen
 
 
@@ -97,12 +99,23 @@ def test_of_settings_that_all_miss_the_one_that_ends_best_is_shown(tmp_path):
     assert read_statements(tmp_path, target=0.8) == ["AGN leads. ADAG misses the target, ending at 0.7."]
 
 
-def test_a_long_setting_is_continued_as_in_a_shell(tmp_path):
-    chosen = Overrides({f"optimizer.setting_{i}": 0.001 for i in range(6)})
-    record = replace(make_record(tmp_path, "wan", {}), searches=[search("agn", 10, chosen=chosen)])
-    lines = show(TuningResult(tmp_path, [record])).split("Best setting\n")[1].split("\n\n")[0]
-    assert max(map(len, lines.splitlines())) <= 100
-    assert re.split(" +", lines.replace("\\\n", "").strip()) == ["optimizer=agn", *chosen.to_args()]
+def test_a_long_command_is_continued_as_in_a_shell():
+    words = ["distopt", "run", *(f"optimizer.setting_{i}=[1, {i}]" for i in range(9))]
+    lines = list(wrap_command(words, 100))
+    assert max(map(len, lines)) <= 100
+    assert shlex.split("\n".join(lines).replace("\\\n", "")) == words
+
+
+def test_a_setting_whose_runs_were_removed_is_no_command(tmp_path):
+    record = replace(make_record(tmp_path, "wan", {}), searches=[search("agn", 10, chosen=Overrides({"seed": 1}))])
+    assert "No command, since the runs were removed. AGN had seed=1\n" in show(TuningResult(tmp_path, [record]))
+
+
+def test_the_command_repeats_the_median_seed(tmp_path):
+    for rate, seed in product((0.1, 0.2), range(3)):
+        write_run(tmp_path, "agn", arrival_s=(8, 12, 4)[seed] / (5 * rate), rate=rate, seed=seed + 1)
+        write_run(tmp_path, "adag", arrival_s=20, rate=rate, seed=seed + 1)
+    assert re.search(r"distopt run optimizer=agn .*learning_rate=0.2 .* seed=1\b", show(tmp_path), re.DOTALL)
 
 
 def test_many_workloads_become_rows(tmp_path):

@@ -92,7 +92,8 @@ def test_all_seeds_of_the_best_configuration_hold_the_target(race):
 
 def test_the_winner_is_named_with_its_setting(race):
     write_run(race, "agn", 0.95, arrival_s=2, rate=0.1)
-    assert "Best setting\n  optimizer=agn local.learning_rate=0.1\n" in render_screen(compare_runs(gather([race])), [])
+    screen = render_screen(compare_runs(gather([race])), [])
+    assert "Best setting\n  distopt run optimizer=agn local.learning_rate=0.1 " in screen
 
 
 @pytest.mark.parametrize(

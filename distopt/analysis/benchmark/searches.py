@@ -58,6 +58,7 @@ class Result(NamedTuple):
     paces: Paces
     curves: Sequence[LearningCurve]
     updates_per_round: int | None = None  # of the center, while each worker commits once; None: `x` is no update
+    command: str = ""  # repeats its median run; it is not stored
 
 
 class Attempt(NamedTuple):

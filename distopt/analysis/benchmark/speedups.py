@@ -149,8 +149,9 @@ def _describe_choices(choices: Sequence[Choice], alone: Sequence[Choice]) -> dic
     columns: dict[str, Any] = {**speedup.columns("speedup"), "steps": steps, "searches": len(choices)}
     typical = sorted(choices, key=lambda choice: choice.steps)[(len(choices) - 1) // 2].crossings
     if typical is None or np.isinf(steps):
-        return columns | {"basis": "missed", "window": np.nan, "rounds": np.nan, "setting": "", "inner": ""}
+        unchosen = dict.fromkeys(("setting", "inner", "command"), "")
+        return columns | {"basis": "missed", "window": np.nan, "rounds": np.nan} | unchosen
     result = typical.result
     rounds = float(np.median(typical.x)) / result.updates_per_round if result.updates_per_round else np.nan
     columns |= {"basis": result.basis, "window": result.window, "rounds": rounds}
-    return columns | {"setting": result.setting, "inner": typical.inner}
+    return columns | {"setting": result.setting, "inner": typical.inner, "command": result.command}

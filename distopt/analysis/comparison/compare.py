@@ -16,10 +16,12 @@ from distopt.analysis.comparison.ranking import rank_groups
 from distopt.analysis.comparison.rows import (
     HELD,
     HOLD_RATE,
+    ORDERS,
     SUMMED,
     against,
     judge_configuration,
     measure,
+    order_configuration,
     row,
     seed_means,
 )
@@ -54,6 +56,7 @@ class Comparison(NamedTuple):
     rows: pd.DataFrame
     groups: list[Group]
     chosen: list[tuple[Metric, str]]
+    orders: pd.DataFrame | None = None  # the columns `ORDERS` of the rows
 
     @property
     def tables(self) -> list[tuple[Group, pd.DataFrame]]:
@@ -64,8 +67,12 @@ class Comparison(NamedTuple):
 
     @property
     def parts(self) -> list[tuple[Group, pd.DataFrame]]:
-        """Each group with the rows of its configurations, in their order."""
-        return [(each, rows[rows["runs"] > 0]) for each, rows in self.tables]
+        """Each group with the rows of its configurations, in their order and with the columns `ORDERS`."""
+        return [(each, rows[rows["runs"] > 0]) for each, rows in self.join_orders().tables]
+
+    def join_orders(self) -> "Comparison":
+        """Return the comparison whose rows have the columns `ORDERS`."""
+        return self if self.orders is None else self._replace(rows=self.rows.join(self.orders), orders=None)
 
     @property
     def main(self) -> int:
@@ -147,7 +154,8 @@ def compare_runs(
     rows = [_rows(each, reference, target, *pair) for each, pair in zip(groups, chosen, strict=True)]
     table = pd.concat(rows, ignore_index=True)
     table[HOLD_RATE] = table.pop(HOLD_RATE)  # after a tuning's columns, whose positions programs may rely on
-    return Comparison(table.assign(**tabulate_settings(groups)), groups, chosen)
+    shown = table.drop(columns=[*ORDERS]).assign(**tabulate_settings(groups))
+    return Comparison(shown, groups, chosen, table[[*ORDERS]])
 
 
 def check_arguments(*given: Any) -> None:
@@ -210,7 +218,7 @@ def _rows(group: Group, reference: str | None, target: float | None, metric: Met
     rows = []
     for one, base in zip(measured.values(), bases, strict=True):
         paired = against(one, measured[base.runs], target) if base else {"reference": None}
-        judged = judge_configuration(one, target)
+        judged = judge_configuration(one, target) | order_configuration(one, target)
         rows.append({"group": group.name, **row(one, target), **paired, **_summed(one.configuration), **judged})
     leading = [name for name in (*OWN, *(rows[0] if rows else ()), *PAIRED) if name not in SUMMED + JUDGED]
     if group.tuning:

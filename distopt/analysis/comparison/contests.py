@@ -3,13 +3,14 @@
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import NamedTuple
 
-from distopt.analysis.comparison.contenders import CODE, OPTIMIZER, is_method_setting, name_rivals
+import numpy as np
+
+from distopt.analysis.comparison.contenders import CODE, is_method_setting, name_rivals
 from distopt.analysis.comparison.grid import Key, identify_workload
 from distopt.analysis.comparison.grouping import (
     Configuration,
     Group,
     differing,
-    flatten,
     rank_configuration,
     rank_values,
     shortened,
@@ -32,7 +33,6 @@ class Method(NamedTuple):
 
     rival: str
     setting: Mapping[str, str]  # those of its settings that the rival's name lacks, by key and in words
-    overrides: tuple[str, ...]  # all that set it apart from other methods
 
 
 Methods = Mapping[tuple[Run, ...], Method]  # by the runs of each configuration, in the order of a table's rows
@@ -60,15 +60,21 @@ def select_best(
 
 
 def enter_configuration(configuration: Configuration, goal: Goal, name: str, selection: Selection) -> Entry[Seeds]:
-    """Return a configuration's scores. The final value decides between equal times."""
+    """Return a configuration's scores, with the run of the median seed."""
     measured = measure(configuration, goal.metric, goal.split)
     scores = measured.score_finals()
     final = PairedFinals(goal.sign).estimate(scores)
     if goal.target is not None:
-        scores = measured.score_times(goal.target)._replace(tie_break=final.order)
+        scores = measured.score_times(goal.target)
     runs = configuration.runs
     is_sound = all(run.finished and not has_failed(run) and not goal.is_lost_by(run) for run in runs)
+    selection = selection._replace(run=_find_median_run(runs, scores, goal))
     return Entry(name, scores, selection, len(configuration.seeds), runs, final.interval.value, not is_sound)
+
+
+def _find_median_run(runs: Sequence[Run], scores: Seeds, goal: Goal) -> Run:
+    costs = [goal.worse(scores.values.get(run.seed, goal.worst), 0.0) for run in runs]
+    return runs[int(np.argsort(costs, kind="stable")[(len(runs) - 1) // 2])]
 
 
 def rank_entries(entries: Sequence[Entry[Seeds]], goal: Goal) -> Standings:
@@ -98,24 +104,15 @@ def name_methods(groups: Sequence[Group]) -> Methods:
         runs = configurations[i].runs
         of_method = {key: text for key, text in varied[i].items() if is_method_setting(key)}
         unnamed = {key: text for key, text in of_method.items() if f" {text} " not in f" {rivals[i]} "}
-        methods[runs] = Method(
-            rivals[i], unnamed, _spell_overrides(runs[0], {key: settings[i].get(key) for key in of_method})
-        )
+        methods[runs] = Method(rivals[i], unnamed)
     return methods
-
-
-def _spell_overrides(run: Run, setting: Mapping[str, str | None]) -> tuple[str, ...]:
-    """Return a run's optimizer and some settings as a command gives them: with paths, and without hashes of code."""
-    given = dict(flatten(run.config))
-    keys = [key for key, value in setting.items() if key in given or value is None]
-    return tuple(f"{name_setting(key)}={given.get(key, 'null')}" for key in (OPTIMIZER, *keys) if key != CODE)
 
 
 def _describe_selection(method: Method, entered: Sequence[Method]) -> Selection:
     tried = [other.setting for other in entered if other.rival == method.rival]
     keys = dict.fromkeys(key for setting in tried for key in setting)
     searched = [name_setting(key) for key in keys if len({setting.get(key) for setting in tried}) > 1]
-    return Selection(" ".join(method.setting.values()), method.overrides, len(tried), tuple(searched))
+    return Selection(" ".join(method.setting.values()), len(tried), tuple(searched))
 
 
 def _split_workloads(group: Group) -> dict[str, list[Configuration]]:

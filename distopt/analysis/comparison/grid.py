@@ -17,7 +17,7 @@ from distopt.analysis.comparison.grouping import (
     shortened,
     words,
 )
-from distopt.analysis.comparison.rows import HELD
+from distopt.analysis.comparison.rows import FINAL_ORDER, HELD, TIME_ORDER
 from distopt.metrics.profiles import performance_ratios, score
 
 TOLERANCES = (0.005, 0.01, 0.05)
@@ -158,12 +158,12 @@ def sensitivity(group: Group, rows: pd.DataFrame) -> pd.DataFrame:
     the learning rate, the window or an argument of the user's factory. Columns:
     `group`, `optimizer`, `grid` (the settings in which it differs from the optimizer's other grids), `settings` (number
     of configurations), `best` (the best final value), `best_setting`, and `within_X`, the share of the grid whose final
-    value is worse than the best by no more than X of it. A configuration without a final value is never close.
+    value is worse than the best by no more than X of it. One that diverged or has no final value is never close.
     """
     found = []
     for optimizer, grid, members, _ in grids(group, rows):
-        worse, finals = shortfall(members), members["final"]
-        best = members.iloc[int(np.nanargmin(worse))] if finals.notna().any() else members.iloc[0]
+        best = sort_best_first(members, FINAL_ORDER).iloc[0]
+        worse = measure_shortfall(members, best)
         row = {"group": group.name, "optimizer": optimizer, "grid": grid, "settings": len(members)}
         row |= {"best": best["final"], "best_setting": best["tuned"]}
         found.append(row | {f"within_{x}": float((worse <= x + 1e-12).mean()) for x in TOLERANCES})
@@ -203,16 +203,21 @@ def _is_hyperparameter(key: str, value: str) -> bool:
     return True
 
 
-def shortfall(rows: pd.DataFrame) -> npt.NDArray[np.float64]:
-    """Return how much worse each final value is than the best, as a share of the best; infinite without a value."""
-    sign = 1.0 if rows["better"].iloc[0] == "lower" else -1.0
-    finals = sign * rows["final"].to_numpy(float)
-    if np.isnan(finals).all():
-        return np.full(len(rows), np.inf)
-    best = np.nanmin(finals)
+def sort_best_first(rows: pd.DataFrame, order: str) -> pd.DataFrame:
+    """Return rows in the order of the ranking, given a column of `ORDERS`. Equal ones keep their places."""
+    return rows.sort_values(order, kind="stable")
+
+
+def measure_shortfall(rows: pd.DataFrame, best: "pd.Series[Any]") -> npt.NDArray[np.float64]:
+    """Return how much worse each final value is than that of the best row, as a share of it.
+
+    It is infinite without a value, and for a row that ranks lower because its runs diverged.
+    """
+    finals, best_final = rows["final"].to_numpy(float), float(best["final"])
     with np.errstate(divide="ignore", invalid="ignore"):
-        worse = np.where(finals == best, 0.0, (finals - best) / abs(best))
-    return np.where(np.isnan(worse), np.inf, worse)
+        worse = np.where(finals == best_final, 0.0, np.abs((finals - best_final) / best_final))
+    is_demoted = np.array([demotion > best[FINAL_ORDER][0] for demotion, *_ in rows[FINAL_ORDER]])
+    return np.where(np.isnan(worse) | is_demoted, np.inf, worse)
 
 
 def located(group: Group, rows: pd.DataFrame) -> pd.DataFrame:
@@ -229,7 +234,7 @@ def fastest(placed: pd.DataFrame, keys: list[str]) -> pd.DataFrame:
     A target that is reached before the first update says nothing about speed.
     """
     placed = placed[placed[HELD] > 0].dropna(subset=keys)
-    best = placed.loc[placed.groupby(keys)[HELD].idxmin()] if len(placed) else placed
+    best = sort_best_first(placed, TIME_ORDER).drop_duplicates(keys).sort_values(keys)
     names = {HELD: "time", f"{HELD}_low": "low", f"{HELD}_high": "high"}
     return best.rename(columns=names)[[*keys, *names.values()]].reset_index(drop=True)
 
@@ -241,13 +246,11 @@ def over_grid(group: Group, rows: pd.DataFrame) -> dict[str, pd.DataFrame]:
     columns, with NaN where a contender has no run.
     """
     placed = located(group, rows).dropna(subset=["workers", "window"])
-    lower = rows["better"].iloc[0] == "lower"
-    tables = {
-        str(name): (cells.min() if lower else cells.max()).unstack()
-        for name, own in placed.groupby("contender")
-        if own["workers"].nunique() > 1 and own["window"].nunique() > 1
-        for cells in [own.groupby(["workers", "window"])["final"]]
-    }
+    best = sort_best_first(placed, FINAL_ORDER).drop_duplicates(["contender", "workers", "window"])
+    tables = {}
+    for name, own in best.groupby("contender"):
+        if own["workers"].nunique() > 1 and own["window"].nunique() > 1:
+            tables[str(name)] = own.pivot(index="workers", columns="window", values="final")
     index, columns = (sorted({x for t in tables.values() for x in getattr(t, a)}) for a in ("index", "columns"))
     return {name: table.reindex(index=index, columns=columns) for name, table in tables.items()}
 

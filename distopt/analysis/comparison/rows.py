@@ -11,7 +11,7 @@ import numpy as np
 
 from distopt.analysis.comparison.grouping import Configuration, split_name
 from distopt.analysis.comparison.momentum import measured as measured_momentum
-from distopt.analysis.evidence import Seeds, divide_medians, subtract_paired
+from distopt.analysis.evidence import PairedFinals, PairedTimes, Seeds, divide_medians, subtract_paired
 from distopt.analysis.goal import HOLD, Goal
 from distopt.analysis.standings import Setback
 from distopt.metrics import convergence, efficiency, statistics
@@ -27,6 +27,8 @@ SUMMED = (
 )
 HELD = "time_to_hold_s"  # the column on which verdicts rest
 HOLD_RATE = "hold_rate"
+#: the columns that choose a best setting in grids and figures. They hold `Estimate.order`, and are never shown.
+ORDERS = FINAL_ORDER, TIME_ORDER = "final_order", "time_order"
 BROKEN_OFF = ("failed", "interrupted", "running")
 
 
@@ -81,9 +83,10 @@ class Measured(NamedTuple):
         return Seeds(self.finals, self._find_setback())
 
     def score_times(self, target: float) -> Seeds:
-        """Return each seed's time to hold a target, for a ranking."""
+        """Return each seed's time to hold a target, for a ranking. The final value decides between equal times."""
         setback = None if self.configuration.finished else self._find_setback()
-        return Seeds(self.time_holding(target), setback, self.measure_resolution(target))
+        final = PairedFinals(self.metric.sign).estimate(self.score_finals())
+        return Seeds(self.time_holding(target), setback, self.measure_resolution(target), final.order)
 
     def _find_setback(self) -> Setback | None:
         has_diverged = any(run.status == "diverged" for run in self.configuration.runs)
@@ -195,6 +198,12 @@ def judge_configuration(measured: Measured, target: float) -> dict[str, Any]:
         "lost_target": bool(lost_share >= 0.5),
         HOLD_RATE: np.nan if np.isnan(target) else float(np.isfinite(times).mean()),
     }
+
+
+def order_configuration(measured: Measured, target: float) -> dict[str, tuple[float, ...]]:
+    """Return the columns `ORDERS`."""
+    by_time = PairedTimes().estimate(measured.score_times(target))
+    return {FINAL_ORDER: by_time.tie_break, TIME_ORDER: by_time.order}
 
 
 def against(measured: Measured, base: Measured, target: float) -> dict[str, Any]:

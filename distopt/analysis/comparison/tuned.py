@@ -1,5 +1,6 @@
 """A tuning in a comparison: a configuration per contender and workload, ranked and tabulated by its own standings."""
 
+import math
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
@@ -7,12 +8,11 @@ from typing import Any
 
 from distopt.analysis.comparison.contests import enter_configuration, rank_entries
 from distopt.analysis.comparison.grouping import Configuration, Group, differing
-from distopt.analysis.comparison.rows import HELD
+from distopt.analysis.comparison.rows import FINAL_ORDER, HELD, ORDERS, TIME_ORDER
 from distopt.analysis.comparison.sources import Sources
 from distopt.analysis.contest import Entry
 from distopt.analysis.evidence import Seeds
 from distopt.analysis.goal import Goal
-from distopt.analysis.names import short_name
 from distopt.analysis.standings import Place, Setback, Standings
 from distopt.analysis.tuning import study_files
 from distopt.analysis.tuning.contest import NO_SETTING, choose_evidence
@@ -73,7 +73,7 @@ def rank_tuning(group: Group, goal: Goal) -> Iterator[Standings]:
     assert group.tuning
     for name, record in group.tuning.workloads.items():
         stored = {each.name: each for each in group.configurations if each.record is record}
-        places = [_add_runs(place, stored.get(place.name)) for place in record.standings.places]
+        places = [_add_runs(place, stored.get(place.name), record) for place in record.standings.places]
         standings = record.standings._replace(places=places)
         if standings.measure.is_timed != (goal.target is not None):
             standings = _rank_final_runs(standings, stored, goal).add_findings([record.note_other_goal()])
@@ -83,13 +83,13 @@ def rank_tuning(group: Group, goal: Goal) -> Iterator[Standings]:
         yield standings.add_findings(group.tuning.compare_budgets())
 
 
-def _add_runs(place: Place, configuration: Configuration | None) -> Place:
-    """Return a place with its runs, which also know the file of a user's optimizer."""
+def _add_runs(place: Place, configuration: Configuration | None, record: Record) -> Place:
+    """Return a place with its final runs, as far as they are still stored."""
     if configuration is None:
         return place
-    entry, selection, runs = place.entry, place.entry.selection, configuration.runs
-    if short_name(runs[0].optimizer) == short_name(place.name).partition(" ")[0]:  # and not a configuration's name
-        selection = selection._replace(overrides=(f"optimizer={runs[0].optimizer}", *selection.overrides[1:]))
+    entry, runs = place.entry, configuration.runs
+    median_folder = record.find_median_run(place.name)
+    selection = entry.selection._replace(run=next((run for run in runs if run.folder == median_folder), None))
     is_unhealthy = entry.has_failed or any(map(has_failed, runs))
     return place._replace(entry=entry._replace(runs=runs, selection=selection, has_failed=is_unhealthy))
 
@@ -98,7 +98,8 @@ def _rank_final_runs(standings: Standings, stored: Mapping[str, Configuration], 
     entries = []
     for place in standings.places:
         if place.name in stored:
-            entries.append(enter_configuration(stored[place.name], goal, place.name, place.entry.selection))
+            entry = enter_configuration(stored[place.name], goal, place.name, place.entry.selection)
+            entries.append(entry._replace(selection=place.entry.selection))
         else:
             entries.append(Entry(place.name, Seeds({}, Setback.NO_RESULT), place.entry.selection))
     measure = standings.measure._replace(target=goal.target)
@@ -114,9 +115,8 @@ def tabulate_tuning(group: Group, of_runs: Mapping[str, Mapping[str, Any]], targ
         places = {f"{place.name} {name}".strip(): place for place in record.standings.places}
         for label, place in places.items():
             status = NO_SETTING if place.entry.selection.setting == NO_SETTING else "runs removed"
-            row = dict(
-                of_runs.get(label) or {**shared, "configuration": label, "seeds": 0, "runs": 0, "status": status}
-            )
+            without_runs = {**shared, "configuration": label, "seeds": 0, "runs": 0, "status": status}
+            row = dict(of_runs.get(label) or without_runs | dict.fromkeys(ORDERS, (math.inf,)))
             row |= _tabulate_place(place, record)
             if reference := places.get(row.get("reference", "")):
                 row |= _compare_places(place, reference, goal)
@@ -127,8 +127,10 @@ def _tabulate_place(place: Place, record: Record) -> dict[str, Any]:
     estimate = place.estimate
     special_case = in_words(record.special.get(place.name, {}), record.repetitions)
     if record.goal.target is None:
-        return {**estimate.interval.columns("final"), "tier": place.tier, "special_case": special_case}
+        final = estimate.interval.columns("final")
+        return {**final, FINAL_ORDER: estimate.order, "tier": place.tier, "special_case": special_case}
     return {
+        TIME_ORDER: estimate.order,
         **estimate.interval.columns(TIME),  # a tuning's times are those of a target that holds
         **estimate.interval.columns(HELD),
         "success_rate": measure_success(place),

@@ -51,7 +51,6 @@ def _enter_contender(searches: Sequence[Tuned], goal: Goal, special: SpecialCase
     finals = [score for search in searches for score in search.final]
     selection = Selection(
         setting=NO_SETTING if median.chosen is None else str(median.chosen),
-        overrides=() if median.chosen is None else (*f"optimizer={median.label}".split(), *median.chosen.to_args()),
         tried=len(median.trials),
         searches=len(searches),
         special_cases=tuple(name for name, count in special.items() if 2 * count > len(searches)),

@@ -14,8 +14,8 @@ from distopt.analysis.findings import Finding
 from distopt.analysis.goal import Goal
 from distopt.analysis.standings import Standings
 from distopt.analysis.tuning import outcome
-from distopt.analysis.tuning.contest import rank_searches
-from distopt.analysis.tuning.tuned import Tuned, by_label
+from distopt.analysis.tuning.contest import find_median_search, rank_searches
+from distopt.analysis.tuning.tuned import Tuned, by_label, find_median_score
 from distopt.compat.findings import remove_guessed_remedy
 from distopt.errors import ResultsError
 from distopt.records import Metric
@@ -108,6 +108,12 @@ class Record:
     def finals(self, label: str) -> list[Path]:
         """Return the folders of a contender's final runs."""
         return [self.folder / score.folder for each in self.contenders[label] for score in each.final if score.folder]
+
+    def find_median_run(self, label: str) -> Path | None:
+        """Return the folder of the final run that stands for a contender's setting; None if it has none."""
+        finals = find_median_search(self.contenders[label], self.goal).final
+        name = find_median_score(finals, self.goal).folder if finals else None
+        return self.folder / name if name else None
 
     def note_other_goal(self) -> Finding:
         """Return the finding on a table of its final runs for another goal."""

@@ -1,6 +1,6 @@
 """The result of one search, as plain values that pass between processes and into files."""
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from pathlib import PurePath
 from typing import Any, NamedTuple
 
@@ -77,6 +77,12 @@ def _bare(scores: Iterable[Score]) -> tuple[Score, ...]:
 
 def _scores(stored: Iterable[Any]) -> tuple[Score, ...]:
     return tuple(Score(*each) for each in stored)
+
+
+def find_median_score(scores: Sequence[Score], goal: Goal) -> Score:
+    """Return the run that stands for some runs of one setting; of two in the middle, the better one."""
+    ordered = sorted(scores, key=lambda score: goal.worse(score.value, 0.0))
+    return ordered[(len(ordered) - 1) // 2]
 
 
 def ranked(trials: Iterable[Trial], goal: Goal) -> list[Trial]:

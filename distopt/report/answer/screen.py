@@ -1,7 +1,6 @@
 """The screen with which a sweep, a tuning and a study end."""
 
-import shlex
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from typing import Any
 
 from distopt.analysis.comparison.compare import Comparison
@@ -9,6 +8,7 @@ from distopt.analysis.comparison.reference import join_references
 from distopt.analysis.standings import Ranking, Standings
 from distopt.report.answer.caption import describe_quantity, summarize_method
 from distopt.report.answer.caveats import list_caveats
+from distopt.report.answer.commands import format_best_commands
 from distopt.report.answer.statements import list_statements
 from distopt.report.answer.table import SECONDS, TextTable, format_cells, format_ranking
 from distopt.report.answer.wording import name_own_measure, name_workload
@@ -35,10 +35,10 @@ def render_screen(comparison: Comparison, closing_lines: Sequence[str], width: i
         _wrap([describe_quantity(ranking), summarize_method(ranking, names)], width),
         table.splitlines(),
         _wrap(list_statements(ranking.workloads, names), width),
-        list(_list_best_settings(ranking, names, width)),
         summarize_caveats(ranking.workloads, names, width),
         closing_lines,
     ]
+    parts.insert(3, format_best_commands(ranking, names, width, HEIGHT - sum(map(len, parts))))
     texts = ["\n".join(map(printable, lines)) for lines in parts if lines]
     spacious = "\n\n".join(texts)
     return spacious if len(spacious.splitlines()) <= HEIGHT else "\n".join(texts)
@@ -88,27 +88,6 @@ def _name_efficiency(ranking: Ranking, rows: Rows, names: Names) -> str:
     if not contenders:  # it is another variant on each workload
         reference = f"the fastest {reference}"
     return f"temporal efficiency\nover {reference}" + (", same window" if is_matched else "")
-
-
-def _list_best_settings(ranking: Ranking, names: Names, width: int) -> Iterator[str]:
-    """Yield the overrides of each workload's leader, where its setting was chosen, in lines that a shell joins."""
-    overrides = {}
-    for standings in ranking.workloads:
-        selections = [place.entry.selection for place in standings.leaders]
-        simplest = min(selections, key=lambda selection: len(selection.special_cases), default=None)
-        if simplest and simplest.tried > (0 if simplest.searches else 1):
-            overrides[name_workload(standings, names)] = simplest.overrides
-    if overrides:
-        yield "Best settings" if len(overrides) > 1 else "Best setting"
-    for workload, (optimizer, *arguments) in overrides.items():
-        label = f"  {workload:<{max(map(len, overrides))}}  " if workload else "  "
-        line = label + shlex.quote(optimizer)
-        for argument in map(shlex.quote, arguments):
-            if len(f"{line} {argument} \\") > width:
-                yield f"{line} \\"
-                line = " " * (len(label) + 1)
-            line += f" {argument}"
-        yield line
 
 
 def summarize_caveats(workloads: Sequence[Standings], names: Names, width: int = WIDTH) -> list[str]:

@@ -1,12 +1,13 @@
 """The report of an archive: without links to run folders, and without what identifies its author."""
 
+import shlex
 from collections.abc import Callable
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
 from distopt.analysis.comparison.concealed import map_texts
-from distopt.report.archive.recipe import Recipe, remove_local_settings
+from distopt.report.archive.recipe import LOCAL, Recipe, remove_local_settings
 from distopt.report.comparison.compare import Comparison
 from distopt.report.figures.options import Options, using
 from distopt.report.page.content import content
@@ -35,9 +36,17 @@ def build_page_content(comparison: Comparison, recipe: Recipe) -> dict[str, Any]
         each | {"name": run.folder.name, "folder": None, "files": [], "commands": []}
         for each, run in zip(own, runs, strict=True)
     ]
+    for answer in values["answers"]:
+        answer["settings"] = [[title, _remove_local_overrides(command)] for title, command in answer["settings"]]
     values |= {"advice": [], "common": common, "data": values["data"] | {"common": common, "runs": described}}
     anonymous: dict[str, Any] = map_texts(values, recipe.places.anonymize)
     return anonymous | {"commands": [*dict.fromkeys(step.origin for step in recipe.steps if step.origin)]}
+
+
+def _remove_local_overrides(command: str) -> str:
+    if not command.startswith("distopt "):  # a note that its runs were removed
+        return command
+    return shlex.join(word for word in shlex.split(command) if not LOCAL.match(word))
 
 
 def _anonymize_run(run: Run, anonymize: Callable[[str], str]) -> Run:

@@ -25,7 +25,7 @@ def attackers_figure(group: Group, rows: pd.DataFrame) -> Figure | None:
     result, points = read_result(rows, "final", group.configurations)
     points = points.assign(x=counts, line=lines, rival=[each.contender for each in group.configurations])
     panels = [
-        Panel(select_best(points[attacks.isin([attack, "none"])], result), "Byzantine workers", f"attack={attack}")
+        Panel(select_best(points[attacks.isin([attack, "none"])]), "Byzantine workers", f"attack={attack}")
         for attack in sorted(set(attacks) - {"none"})
     ]
     return draw_over_setting(panels, result, group.configurations)

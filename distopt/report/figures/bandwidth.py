@@ -36,7 +36,7 @@ def bandwidth_figure(group: Group, rows: pd.DataFrame) -> Figure | None:
     counts = np.unique(points["workers"])
     counts = counts[np.linspace(0, len(counts) - 1, min(MOST, len(counts))).round().astype(int)]
     panels = [
-        Panel(select_best(points[points["workers"] == count], result), "bandwidth (B/s)", f"{count} workers")
+        Panel(select_best(points[points["workers"] == count]), "bandwidth (B/s)", f"{count} workers")
         for count in counts
     ]
     return draw_over_setting(panels, result, group.configurations)

@@ -50,7 +50,8 @@ def plan_over_setting(comparison: Comparison, key: str, quantity: str) -> dict[s
 
 def _draw(comparison: Comparison, members: Sequence[int], key: str, quantity: str) -> Figure | None:
     groups = [comparison.groups[i] for i in members]
-    rows = pd.concat([comparison.tables[i][1] for i in members], ignore_index=True)
+    tables = comparison.join_orders().tables
+    rows = pd.concat([tables[i][1] for i in members], ignore_index=True)
     has_runs = (rows["runs"] > 0).to_numpy()
     configurations = [configuration for group in groups for configuration in group.configurations]
     by_row: list[Configuration | None] = [None] * len(rows)
@@ -76,7 +77,7 @@ def _draw(comparison: Comparison, members: Sequence[int], key: str, quantity: st
             count = points["line"].nunique()
             raise ResultsError(f"metric={quantity}: {count} lines are too many for one figure; name fewer runs")
         methods = contenders if len(set(contenders)) <= MANY else [row[OPTIMIZER] for row in settings]
-        points = select_best(points.assign(line=methods, rival=methods), result)
+        points = select_best(points.assign(line=methods, rival=methods))
         notes = ["each point is the best over the other settings"]
     return draw_over_setting([Panel(points, name_setting(key))], result, configurations, notes)
 
@@ -94,7 +95,7 @@ def _measure(
             pd.DataFrame(means, columns=["value", "low", "high"]),
         )
     if quantity not in NEED_TARGET:
-        points.loc[[not (each and each.finished) for each in configurations]] = np.nan
+        points.loc[[not (each and each.finished) for each in configurations], ["value", "low", "high"]] = np.nan
     return result, points
 
 

@@ -10,8 +10,9 @@ from matplotlib.axes import Axes
 from matplotlib.lines import Line2D
 from matplotlib.ticker import EngFormatter, FixedLocator, FuncFormatter, NullLocator
 
+from distopt.analysis.comparison.grid import sort_best_first
 from distopt.analysis.comparison.grouping import Configuration
-from distopt.analysis.comparison.rows import HELD
+from distopt.analysis.comparison.rows import FINAL_ORDER, HELD, TIME_ORDER
 from distopt.errors import ResultsError
 from distopt.report.figures.literal import Figure
 from distopt.report.figures.looks import choose_looks
@@ -63,9 +64,10 @@ class Panel(NamedTuple):
 def read_result(
     rows: pd.DataFrame, column: str, configurations: Sequence[Configuration]
 ) -> tuple[Result, pd.DataFrame]:
-    """Return a column of a comparison's rows as a result, and as the `value`, `low` and `high` of points."""
+    """Return a column of a comparison's rows as a result, and as the `value`, `low`, `high` and `order` of points."""
     names = {column: "value", f"{column}_low": "low", f"{column}_high": "high"}
     values = rows.reindex(columns=list(names)).rename(columns=names).astype(float).reset_index(drop=True)
+    values["order"] = rows[TIME_ORDER if column in (TIME, HELD) else FINAL_ORDER].to_numpy()
     metric, better = rows["metric"].iloc[0], rows["better"].iloc[0]
     if column in (TIME, HELD):
         if f"{TIME}_bound" in rows:  # a tuning's miss has its lower bound as the time
@@ -79,10 +81,9 @@ def read_result(
     return Result(name_axis(column, column)), values
 
 
-def select_best(points: pd.DataFrame, result: Result) -> pd.DataFrame:
+def select_best(points: pd.DataFrame) -> pd.DataFrame:
     """Return the best point of each line at each x, in their given order."""
-    best_first = points.sort_values("value", ascending=result.better == "lower", kind="stable")
-    return best_first.drop_duplicates(["line", "x"]).sort_index()
+    return sort_best_first(points, "order").drop_duplicates(["line", "x"]).sort_index()
 
 
 def draw_over_setting(

@@ -2,8 +2,9 @@
 
 import pandas as pd
 
-from distopt.analysis.comparison.grid import Grid, grids, shortfall
+from distopt.analysis.comparison.grid import Grid, grids
 from distopt.analysis.comparison.grouping import Group
+from distopt.analysis.comparison.rows import FINAL_ORDER
 from distopt.report.figures.literal import Figure
 from distopt.report.figures.over_setting import Panel, draw_over_setting, read_result, select_best
 
@@ -25,7 +26,7 @@ def sensitivity_figure(group: Group, rows: pd.DataFrame) -> Figure | None:
         points = points.assign(line=f"{grid.optimizer} {grid.name}".strip(), rival=grid.rows["contender"].iloc[0])
         for key in map(str, grid.values):
             over_key = points.assign(x=grid.values[key]).dropna(subset="x")
-            by_key.setdefault(key, []).append(select_best(over_key, result))
+            by_key.setdefault(key, []).append(select_best(over_key))
     if not by_key:
         return None
     if any(len(grid.values.columns) > 1 for grid in shown):
@@ -35,8 +36,7 @@ def sensitivity_figure(group: Group, rows: pd.DataFrame) -> Figure | None:
 
 
 def _select_best_grids(every: list[Grid]) -> list[Grid]:
-    owners = [i for i, grid in enumerate(every) for _ in range(len(grid.rows))]
     best: dict[str, int] = {}
-    for row in shortfall(pd.concat([grid.rows for grid in every])).argsort(kind="stable"):
-        best.setdefault(every[owners[row]].optimizer, owners[row])
+    for i in sorted(range(len(every)), key=lambda i: min(every[i].rows[FINAL_ORDER])):
+        best.setdefault(every[i].optimizer, i)
     return [every[i] for i in sorted(best.values())]

@@ -67,6 +67,7 @@ def _render_page(advice: Advice, alone_s: float, names: Names) -> str:
         "legend": ". ".join(tabulate_times(advice, names)[0]),
         "statement": statement,
         "notes": notes,
+        "commands": [(names.name_contender(label), command) for label, command in advice.commands.items()],
         "rows": [row | {key: with_interval(key, row) for key in (TIME, SPEEDUP)} for row in rows],
         "rates": [(rate, bits(8 * rate), rate == min(own_rate, rates[-1])) for rate in rates],
         "latencies": [(each, f"{1000 * each:g} ms", each == own_latency) for each in latencies],

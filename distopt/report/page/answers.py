@@ -12,8 +12,9 @@ from distopt.analysis.tuning.tuned import ranked
 from distopt.records import ACCURACY
 from distopt.report.answer.caption import write_caption
 from distopt.report.answer.caveats import list_caveats, list_details
+from distopt.report.answer.commands import list_commands
 from distopt.report.answer.statements import list_statements
-from distopt.report.answer.table import format_ranking, list_settings
+from distopt.report.answer.table import format_ranking
 from distopt.report.figures.plots import plan_first_figures
 from distopt.report.labels import Names, choose_names
 from distopt.report.table import text
@@ -41,7 +42,7 @@ def _describe_ranking(ranking: Ranking, names: Names) -> dict[str, Any]:
         "caption": write_caption(ranking, names),
         "table": table,
         "bold": [list(cell) for cell in table.bold],
-        "settings": list_settings(ranking, names),
+        "settings": [list(pair) for pair in list_commands(ranking, names)],
         "caveats": list_details(list_caveats(ranking.workloads, names)),
     }
 

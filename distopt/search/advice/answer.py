@@ -1,5 +1,7 @@
 """What was measured for a question with a target, as the data of an answer and as a tuning's record."""
 
+import shlex
+
 import numpy as np
 import pandas as pd
 
@@ -8,6 +10,7 @@ from distopt.analysis.advice import MEASURED, MISSED, RETIMED, UNTRIED, Advice, 
 from distopt.analysis.contest import Selection
 from distopt.analysis.findings import Finding
 from distopt.analysis.names import ONE_WORKER_LABEL
+from distopt.analysis.repeat import repeat_median_run, spell_command
 from distopt.analysis.standings import Standings
 from distopt.analysis.tuning import record
 from distopt.analysis.tuning.audit import audit, list_instabilities
@@ -17,10 +20,10 @@ from distopt.config import validate
 from distopt.launchers.step_time import assumptions, describe_spread
 from distopt.records import AVERAGE
 from distopt.runner.contents import hash_inputs
-from distopt.runs import results
 from distopt.schema.overrides import Overrides
 from distopt.search.advice import crossover, ladder, on_ray, regime, targets
 from distopt.search.advice.measure import Measured, final_seeds
+from distopt.search.advice.plan import Plan
 from distopt.search.advice.timing import describe_servers
 from distopt.search.tuning.contenders import Contender
 from distopt.search.tuning.journal import turn
@@ -38,6 +41,7 @@ def collect_advice(found: Measured) -> Advice:
         for each in own
     ]
     assumed = [*assumptions(plan.experiment), *describe_spread(plan.experiment, question.overrides)]
+    has_other_on_ray = (rows["simulated_only"] != "") & (rows["ray_setting"] != "")
     return Advice(
         overrides=question.overrides,
         goal=plan.goal,
@@ -53,6 +57,8 @@ def collect_advice(found: Measured) -> Advice:
         step_saving=regime.compute_step_saving(found),
         assumptions=assumed + describe_servers(plan.timings.values()),
         titles=question.titles,
+        commands=list_commands(found, rows),
+        ray_commands=_spell_unstored(plan, rows[has_other_on_ray], "ray_setting"),
     )
 
 
@@ -135,20 +141,27 @@ def audit_scoring(found: Measured) -> list[Finding]:
     return [Finding("scoring", None, f"speed-ups hold for a constant learning rate without weight averaging{remedy}")]
 
 
-def confirmation(found: Measured, rows: pd.DataFrame) -> Overrides | None:
-    """Return the overrides of the best setting's final run that is nearest to the median; None without one.
+def list_commands(found: Measured, rows: pd.DataFrame) -> dict[str, str]:
+    """Return the command of each best setting, by label. It repeats the median final run, where there are any."""
+    plan = found.plan
+    commands = _spell_unstored(plan, rows[np.isfinite(rows[TIME]) & (rows["basis"] == RETIMED)], "setting")
+    finals = {label: tuned.final for label, tuned in found.finals.items()}
+    if found.baseline:
+        finals[ONE_WORKER_LABEL] = found.baseline.scores
+    for label, scores in finals.items():
+        if np.isfinite(plan.goal.value(scores)):
+            commands[label] = shlex.join(repeat_median_run(scores, plan.goal))
+    return commands
 
-    The default seed would flatter the setting, since the search has chosen it on that one.
-    """
-    plan, label, seconds = found.plan, rows["optimizer"][0], rows[TIME][0]
-    if label not in found.finals or not 0 < seconds < np.inf:
-        return None
-    method = next(each for each in plan.question.methods if each.label == label)
-    chosen = plan.question.spell_method(method, found.finals[label].chosen or {})
-    typical = min(found.finals[label].final, key=lambda run: abs(run.value - seconds))
-    config = results.load(str(typical.folder)).config
-    same = {"evaluate.start": config["evaluate"]["start"], "seed": config["seed"]}
-    return plan.question.overrides.merge(chosen, plan.engine, plan.goal.stop, same)
+
+def _spell_unstored(plan: Plan, rows: pd.DataFrame, column: str) -> dict[str, str]:
+    """Return the commands that simulate the settings in a column, which were re-timed and not trained."""
+    commands = {}
+    for label, setting in zip(rows["optimizer"], rows[column], strict=True):
+        method = next(each for each in plan.question.methods if each.label == label)
+        config = method.config(Overrides.parse(setting).subtract(plan.question.spell_method(method)), plan.goal.stop)
+        commands[label] = shlex.join(spell_command(validate(config)))
+    return commands
 
 
 def write_record(found: Measured, standings: Standings) -> None:

@@ -1,5 +1,6 @@
 """From the curves of an ideal cluster to the times under a benchmark's conditions: by re-timing, or by training."""
 
+import shlex
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from typing import NamedTuple
@@ -9,6 +10,7 @@ from rich.console import Console
 
 from distopt.analysis.benchmark.searches import RETIMED, TRAINED, LearningCurve, Result
 from distopt.analysis.goal import Goal, Score
+from distopt.analysis.repeat import repeat_median_run
 from distopt.config import validate
 from distopt.errors import ConfigError
 from distopt.launchers.workload import cluster
@@ -136,7 +138,8 @@ def time_method(
             curves = read_curves(plan.goal, rung.final or rung.runs)
             experiment = next(iter(paces[rung.window].values())).timing.experiment
             table, per_round = _tabulate_paces(benchmark, steps), experiment.workers // experiment.budget.quorum
-            timed.append(Result(rung.window, str(rung.setting), RETIMED, table, curves, per_round))
+            command = shlex.join(repeat_median_run(rung.final or rung.runs, plan.goal))
+            timed.append(Result(rung.window, str(rung.setting), RETIMED, table, curves, per_round, command))
     for condition, rung in _list_promising(rungs, paces):
         if condition.cluster in clusters:
             current_progress().title = f"window {rung.window} on {condition.cluster} at ratio {condition.ratio:g}"
@@ -144,7 +147,8 @@ def time_method(
             setting = spell_condition(benchmark, condition, pace)
             runs = train_setting(plan, setting, rung.updates * pace.steps, first_seed, console)
             curves = read_curves(plan.goal, runs, pace.timing.model.plain_step_s)
-            timed.append(Result(rung.window, str(setting), TRAINED, _tabulate_paces(benchmark, {condition: 1}), curves))
+            table, command = _tabulate_paces(benchmark, {condition: 1}), shlex.join(repeat_median_run(runs, plan.goal))
+            timed.append(Result(rung.window, str(setting), TRAINED, table, curves, command=command))
             samples += sum(run.samples for run in runs)
     return timed, samples
 

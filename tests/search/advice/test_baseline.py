@@ -1,6 +1,7 @@
 """One worker as the unit of advice, and easier targets from stored curves."""
 
 import json
+import re
 from pathlib import Path
 
 import numpy as np
@@ -56,7 +57,10 @@ def test_a_speedup_is_over_a_plain_run_of_one_tuned_worker(advised, tmp_path):
     answer = out[out.index("Simulated time") :]
     assert f"Distributing does not pay. One worker leads. Local SGD takes {1 / row['speedup']:.1f} times" in answer
     assert answer.index("\nOne worker ") < answer.index("\nLocal SGD ")
-    assert f"Best setting\n  {alone['setting']}\nBest distributed setting\n  {row['setting']}\n" in answer
+    commands = re.search(r"Best setting\n  distopt run (.*)\nBest distributed setting\n  distopt run (.*)", answer)
+    for command, setting in zip(commands.groups(), (alone["setting"], row["setting"]), strict=True):
+        config = compose(command)
+        assert compose(f"{command} {setting}") == config
 
 
 def test_one_worker_may_take_the_steps_of_all(advised):

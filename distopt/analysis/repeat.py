@@ -1,0 +1,39 @@
+"""The command that repeats a stored run. Every best setting is printed as such a command."""
+
+from collections.abc import Mapping, Sequence
+from pathlib import Path
+from typing import Any
+
+from distopt.analysis.comparison.concealed import Concealer, map_texts
+from distopt.analysis.goal import Goal, Score
+from distopt.analysis.tuning.tuned import find_median_score
+from distopt.errors import ConfigError
+from distopt.runs import results
+from distopt.runs.results import Run
+from distopt.system.files.untrusted import BROKEN
+
+
+def spell_command(config: Mapping[str, Any]) -> list[str]:
+    """Return the words of the `distopt run` command of a configuration; none if it is damaged.
+
+    Files below the working folder get relative paths.
+    """
+    from distopt.config.spelling import spell_configuration  # imports Hydra, which tables do not need
+
+    here = f"{Path.cwd()}/"
+    relative = map_texts(config, lambda text: f"./{text.removeprefix(here)}" if text.startswith(here) else text)
+    try:
+        return ["distopt", "run", *spell_configuration(relative)]
+    except (ConfigError, *BROKEN):
+        return []
+
+
+def repeat_run(run: Run | None) -> list[str]:
+    """Return the command that repeats a run, without what it took from the environment; none without a run."""
+    return spell_command(Concealer([run]).conceal_run(run).config) if run else []
+
+
+def repeat_median_run(scores: Sequence[Score], goal: Goal) -> list[str]:
+    """Return the command that repeats the median of some runs that have just been made or found."""
+    folder = find_median_score(scores, goal).folder if scores else None
+    return repeat_run(results.load(folder) if folder else None)

@@ -11,3 +11,5 @@ tune:
     iag:
       set: optimizer.window=1 optimizer.learning_rate=1
       when: optimizer.window=1 local=sgd
+  unsearched:
+    forget_after: matters only if workers fail

@@ -14,3 +14,6 @@ tune:
   min_rounds: 30
   includes:
     downpour: optimizer.period=1 optimizer.momentum=0 optimizer.learning_rate=1
+  unsearched:
+    period: follows the number of workers
+    spread: the usual value; more ranges would thin out the trials

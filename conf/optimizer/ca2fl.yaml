@@ -8,3 +8,5 @@ tune:
   window: tag(log,interval(1,50))
   buffer: tag(log,interval(1,16))
   local: sgd
+  unsearched:
+    learning_rate: the local learning rate makes up for it

@@ -14,3 +14,6 @@ tune:
     downpour:
       set: optimizer.compensation=0 optimizer.window=1
       when: optimizer.window=1 local=sgd
+  unsearched:
+    decay: only adaptive=true reads it
+    eps: only guards against division by 0

@@ -8,3 +8,7 @@ fetch: 1  # the server replies to every commit, as in the thesis; f: to every f-
 warm_start: 0  # updates that one worker makes alone before the others start; the paper on DistBelief gives no number
 tune:
   window: tag(log,interval(1,25))
+  unsearched:
+    server: chooses another method
+    fetch: chooses a variant
+    warm_start: chooses a variant

@@ -12,3 +12,5 @@ tune:
   momentum: interval(0,0.99)
   includes:
     aeasgd: optimizer.momentum=0
+  unsearched:
+    rho: only its product with elastic_learning_rate matters

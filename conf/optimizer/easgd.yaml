@@ -11,3 +11,6 @@ tune:
   window: tag(log,interval(1,50))
   elastic_learning_rate: tag(log,interval(0.001,0.1))
   local: sgd
+  unsearched:
+    rho: only its product with elastic_learning_rate matters
+    tolerance: only equilibrium=relative reads it

@@ -15,3 +15,7 @@ tune:
   server:
     learning_rate: tag(log,interval(0.001,1))
   min_rounds: 30
+  unsearched:
+    server.b1: the method has no momentum
+    server.eps: the server's learning rate makes up for it
+    server.initial_accumulator_value: only shapes the first updates

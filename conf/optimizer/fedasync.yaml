@@ -11,3 +11,7 @@ tune:
   window: tag(log,interval(1,50))
   mixing: interval(0.1,1)
   local: sgd
+  unsearched:
+    exponent: the usual value; more ranges would thin out the trials
+    hinge: only weighting=hinge reads it
+    proximal: chooses a variant

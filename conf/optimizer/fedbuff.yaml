@@ -14,3 +14,5 @@ tune:
   includes:
     agn: optimizer.buffer=1 optimizer.exponent=0 optimizer.learning_rate=${inverse:optimizer.window}
     downpour: optimizer.buffer=1 optimizer.exponent=0 optimizer.learning_rate=1
+  unsearched:
+    exponent: the usual value; more ranges would thin out the trials

@@ -9,3 +9,5 @@ tune:
   local: sgd
   includes:
     averaging: optimizer.dynamic=false
+  unsearched:
+    momentum: must equal that of the inner optimizer

@@ -19,3 +19,7 @@ tune:
   min_rounds: 30
   includes:
     averaging: optimizer.server.b1=0 optimizer.server.eps=1e8 optimizer.server.learning_rate=1e8
+  unsearched:
+    server.b2: the usual value; more ranges would thin out the trials
+    server.eps: the server's learning rate makes up for it
+    server.initial_accumulator_value: only shapes the first updates

@@ -16,3 +16,8 @@ tune:
   server:
     learning_rate: tag(log,interval(0.001,0.1))
   min_rounds: 30
+  unsearched:
+    server.b1: as in the paper; fedopt searches it
+    server.b2: the usual value; more ranges would thin out the trials
+    server.eps: the server's learning rate makes up for it
+    server.initial_accumulator_value: only shapes the first updates

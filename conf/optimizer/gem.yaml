@@ -12,3 +12,6 @@ tune:
   kappa: interval(0.5,3)
   momentum: interval(0,0.99)
   min_rounds: 30
+  unsearched:
+    eps: only guards against division by 0
+    most: only guards against overflow

@@ -19,3 +19,10 @@ tune:
   min_rounds: 100
   includes:
     downpour: optimizer.regions=1 optimizer.period=1 optimizer.merge=1 optimizer.learning_rate=1 optimizer.momentum=0 optimizer.refresh=1 optimizer.global_learning_rate=1 optimizer.global_momentum=0 optimizer.global_refresh=1
+  unsearched:
+    regions: describes the network
+    momentum: the usual value; more ranges would thin out the trials
+    refresh: the usual value; more ranges would thin out the trials
+    global_learning_rate: the usual value; more ranges would thin out the trials
+    global_momentum: the usual value; more ranges would thin out the trials
+    global_refresh: the usual value; more ranges would thin out the trials

@@ -11,3 +11,5 @@ tune:
   local: sgd
   includes:
     averaging: optimizer.period=1
+  unsearched:
+    regions: describes the network

@@ -7,3 +7,5 @@ tune:
   window: tag(log,interval(1,5))
   includes:
     downpour: optimizer.torn=0
+  unsearched:
+    torn: describes the machine

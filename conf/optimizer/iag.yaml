@@ -5,3 +5,5 @@ window: 1  # as synchronous
 forget_after: null  # updates without a commit after which a worker's gradient counts no more; null: never
 tune:
   window: tag(log,interval(1,5))
+  unsearched:
+    forget_after: matters only if workers fail

@@ -5,3 +5,4 @@ window: 5  # as downpour; the paper uses 1
 batch: null  # S; null: the number of workers, with which even equally fast workers lose almost half of their windows
 tune:
   window: tag(log,interval(1,25))
+  batch: tag(log,interval(${workers_times:0.25,1},${workers_times:4}))

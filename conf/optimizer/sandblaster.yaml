@@ -9,3 +9,9 @@ curvature: 0.9
 trials: 20  # most steps of a line search, each a pass over the data; more than two or three are rare
 tune:
   memory: tag(log,interval(3,30))
+  unsearched:
+    window: follows from the size of the data set
+    portions: follows from the size of the data set
+    sufficient_decrease: a constant of the line search
+    curvature: a constant of the line search
+    trials: a constant of the line search

@@ -9,3 +9,5 @@ overlap: 0  # V: workers receive what was sent V rounds ago and need not wait fo
 tune:
   window: tag(log,interval(1,5))
   local: sgd
+  unsearched:
+    overlap: chooses a variant

@@ -11,3 +11,5 @@ tune:
   min_rounds: 20
   includes:
     averaging: optimizer.learning_rate=1 optimizer.momentum=0
+  unsearched:
+    learning_rate: the usual value; more ranges would thin out the trials

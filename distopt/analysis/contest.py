@@ -32,6 +32,7 @@ class Selection(NamedTuple):
     keys: tuple[str, ...] = ()  # in which those of a sweep differ
     searches: int = 0  # 0: a sweep chose it, by the very runs that it reports
     special_cases: tuple[str, ...] = ()  # the simpler methods that the contender equals at this setting
+    included: tuple[str, ...] = ()  # the contenders that it equals at some setting
     run: Run | None = None  # a stored run with the median score, which the printed command repeats
 
 

@@ -4,8 +4,8 @@
 |---|---|---|---|
 | `PairedTimes` | seed | sign test | infinite |
 | `PairedFinals` | seed | paired t-test | |
-| `SearchedTimes`, `SearchedFinals` | search | rank test | the budget, a lower bound |
-| `PooledWorkloads` | search, over workloads | rank test | likewise |
+| `SearchedTimes`, `SearchedFinals` | final run | signed-rank test, beyond the searches' luck | over the budget |
+| `PooledWorkloads` | search, over workloads | rank test | the budget, a lower bound |
 """
 
 import math
@@ -16,9 +16,10 @@ import numpy as np
 
 from distopt.analysis.goal import SPAN, Goal
 from distopt.analysis.standings import Doubt, Estimate, Gap, Setback
-from distopt.metrics import efficiency, tiers
+from distopt.metrics import efficiency, looks, tiers
 from distopt.metrics.statistics import (
     FEWEST,
+    ROUNDING,
     UNKNOWN,
     Array,
     Interval,
@@ -28,6 +29,9 @@ from distopt.metrics.statistics import (
     paired_difference,
 )
 
+LUCK = math.log(1.2)  # by which the search alone may lengthen a method's time, as a logarithm
+MARGIN = 1.25  # ratio within which two times are level
+MISS = 1.25  # times the budget, with which a run counts that misses the target
 BySeed = Mapping[int, float]
 Searches = Sequence[Sequence[float]]  # the scores of each search's final runs; the worst if it chose no setting
 
@@ -69,7 +73,8 @@ class PairedTimes:
         is_within_resolution = time_s - scores.resolution_s < leader_s
         if is_within_resolution and (is_clear or time_s == leader_s):
             return gap._replace(doubt=Doubt.EVALUATIONS)
-        return gap if is_clear else gap._replace(doubt=Doubt.VARIANCE)
+        is_level = paired.low > 1 / MARGIN and paired.high < MARGIN
+        return gap if is_clear else gap._replace(doubt=Doubt.LEVEL if is_level else Doubt.VARIANCE)
 
 
 class PairedFinals(NamedTuple):
@@ -129,26 +134,30 @@ class PooledWorkloads:
         """Return the ratio of the times. After a miss it is a bound, and unknown if that would say nothing."""
         units, leader_units = average_strata(scores.log_times), average_strata(leader.log_times)
         is_significant = tiers.beats(leader_units, units)
-        is_clear = is_significant if len(units) >= tiers.FEWEST_UNITS else (leader_units < units).all()
+        is_clear = is_significant if len(units) >= tiers.FEWEST_UNITS else (units - leader_units > LUCK).all()
         gap = Gap(UNKNOWN, None if is_clear else Doubt.VARIANCE, is_significant)
         if leader.misses or not np.isfinite(np.concatenate(scores.log_times)).all():
             return gap
         ratio = _average_logarithms(list(map(np.subtract, scores.log_times, leader.log_times)))
         if not scores.misses:
-            return gap._replace(interval=ratio)
+            is_level = is_clear and math.log(ratio.value) <= tiers.MARGIN
+            return gap._replace(interval=ratio, doubt=Doubt.LEVEL if is_level else gap.doubt)
         bound = ratio.value if ratio.value >= 1 else math.nan
         return gap._replace(interval=UNKNOWN._replace(value=bound), bound=bound)
 
 
 class SearchedTimes(NamedTuple):
-    """The times of a tuning on one workload. With a single search, intervals and doubts are over its final seeds."""
+    """The times of a tuning on one workload. With a single search, intervals are over its final seeds."""
 
     goal: Goal
 
+    @property
+    def _least_s(self) -> float:
+        return (self.goal.horizon or 0.0) / SPAN or float(np.finfo(np.float32).eps)
+
     def stratify(self, searches: Searches) -> Strata:
         """Return each search's median time, in which a miss counts as the budget."""
-        least = (self.goal.horizon or 0.0) / SPAN or np.finfo(np.float32).eps
-        medians = [np.median(np.clip(times, least, self.goal.within or np.inf)) for times in searches]
+        medians = [np.median(np.clip(times, self._least_s, self.goal.within or np.inf)) for times in searches]
         misses = sum(not math.isfinite(median_interval(times).value) for times in searches)
         return Strata([np.log(medians)], misses, len(searches))
 
@@ -160,23 +169,27 @@ class SearchedTimes(NamedTuple):
         return estimate._replace(interval=median_interval(scores[0])) if len(scores) == 1 else estimate
 
     def compare(self, scores: Searches, leader: Searches) -> Gap:
-        """Return the ratio of the times."""
+        """Return the ratio of the times, with the verdict of all paired runs."""
+        paired = np.array(_pair_runs(scores, leader))
+        longest_s = self.goal.within or paired[np.isfinite(paired)].max(initial=self.goal.horizon or 1.0)
+        log_times, leader_log_times = np.log(np.clip(paired, self._least_s, MISS * longest_s))
+        gap = judge_differences(log_times - leader_log_times, LUCK, math.log(MARGIN))
         strata, leader_strata = self.stratify(scores), self.stratify(leader)
-        gap = PooledWorkloads().compare(strata, leader_strata)
+        pooled = PooledWorkloads().compare(strata, leader_strata)
         if strata.misses or leader_strata.misses:
-            return gap
+            return gap._replace(interval=pooled.interval, bound=pooled.bound)
         if list_units(scores, self.goal) == list_units(leader, self.goal):
             return gap._replace(interval=Interval(1.0, 1.0, 1.0))
         if len(scores) > 1:
-            return gap
-        over_seeds = PairedTimes().compare(Seeds.number(scores[0]), Seeds.number(leader[0]))
-        return gap._replace(interval=over_seeds.interval, doubt=over_seeds.doubt)
+            return gap._replace(interval=pooled.interval)
+        return gap._replace(interval=PairedTimes().compare(Seeds.number(scores[0]), Seeds.number(leader[0])).interval)
 
 
 class SearchedFinals(NamedTuple):
     """The final values of a tuning on one workload. A tier reaches to the worst unit of its best entry."""
 
     goal: Goal
+    trial_seeds: int = 2
 
     def estimate(self, scores: Searches) -> Estimate:
         """Return the mean over the units."""
@@ -185,17 +198,43 @@ class SearchedFinals(NamedTuple):
         return estimate._replace(tier_limit=max(self.goal.sign * value for value in units))
 
     def compare(self, scores: Searches, leader: Searches) -> Gap:
-        """Return the paired difference. With enough searches the rank test decides."""
+        """Return the paired difference, with the verdict of all paired runs.
+
+        Luck and margin are the noise of a search: the standard deviation of the difference between two trials.
+        """
         units, leader_units = list_units(scores, self.goal), list_units(leader, self.goal)
         if scores is leader or not np.isfinite(leader_units).all():
             return Gap()
         if not np.isfinite(units).all():
             return Gap(is_significant=True)
+        values, leader_values = _pair_runs(scores, leader)
+        variance = sum(np.mean([np.var(runs, ddof=len(runs) > 1) for runs in own]) for own in (scores, leader))
+        noise = max(math.sqrt(variance / self.trial_seeds), ROUNDING * float(np.abs(leader_values).max()))
+        verdict = judge_differences(self.goal.sign * (values - leader_values), noise, noise)
         gap = PairedFinals(self.goal.sign).compare(Seeds.number(units), Seeds.number(leader_units))
-        is_significant = tiers.beats(self.goal.sign * np.array(leader_units), self.goal.sign * np.array(units))
-        if len(scores) >= tiers.FEWEST_UNITS:
-            gap = gap._replace(doubt=None if is_significant else Doubt.VARIANCE)
-        return gap._replace(is_significant=is_significant)
+        return verdict._replace(interval=gap.interval, p_value=gap.p_value, margin=noise)
+
+
+def judge_differences(differences: Array, luck: float, margin: float) -> Gap:
+    """Return whether a rival is behind, level or open, given its paired costs less the leader's.
+
+    With too few pairs for a test, a rival is behind if each of them says so, but not significantly.
+    """
+    is_tested = differences.size >= FEWEST
+    if looks.exceeds(differences, luck):
+        return Gap(is_significant=is_tested)
+    is_level = is_tested and looks.exceeds(differences, -margin) and looks.exceeds(-differences, -margin)
+    return Gap(doubt=Doubt.LEVEL if is_level else Doubt.VARIANCE)
+
+
+def _pair_runs(scores: Searches, leader: Searches) -> tuple[Array, Array]:
+    """Return the scores of two contenders on their common seeds. A search without a setting misses with every seed."""
+    pairs = []
+    for own, of_leader in zip(scores, leader, strict=False):
+        has_setting = len(own) > 1 or math.isfinite(own[0])
+        pairs += zip(own if has_setting else [own[0]] * len(of_leader), of_leader, strict=False)
+    values, leader_values = np.array(pairs, float).T
+    return values, leader_values
 
 
 def list_units(searches: Searches, goal: Goal) -> list[float]:

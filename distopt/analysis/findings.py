@@ -27,10 +27,11 @@ class Kind(NamedTuple):
     """A kind of finding."""
 
     effect: Effect
-    summary: str = ""  # stands for findings with different words; empty: those are not merged
+    summary: str = ""  # stands for findings with different words, with `{}` for the keys in them; empty: not merged
     names_methods: bool = False  # its words have keys of optimizers, for which people read titles
 
 
+EDGE = "the best setting lies on an edge of what was tried ({})"
 #: in order of weight: failed runs, unequal conditions, a goal that tells little, too little evidence, short searches
 KINDS = {
     "unreached": Kind(Effect.OBJECTS, "no setting held the target"),
@@ -38,6 +39,8 @@ KINDS = {
     "unstable": Kind(Effect.OBJECTS, "some runs diverged or were unstable"),
     "unhealthy": Kind(Effect.INFORMS, "some runs diverged, were unstable or learnt nothing"),
     "lost": Kind(Effect.INFORMS),
+    "averaged": Kind(Effect.OBJECTS, names_methods=True),
+    "target": Kind(Effect.INFORMS, names_methods=True),
     "presets": Kind(Effect.OBJECTS, names_methods=True),
     "step_time": Kind(Effect.INFORMS),
     "sharing": Kind(Effect.INFORMS),
@@ -52,7 +55,7 @@ KINDS = {
     "trivial": Kind(Effect.OBJECTS),
     "untuned": Kind(Effect.OBJECTS, names_methods=True),
     "order": Kind(Effect.INFORMS),  # of advice
-    "screening": Kind(Effect.OBJECTS),
+    "screening": Kind(Effect.OBJECTS),  # of advice
     "resolution": Kind(Effect.INFORMS),
     "seeds": Kind(Effect.INFORMS),
     "improving": Kind(Effect.INFORMS),
@@ -60,7 +63,7 @@ KINDS = {
     "shift": Kind(Effect.OBJECTS, "the final runs differ more than twofold in time from the trials that chose them"),
     "special": Kind(Effect.OBJECTS, "the search lost to a special case of the method", names_methods=True),
     "repeats": Kind(Effect.UNDERSTATES, "the searches disagree"),
-    "edge": Kind(Effect.UNDERSTATES, "the best setting lies on an edge of what was tried"),
+    "edge": Kind(Effect.UNDERSTATES, EDGE),
     "late": Kind(Effect.INFORMS, "the budget ends soon after the target, so the time may be too low"),
     "rounds": Kind(Effect.OBJECTS, "the budget has fewer rounds than the method needs"),
     "relapse": Kind(Effect.INFORMS, "some final runs were unstable"),
@@ -70,6 +73,7 @@ KINDS = {
     "audit": Kind(Effect.OBJECTS),  # of release 0.3, which stored no kinds
     "note": Kind(Effect.INFORMS),  # a contender is absent, its search space is guessed, or the record is rebuilt
 }
+OF_REFEREE = ("averaged", "target")  # they hold only for the goal and the contenders of which they were found
 
 
 def name_kind(finding: Finding) -> str:

@@ -1,4 +1,4 @@
-"""The one ranking: who leads on a workload, who may be level, and who is behind by how much."""
+"""The one ranking: who leads on a workload, and which rivals are level, open or behind."""
 
 import math
 from collections.abc import Iterable, Mapping, Sequence
@@ -7,6 +7,7 @@ from typing import Any, NamedTuple, Protocol, TypeVar
 
 from distopt.analysis.contest import Contest, Entry, Measure, Scores
 from distopt.analysis.findings import KINDS, Effect, Finding, name_kind
+from distopt.analysis.names import resolved
 from distopt.metrics.statistics import ROUNDING, UNKNOWN, Interval
 
 HOPELESS = 4.0  # a rival that takes so many times as long would not win with a better search either
@@ -24,11 +25,12 @@ class Setback(Enum):
 
 
 class Doubt(Enum):
-    """Why a contender is not clearly behind the leader."""
+    """Why a contender is not *behind* the leader. For the first two reasons it is called *open*."""
 
     EVALUATIONS = auto()  # they are too far apart
     VARIANCE = auto()  # of seeds or searches
-    TIER = auto()  # the gap is too small to matter
+    LEVEL = auto()  # it is within the margin
+    SPECIAL_CASE = auto()  # one of the two contains the other, and adds nothing to it
 
 
 class Estimate(NamedTuple):
@@ -65,6 +67,7 @@ class Gap(NamedTuple):
     is_significant: bool = False  # by the test of the evidence
     bound: float = math.nan  # after a miss, a ratio that the true one exceeds
     p_value: float = math.nan
+    margin: float = math.nan  # within which final values are level
 
 
 class Evidence(Protocol[Scores_contra]):
@@ -90,6 +93,15 @@ class Place(NamedTuple):
     def name(self) -> str:
         """The contender's key."""
         return self.entry.name
+
+    def contains(self, other: "Place") -> bool:
+        """Return whether another contender, at its best setting, is a special case of this one."""
+        return other.name in self.entry.selection.included
+
+    def reduces_to(self, other: "Place") -> bool:
+        """Return whether this contender's best setting makes it another one."""
+        cases = self.entry.selection.special_cases
+        return self.contains(other) and resolved(other.name.partition(" ")[0], cases) in cases
 
 
 class Standings(NamedTuple):
@@ -161,8 +173,8 @@ def rank(contest: Contest[Scores], evidence: Evidence[Scores]) -> Standings:
     for (entry, estimate), tier in zip(best_by_name.values(), tiers, strict=True):
         first_entry, first_estimate = estimated[0]
         gap = evidence.compare(entry.scores, first_entry.scores)
-        if tier == 1 and not gap.doubt:
-            gap = gap._replace(doubt=Doubt.TIER)
+        if estimate.equals(first_estimate) and not gap.doubt:
+            gap = gap._replace(doubt=Doubt.VARIANCE)
         is_leader = estimate.can_lead and estimate.equals(first_estimate)
         places.append(Place(entry, estimate, gap, tier, is_leader))
     return Standings(contest.workload, contest.measure, places, contest.findings)

@@ -24,7 +24,7 @@ ABOUT = """\
 settings of the tuning, anywhere among the overrides:
   trials=30         settings to try for each optimizer, starting with its defaults
   seeds=2           seeds for each trial
-  final_seeds=6     new seeds, with which the chosen settings are trained again and reported
+  final_seeds=6     exactly so many new seeds report the chosen settings; default: 6, and up to 48 for open rivals
   searches=3        repeat the whole search, so that intervals cover its variance; default: 1
   sampler_seed=0    the seed of the quasi-random trials
   restarts=1        further starts of the coordinate search, from other trials than the best

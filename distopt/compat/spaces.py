@@ -16,4 +16,6 @@ UP_TO_0_5: Ranges = {
     ("adag", "optimizer.gamma", Range(1e-7, 1e-3, log=True)): Range(1e-5, 1e-3, log=True),
     ("fedbuff", "optimizer.learning_rate", Range(0.01, 4.0, log=True)): Range(0.1, 4.0, log=True),
 }
+#: by optimizer, the setting that releases up to 0.9 did not search
+ADDED_IN_0_10 = {"backup": "optimizer.backups", "ringmaster": "optimizer.threshold", "rennala": "optimizer.batch"}
 FORMER_RANGES = (UP_TO_0_8, UP_TO_0_7, UP_TO_0_5)

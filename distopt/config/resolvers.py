@@ -7,6 +7,13 @@ def register() -> None:
     """Register the interpolations with OmegaConf."""
     OmegaConf.register_new_resolver("first_found", first_found, replace=True)
     OmegaConf.register_new_resolver("inverse", inverse, replace=True)
+    OmegaConf.register_new_resolver("workers_times", multiply_workers, replace=True)
+
+
+def multiply_workers(factor: float, least: int = 0, *, _root_: Container) -> int:
+    """Return a multiple of the workers in a round, rounded down, for a search space: `${workers_times:0.5}`."""
+    share = OmegaConf.select(_root_, "clients.share")
+    return max(least, int(factor * max(1, round(share * OmegaConf.select(_root_, "workers")))))
 
 
 def inverse(key: str, *, _root_: Container) -> float:

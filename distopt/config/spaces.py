@@ -13,13 +13,17 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from omegaconf import DictConfig, OmegaConf
+from omegaconf.errors import OmegaConfBaseException
 
 from distopt.config.grammar import swept
 from distopt.config.overrides import base, exists, parse, words
 from distopt.errors import ConfigError
+from distopt.schema import SETTINGS
+from distopt.schema.choices import UNSEARCHED
 from distopt.schema.overrides import NO_OVERRIDES, Overrides
 from distopt.settings import TUNED, WORD, flat, or_null, problem, shown, whole
 from distopt.system.files.encodings import decoded
+from distopt.system.files.untrusted import reason
 
 if TYPE_CHECKING:
     from hydra.core.override_parser.types import Override
@@ -120,6 +124,7 @@ def declared(chosen: Overrides, folder: str | None = None) -> Declared:
     checks = {"local": or_null(WORD._replace(words="the name of an inner optimizer")), "min_rounds": whole(1)}
     if problems := [told for key in checks.keys() & more if (told := problem(f"tune.{key}", more[key], checks[key]))]:
         raise ConfigError(problems)
+    own["optimizer"].pop(UNSEARCHED, None)
     at_server = _take_server_spaces(own["local"])
     if _commented("local", hydra.runtime.choices["local"], folder) is not None:
         at_server = NO_OVERRIDES
@@ -178,13 +183,23 @@ def space(overrides: Overrides, config: DictConfig) -> dict[str, Range | Choices
         ConfigError: one that holds nothing.
     """
     found: dict[str, Range | Choices] = {}
-    for override in parse(overrides.to_args()):
+    for override in parse([_resolve_ends(word, config) for word in overrides.to_args()]):
         key = override.key_or_group
         if not (override.is_sweep_override() and exists(config, key)):
             why = "no such setting" if override.is_sweep_override() else "is no search space"
             raise ConfigError(f"{override.input_line}: {why}; write SETTING: interval(LOW,HIGH) or a list under `tune`")
         found[key] = _range(override, OmegaConf.select(config, key)) or _choices(override)
     return found
+
+
+def _resolve_ends(override: str, config: DictConfig) -> str:
+    """Return an override whose range is given in numbers, also if it is relative to other settings."""
+    if "interval(" not in override or "${" not in override:
+        return override
+    try:
+        return str(OmegaConf.merge(config, {"name": override}).name)
+    except OmegaConfBaseException as error:
+        raise ConfigError(f"{override}: cannot be resolved ({reason(error)}); give numbers") from None
 
 
 def _choices(override: "Override") -> Choices:
@@ -202,7 +217,8 @@ def _range(override: "Override", default: object) -> Range | None:
     if not isinstance(value, IntervalSweep):
         return None
     low, high = float(value.start or 0), float(value.end or 0)
-    whole = type(default) is int or type(value.start) is type(value.end) is int
+    is_count = override.key_or_group in SETTINGS and SETTINGS[override.key_or_group].is_count
+    whole = is_count or type(default) is int or type(value.start) is type(value.end) is int
     log = "log" in value.tags
     if whole:
         low, high = -(-low // 1), high // 1  # the whole numbers inside

@@ -13,6 +13,7 @@ from distopt.analysis.tabulated import rank_tabulated
 from distopt.analysis.tuning.outcome import TIME
 from distopt.report.answer.caveats import list_caveats, list_details
 from distopt.report.answer.statements import describe_standings
+from distopt.report.answer.wording import name_row
 from distopt.report.labels import Names
 from distopt.report.regime import describe_rounds, describe_step_saving
 from distopt.report.table import ENDS, text, with_interval
@@ -70,9 +71,8 @@ def tabulate_times(advice: Advice, names: Names) -> tuple[list[str], pd.DataFram
         "updates": rows["updates"].notna().any(),
         "best_value": np.isinf(advice.rows[TIME]).any(),
     }
-    return lines, use_titles(rows, names).filter(
-        [key + end for key in is_shown if is_shown[key] for end in ("", *ENDS)]
-    )
+    rows = rows.assign(optimizer=[name_row(label, [advice.standings], names) for label in rows["optimizer"]])
+    return lines, rows.filter([key + end for key in is_shown if is_shown[key] for end in ("", *ENDS)])
 
 
 def state_advice(standings: Standings, names: Names) -> tuple[str, Standings]:

@@ -9,6 +9,8 @@ from distopt.analysis.comparison.code_names import remove_code_folders
 from distopt.analysis.comparison.grouping import Group
 from distopt.analysis.comparison.varied import find_setting, name_setting, read_varied_settings
 from distopt.analysis.names import ONE_WORKER_LABEL, resolved
+from distopt.analysis.tuning.record import Record
+from distopt.analysis.tuning.study_files import find_workload_name
 from distopt.errors import ResultsError, listed
 from distopt.runs.results import Run
 from distopt.schema.choices import read_titles
@@ -25,6 +27,7 @@ class Names(NamedTuple):
     only_optimizer: str | None = None  # which a caption or heading names in place of every label
     files: Mapping[str, str] = {}  # settings without their hashes, where the file's name is unique
     aliases: Mapping[str, str] = {}  # the keys of packaged optimizers, by the names that a study gives them
+    special_cases: Mapping[str, Mapping[str, Sequence[str]]] = {}  # that tuned contenders ran as, by label and workload
 
     def name_contender(self, label: str, *, in_sentence: bool = False) -> str:
         """Return `Local SGD window=4` for `averaging window=4`; within a sentence, `local SGD window=4`."""
@@ -36,6 +39,22 @@ class Names(NamedTuple):
         titles = {key: title if in_sentence else title[0].upper() + title[1:]} if title else {}
         omitted = {optimizer: ""} if variant and optimizer == self.only_optimizer else {}
         return self._replace_words(label, {**titles, **self.own_titles, **omitted})
+
+    def name_line(self, label: str) -> str:
+        """Return the name of a figure's line or row, with what really ran: `ADAG (as AGN)`."""
+        return self.name_contender(label) + self.name_special_cases(self.special_cases.get(label, {}))
+
+    def name_special_cases(self, by_workload: Mapping[str, Sequence[str]]) -> str:
+        """Return what follows the title of a contender that ran as a simpler method, such as ` (as AGN on wan)`."""
+        workloads: dict[str, list[str]] = {}
+        for workload, cases in by_workload.items():
+            if cases:
+                titles = " and ".join(self.name_contender(case, in_sentence=True) for case in cases)
+                workloads.setdefault(titles, []).append(self.name_heading(workload))
+        clauses = []
+        for titles, own in workloads.items():
+            clauses.append(f"as {titles}" if len(own) == len(by_workload) else f"as {titles} on {listed(own, 3)}")
+        return f" ({'; '.join(clauses)})" if clauses else ""
 
     def name_heading(self, heading: str) -> str:
         """Return the heading of a column or panel, such as `wan workers=8` for `cluster=wan workers=8`."""
@@ -61,9 +80,22 @@ def choose_names(groups: Sequence[Group], pairs: Sequence[Sequence[str]] = (), h
     counts = Counter(unhashed.values())
     files = {setting: short for setting, short in unhashed.items() if counts[short] == 1}
     aliases = find_aliases(label for group in groups for label in group.optimizers)
-    return Names(
-        own_labels(pairs, groups, headings), read_own_titles(runs), find_only_optimizer(groups), files, aliases
-    )
+    special_cases: dict[str, dict[str, Sequence[str]]] = {}
+    for tuning in filter(None, (group.tuning for group in groups)):
+        special_cases |= index_special_cases(tuning.workloads)
+    labels = own_labels(pairs, groups, headings)
+    return Names(labels, read_own_titles(runs), find_only_optimizer(groups), files, aliases, special_cases)
+
+
+def index_special_cases(workloads: Mapping[str, Record]) -> dict[str, dict[str, Sequence[str]]]:
+    """Return `Names.special_cases`, also for the labels of a contender on one workload."""
+    indexed: dict[str, dict[str, Sequence[str]]] = {}
+    for name, record in workloads.items():
+        for place in record.standings.places:
+            for label in (place.name, f"{place.name} {name}"):
+                title = find_workload_name(record.folder) or name
+                indexed.setdefault(label, {})[title] = place.entry.selection.special_cases
+    return indexed
 
 
 def find_aliases(labels: Iterable[str]) -> dict[str, str]:

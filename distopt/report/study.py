@@ -29,7 +29,7 @@ from distopt.report.figures.plots import save
 from distopt.report.figures.profile import profile_figure
 from distopt.report.figures.style import styled
 from distopt.report.figures.tuned import scaling_of, scalings
-from distopt.report.labels import Names, find_aliases
+from distopt.report.labels import Names, find_aliases, index_special_cases
 from distopt.report.markdown import code, escaped
 from distopt.report.table import ENDS, render
 from distopt.system.files import formats
@@ -85,7 +85,8 @@ def write_study(folder: Path, question: str, workloads: Workloads, planned: int)
     for name, file in study_files.TABLES.items():
         file.write(folder, to_csv(getattr(outcome, name), "%.6g").encode())
 
-    names = Names(aliases=find_aliases(outcome.workloads["optimizer"]))
+    special_cases = index_special_cases({workload.name: workload.record for workload in workloads})
+    names = Names(aliases=find_aliases(outcome.workloads["optimizer"]), special_cases=special_cases)
     with styled(), using(Options(names=names)):
         figures = _draw_figures(folder, workloads, outcome)
     paragraphs = [f"# {escaped(question[:1].upper() + question[1:])}"]

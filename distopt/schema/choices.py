@@ -9,6 +9,7 @@ from typing import Any
 
 DEEPEST = 5  # folders within a group
 SUFFIXES = (".yaml", ".yml")
+UNSEARCHED = "unsearched"  # under `tune`: why a hyperparameter has no search space
 
 
 @cache
@@ -36,6 +37,15 @@ def packaged(name: str) -> Mapping[str, Any]:
 
     loaded = yaml.safe_load(resources.files("distopt.conf").joinpath(f"{name}.yaml").read_text(encoding="utf-8"))
     return {key: value for key, value in loaded.items() if key not in ("defaults", "hydra", "tune")}
+
+
+@cache
+def read_unsearched(optimizer: str) -> Mapping[str, str]:
+    """Return why hyperparameters of a packaged optimizer have no search space, by their keys within its group."""
+    import yaml
+
+    file = resources.files("distopt.conf").joinpath(f"optimizer/{optimizer}.yaml")
+    return dict(yaml.safe_load(file.read_text(encoding="utf-8"))["tune"].get(UNSEARCHED, {}))
 
 
 @cache

@@ -22,6 +22,7 @@ from distopt.search.study.carry_out import (
     carry_out,
     plan_agenda,
 )
+from distopt.search.study.one_worker import share_one_worker
 from distopt.search.study.plan import Study, plan
 from distopt.search.tuning import settings
 from distopt.search.tuning.contenders import build_contenders
@@ -122,7 +123,8 @@ def build_workloads(overrides: Overrides, config_dir: str | None = None) -> list
         if "cluster" in place:  # a file that inherits from a preset has that one's name
             workload = workload._replace(shared={**workload.shared, "cluster.name": place["cluster"]})
         workloads[workload.shared.get("cluster.name", ""), int(workload.shared["workers"])] = workload
-    return [workloads[key] for key in sorted(workloads)]
+    ordered = [workloads[key] for key in sorted(workloads)]
+    return share_one_worker(ordered) if len(ordered) > 1 else ordered
 
 
 def _read_lists(overrides: Overrides) -> dict[str, list[str]]:

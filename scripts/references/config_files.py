@@ -8,6 +8,7 @@ from typing import Any, NamedTuple
 import yaml
 
 from distopt.config.spaces import Declared
+from distopt.schema.choices import UNSEARCHED
 from distopt.settings import flat
 from scripts.references.markdown import escape, join_code
 from scripts.references.source import ROOT
@@ -49,7 +50,7 @@ def read_config_file(name: str) -> ConfigFile:
 
 def render_search_space(file: ConfigFile, prefix: str = "") -> Iterator[str]:
     """Yield what `distopt tune` searches, and the special cases that it tries."""
-    spaces = {key: space for key, space in file.tune.items() if key not in Declared._fields}
+    spaces = {key: space for key, space in file.tune.items() if key not in (*Declared._fields, UNSEARCHED)}
     if ranges := join_code(f"{prefix}{key}={space}" for key, space in flat(spaces).items()):
         inner = f"; also with `local={file.tune['local']}`" if file.tune.get("local") else ""
         if at_server := join_code(f"{prefix}{key}={space}" for key, space in file.tune.get("at_server", {}).items()):

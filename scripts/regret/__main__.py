@@ -1,4 +1,4 @@
-"""How close `distopt tune` gets to the best setting: `python -m scripts.regret mnist`.
+"""How close `distopt tune` gets to the best setting, and how often it errs: `python -m scripts.regret mnist`.
 
 Regret is the time of a search's setting over that of a dense search's, both on seeds that chose neither. Curves are
 cached, so the command resumes, and repeats quickly after a change of the search. Delete them if a problem changes.
@@ -16,31 +16,51 @@ import jax
 import pandas as pd
 
 from distopt.system import process
-from scripts.regret.curves import CLUSTERS, PROBLEMS, Curves
-from scripts.regret.reference import find_best, measure_time
-from scripts.regret.searches import choose_settings
+from scripts.regret.curves import CLUSTERS, PROBLEMS, Curves, snap_to_grid
+from scripts.regret.errors import GAPS, MeasuredSearches, measure_claims
+from scripts.regret.reference import MEASURING, find_best, measure_time
+from scripts.regret.searches import make_searches
 
 METHODS = ("diloco", "averaging")
 TRIALS = (20, 30)
+DRAWS = 100  # of final runs, for each order of the methods
 
 
-def measure_regret(curves: Curves, searches: int) -> Iterator[dict[str, Any]]:
-    """Yield a row for each search."""
-    for method, network in product(METHODS, CLUSTERS):
-        best = find_best(curves, network, method)
-        best_s = measure_time(curves, network, best)
-        print(f"{method} on {network}: {best_s:.3g} s with {best}", flush=True)
-        for trials in TRIALS:
-            choices = list(choose_settings(curves, network, method, trials, searches))
-            regrets = [measure_time(curves, network, chosen) / best_s for chosen in choices]
-            print(f"  {trials} trials: regret {geometric_mean(regrets):.2f}", flush=True)
-            for chosen, regret in zip(choices, regrets, strict=True):
-                yield {"method": method, "cluster": network, "trials": trials, **chosen._asdict(), "regret": regret}
-            curves.save()
+def measure_searches(curves: Curves, network: str, method: str, trials: int, count: int) -> MeasuredSearches:
+    """Make some searches, and run their settings and the dense search's best on new seeds."""
+    best_s = measure_time(curves, network, find_best(curves, network, method))
+    searches = list(make_searches(curves, network, method, trials, count))
+    runs = []
+    for search in searches:
+        runs.append([curves.score(snap_to_grid(search.chosen or {}), seed, network) for seed in MEASURING])
+    curves.save()
+    return MeasuredSearches(searches, runs, best_s, curves.problem.seconds)
+
+
+def tabulate_regret(curves: Curves, network: str, measured: MeasuredSearches) -> Iterator[dict[str, Any]]:
+    """Yield the setting and the regret of each search."""
+    for search in measured.searches:
+        chosen = snap_to_grid(search.chosen or {})
+        yield {**chosen._asdict(), "regret": measure_time(curves, network, chosen) / measured.best_s}
+
+
+def measure_problem(curves: Curves, count: int) -> tuple[pd.DataFrame, pd.DataFrame]:
+    """Return a row for each search, and one for each true gap and number of searches."""
+    regrets, claims = [], []
+    for network, trials in product(CLUSTERS, TRIALS):
+        methods = {method: measure_searches(curves, network, method, trials, count) for method in METHODS}
+        condition = {"cluster": network, "trials": trials}
+        for method, measured in methods.items():
+            regrets += [{"method": method, **condition, **row} for row in tabulate_regret(curves, network, measured)]
+        for searches, gap in product(dict.fromkeys((1, min(3, count))), GAPS):
+            share = measure_claims(methods, gap, searches, DRAWS)
+            claims.append({**condition, "searches": searches, "gap": gap, "called_behind": share})
+        print(f"{network}, {trials} trials: done", flush=True)
+    return pd.DataFrame(regrets).drop(columns="b1"), pd.DataFrame(claims)
 
 
 def main() -> None:
-    """Search on a problem; keep each search's regret, and print a summary."""
+    """Search on a problem; keep each search's regret and the shares of claims, and print a summary."""
     parser = argparse.ArgumentParser(prog="python -m scripts.regret", description=__doc__)
     parser.add_argument("problem", choices=PROBLEMS)
     parser.add_argument("--searches", type=int, default=16, help="of each method, network and number of trials")
@@ -52,11 +72,13 @@ def main() -> None:
     jax.config.update("jax_cpu_enable_async_dispatch", False)  # every round is read at once
     curves = Curves(PROBLEMS[args.problem], args.results / "curves" / f"{args.problem}.json")
     try:
-        rows = pd.DataFrame(measure_regret(curves, args.searches)).drop(columns="b1")
+        rows, claims = measure_problem(curves, args.searches)
     finally:
         curves.save()
     rows.to_csv(args.results / f"{args.problem}.csv", index=False, float_format="%.4g")
     print(rows.groupby(["method", "trials"])["regret"].agg([geometric_mean, "mean", "max"]).round(2).to_string())
+    claims.to_csv(args.results / f"{args.problem}-claims.csv", index=False, float_format="%.3f")
+    print(claims.pivot_table("called_behind", ["searches", "trials"], "gap").round(2).to_string())
 
 
 if __name__ == "__main__":

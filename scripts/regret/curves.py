@@ -109,7 +109,9 @@ class Curves:
         due_s = first_s or budget_s / SPAN
         since = math.inf
         times = copy(self._clock(network, setting.window, seed))
+        steps = 0  # of each worker; they stand for the samples
         for time_s, accuracy in zip(times, self._read_curve(setting, seed), strict=False):
+            steps += setting.window
             if time_s < min(due_s, budget_s):
                 continue
             while due_s <= time_s:
@@ -118,8 +120,8 @@ class Curves:
             if time_s >= min(budget_s, HOLD * since if since < math.inf else deadline):
                 break
         if since <= budget_s:
-            return Score(since, "scored", accuracy)
-        return Score(math.inf, "pruned" if time_s < budget_s else "missed", accuracy)
+            return Score(since, "scored", accuracy, samples=steps, time_s=time_s)
+        return Score(math.inf, "pruned" if time_s < budget_s else "missed", accuracy, samples=steps, time_s=time_s)
 
     def _read_curve(self, setting: Hyperparameters, seed: int) -> Iterator[float]:
         curve = self._curves.setdefault(str([*setting, seed]), [])

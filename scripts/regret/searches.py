@@ -8,7 +8,7 @@ import numpy as np
 from rich.console import Console
 
 from distopt.analysis.goal import DEADLINE, Goal, Score
-from distopt.analysis.tuning.tuned import ranked
+from distopt.analysis.tuning.tuned import Tuned, ranked
 from distopt.records import ACCURACY
 from distopt.schema.overrides import Overrides
 from distopt.search.tuning.contenders import build_contenders
@@ -18,7 +18,6 @@ from distopt.search.tuning.search import Search
 from distopt.search.tuning.settings import COORDINATE, Settings
 from distopt.search.tuning.starts import build_domain
 from scripts.regret.curves import Curves, snap_to_grid
-from scripts.tools.plain_training import Hyperparameters
 
 SEEDS = 24  # from which each search draws its own, so that searches share curves
 QUIET = Console(quiet=True)
@@ -43,8 +42,8 @@ class CachedScorer(Scorer):
         return self._curves.score(snap_to_grid(setting), self._replace_seed(seed), self._network, *limits)
 
 
-def choose_settings(curves: Curves, network: str, method: str, trials: int, searches: int) -> Iterator[Hyperparameters]:
-    """Yield the choice of each search. It tries no special case, like that of a method which declares none."""
+def make_searches(curves: Curves, network: str, method: str, trials: int, searches: int) -> Iterator[Tuned]:
+    """Yield each search with its choice. It tries no special case, like that of a method which declares none."""
     problem = curves.problem
     (contender,) = build_contenders(Overrides.parse(f"optimizer={method} {problem.overrides} {problem.spaces}"))
     is_valid = cache(lambda pair: contender.accepts(dict([pair])))  # these methods check each value by itself
@@ -55,4 +54,5 @@ def choose_settings(curves: Curves, network: str, method: str, trials: int, sear
         task = Task(contender, settings, goal, number)
         search = Search(task, QUIET, scorer=CachedScorer(task, curves, network))
         search.follow(Proposer(domain, goal, search.trials).propose(settings.restarts, number), skips_journal=True)
-        yield snap_to_grid(search.select() or ranked(search.trials.values(), goal)[0].setting)
+        chosen = search.select() or ranked(search.trials.values(), goal)[0].setting
+        yield search.tuned._replace(chosen=chosen)

@@ -1,9 +1,10 @@
-"""A coordinate search of 0.8 keeps its trials, although today's stages would propose others."""
+"""A coordinate search of an earlier release keeps its trials, although today's stages would propose others."""
 
 import json
 import shutil
 from pathlib import Path
 
+import pytest
 from rich.console import Console
 
 from distopt.analysis.goal import Score
@@ -11,24 +12,28 @@ from distopt.search.tune import tune
 from distopt.search.tuning.scoring import Scorer
 
 RECORDED = Path(__file__).with_name("recorded")
-#: with which 0.8 made 20 trials
-COMMAND = "launcher=sim model=booth dataset=none workers=12 steps=8 optimizer=synchronous,averaging seeds=1"
+#: with which each release made 20 trials
+COMMAND = "launcher=sim model=booth dataset=none workers=12 steps=8 seeds=1"
 
 
-def test_it_resumes_with_its_trials_and_goes_on(tmp_path, monkeypatch, capsys):
+@pytest.mark.parametrize(
+    ("release", "rival", "lacking"), [("0.8", "averaging", "local.b1"), ("0.9", "backup", "optimizer.backups")]
+)
+def test_it_resumes_with_its_trials_and_goes_on(tmp_path, monkeypatch, capsys, release, rival, lacking):
     def score_alike(self, asked, seeds, goal, part):
         return [(Score(1.0, "scored", 1.0, 1.0, 2.0),) * len(seeds) for _ in asked]
 
     def list_trials(trials):
-        arguments = [*COMMAND.split(), "sampler_seed=3", f"trials={trials}", f"output={tmp_path}"]
+        arguments = [*COMMAND.split(), f"optimizer=synchronous,{rival}", "sampler_seed=3"]
+        arguments += [f"trials={trials}", f"output={tmp_path}"]
         (record,) = tune(arguments, console=Console(width=200)).records
         return {search.label: [str(trial.setting) for trial in search.trials[:trials]] for search in record.searches}
 
     monkeypatch.setattr(Scorer, "scores", score_alike)
-    shutil.copy(RECORDED / "tuning-0.8.journal", tmp_path / "tuning.journal")
+    shutil.copy(RECORDED / f"tuning-{release}.journal", tmp_path / "tuning.journal")
     longer = list_trials(24)
-    assert "synchronous continues an earlier release's search, without local.b1" in capsys.readouterr().out
-    recorded = json.loads((RECORDED / "trials-0.8.json").read_text())
+    assert f"continues an earlier release's search, without {lacking}" in capsys.readouterr().out
+    recorded = json.loads((RECORDED / f"trials-{release}.json").read_text())
     assert {label: settings[:20] for label, settings in longer.items()} == recorded
     assert set(map(len, longer.values())) == {24}
     assert list_trials(24) == longer

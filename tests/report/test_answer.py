@@ -56,10 +56,10 @@ def test_caveats_are_merged_ordered_and_counted(tmp_path):
     records.append(make_record(tmp_path, "wan", times, findings=of_both + of_wan))
     result = TuningResult(tmp_path, records)
     assert show(result).split("\n\n")[-2].splitlines() == [
-        "Caveats (2 more in the report)",
+        "Caveats (1 more in the report)",
         "  AGN on wan: it diverged.",
-        "  Each method was searched once; add searches=3 to test the ranking.",
         "  ADAG, and AGN on wan: the best setting lies on an edge of what was tried.",
+        "  DiLoCo: the budget of 100 s ends soon after the target, so the time may be too low.",
     ]
     notes = json.loads(render_best(compare_runs(gather([result])), "json", is_timed=True))["notes"]
     assert notes[-3:-1] == [
@@ -73,8 +73,10 @@ def test_a_method_is_not_tied_with_itself(tmp_path):
         tmp_path, "wan", {"diloco": 10, "averaging": 10}, findings=[Finding("rounds", "diloco", "few")]
     )
     assert "DiLoCo and local SGD are tied." in show(TuningResult(tmp_path, [record]))
-    screen = show(TuningResult(tmp_path, [replace(record, special={"diloco": {"averaging": 1}})]))
-    assert "Local SGD leads. DiLoCo's best setting is local SGD." in screen
+    diloco, averaging = record.searches
+    searches = [diloco._replace(included={"averaging": averaging.chosen}), averaging]
+    screen = show(TuningResult(tmp_path, [replace(record, searches=searches, special={"diloco": {"averaging": 1}})]))
+    assert "Local SGD leads. DiLoCo adds nothing to local SGD." in screen
     assert "removed. Local SGD had " in screen
     assert "few" not in screen
 
@@ -88,7 +90,7 @@ def test_a_method_is_not_tied_with_itself(tmp_path):
 )
 def test_a_tuned_rival_may_be_level(tmp_path, tuned):
     result = TuningResult(tmp_path, [replace(make_record(tmp_path, "wan", {}), searches=tuned)])
-    assert "ADAG leads, but AGN may be as fast." in show(result)
+    assert "ADAG leads. Open: AGN may be as fast." in show(result)
     assert result.winner is None
 
 
@@ -174,7 +176,7 @@ def test_a_lead_within_one_evaluation_may_be_none(tmp_path):
     for name, step_s in (("adag", 0.1), ("agn", 0.102)):
         rows = folders.evals(points=11, step_s=step_s)
         folders.write(tmp_path / name, settings=folders.config(name), eval_rows=rows)
-    assert read_statements(tmp_path) == ["ADAG leads, but AGN may be as fast."]
+    assert read_statements(tmp_path) == ["ADAG leads. Open: AGN may be as fast."]
 
 
 def test_runs_with_different_budgets_get_no_common_longer_one(tmp_path):

@@ -68,7 +68,7 @@ def test_an_attack_is_a_workload(tmp_path):
 
 def test_all_variants_of_one_optimizer_race(ablation):
     (statement,) = read_statements(ablation)
-    assert statement.startswith("compression=topk share=0.01 leads. compression=none takes 2.0 times as long,")
+    assert statement.startswith("compression=topk share=0.01 leads. Behind: compression=none takes 2.0 times as long,")
 
 
 def test_variants_have_hues_and_labels_without_their_optimizer(ablation):
@@ -147,14 +147,14 @@ def test_a_run_that_explodes_after_the_target_is_neither_winner_nor_reference(tm
     assert table["time_to_hold_s"].tolist() == [9.5, np.inf, 5]
     assert set(table["reference"]) == {"adag learning_rate=0.01"}
     assert table[["te_target", "lost_target"]].iloc[1].tolist() == [0, True]
-    assert read_statements(tmp_path, **goal) == ["AGN leads. ADAG takes 1.9 times as long."]
+    assert read_statements(tmp_path, **goal) == ["AGN leads. Behind: ADAG takes 1.9 times as long."]
     assert "unhealthy" not in read_caveats(tmp_path, **goal), "nothing is said of a setting that lost"
 
 
 def test_a_tie_names_who_is_behind(tmp_path):
     for name, arrival_s in {"adag": 4, "agn": 4, "downpour": 12}.items():
         write_run(tmp_path, name, arrival_s=arrival_s)
-    assert read_statements(tmp_path) == ["ADAG and AGN are tied. Downpour SGD takes 3.0 times as long."]
+    assert read_statements(tmp_path) == ["ADAG and AGN are tied. Behind: Downpour SGD takes 3.0 times as long."]
 
 
 def test_final_values_are_compared_on_each_workload(tmp_path):

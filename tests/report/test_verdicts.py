@@ -100,10 +100,10 @@ def test_the_winner_is_named_with_its_setting(race):
     ("arrivals", "statement"),
     [
         ([9.8], "ADAG and AGN are tied."),
-        ([5, 5, 12], "AGN leads, but ADAG may be as fast."),
-        ([5] * 5 + [12], "AGN leads, but ADAG may be as fast."),
-        ([5] * 9 + [12], "AGN wins. ADAG takes 2.0 times as long."),
-        ([5, 5, 5], "AGN leads. ADAG takes 2.0 times as long."),
+        ([5, 5, 12], "AGN leads. Open: ADAG may be as fast."),
+        ([5] * 5 + [12], "AGN leads. Open: ADAG may be as fast."),
+        ([5] * 9 + [12], "AGN wins. Behind: ADAG takes 2.0 times as long."),
+        ([5, 5, 5], "AGN leads. Behind: ADAG takes 2.0 times as long."),
     ],
     ids=range(5),
 )

@@ -6,6 +6,7 @@ from typing import NamedTuple
 import numpy as np
 
 from distopt.analysis.comparison.contenders import CODE, is_method_setting, name_rivals
+from distopt.analysis.comparison.edges import find_edges
 from distopt.analysis.comparison.grid import Key, identify_workload
 from distopt.analysis.comparison.grouping import (
     Configuration,
@@ -19,10 +20,13 @@ from distopt.analysis.comparison.grouping import (
     words,
 )
 from distopt.analysis.comparison.rows import measure
+from distopt.analysis.comparison.target import choose_harder_target
 from distopt.analysis.comparison.varied import list_row_settings, name_setting
 from distopt.analysis.contest import Contest, Entry, Measure, Selection
 from distopt.analysis.evidence import PairedFinals, PairedTimes, Seeds
+from distopt.analysis.findings import Finding
 from distopt.analysis.goal import Goal
+from distopt.analysis.referee import choose_easier_target, question_target
 from distopt.analysis.standings import Standings, rank
 from distopt.runs.health import has_failed
 from distopt.runs.results import Run
@@ -41,13 +45,37 @@ Methods = Mapping[tuple[Run, ...], Method]  # by the runs of each configuration,
 def rank_sweep(group: Group, goal: Goal, methods: Methods) -> Iterator[Standings]:
     """Yield the standings on each workload of a group."""
     for title, configurations in _split_workloads(group).items():
-        entered = [methods[configuration.runs] for configuration in configurations]
-        entries = [
-            enter_configuration(configuration, goal, method.rival, _describe_selection(method, entered))
-            for configuration, method in zip(configurations, entered, strict=True)
-        ]
+        standings = _rank_workload(configurations, goal, methods)
+        findings = list(_question_targets(standings, configurations, goal, methods))
+        findings += find_edges(standings, configurations)
         conditions = dict(identify_workload(configurations[0]))
-        yield rank_entries(entries, goal)._replace(workload=f"{group.name} {title}".strip(), conditions=conditions)
+        yield standings._replace(workload=f"{group.name} {title}".strip(), conditions=conditions, findings=findings)
+
+
+def _rank_workload(configurations: Sequence[Configuration], goal: Goal, methods: Methods) -> Standings:
+    entered = [methods[configuration.runs] for configuration in configurations]
+    entries = [
+        enter_configuration(configuration, goal, method.rival, _describe_selection(method, entered))
+        for configuration, method in zip(configurations, entered, strict=True)
+    ]
+    return rank_entries(entries, goal)
+
+
+def _question_targets(
+    standings: Standings, configurations: Sequence[Configuration], goal: Goal, methods: Methods
+) -> Iterator[Finding]:
+    """Yield who leads at an easier target, and at the harder one that the two strongest rivals alone would set."""
+    median_run = standings.places[0].entry.selection.run
+    if goal.target is None or median_run is None or not (standings.is_contested and standings.leaders):
+        return
+
+    def rank_at(target: float) -> Standings:
+        return _rank_workload(configurations, goal._replace(target=target), methods)
+
+    rivals = [(methods[each.runs].rival, measure(each, goal.metric, goal.split)) for each in configurations]
+    for target in (choose_easier_target(median_run, goal), choose_harder_target(rivals, goal.target)):
+        if target is not None:
+            yield from question_target(standings, target, rank_at, "rank by it with distopt compare --target={}")
 
 
 def select_best(

@@ -1,12 +1,14 @@
 """The target of a comparison for which the user has named none."""
 
 from collections.abc import Sequence
+from decimal import ROUND_CEILING, Context
 from typing import NamedTuple
 
 import numpy as np
 
 from distopt.analysis.comparison.grid import Key, identify_workload
 from distopt.analysis.comparison.rows import Measured
+from distopt.analysis.easier import NEAR
 from distopt.analysis.goal import HOLD
 from distopt.metrics.convergence import find_best_held
 from distopt.runs.health import has_failed, has_lost_target
@@ -52,6 +54,19 @@ def default_target(measured: Sequence[Measured]) -> float:
             else:
                 healthy_costs += costs + _list_leading_costs(attainments)
     return measured[0].metric.sign * max(healthy_costs or failed_costs)
+
+
+def choose_harder_target(rivals: Sequence[tuple[str, Measured]], target: float) -> float | None:
+    """Return the best value that two rivals hold, with four digits; None unless it is clearly beyond a target."""
+    costs: dict[str, float] = {}
+    for rival, measured in rivals:
+        if (attainment := _measure_attainment(measured)) and not attainment.has_failed:
+            costs[rival] = min(attainment.cost, costs.get(rival, np.inf))
+    if len(costs) < 2:
+        return None
+    sign = rivals[0][1].metric.sign
+    cost = float(Context(prec=4, rounding=ROUND_CEILING).create_decimal(f"{sorted(costs.values())[1]:.7g}"))
+    return sign * cost if cost < sign * target - NEAR * abs(target) else None
 
 
 def _collect_attainments(measured: Sequence[Measured]) -> list[dict[str, list[Attainment]]]:

@@ -117,9 +117,9 @@ def tabulate_tuning(group: Group, of_runs: Mapping[str, Mapping[str, Any]], targ
             status = NO_SETTING if place.entry.selection.setting == NO_SETTING else "runs removed"
             without_runs = {**shared, "configuration": label, "seeds": 0, "runs": 0, "status": status}
             row = dict(of_runs.get(label) or without_runs | dict.fromkeys(ORDERS, (math.inf,)))
-            row |= _tabulate_place(place, record)
+            row |= _tabulate_place(place, record) | ({"seeds": place.entry.seeds} if label in of_runs else {})
             if reference := places.get(row.get("reference", "")):
-                row |= _compare_places(place, reference, goal)
+                row |= _compare_places(place, reference, record)
             yield row
 
 
@@ -141,10 +141,10 @@ def _tabulate_place(place: Place, record: Record) -> dict[str, Any]:
     }
 
 
-def _compare_places(place: Place, reference: Place, goal: Goal) -> dict[str, float]:
+def _compare_places(place: Place, reference: Place, record: Record) -> dict[str, float]:
     """Return the paired columns whose unit in a tuning is the search."""
-    evidence = choose_evidence(goal)
-    if goal.target is None:
+    evidence = choose_evidence(record.goal, record.searches)
+    if record.goal.target is None:
         gap = evidence.compare(place.entry.scores, reference.entry.scores)
         return gap.interval.columns("difference") | {"p_value": gap.p_value}
     if reference.estimate.setback:

@@ -5,12 +5,11 @@ from pathlib import PurePath
 
 import numpy as np
 
-from distopt.analysis.findings import Finding
+from distopt.analysis.findings import EDGE, Finding
 from distopt.analysis.goal import GROWTH, HOLD, SPAN, Goal, Score
 from distopt.analysis.tuning.tuned import Tuned, by_label
 from distopt.errors import listed
-from distopt.metrics.statistics import paired_difference
-from distopt.metrics.tiers import FEWEST_UNITS
+from distopt.metrics.statistics import FEWEST, paired_difference
 
 CLEAR = 1.25  # ratio of times from which a method has lost to its special case
 GROSS = 2.0  # the same for a loss in a single search
@@ -53,12 +52,11 @@ def compare_trials(tunings: Sequence[tuple[Sequence[Tuned], Mapping[str, int]]])
 def audit_evidence(searches: Sequence[Tuned], goal: Goal) -> Iterator[Finding]:
     """Yield the findings that follow from the final runs alone, and so are not stored."""
     contenders = by_label(searches)
-    repetitions = len(searches) // len(contenders)
-    if len(contenders) > 1 and repetitions < FEWEST_UNITS and any(search.final for search in searches):
-        fact = f"each method was searched {'once' if repetitions == 1 else 'twice'}"
-        yield Finding("screening", None, f"{fact}; add searches={FEWEST_UNITS} to test the ranking")
+    most = max(sum(len(search.reported) for search in own) for own in contenders.values())
+    if len(contenders) > 1 and 0 < most < FEWEST:
+        yield Finding("seeds", None, f"a test of the order needs {FEWEST} final runs; leave out final_seeds")
     for label, own in contenders.items():
-        finals = [score for search in own for score in search.final]
+        finals = [score for search in own for score in search.reported]
         if unfinished := sum(score.ending == "failed" and not score.unstable for score in finals):
             yield Finding("unfinished", label, f"{unfinished} of {len(finals)} final runs did not finish")
         if goal.target is not None and goal.within and goal.within < HOLD * goal.value(finals) < np.inf:
@@ -68,7 +66,7 @@ def audit_evidence(searches: Sequence[Tuned], goal: Goal) -> Iterator[Finding]:
 
 def list_instabilities(own: Sequence[Tuned], goal: Goal) -> Iterator[tuple[str, str]]:
     """Yield the kind and words of the findings on a contender's unstable runs."""
-    finals = [score for search in own for score in search.final]
+    finals = [score for search in own for score in search.reported]
     if exploded := [score for score in finals if score.has_exploded]:
         outcome = "diverged" if goal.target is None else "are unstable and miss the target"
         yield "unstable", f"{len(exploded)} of {len(finals)} final runs {outcome}{_name_runs(exploded)}"
@@ -148,7 +146,7 @@ def _edges(own: Sequence[Tuned]) -> str:
 
 def _of_search(own: Sequence[Tuned], goal: Goal, min_rounds: int) -> Iterator[tuple[str, str]]:
     if 2 * sum(bool(each.edges) for each in own) > len(own):
-        yield "edge", f"the best setting lies on an edge of what was tried ({_edges(own)})"
+        yield "edge", EDGE.format(_edges(own))
     trials = [trial for each in own for trial in each.trials]
     if 2 * (failed := sum(trial.failed for trial in trials)) > len(trials):
         how = "failed" if goal.target is None else "failed or missed the target"

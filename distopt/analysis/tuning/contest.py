@@ -8,7 +8,7 @@ from distopt.analysis.contest import Contest, Entry, Measure, Selection
 from distopt.analysis.evidence import SearchedFinals, SearchedTimes, Searches
 from distopt.analysis.findings import Finding
 from distopt.analysis.goal import Goal
-from distopt.analysis.standings import Evidence, Standings, rank
+from distopt.analysis.standings import Doubt, Evidence, Standings, rank
 from distopt.analysis.tuning.audit import audit_evidence
 from distopt.analysis.tuning.tuned import Tuned, by_label
 
@@ -27,39 +27,49 @@ def rank_searches(
     entries = [_enter_contender(contenders[label], goal, (special or {}).get(label, {})) for label in contenders]
     measure = Measure(goal.measure, goal.metric.better, goal.target)
     contest = Contest(measure, entries, findings=[*findings, *audit_evidence(searches, goal)])
-    return rank(contest, choose_evidence(goal))
+    standings = rank(contest, choose_evidence(goal, searches))
+    leader, *rivals = standings.places
+    for i, rival in enumerate(rivals):
+        is_decided = rival.gap.doubt is not Doubt.VARIANCE
+        if leader.reduces_to(rival) or rival.reduces_to(leader) or (is_decided and rival.contains(leader)):
+            rivals[i] = rival._replace(gap=rival.gap._replace(doubt=Doubt.SPECIAL_CASE))
+    return standings._replace(places=[leader, *rivals])
 
 
-def choose_evidence(goal: Goal) -> Evidence[Searches]:
+def choose_evidence(goal: Goal, searches: Sequence[Tuned]) -> Evidence[Searches]:
     """Return the statistics for a goal."""
-    return SearchedFinals(goal) if goal.target is None else SearchedTimes(goal)
+    if goal.target is not None:
+        return SearchedTimes(goal)
+    return SearchedFinals(goal, max(1, *(len(search.scores) for search in searches)))
 
 
 def list_scores(searches: Sequence[Tuned], goal: Goal) -> Searches:
     """Return the scores of each search's final runs."""
-    return [[score.value for score in search.final] or [goal.worst] for search in searches]
+    return [[score.value for score in search.reported] or [goal.worst] for search in searches]
 
 
 def find_median_search(searches: Sequence[Tuned], goal: Goal) -> Tuned:
     """Return the search whose setting stands for a contender."""
-    ordered = sorted(searches, key=lambda search: goal.worse(goal.value(search.final), 0.0))
+    ordered = sorted(searches, key=lambda search: goal.worse(goal.value(search.reported), 0.0))
     return ordered[(len(ordered) - 1) // 2]
 
 
 def _enter_contender(searches: Sequence[Tuned], goal: Goal, special: SpecialCases) -> Entry[Searches]:
     median = find_median_search(searches, goal)
     finals = [score for search in searches for score in search.final]
+    reported = [score for search in searches for score in search.reported]
     selection = Selection(
         setting=NO_SETTING if median.chosen is None else str(median.chosen),
         tried=len(median.trials),
         searches=len(searches),
         special_cases=tuple(name for name, count in special.items() if 2 * count > len(searches)),
+        included=tuple(median.included),
     )
     return Entry(
         median.label,
         list_scores(searches, goal),
         selection,
-        seeds=len(finals),
+        seeds=len(reported),
         final=float(np.mean([score.last for score in finals])) if finals else np.nan,
-        has_failed=any(score.unstable or score.ending == "failed" for score in finals),
+        has_failed=any(score.unstable or score.ending == "failed" for score in reported),
     )

@@ -10,11 +10,10 @@ import numpy as np
 import pandas as pd
 
 from distopt.analysis.goal import Goal
-from distopt.analysis.standings import Place, Standings
+from distopt.analysis.standings import Doubt, Place, Standings
 from distopt.analysis.tuning.contest import find_median_search
 from distopt.analysis.tuning.tuned import Tuned, by_label
 from distopt.errors import listed
-from distopt.metrics.tiers import FEWEST_UNITS
 
 TIME = "time_to_target_s"
 
@@ -85,12 +84,18 @@ def give_verdict(standings: Standings) -> tuple[str | None, str]:
         return None, f"no winner: no optimizer {reaches if standings.measure.is_timed else 'has a result'}"
     if len(leaders) > 1:
         return None, f"no winner: {listed(leaders)} are tied"
-    leads = f"no winner: {leaders[0]} leads" + (" in a screening with one search" if searches == 1 else "")
-    if objections := [finding for finding in standings.objections if finding.kind != "screening"]:
+    leads = f"no winner: {leaders[0]} leads"
+    if objections := standings.objections:
         subjects = dict.fromkeys(finding.optimizer or "the target or budget" for finding in objections)
         return None, f"{leads}, but that is in doubt: see the warnings about {listed(subjects)}"
-    if searches < FEWEST_UNITS:
-        return None, f"{leads}; tune with searches={FEWEST_UNITS} to test that"
     if not standings.winner:
-        return None, f"{leads}, but is not clearly ahead of {listed(place.name for place in standings.undecided)}"
+        return None, f"{leads}; {_classify_undecided(standings)}"
     return standings.winner.name, f"winner: {standings.winner.name}"
+
+
+def _classify_undecided(standings: Standings) -> str:
+    words = {Doubt.LEVEL: "level", Doubt.SPECIAL_CASE: "related as a special case", None: "behind, but untested"}
+    by_word: dict[str, list[str]] = {}
+    for place in standings.undecided:
+        by_word.setdefault(words.get(place.gap.doubt, "open"), []).append(place.name)
+    return "; ".join(f"{word}: {listed(labels)}" for word, labels in by_word.items())

@@ -10,8 +10,8 @@ from typing import Any
 
 import pandas as pd
 
-from distopt.analysis.findings import Finding
-from distopt.analysis.goal import Goal
+from distopt.analysis.findings import OF_REFEREE, Finding
+from distopt.analysis.goal import Goal, Score
 from distopt.analysis.standings import Standings
 from distopt.analysis.tuning import outcome
 from distopt.analysis.tuning.contest import find_median_search, rank_searches
@@ -71,7 +71,7 @@ class Record:
 
     @property
     def seeds(self) -> int:
-        """The number of final runs of each search that chose a setting."""
+        """The number of whole final runs of each search that chose a setting."""
         return max(len(each.final) for each in self.searches)
 
     @property
@@ -120,19 +120,24 @@ class Record:
         return Finding("goal", None, f"the settings were chosen for the {self.goal.words}; tune again for this goal")
 
     def rescored(self, goal: Goal, runs: Mapping[Path, Run]) -> "Record | None":
-        """Return what the final runs give for another goal; None if no contender has all of them."""
+        """Return what the whole final runs give for another goal; None if no contender has all of them."""
+
+        def score_again(old: Score) -> Score:
+            return goal.score(runs.get(self.folder / str(old.folder)))
+
         whole = [
             label
             for label, own in self.contenders.items()
             if all(each.final for each in own) and all(folder in runs for folder in self.finals(label))
         ]
         searches = [
-            each._replace(final=tuple(goal.score(runs.get(self.folder / str(old.folder))) for old in each.final)).stored
+            each._replace(final=tuple(map(score_again, each.final)), added=()).stored
             for each in self.searches
             if each.label in whole
         ]
         notes = [f"{label} is not shown: it lacks final runs" for label in self.contenders if label not in whole]
-        changed = replace(self, goal=goal, searches=searches, findings=(self.note_other_goal(), *self.findings))
+        findings = [finding for finding in self.findings if finding.kind not in OF_REFEREE]
+        changed = replace(self, goal=goal, searches=searches, findings=(self.note_other_goal(), *findings))
         return replace(changed, notes=(*self.notes, *notes)) if searches else None
 
 
@@ -176,7 +181,8 @@ def _without(old: Record, new: Record) -> Record:
     if (old.identity, old.asked) != (new.identity, new.asked) or find_changes(old.reads, new.reads):
         return old
     searches = [each for each in old.searches if each.label not in new.contenders]
-    return replace(old, searches=searches, findings=[f for f in old.findings if f.optimizer not in new.contenders])
+    findings = [f for f in old.findings if f.optimizer not in new.contenders and f.kind not in OF_REFEREE]
+    return replace(old, searches=searches, findings=findings)
 
 
 def _as_json(record: Record) -> dict[str, Any]:

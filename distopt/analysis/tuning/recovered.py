@@ -44,7 +44,8 @@ def recovered(folder: Path, runs: Sequence[Run], known: Sequence[Record]) -> lis
 
 
 def _is_final(run: Run) -> bool:
-    return run.config.get("held_out") == "test" or (run.folder / AUDIT).exists()
+    is_whole = run.config.get("held_out") == "test" and not run.config["stop"]["hold"]
+    return is_whole or (run.folder / AUDIT).exists()
 
 
 def _record(folder: Path, runs: Sequence[Run]) -> Record | None:

@@ -119,11 +119,12 @@ class TuningResult:
     @property
     def units(self) -> str:
         """What each number and its interval rest on, in words."""
-        told = [
-            f"{each.repetitions} searches with " * (each.repetitions > 1) + f"{each.seeds} seed{'s' * (each.seeds > 1)}"
-            for each in self.records
-            if each.seeds
-        ]
+        told = []
+        for record in self.records:
+            if counts := sorted({len(search.reported) for search in record.searches} - {0}):
+                seeds = " to ".join(map(str, dict.fromkeys((counts[0], counts[-1])))) + " seed" + "s" * (counts[-1] > 1)
+                is_repeated = record.repetitions > 1
+                told.append(f"{record.repetitions} searches with {seeds}" if is_repeated else seeds)
         return " or ".join(dict.fromkeys(told)) or "no final runs"
 
     @property

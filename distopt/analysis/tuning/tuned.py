@@ -34,6 +34,12 @@ class Tuned(NamedTuple):
     samples: int = 0  # drawn in all runs but the final ones
     edges: Overrides = NO_OVERRIDES  # the chosen overrides beyond which valid values were not tried
     included: Mapping[str, Overrides] = {}  # by label, the best setting of each contender that is a special case of it
+    added: tuple[Score, ...] = ()  # by the final stage, with the next seeds; they stop once the target has held
+
+    @property
+    def reported(self) -> tuple[Score, ...]:
+        """All runs that rank the chosen setting."""
+        return self.final + self.added
 
     @property
     def finished(self) -> bool:
@@ -49,7 +55,9 @@ class Tuned(NamedTuple):
     def portable(self) -> "Tuned":
         """The same without the folders of its runs."""
         trials = tuple(trial._replace(scores=_bare(trial.scores)) for trial in self.trials)
-        return self._replace(trials=trials, default=_bare(self.default), final=_bare(self.final))
+        return self._replace(
+            trials=trials, default=_bare(self.default), final=_bare(self.final), added=_bare(self.added)
+        )
 
     @property
     def stored(self) -> "Tuned":
@@ -66,6 +74,7 @@ class Tuned(NamedTuple):
             chosen=None if found.chosen is None else Overrides.parse(found.chosen),
             default=_scores(found.default),
             final=_scores(found.final),
+            added=_scores(found.added),
             edges=Overrides.parse(found.edges),
             included={label: Overrides.parse(setting) for label, setting in found.included.items()},
         )

@@ -92,7 +92,10 @@ def _describe_statistics(ranking: Ranking) -> str:
             phrases[f"{phrase}{searches} searches"] = []
         elif seeds:
             phrases.setdefault(phrase if max(seeds) > 1 else "", []).extend(seeds)
-    return ", or ".join(phrase + name_count(seeds, "seed") if seeds else phrase for phrase, seeds in phrases.items())
+    is_chosen = has_interval and any(place.entry.selection.searches == 1 for place in ranking.places)
+    unit = " at the chosen setting" if is_chosen else ""
+    counted = (phrase + name_count(seeds, "seed") + unit if seeds else phrase for phrase, seeds in phrases.items())
+    return ", or ".join(counted)
 
 
 def _describe_selection(ranking: Ranking, names: Names) -> Iterator[str]:

@@ -6,10 +6,12 @@ from typing import NamedTuple
 
 from distopt.analysis.findings import KINDS, Finding, name_kind
 from distopt.analysis.standings import Standings
+from distopt.errors import listed
 from distopt.report.answer.wording import join_clauses, join_names, name_workload
 from distopt.report.labels import Names
 
 _FINAL_OVERRIDE = re.compile(r"=([^\s)]+|[^']*')$")  # which a full stop would spoil when it is pasted
+_SETTING = re.compile(r"[\w.]+(?==)")
 _KEY = re.compile(r"(?<![\w=./])\w+(?![\w=.])")
 
 
@@ -43,6 +45,8 @@ def list_caveats(workloads: Sequence[Standings], names: Names) -> list[Caveat]:
         sentences = [_compose(words, seen, len(workloads), names) for words, seen in by_words.items()]
         if len(sentences) > 1 and (summary := KINDS[kind].summary):
             every = [sighting for seen in by_words.values() for sighting in seen]
+            settings = dict.fromkeys(setting for words in by_words for setting in _SETTING.findall(words))
+            summary = summary.format(listed(settings, 4)).removesuffix(" ()")
             caveats.append(Caveat(kind, _compose(summary, every, len(workloads), names), sentences))
         else:
             caveats += [Caveat(kind, sentence) for sentence in sentences]

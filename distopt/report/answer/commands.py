@@ -5,7 +5,7 @@ from collections.abc import Iterator, Sequence
 
 from distopt.analysis.repeat import repeat_run
 from distopt.analysis.standings import Place, Ranking
-from distopt.report.answer.wording import name_workload
+from distopt.report.answer.wording import name_row, name_workload
 from distopt.report.labels import Names
 from distopt.system.terminal import wrapped
 
@@ -14,7 +14,7 @@ def list_commands(ranking: Ranking, names: Names) -> Iterator[tuple[str, str]]:
     """Yield a title and the command for each contender and workload whose setting was chosen."""
     for standings in ranking.workloads:
         for place in filter(_has_chosen_setting, standings.places):
-            title = ", ".join(filter(None, [names.name_contender(place.name), name_workload(standings, names)]))
+            title = ", ".join(filter(None, [name_row(place.name, [standings], names), name_workload(standings, names)]))
             yield title, shlex.join(repeat_run(place.entry.selection.run)) or _describe_removed(place, names)
 
 

@@ -1,11 +1,11 @@
-"""The statement on a workload: who leads, who may be level, and who is behind by how much."""
+"""The statement on a workload: who leads, and which rivals are level, open or behind."""
 
 import math
 from collections.abc import Iterator, Sequence
 
 from distopt.analysis.contest import Measure
-from distopt.analysis.names import resolved
-from distopt.analysis.standings import Place, Setback, Standings
+from distopt.analysis.evidence import MARGIN
+from distopt.analysis.standings import Doubt, Place, Setback, Standings
 from distopt.report.answer.wording import join_clauses, join_names, name_workload
 from distopt.report.labels import Names
 
@@ -33,15 +33,22 @@ def list_statements(workloads: Sequence[Standings], names: Names) -> list[str]:
 def describe_standings(standings: Standings, names: Names) -> str:
     """Return the statement on one workload; empty for a single contender with a result."""
     others = [place for place in standings.places if not place.is_leader and not place.estimate.setback]
-    level = [place for place in others if place.gap.doubt and not _is_erratic(place, standings)]
-    erratic = [place for place in others if place.gap.doubt and _is_erratic(place, standings)]
-    behind = [place for place in others if not place.gap.doubt]
+    by_doubt = {doubt: [place for place in others if place.gap.doubt is doubt] for doubt in (None, *Doubt)}
+    undecided = [place for place in others if place.gap.doubt in (Doubt.VARIANCE, Doubt.EVALUATIONS)]
+    erratic = [place for place in undecided if _is_erratic(place, standings)]
     sentences = []
     if standings.is_contested and standings.leaders:
-        sentences.append(_describe_lead(standings, level, names))
-    sentences += _describe_special_cases(standings, names)
-    if behind:
-        sentences.append(_describe_gaps(behind, standings.measure, names))
+        sentences.append(_describe_lead(standings, names))
+        sentences += _describe_special_cases(standings, names)
+    if level := by_doubt[Doubt.LEVEL]:
+        margin = f"{max(place.gap.margin for place in level):.2g}"
+        margin = f"{100 * (MARGIN - 1):.0f} %" if standings.measure.is_timed else margin
+        sentences.append(f"Level, within {margin}: {_name_places(level, names, in_sentence=True)}")
+    if still_open := [place for place in undecided if not _is_erratic(place, standings)]:
+        quality = "fast" if standings.measure.is_timed else "good"
+        sentences.append(f"Open: {_name_places(still_open, names, in_sentence=True)} may be as {quality}")
+    if behind := by_doubt[None]:
+        sentences.append(f"Behind: {_describe_gaps(behind, standings.measure, names)}")
     if erratic:
         verb = "has" if len(erratic) == 1 else "have"
         sentences.append(f"{_name_places(erratic, names)} {verb} unstable or failed runs{_describe_ends(erratic)}")
@@ -54,29 +61,30 @@ def _is_erratic(place: Place, standings: Standings) -> bool:
     return place.entry.has_failed and not standings.measure.is_timed
 
 
-def _describe_lead(standings: Standings, level: Sequence[Place], names: Names) -> str:
-    """Name the leaders. One whose setting makes it another leader is that method, and not tied with it."""
-    labels = [place.name for place in standings.leaders]
-    distinct = [place for place in standings.leaders if not _is_one_of(place, labels)] or standings.leaders
+def _describe_lead(standings: Standings, names: Names) -> str:
+    distinct = _list_distinct_leaders(standings)
     verb = "wins" if standings.winner else "leads" if len(distinct) == 1 else "are tied"
-    lead = f"{_name_places(distinct, names)} {verb}"
-    if not level:
-        return lead
-    quality = "fast" if standings.measure.is_timed else "good"
-    return f"{lead}, but {_name_places(level, names, in_sentence=True)} may be as {quality}"
+    return f"{_name_places(distinct, names)} {verb}"
 
 
-def _is_one_of(place: Place, labels: Sequence[str]) -> bool:
-    return any(resolved(case, labels) in labels for case in place.entry.selection.special_cases)
+def _list_distinct_leaders(standings: Standings) -> list[Place]:
+    """Return the leaders. One whose setting makes it another leader is that method, and not tied with it."""
+    leaders = standings.leaders
+    return [place for place in leaders if not any(place.reduces_to(other) for other in leaders)] or leaders
 
 
-def _describe_special_cases(standings: Standings, names: Names) -> list[str]:
-    clauses: list[str] = []
-    for place in standings.places:
-        if cases := [names.name_contender(case, in_sentence=True) for case in place.entry.selection.special_cases]:
-            owner = names.name_contender(place.name, in_sentence=bool(clauses))
-            clauses.append(f"{owner}'s {'is' if clauses else 'best setting is'} {join_names(cases)}")
-    return [join_clauses(clauses)] if clauses else []
+def _describe_special_cases(standings: Standings, names: Names) -> Iterator[str]:
+    """Yield who adds nothing to a special case that it contains."""
+    first = standings.places[0]
+    containers: dict[str, list[str]] = {}
+    for place in standings.places[1:]:
+        if place.gap.doubt is Doubt.SPECIAL_CASE and not place.estimate.setback:
+            container, simpler = (first, place) if first.reduces_to(place) else (place, first)
+            containers.setdefault(simpler.name, []).append(container.name)
+    for simpler_name, labels in containers.items():
+        subject = join_names([names.name_contender(label, in_sentence=i > 0) for i, label in enumerate(labels)])
+        verb = "adds" if len(labels) == 1 else "add"
+        yield f"{subject} {verb} nothing to {names.name_contender(simpler_name, in_sentence=True)}"
 
 
 def _describe_gaps(places: Sequence[Place], measure: Measure, names: Names) -> str:
@@ -84,10 +92,10 @@ def _describe_gaps(places: Sequence[Place], measure: Measure, names: Names) -> s
     worse = "higher" if measure.better == "lower" else "lower"
     verb, unit, short_unit = ("take", "times as long", "times") if measure.is_timed else ("end", worse, worse)
     if len(places) > NAMED:
-        return f"{_name_places(places, names)} {verb} {gaps[0]} to {gaps[-1]} {unit}"
-    clauses = [f"{names.name_contender(places[0].name)} {verb}s {gaps[0]} {unit}"]
+        return f"{_name_places(places, names, in_sentence=True)} {verb} {gaps[0]} to {gaps[-1]} {unit}"
+    clauses = [f"{_name_places(places[:1], names, in_sentence=True)} {verb}s {gaps[0]} {unit}"]
     for place, gap in zip(places[1:], gaps[1:], strict=True):
-        clauses.append(f"{names.name_contender(place.name, in_sentence=True)} {gap} {short_unit}")
+        clauses.append(f"{_name_places([place], names, in_sentence=True)} {gap} {short_unit}")
     return join_clauses(clauses)
 
 
@@ -120,5 +128,8 @@ def _describe_ends(places: Sequence[Place]) -> str:
 
 
 def _name_places(places: Sequence[Place], names: Names, *, in_sentence: bool = False) -> str:
-    titles = [names.name_contender(place.name, in_sentence=in_sentence or i > 0) for i, place in enumerate(places)]
+    titles = []
+    for i, place in enumerate(places):
+        title = names.name_contender(place.name, in_sentence=in_sentence or i > 0)
+        titles.append(title + names.name_special_cases({"": place.entry.selection.special_cases}))
     return join_names(titles)

@@ -7,7 +7,7 @@ import pandas as pd
 
 from distopt.analysis.standings import Ranking, Standings
 from distopt.metrics.statistics import UNKNOWN, Interval
-from distopt.report.answer.wording import name_measure, name_own_measure, name_workload
+from distopt.report.answer.wording import name_measure, name_own_measure, name_row, name_workload
 from distopt.report.decimals import format_means, format_medians
 from distopt.report.labels import Names, relabel, split_settings
 from distopt.report.table import lay_out
@@ -44,7 +44,7 @@ def format_ranking(ranking: Ranking, names: Names) -> TextTable:
     """Return the table as text."""
     is_in_rows = names.only_optimizer in (None, *names.labels, *ranking.contenders)
     headings = [names.name_heading(CORNER) if is_in_rows else names.name_contender(str(names.only_optimizer))]
-    rows = [[names.name_contender(contender)] for contender in ranking.contenders]
+    rows = [[name_row(contender, ranking.workloads, names)] for contender in ranking.contenders]
     bold = []
     for standings, cells in zip(ranking.workloads, format_cells(ranking), strict=True):
         if standings.is_contested:

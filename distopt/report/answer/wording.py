@@ -56,3 +56,12 @@ def name_shared_metric(ranking: Ranking) -> str | None:
     """Return the metric of all workloads, if they have the same."""
     metric, *others = {standings.measure.metric for standings in ranking.workloads}
     return None if others else metric.replace("_", " ")
+
+
+def name_row(contender: str, workloads: Sequence[Standings], names: Names) -> str:
+    """Return a contender's title with what really ran, such as `ADAG (as AGN)`."""
+    cases = {}
+    for standings in workloads:
+        if place := standings.find_place(contender):
+            cases[standings.title or standings.workload] = place.entry.selection.special_cases
+    return names.name_contender(contender) + names.name_special_cases(cases)

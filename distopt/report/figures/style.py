@@ -150,7 +150,7 @@ def marker(optimizer: str) -> str:
 
 def wrap(label: str, letters: int = LETTERS) -> str:
     """Return the label of a contender or configuration as people read it, in lines of at most so many letters."""
-    return fill(printable(current().names.name_contender(label)), letters)
+    return fill(printable(current().names.name_line(label)), letters)
 
 
 def wrap_heading(heading: str, letters: int = LETTERS) -> str:

@@ -6,6 +6,7 @@ from io import BytesIO
 from typing import Any
 
 from distopt.analysis.comparison.compare import Comparison
+from distopt.analysis.comparison.grouping import Group
 from distopt.analysis.standings import Ranking
 from distopt.analysis.tuning.result import TuningResult
 from distopt.analysis.tuning.tuned import ranked
@@ -18,6 +19,8 @@ from distopt.report.answer.table import format_ranking
 from distopt.report.figures.plots import plan_first_figures
 from distopt.report.labels import Names, choose_names
 from distopt.report.table import text
+from distopt.schema.choices import descriptions, read_unsearched
+from distopt.settings import flat, number
 
 
 def list_answers(comparison: Comparison) -> list[dict[str, Any]]:
@@ -67,6 +70,25 @@ def list_pictures(comparison: Comparison) -> list[str]:
         figure.savefig(picture := BytesIO(), format="svg", metadata={"Date": None})
         urls.append(f"data:image/svg+xml;base64,{b64encode(picture.getvalue()).decode()}")
     return urls
+
+
+def list_unsearched(group: Group, names: Names) -> Iterator[str]:
+    """Yield for each tuned contender the hyperparameters that no trial moved, with the declared reasons."""
+    lines = {}
+    for configuration in (each for each in group.configurations if each.record):
+        assert configuration.record
+        searches, run = configuration.record.contenders[configuration.name], configuration.runs[0]
+        trials = [trial.setting for search in searches for trial in search.trials]
+        reasons = read_unsearched(run.optimizer) if run.optimizer in descriptions("optimizer") else {}
+        settings = []
+        for key, value in flat({name: run.config[name] for name in ("optimizer", "local")}).items():
+            is_moved = len({trial.get(key) for trial in trials}) > 1
+            if number().accepts(value) and trials and not is_moved:
+                why = reasons.get(key.removeprefix("optimizer."))
+                settings.append(f"{key}={value:g}" + (f" ({why})" if why else ""))
+        if settings:
+            lines[f"{names.name_contender(configuration.name)}: {', '.join(settings)}"] = None
+    yield from lines
 
 
 def list_trials(tuning: TuningResult, names: Names) -> Iterator[tuple[str, list[tuple[str, str]]]]:

@@ -24,7 +24,7 @@ from distopt.report.figures.style import css
 from distopt.report.labels import choose_names
 from distopt.report.page import columns
 from distopt.report.page.advice import ADVICE_PAGE
-from distopt.report.page.answers import list_answers, list_pictures, list_trials
+from distopt.report.page.answers import list_answers, list_pictures, list_trials, list_unsearched
 from distopt.report.page.details import address, details, files
 from distopt.report.page.series import Curves
 from distopt.report.table import plain, text
@@ -125,6 +125,7 @@ def _group(
         "metric": table[0]["metric"],
         "target": text("target", table[0]["target"]) if np.isfinite(table[0]["target"]) else "",
         "trials": list(list_trials(tuning, titles)) if tuning else [],
+        "unsearched": list(list_unsearched(group, titles)),
         "columns": shown,
         "configurations": [name | {"cells": columns.cells(shown, row)} for name, row in zip(names, table, strict=True)],
         "run_columns": shown_runs,

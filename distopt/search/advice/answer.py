@@ -173,7 +173,6 @@ def write_record(found: Measured, standings: Standings) -> None:
     cases = {place.name: " and ".join(place.entry.selection.special_cases) for place in standings.places}
     special = {label: {case: 1} for label, case in cases.items() if case}
     searches, asked = [each.stored for each in found.finals.values()], plan.question.settings.tuned_for()
-    findings = [finding for finding in standings.findings if finding != advice.COARSE]  # a record says that itself
-    described = plan.folder, record.workload_of(configs), plan.goal, searches, findings, special
+    described = plan.folder, record.workload_of(configs), plan.goal, searches, standings.findings, special
     with turn(plan.folder):
         record.write(record.Record(*described, f"advice {asked}", contents=hash_inputs(configs[0])))

@@ -25,10 +25,12 @@ from distopt.runner.placement import count_processes
 from distopt.runner.progress import TRIALS_LOG, ProgressLine, current_progress
 from distopt.schema.overrides import Overrides
 from distopt.search.study.marks import Marks, compute_marks, describe_change, hash_value
+from distopt.search.study.one_worker import link_shared_runs
 from distopt.search.study.plan import Study
+from distopt.search.study.remarks import ask_referee
 from distopt.search.study.transfer import offered
 from distopt.search.tuning.journal import turn
-from distopt.search.tuning.protocol import Tuning, retune, tune
+from distopt.search.tuning.protocol import Tuning, decide, retune, tune
 from distopt.search.tuning.settings import Settings
 from distopt.search.tuning.workload import Workload
 from distopt.system.files import formats
@@ -37,6 +39,7 @@ from distopt.system.files.untrusted import BROKEN, read_mapping, reason
 from distopt.training.pipeline.stages import can_weigh
 
 DERIVED = ("target", "within", "horizon", "equal")  # the parts of a goal that only a tuning finds
+FINAL = "final"  # the stage after the transfer
 FORMER_FINAL_SEEDS = 5  # the default up to 0.3
 
 
@@ -48,6 +51,8 @@ class Result(NamedTuple):
     tuned: list[Tuned]  # every search of every contender
     sources: tuple[str, ...] = ()  # the workloads whose best settings these have tried
     special: Mapping[str, Mapping[str, int]] = {}  # by label, how many searches chose each special case
+    remarks: Sequence[Finding] = ()  # of the referee, once the final stage has asked for them
+    has_other_code: bool = False  # it was stored by another version, with which no new run may be mixed
 
     @property
     def is_timed(self) -> bool:
@@ -57,7 +62,8 @@ class Result(NamedTuple):
     @property
     def findings(self) -> list[Finding]:
         """What speaks against it."""
-        return audit(self.tuned, self.goal, {each.label: each.min_rounds for each in self.workload.contenders})
+        min_rounds = {each.label: each.min_rounds for each in self.workload.contenders}
+        return [*audit(self.tuned, self.goal, min_rounds), *self.remarks]
 
     @property
     def record(self) -> Record:
@@ -82,6 +88,7 @@ def recorded(result: Result) -> Result:
     }
     result, folder = result._replace(special=special), result.workload.folder
     finals = [score for each in result.tuned for score in each.final if score.ending != "failed"]
+    link_shared_runs(result.workload, result.tuned)
     if folder.is_dir() and all(score.folder for score in finals):
         with turn(folder):
             record.write(result.record)
@@ -144,7 +151,8 @@ def carry_out(
 ) -> list[Result]:
     """Tune on every workload. Once a group of `transfer` is complete, its workloads try each other's best settings.
 
-    A finished workload with a name is kept in `searches/NAME.json`, from which it resumes without its runs.
+    The final stage follows for a whole group, or for a workload without one. A finished workload with a name is kept in
+    `searches/`, from which it resumes without its runs.
 
     Args:
         agenda: what to tune.
@@ -168,16 +176,19 @@ def carry_out(
             title = entry.title and f"{entry.title}, {number} of {len(agenda.entries)}"
             with progress.part(title, agenda.count_trials(name)):
                 results[name] = tuner.search(workload)
-            on_result(list(results.values()))
 
             group = agenda.find_group(name)
             if not results.keys() >= set(group):
+                on_result(list(results.values()))
                 continue
             before_transfer = [results[member] for member in group]
             for member in group:
                 with progress.part(f"{agenda.entries[member].title}, transfer", agenda.count_transfers(member)):
                     results[member] = tuner.transfer(results[member], before_transfer)
-                on_result(list(results.values()))
+            with progress.part("final runs", 0):
+                decided = tuner.decide([results[member] for member in group or [name]])
+            results |= zip(group or [name], decided, strict=True)
+            on_result(list(results.values()))
     return list(results.values())
 
 
@@ -229,6 +240,32 @@ class _WorkloadTuner(NamedTuple):
         result = self._load_or_compute(_file(workload, "transfer"), workload, marks, compute)
         return recorded(result._replace(sources=sources))
 
+    def decide(self, group: Sequence[Result]) -> Sequence[Result]:
+        """Return the results of some workloads after their final stage, with the referee's remarks."""
+        searched = hash_value([[search.portable for search in result.tuned] for result in group])
+        decided, marks = [], []
+        for result in group:
+            workload = result.workload
+            if workload.name:
+                marks.append(compute_marks(workload) | {"transfer": [f"{searched} {workload.settings.adds_seeds}"]})
+                path, quiet = _file(workload, FINAL), Console(quiet=True)
+                decided.append(_stored(path, workload, marks[-1], quiet, any_code=self.any_code))
+        if decided and all(decided):
+            pairs = zip(filter(None, decided), group, strict=True)
+            return [recorded(stored._replace(sources=result.sources)) for stored, result in pairs]
+        if any(result.has_other_code for result in group):
+            return group
+
+        tunings = [(each.workload.contenders, each.workload.settings, Tuning(each.goal, each.tuned)) for each in group]
+        extended = decide(tunings, self._provide_executor(group[0].workload))
+        results = []
+        for result, searches in zip(group, extended, strict=True):
+            result = result._replace(tuned=searches)
+            results.append(recorded(result._replace(remarks=ask_referee(result.record, result.workload.contenders))))
+        for result, own_marks in zip(results, marks, strict=False):
+            _store(_file(result.workload, FINAL), result, own_marks)
+        return results
+
     def _provide_executor(self, workload: Workload) -> Executor:
         configs = [contender.config() for contender in workload.contenders]
         return self.executors.provide(workload.settings.resources, configs)
@@ -249,6 +286,8 @@ def _as_released(value: object) -> object:
     """Return a search with the fields of its scores that 0.3 had, whose stored transfers must still match."""
     if isinstance(value, Score):
         return value[: Score._fields.index("updates")]
+    if isinstance(value, Tuned):
+        value = value[: Tuned._fields.index("added")]
     return [*map(_as_released, value)] if isinstance(value, tuple) else value
 
 
@@ -262,7 +301,9 @@ def _stored(path: Path, workload: Workload, marks: Marks, console: Console, *, a
             console.print(f"{workload.name} is searched again: {change}", markup=False, highlight=False)
             return None
         goal = workload.goal._replace(**{key: kept["goal"][key] for key in DERIVED})
-        return Result(workload, goal, [Tuned.from_json(each) for each in kept["searches"]])
+        searches = [Tuned.from_json(each) for each in kept["searches"]]
+        remarks = [Finding(*each) for each in kept.get("remarks", ())]
+        return Result(workload, goal, searches, remarks=remarks, has_other_code=kept.get("code") not in marks["code"])
     except BROKEN as error:
         raise ResultsError(f"{path}: cannot be read ({reason(error)}); remove it to repeat the workload") from None
 
@@ -272,7 +313,7 @@ def _store(path: Path, result: Result, marks: Marks) -> None:
     formats.stamp_folder("study", result.workload.folder.parent)
     goal = {key: getattr(result.goal, key) for key in DERIVED}
     kept: dict[str, Any] = {key: forms[0] for key, forms in marks.items()}
-    kept |= {"goal": goal, "searches": [each.stored for each in result.tuned]}
+    kept |= {"goal": goal, "searches": [each.stored for each in result.tuned], "remarks": result.remarks}
     write_atomically(path, json.dumps(kept, separators=(",", ":"), default=Overrides.to_args).encode())
 
 

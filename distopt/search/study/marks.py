@@ -39,9 +39,9 @@ def compute_marks(workload: Workload) -> Marks:
     former_fingerprints = [compute_former_fingerprint(config) for config in configs]
 
     whole_spaces = [_describe_space(contender) for contender in contenders]
-    releases = [contenders]
+    releases = [contenders, [contender.without_added_spaces() for contender in contenders]]
     for ranges in FORMER_RANGES:
-        releases.append([_restore_ranges(contender.without_server_spaces(), ranges) for contender in contenders])
+        releases.append([_restore_ranges(contender.without_server_spaces(), ranges) for contender in releases[1]])
 
     asked: list[str | None] = []
     for restored in releases:

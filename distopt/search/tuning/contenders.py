@@ -1,7 +1,7 @@
 """Who takes part in a tuning, and where each of them is searched."""
 
 import re
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from math import ceil
 from typing import Any, NamedTuple
 
@@ -10,6 +10,7 @@ from omegaconf import DictConfig, OmegaConf
 from distopt.analysis.comparison.contenders import label_contenders
 from distopt.analysis.goal import NO_TEST
 from distopt.analysis.names import short_name, short_names
+from distopt.compat.spaces import ADDED_IN_0_10
 from distopt.config import request, validate
 from distopt.config.code_choices import guesses
 from distopt.config.signatures import runs_local_at_server
@@ -49,9 +50,16 @@ class Contender(NamedTuple):
 
     def without_server_spaces(self) -> "Contender":
         """Return the contender as releases up to 0.8 searched it: with the default momentum at its server."""
-        space = {key: dimension for key, dimension in self.space.items() if key not in self.at_server}
         variants = tuple(variant.without_server_spaces() for variant in self.variants)
-        return self._replace(space=space, variants=variants, at_server=frozenset())
+        return self._without_spaces(self.at_server)._replace(variants=variants, at_server=frozenset())
+
+    def without_added_spaces(self) -> "Contender":
+        """Return the contender as releases up to 0.9 searched it: with the default of its defining setting."""
+        added = {ADDED_IN_0_10.get(self.config().optimizer.name, "")} - self.given
+        return self._without_spaces(added)._replace(variants=tuple(v._without_spaces(added) for v in self.variants))
+
+    def _without_spaces(self, keys: Collection[str]) -> "Contender":
+        return self._replace(space={key: dimension for key, dimension in self.space.items() if key not in keys})
 
     def accepts(self, setting: Mapping[str, Any]) -> bool:
         """Return whether a setting gives a valid configuration."""

@@ -8,6 +8,7 @@ from optuna.trial import FrozenTrial
 
 from distopt.config.spaces import Space
 from distopt.schema.overrides import Overrides
+from distopt.schema.run import RELEASE
 from distopt.search.tuning.contenders import Contender
 from distopt.search.tuning.journal import journal
 from distopt.search.tuning.refine import RATE
@@ -25,6 +26,8 @@ from distopt.search.tuning.trials import (
     select_whole,
 )
 
+OFFERED = ("as ", "from ", "transfer ")  # begin the origins of trials that later stages add again
+
 
 def earlier_space(contender: Contender, storage: BaseStorage, sampler: str, goal: str) -> Space | None:
     """Return the space in which a journal of format 1 searched a contender; None if it has no such study."""
@@ -40,16 +43,15 @@ def earlier_space(contender: Contender, storage: BaseStorage, sampler: str, goal
 
 
 class EarlierSearch:
-    """What the releases from 0.3 to 0.8 left of one repetition in the journal of a folder."""
+    """What the releases from 0.3 on left of one repetition in the journal of a folder."""
 
     def __init__(self, folder: Path, settings: Settings, search: int = 0) -> None:
         self._storage = journal(folder)
         self._settings, self._search = settings, search
         studies = self._storage.get_all_studies()
         self._ids = {study.study_name: study._study_id for study in studies}
-        self._earlier = {
-            study.study_name for study in studies if FORMAT in study.user_attrs and RELEASED not in study.user_attrs
-        }
+        earlier = (study for study in studies if study.user_attrs.get(RELEASED) != RELEASE)
+        self._earlier = {study.study_name for study in earlier if FORMAT in study.user_attrs}
 
     def has(self, contender: Contender) -> bool:
         """Return whether a contender was searched with this space."""
@@ -62,7 +64,7 @@ class EarlierSearch:
             return []
         settings = {}  # by the numbers that the journal gives the trials of all its studies
         for trial in self._read_trials(f"{name}{NOTED}"):
-            if ORIGIN not in trial.user_attrs:
+            if not trial.user_attrs.get(ORIGIN, "").startswith(OFFERED):
                 settings[trial._trial_id] = Overrides.parse(trial.user_attrs["overrides"])
         for variant in (contender, *contender.variants):
             settings |= self._read_sampled([variant], sampler)

@@ -1,13 +1,16 @@
-"""Overrides that make the runs of a search cheaper. They change a score by rounding at most."""
+"""What a tuning adds to its runs: savings, and averaged weights. They change a score by rounding at most."""
 
 from contextlib import suppress
 from math import ceil
 from typing import NamedTuple
 
 from distopt.analysis.goal import Goal
+from distopt.analysis.referee import AVERAGING
 from distopt.config import located, validate
 from distopt.errors import DistoptError
 from distopt.launchers.interface import is_virtual
+from distopt.records import AVERAGE
+from distopt.runner.preparation import check
 from distopt.schema.choices import packaged
 from distopt.schema.overrides import NO_OVERRIDES, Overrides
 from distopt.search.tuning.contenders import Contender
@@ -25,7 +28,8 @@ class Economy(NamedTuple):
     """What a tuning adds to its runs. It is no part of a setting, nor of what identifies a stored search."""
 
     engine: Overrides = NO_OVERRIDES  # of every run
-    of_trials: Overrides = NO_OVERRIDES  # of all but the final runs
+    of_trials: Overrides = NO_OVERRIDES  # of all but the whole final runs
+    of_finals: Overrides = NO_OVERRIDES
 
 
 def plan_economy(contender: Contender, goal: Goal) -> Economy:
@@ -39,6 +43,27 @@ def plan_economy(contender: Contender, goal: Goal) -> Economy:
             engine = choose_engine(building.build(located(validate(config))))
     is_open = EVALUATED not in given and config["evaluate"]["samples"] == packaged("config")["evaluate"]["samples"]
     return Economy(engine, Overrides({EVALUATED: FEW_SAMPLES}) if is_held_out and is_open else NO_OVERRIDES)
+
+
+def plan_average(contender: Contender, goal: Goal, engine: Overrides) -> Overrides:
+    """Return the overrides with which final runs also evaluate averaged weights; none if they do not fit.
+
+    A real run gets none, since averaging would take time on its clock.
+    """
+    common = goal.budget.merge(engine, {"held_out": goal.reported_on if goal.split == "validation" else None})
+    config = contender.config(common)
+    if not is_virtual(config) or config["evaluate"]["average"] or "evaluate.average" in contender.overrides:
+        return NO_OVERRIDES
+    average = Overrides({"evaluate.average": AVERAGING})
+    with suppress(DistoptError):
+        experiment = building.build(located(validate(contender.config(common, average))))
+        if experiment.evaluation_bounds:  # twice the models need twice the share, or the center gets fewer samples
+            average = average.merge({"evaluate.share": 2 * config["evaluate"]["share"]})
+            validate(contender.config(average))
+        check([experiment])
+        if any(metric.name == f"{AVERAGE}{goal.metric.name}" for metric in experiment.evaluation.metrics):
+            return average
+    return NO_OVERRIDES
 
 
 def choose_engine(experiment: Experiment) -> Overrides:

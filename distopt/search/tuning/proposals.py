@@ -13,7 +13,7 @@ from distopt.config.spaces import Choices, Range
 from distopt.schema.overrides import Overrides
 from distopt.search.tuning.edges import list_edges
 from distopt.search.tuning.refine import FIRST, LAST, RATE, find_span, neighbour, refine
-from distopt.search.tuning.starts import STRIDE, WINDOW, Domain
+from distopt.search.tuning.starts import STRIDE, WINDOW, Domain, find_nearest
 
 SAMPLED = 4  # quasi-random trials
 RESCUES = 4  # further strides down from a learning rate at which every run diverges
@@ -99,13 +99,29 @@ class Proposer:
         Less momentum, a shorter window or a lower outer rate all shorten the steps, so a stride is judged only after
         the learning rate has made up for it. That also leads away from the tiny rates that unstable defaults need.
         """
-        while moved := self._move(best, key, STRIDE**direction):
+        move = self._scale_batch if key == WINDOW and self._domain.server_momenta else self._move
+        while moved := move(best, key, STRIDE**direction):
             moved = yield from self._try(moved, "stride")
             moved = yield from self._follow_rate(moved, FIRST**-direction, "stride")
             if self._cost(moved) >= self._cost(best):
                 break
             best = moved
         return best
+
+    def _scale_batch(self, setting: Overrides, window: str, factor: float) -> Overrides | None:
+        """Move a window that multiplies the batch, together with the learning rate and the server's momentum.
+
+        The rate follows the square root of the batch. A larger batch lowers the momentum, to keep its memory in samples;
+        a smaller one does not raise it, since that is often unstable.
+        """
+        if (moved := self._move(setting, window, factor)) is None:
+            return None
+        growth = float(moved[window]) / float(setting[window])
+        space = self._domain.select_space(setting)
+        for key in self._domain.server_momenta & space.keys():
+            moved = moved.merge({key: find_nearest(space[key], float(setting[key]) ** max(growth, 1))})
+        moved = self._move(moved, RATE, growth**0.5) or moved
+        return moved if self._domain.accepts(moved) else None
 
     def _follow_rate(self, best: Overrides, factor: float, origin: str) -> Stage:
         """Multiply the learning rate by a factor for as long as that gains."""
@@ -122,6 +138,10 @@ class Proposer:
 
         def find_best() -> Overrides:
             return min(visited, key=self._cost)
+
+        for factor in (FIRST, 1 / FIRST) if self._domain.server_momenta else ():
+            if moved := self._scale_batch(start, WINDOW, factor):
+                visited.append((yield from self._try(moved, "refined")))
 
         space = self._domain.select_space(start)
         for setting in refine(find_best, space, self._domain.accepts, finest, whole_lists=finest == LAST):

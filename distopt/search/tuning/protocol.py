@@ -2,6 +2,7 @@
 
 import warnings
 from collections.abc import Mapping, Sequence
+from functools import partial
 from pathlib import Path
 from typing import NamedTuple
 
@@ -21,14 +22,15 @@ from distopt.runner.executor.interface import Executor
 from distopt.runner.placement import place_driver
 from distopt.runner.preparation import check
 from distopt.runner.progress import current_progress
-from distopt.schema.overrides import Overrides
+from distopt.schema.overrides import NO_OVERRIDES, Overrides
 from distopt.search.tuning.contenders import Contender
 from distopt.search.tuning.earlier import EarlierSearch, earlier_space
-from distopt.search.tuning.economy import plan_economy
+from distopt.search.tuning.economy import plan_average, plan_economy
+from distopt.search.tuning.final_stage import add_runs, add_seeds
 from distopt.search.tuning.journal import journal
 from distopt.search.tuning.search import Search, Task
 from distopt.search.tuning.settings import COORDINATE, QUASI_RANDOM, REFERENCE, Settings
-from distopt.search.tuning.special import special_cases
+from distopt.search.tuning.special import list_included, special_cases
 from distopt.search.tuning.stages import conclude, explore, extend
 from distopt.search.tuning.trivial import baseline
 from distopt.settings import problem
@@ -137,9 +139,24 @@ def retune(
         return Tuning(tuning.goal, _concluded(contenders, tasks, extended, tuning.searches, executor))
 
 
+def decide(workloads: Sequence[tuple[Sequence[Contender], Settings, Tuning]], executor: Executor) -> list[list[Tuned]]:
+    """Return the searches of some finished tunings after their common final stage; raises Interrupted."""
+    with reuse.across_runs(), reusing(configuration.contents):
+        contests = []
+        for contenders, settings, (goal, searches) in workloads:
+            tasks = {contender.label: _plan_task(contender, settings, goal) for contender in contenders}
+            contests.append([(tasks[tuned.label]._replace(search=tuned.search), tuned) for tuned in searches])
+        return add_seeds(contests, partial(executor.map, add_runs))
+
+
 def _tasks(contenders: Sequence[Contender], settings: Settings, goal: Goal) -> list[Task]:
-    firsts = [_plan_task(contender, settings, goal) for contender in contenders]
-    return [task._replace(search=search) for task in firsts for search in range(settings.searches)]
+    tasks = []
+    for contender in contenders:
+        economy = plan_economy(contender, goal)
+        if len(contenders) > 1:
+            economy = economy._replace(of_finals=plan_average(contender, goal, economy.engine))
+        tasks += [Task(contender, settings, goal, search, economy) for search in range(settings.searches)]
+    return tasks
 
 
 def _plan_task(contender: Contender, settings: Settings, goal: Goal) -> Task:
@@ -163,7 +180,12 @@ def _concluded(
     progress = current_progress()
     progress.title = f"{progress.title}, final runs".removeprefix(", ")
     found = executor.map(conclude, [*zip(tasks, explored, (tried for tried, _ in special), earlier, strict=True)])
-    return [each._replace(included=included) for each, (_, included) in zip(found, special, strict=True)]
+    concluded = []
+    for task, tuned, (_, lent) in zip(tasks, found, special, strict=True):
+        chosen = {other.label: other.chosen for other in found if other.search == tuned.search}
+        labels = list_included(task.contender, contenders, chosen)
+        concluded.append(tuned._replace(included={label: lent.get(label, NO_OVERRIDES) for label in labels}))
+    return concluded
 
 
 def reference_of(contenders: Sequence[Contender], settings: Settings) -> str:
@@ -200,13 +222,16 @@ def _resumed(
 
 
 def _keep_earlier_space(contender: Contender, settings: Settings, console: Console) -> Contender:
-    """Return a contender without the momentum at its server, if a release that did not search it began its search."""
-    former = contender.without_server_spaces()
-    if not (contender.at_server and EarlierSearch(Path(contender.config().output), settings).has(former)):
-        return contender
-    fact = f"{contender.label} continues an earlier release's search, without {listed(sorted(contender.at_server))}"
-    console.print(f"warning: {fact}; a new output searches that too", style="yellow", markup=False, highlight=False)
-    return former
+    """Return a contender with the smaller space in which an earlier release began its search, if there is one."""
+    of_0_9 = contender.without_added_spaces()
+    for former in (of_0_9, of_0_9.without_server_spaces()):
+        lacking = contender.space.keys() - former.space.keys()
+        if lacking and EarlierSearch(Path(contender.config().output), settings).has(former):
+            fact = f"{contender.label} continues an earlier release's search, without {listed(sorted(lacking))}"
+            told = f"warning: {fact}; a new output searches that too"
+            console.print(told, style="yellow", markup=False, highlight=False)
+            return former
+    return contender
 
 
 def _derived(

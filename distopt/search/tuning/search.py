@@ -177,10 +177,20 @@ class Search:
             return self.tuned
         if not final:
             seeds = self._seeds(self._settings.seeds, self._settings.final_seeds)
-            (final,) = self._scorer.scores([chosen], seeds, self._goal, self._goal.reported_on)
+            setting = chosen.merge(self._task.economy.of_finals)
+            (final,) = self._scorer.scores([setting], seeds, self._goal, self._goal.reported_on)
         self._scorer.log("final", chosen, final)
         edges = {key: chosen[key] for key, _ in list_edges(chosen, self.trials, build_domain(self._contender))}
         return self.tuned._replace(chosen=chosen, final=final, edges=Overrides(edges))
+
+    def add_final_runs(self, tuned: Tuned, count: int) -> Tuned:
+        """Return a result with runs of its setting on the next seeds. Like trials, they stop once the target held."""
+        assert tuned.chosen is not None
+        first, setting = self._settings.seeds + len(tuned.reported), tuned.chosen.merge(self._task.economy.of_trials)
+        (trial,) = self.measure([setting], first, count, self._goal.reported_on)
+        tuned = tuned._replace(added=tuned.added + trial.scores)
+        self._scorer.log(f"final, {len(tuned.reported)} seeds", tuned.chosen or NO_OVERRIDES, tuned.reported)
+        return tuned
 
     def measure(self, asked: Sequence[Overrides], first: int, count: int, part: str) -> list[Trial]:
         """Return some settings with `count` seeds from number `first` on, on a part of the held-out samples."""

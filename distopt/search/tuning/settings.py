@@ -47,6 +47,7 @@ class Settings(NamedTuple):
     address: str | None = None
     cpus_per_trial: int | None = None
     gpus_per_trial: float | None = None
+    adds_seeds: bool = True  # whether the final stage may go beyond `final_seeds`, which it may unless that is given
 
     @property
     def resources(self) -> Resources:
@@ -130,7 +131,7 @@ def read_settings(overrides: Overrides) -> tuple[Settings, Overrides]:
     problems = [told for key, value in given.items() if (told := problem(key, value, CHECKS[key]))]
     if problems:
         raise ConfigError(problems)
-    settings = Settings(**given)
+    settings = Settings(**given, adds_seeds="final_seeds" not in given)
     settings.resources.check()
     if settings.pruner and settings.sampler not in (None, QUASI_RANDOM):
         both = f"pruner=halving sampler={settings.sampler}"

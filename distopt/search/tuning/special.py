@@ -1,6 +1,7 @@
 """Special cases: the settings with which a contender is a simpler method, at that method's best."""
 
 from collections.abc import Iterator, Mapping, Sequence
+from itertools import product
 
 from omegaconf import OmegaConf
 
@@ -37,6 +38,20 @@ def special_cases(
         if contender.accepts(setting := reduced(contender, point, relation)):
             tried[relation.other] = setting
     return tried, included
+
+
+def list_included(
+    contender: Contender, contenders: Sequence[Contender], chosen: Mapping[str, Overrides | None]
+) -> list[str]:
+    """Return the labels of the contenders that, at their `chosen` settings, are special cases of one."""
+    labels = []
+    for relation, other in product(contender.includes, contenders):
+        setting = chosen[other.label]
+        if setting is None or not (contender.permits(relation.set) and is_included(contender, relation, other)):
+            continue
+        if other.has(setting, relation.when):
+            labels.append(other.label)
+    return labels
 
 
 def simplifications(method: Contender) -> list[Inclusion]:

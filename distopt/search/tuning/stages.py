@@ -23,6 +23,12 @@ def explore(task: Task, console: Console) -> Tuned:
     search = Search(task, console)
     make_trials = _search_coordinates if task.settings.sampler == COORDINATE else sample_trials
     defaults = search.trials.get(make_trials(task, search))
+    if task.settings.sampler == COORDINATE and len(search.trials) < task.settings.trials:
+        ending = f"the search of {task.contender.label} ended after {len(search.trials)} trials"
+        reason = "it has tried every neighbour of its best setting, at the smallest step"
+        console.print(
+            f"trials={task.settings.trials}: {ending}; {reason}", markup=False, soft_wrap=True, highlight=False
+        )
     chosen = search.choice(search.trials.values())
     return search.tuned._replace(default=defaults.scores if defaults else (), chosen=chosen)
 

@@ -33,6 +33,7 @@ class Domain(NamedTuple):
     given: frozenset[str] = frozenset()  # the keys whose space the user gave
     special: frozenset[tuple[str, str]] = frozenset()  # the keys and values that make the method a special case
     pilot: Overrides | None = None  # with many workers: the setting that finds a learning rate and a window first
+    server_momenta: frozenset[str] = frozenset()  # of a method whose window multiplies its batch
 
     def select_space(self, setting: Overrides) -> Space:
         """Return the hyperparameters of a setting that can move; a number that stands for infinity cannot."""
@@ -55,7 +56,8 @@ def build_domain(contender: Contender) -> Domain:
         pilot = next(filter(contender.accepts, simpler), starts[0])
     spaces = {variant.inner.get("local"): widen_windows(variant) for variant in variants}
     special = frozenset(pair for relation in contender.includes for pair in relation.set.items())
-    return Domain(defaults, starts, spaces, cache(contender.accepts), contender.given, special, pilot)
+    momenta = frozenset(key for variant in variants for key in variant.at_server)
+    return Domain(defaults, starts, spaces, cache(contender.accepts), contender.given, special, pilot, momenta)
 
 
 def find_nearest(dimension: Range | Choices, default: Any) -> str:

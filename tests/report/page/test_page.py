@@ -42,7 +42,7 @@ def data_of(text):
 def test_the_first_by_how_much_and_how_sure(tmp_path):
     make(tmp_path, {("agn", 4): [0.08] * 6, ("adag", 4): [0.04] * 6})
     by_time, by_final = answers(tmp_path)
-    assert by_time["statements"] == ["AGN leads. ADAG takes 2.0 times as long."], "untuned defaults do not win"
+    assert by_time["statements"] == ["AGN leads. Behind: ADAG takes 2.0 times as long."], "untuned defaults do not win"
     assert by_time["table"].rows == [["ADAG", "10.00 [10.00, 10.00]"], ["AGN", "5.00 [5.00, 5.00]"]]
     assert by_time["caveats"][0].startswith("Untuned defaults (ADAG, AGN)")
     assert (by_final["statements"], by_final["caveats"]) == (["AGN leads. ADAG ends 0.4 lower."], [])
@@ -61,7 +61,7 @@ def test_a_window_that_only_some_ran_is_theirs(tmp_path):
         settings = folders.config("adag") | {"optimizer": {"name": "adag", "window": window}}
         folders.write(tmp_path / f"w{window}", settings=settings, eval_rows=straight(slope))
     by_time, _ = answers(tmp_path)
-    assert by_time["statements"] == ["ADAG leads. AGN takes 2.5 times as long."]
+    assert by_time["statements"] == ["ADAG leads. Behind: AGN takes 2.5 times as long."]
     assert by_time["settings"] == ["ADAG: window=20"]
 
 
@@ -69,7 +69,7 @@ def test_settings_that_one_optimizer_ran_alone_do_not_count(tmp_path):
     make(tmp_path, {("agn", 4): [0.08], ("agn", 16): [0.04]})
     assert [answer["statements"] for answer in answers(tmp_path)] == [[], []]
     make(tmp_path, {("adag", 4): [0.04]})
-    assert answers(tmp_path)[0]["statements"] == ["workers=4: AGN leads. ADAG takes 2.0 times as long."]
+    assert answers(tmp_path)[0]["statements"] == ["workers=4: AGN leads. Behind: ADAG takes 2.0 times as long."]
 
 
 def test_nobody_arrives_and_somebody_fails(tmp_path):

@@ -99,13 +99,13 @@ def read_page(folder, workloads):
 
 def test_a_pair_on_one_workload_gets_one_answer(tmp_path):
     page = read_page(tmp_path, [result("a", WAN, {"agn": (10,) * 3, "adag": (2,) * 3})])
-    assert re.findall(r"^- (.*)", page, re.MULTILINE) == ["ADAG wins. AGN takes 5.0 times as long."]
+    assert re.findall(r"^- (.*)", page, re.MULTILINE) == ["ADAG wins. Behind: AGN takes 5.0 times as long."]
     assert "sign test" not in page
 
 
 def test_what_did_not_work_is_told(results, tmp_path):
     page = read_page(tmp_path, results[2:])
-    assert "a-fast: AGN leads. ADAG takes 2.0 times as long. EASGD misses the target." in page
+    assert "a-fast: AGN leads. Behind: ADAG takes 2.0 times as long. EASGD misses the target." in page
     assert "easgd cannot run on b-fast: optimizer=easgd: cannot" in page
 
 

@@ -103,7 +103,7 @@ def test_with_several_searches_the_interval_is_over_them():
     rows = table(found, TIME)
     assert rows["time_to_target_s"][0] == pytest.approx((10 * 14 * 12) ** (1 / 3))
     assert rows["time_to_target_s_low"][0] < 9
-    assert verdict(found, TIME) == (None, "no winner: a leads, but is not clearly ahead of b")
+    assert verdict(found, TIME) == (None, "no winner: a leads; open: b")
     assert verdict([*found[:3], *searches("c", 50, 68, 61)], TIME) == ("a", "winner: a")
 
 

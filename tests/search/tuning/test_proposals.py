@@ -182,3 +182,9 @@ def test_with_many_workers_fedbuff_also_starts_as_agn():
 def test_the_users_windows_do_not_follow_the_workers():
     origins = search(f"optimizer=agn workers=64 {WINDOW}=tag(log,interval(2,12))", far, trials=60)
     assert all(2 <= int(setting[WINDOW]) <= 12 for setting in select(origins, "defaults", "bracket", "sampled"))
+
+
+def test_a_window_that_multiplies_the_batch_moves_with_rate_and_momentum():
+    origins = search("optimizer=synchronous", lambda setting: 1 + distance(setting, 1, 0.016))
+    first = next(setting for setting in select(origins, "stride") if setting[WINDOW] != "1")
+    assert dict(first) == {WINDOW: "4", RATE: "0.032", "local.b1": f"{0.9**4:.3g}"}

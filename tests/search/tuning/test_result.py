@@ -58,7 +58,7 @@ def test_terminal_and_report_show_them_with_the_audit(result, moved, capsys):
     compared = capsys.readouterr().out
     assert max(len(line) for line in (tuned + compared).splitlines() if str(moved) not in line) <= 120
     report = html.unescape((moved / "report.html").read_text(encoding="utf-8"))
-    expected = ["> 0.500", "workers=4: AGN leads. ADAG's best setting is AGN. DiLoCo misses the target."]
+    expected = ["> 0.500", "workers=4: AGN leads. ADAG adds nothing to AGN. DiLoCo misses the target."]
     for text in (tuned, compared, report):
         assert [words for words in expected if words not in text] == []
     assert all(with_interval("time_to_target_s", row) in compared for row in result.table.to_dict("records"))

@@ -1,0 +1,65 @@
+"""The final stage of a tuning: paired seeds are added until each rival is behind or level."""
+
+from collections.abc import Callable, Hashable, Sequence
+
+from rich.console import Console
+
+from distopt.analysis.standings import Doubt
+from distopt.analysis.tuning.contest import rank_searches
+from distopt.analysis.tuning.tuned import Tuned
+from distopt.metrics.looks import LOOKS
+from distopt.search.tuning.search import Search, Task
+
+Contest = Sequence[tuple[Task, Tuned]]  # all searches on one workload
+Extend = Callable[[Sequence[tuple[Task, Tuned, int]]], Sequence[Tuned]]  # calls `add_runs` for each
+
+
+def add_runs(task: Task, tuned: Tuned, count: int, console: Console) -> Tuned:
+    """Return a search with further final runs, which stop once the target has held."""
+    return Search(task, console).add_final_runs(tuned, count)
+
+
+def add_seeds(contests: Sequence[Contest], extend: Extend) -> list[list[Tuned]]:
+    """Return the searches on some workloads after their final stage, which draws at most as many samples as they did.
+
+    A search that several workloads share gets its runs once, and has the same result on all of them.
+    """
+    tasks = {_identify(*pair): pair[0] for contest in contests for pair in contest}
+    searches = {_identify(*pair): pair[1] for contest in contests for pair in contest}
+    keys_by_contest = [[_identify(*pair) for pair in contest] for contest in contests]
+    unspent = sum(tuned.samples for tuned in searches.values())
+    wanted: dict[Hashable, int] = {}  # seeds
+    while True:
+        if not any(len(searches[key].reported) < seeds for key, seeds in wanted.items()):  # a look is complete
+            for keys in keys_by_contest:
+                seeds_by_label = _plan_next_look([searches[key] for key in keys], tasks[keys[0]])
+                for key in keys:
+                    wanted[key] = max(wanted.get(key, 0), seeds_by_label.get(searches[key].label, 0))
+        missing = {key: seeds - len(searches[key].reported) for key, seeds in wanted.items()}
+        missing = {key: count for key, count in missing.items() if count > 0}
+        whole_runs = sum(max(score.samples for score in searches[key].reported) for key in missing)
+        affordable = unspent // whole_runs if whole_runs else 0  # even if no run holds the target
+        if affordable <= 0:
+            return [[searches[key] for key in keys] for keys in keys_by_contest]
+        calls = [(tasks[key], searches[key], min(count, affordable)) for key, count in missing.items()]
+        for key, extended in zip(missing, extend(calls), strict=True):
+            unspent -= sum(score.samples for score in extended.added[len(searches[key].added) :])
+            searches[key] = extended
+
+
+def _identify(task: Task, tuned: Tuned) -> Hashable:
+    return task.contender.overrides, task.goal, tuned.label, tuned.search, tuned.chosen
+
+
+def _plan_next_look(searches: Sequence[Tuned], task: Task) -> dict[str, int]:
+    """Return the seeds that the leader and its open rivals need at their next look, by label."""
+    seeds = {tuned.label: len(tuned.reported) for tuned in sorted(searches, key=lambda each: -len(each.reported))}
+    leader, *rivals = rank_searches(searches, task.goal).places
+    wanted: dict[str, int] = {}
+    if not (task.settings.adds_seeds and leader.is_leader):
+        return wanted
+    for rival in rivals:
+        common = min(seeds[leader.name], seeds[rival.name])  # 0 if one of its searches chose no setting
+        if rival.gap.doubt is Doubt.VARIANCE and 0 < common < LOOKS[-1]:
+            wanted[rival.name] = next(look for look in LOOKS if look > common)
+    return wanted | {leader.name: max(wanted.values(), default=0)}

@@ -32,12 +32,16 @@ def main(args: argparse.Namespace) -> int:
     process.set_up()
     from distopt.runs import results
     from distopt.trained.export import usage_of
+    from distopt.trained.gpt2 import has_tokenizer
     from distopt.trained.run import TrainedRun
 
     run = TrainedRun.of(results.load(args.folder), args.trust_code)
     written = run.export(args.output, average=args.average, member=args.member, adapter=args.adapter, gpt2=args.gpt2)
     if not run.finished:
         say(f"warning: the run is {run.status}; this is the last model that it saved", file=sys.stderr)
+    if args.gpt2 and not has_tokenizer(run):
+        remedy = "for tools that read text, add that of your token files with tokenizer.save_pretrained"
+        say(f"warning: {written} has no tokenizer, since the run learnt from tokens; {remedy}", file=sys.stderr)
     say(f"wrote {written}")
     if usage := usage_of(written):
         say(usage, file=sys.stderr)

@@ -15,6 +15,7 @@ if TYPE_CHECKING:
 
 NUMBERS, CATEGORIES = "numbers", "categories"  # the types of a column
 LEVELS, NAMED_LEVELS = 100, 1000  # most categories of a feature; of one that `dataset.features` names
+STRAYS = 0.05  # share of words in a column of numbers
 SAMPLED = 1000  # rows whose texts tell the decimal sign
 #: what stands for a missing label, in lower case; `none` and `-` are often classes
 UNLABELLED = frozenset(("", "?", "na", "n/a", "n.a.", "nan", "null", "<na>", "#n/a"))
@@ -59,14 +60,17 @@ def number(text: str, decimal: str = ".") -> float | None:
     return -value if closing or {sign, inner} & {"-", "−"} else value
 
 
-def decimal_of(texts: Iterable[str]) -> tuple[str | None, list[str]]:
-    """Return the decimal sign that most tidy texts prove, if any do, and those that are two numbers, as 1,234 is."""
+def decimal_of(texts: Iterable[str], preferred: str = ".") -> tuple[str | None, list[str]]:
+    """Return the decimal sign that most tidy texts prove, if any do, and those that are two numbers, as 1,234 is.
+
+    The `preferred` sign wins a tie.
+    """
     votes, open_ = Counter[str](), []
     for text in (each for each in texts if "," in each or "." in each):
         readings = [sign for sign in ".," if number(text, sign) is not None]
         votes.update(readings if len(readings) == 1 else ())
         open_ += [text] * (len(readings) == 2)
-    return (max(".,", key=votes.__getitem__) if votes else None), open_
+    return (max(preferred + ".,", key=votes.__getitem__) if votes else None), open_
 
 
 def distinct(column: "pd.Series") -> tuple[np.ndarray, list[str]]:

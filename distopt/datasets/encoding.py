@@ -38,7 +38,9 @@ class Encoding(NamedTuple):
     indices: np.ndarray | None = None  # of sparse features: the first index in the file, and their number
     chat_template: np.ndarray | None = None  # of instruction records; empty if they were concatenated without one
     fields: np.ndarray | None = None  # of a user's samples: their `distopt.tasks.fields.Structure`, as JSON
-    pixel_range: np.ndarray | None = None  # see `distopt.datasets.transforms.pictures.PixelRange`
+    pixel_range: np.ndarray | None = None  # with the next, see `distopt.datasets.transforms.pictures.ImageDecoder`
+    image_shape: np.ndarray | None = None
+    charset: np.ndarray | None = None  # the text encoding of a table of delimited text
 
     @property
     def arrays(self) -> dict[str, np.ndarray]:
@@ -50,10 +52,13 @@ class Encoding(NamedTuple):
         """Return the settings by which a table's cells were read."""
         return {name: part.tolist() for name, part in self.arrays.items() if name in CELLS}
 
-    def with_cells(self, na_values: Iterable[Any] | None, keep_default_na: bool, decimal: str) -> "Encoding":
-        """Return it with those of `cells` that it lacks."""
+    def with_cells(
+        self, na_values: Iterable[Any] | None, keep_default_na: bool, decimal: str, charset: str | None = None
+    ) -> "Encoding":
+        """Return it with those of `cells` that it lacks, and with a `charset` if it lacks that."""
         parts = np.array([*map(str, na_values or ())], str), np.asarray(keep_default_na), np.asarray(decimal)
-        return Encoding(**dict(zip(CELLS, parts, strict=True)) | self.arrays)
+        added = dict(zip(CELLS, parts, strict=True)) | ({"charset": np.asarray(charset)} if charset else {})
+        return Encoding(**added | self.arrays)
 
     @property
     def storable(self) -> bool:
@@ -67,6 +72,12 @@ class Source(NamedTuple):
 
     setting: str = ""  # that names the model, with its value
     encoding: Encoding = Encoding()
+    teacher: Encoding | None = None  # in place of both: files are read as a teacher's were, and the rest is fitted
+
+    @property
+    def precedent(self) -> Encoding:
+        """The encoding that says how files are read."""
+        return self.teacher or self.encoding
 
     def has_columns(self, columns: Iterable[str]) -> bool:
         """Return whether the model was trained on these columns of a table."""

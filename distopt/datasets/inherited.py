@@ -32,7 +32,7 @@ def match_source(data: Dataset, source: Source, notes: Notes) -> Dataset:
         notes.warn(_describe_mismatch(source, "users"))
     if trained and "whitening" in own ^ trained:
         notes.warn(f"{source.setting}: only one of the two runs whitens its data; make dataset.whiten equal")
-    if (own & trained) - {"brightest", "fields"} and not differences(data.encoding, source.encoding):
+    if (own & trained) - {"brightest", "fields", "image_shape"} and not differences(data.encoding, source.encoding):
         notes.describe(f"{source.setting}: its preprocessing is applied to these data")
     return data
 

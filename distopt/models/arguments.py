@@ -6,7 +6,7 @@ import inspect
 import math
 from collections.abc import Callable, Collection, Mapping
 from functools import partial
-from typing import Any, get_args
+from typing import Any, NamedTuple, get_args
 
 import jax
 
@@ -31,6 +31,7 @@ INPUTS = (
     *("input_size", "din", "d_in"),
 )
 CONTEXT = ("context", "context_length", "block_size", "seq_len", "max_len", "max_seq_len")
+SIZES = (*VOCABULARY, *CONTEXT, *INPUTS, *OUTPUTS)
 RANDOM = ("key", "rngs")
 CONFIGURATIONS = ("config", "cfg", "conf", "args", "params", "hparams", "opt")  # names of an argument with settings
 Parameters = Mapping[str, inspect.Parameter]
@@ -47,6 +48,14 @@ class Namespace(dict[str, Any]):
 
     def __missing__(self, name: str) -> Any:
         raise KeyError(f"its configuration has no {name}; add it, as with model.{name}=VALUE")
+
+
+class Builder(NamedTuple):
+    """A user's constructor with its arguments."""
+
+    build: Callable[[Any], Any]  # takes a key, an nnx `Rngs` or None
+    inferred: str  # in words, the arguments that the data have set
+    suggest_unset: Callable[[Exception], str]  # see `_suggest_unset`
 
 
 def offered(shape: tuple[int, ...], classes: int, kind: Kind, adapter: Adapter) -> dict[str, Any]:
@@ -83,10 +92,8 @@ def _named(parameters: Parameters) -> Parameters:
     return {name: it for name, it in parameters.items() if it.kind not in (it.VAR_KEYWORD, it.VAR_POSITIONAL)}
 
 
-def builder(
-    make: Any, settings: Mapping[str, Any], sizes: Mapping[str, Any], replaced: Collection[str]
-) -> tuple[Callable[[Any], Any], str]:
-    """Return a function that calls `make` given a key, an nnx `Rngs` or None, and in words what the data set of it.
+def builder(make: Any, settings: Mapping[str, Any], sizes: Mapping[str, Any], replaced: Collection[str]) -> Builder:
+    """Return how to call a user's constructor.
 
     Args:
         make: a class or a function.
@@ -98,6 +105,7 @@ def builder(
         ValueError: settings that it lacks or does not take.
     """
     named, settings, inferred = _named(_parameters(make)), dict(settings), []
+    configurations = []
     own = {name: each for name, each in named.items() if name not in ("parent", "name", *RANDOM)}
     for name, parameter in own.items():
         kind, values = _configuration_class(make, parameter), settings.get(name, {})
@@ -108,6 +116,7 @@ def builder(
             if values or required:
                 settings[name], words = _configuration(kind, name, parameter.default, values, sizes, replaced)
                 inferred += words
+                configurations.append(name)
     given, words = _arguments(own, settings, sizes, replaced, "", others=takes_all(make))
 
     def made(**streams: Any) -> Any:
@@ -116,9 +125,11 @@ def builder(
                 return make(**copy.deepcopy(given), **streams)  # a constructor may change its configuration
         except Exception as error:  # code of others may fail in any way
             refuse_process_group(error)
-            raise UnbuiltError(
-                f"it fails with {type(error).__name__}: {reason(error)}{plugins.line_of(error)}"
-            ) from error
+            cause = f"it fails with {type(error).__name__}: {reason(error)}{plugins.line_of(error)}"
+            raise UnbuiltError(cause + suggest_unset(error)) from error
+
+    def suggest_unset(error: Exception) -> str:
+        return _suggest_unset({name: each.default for name, each in own.items()} | given, configurations, error)
 
     def build(random: Any) -> Any:
         if not named.keys() & RANDOM:  # making a key would start JAX's backends
@@ -130,7 +141,21 @@ def builder(
         streams = {"rngs": lambda: rngs, "key": lambda: rngs() if random is rngs else random}
         return made(**{name: streams[name]() for name in RANDOM if name in named})
 
-    return build, ", ".join(words + inferred)
+    return Builder(build, ", ".join(words + inferred), suggest_unset)
+
+
+def _suggest_unset(values: Mapping[str, Any], configurations: Collection[str], error: Exception) -> str:
+    """Return the end of an error's message if arguments that are None may have caused it; sizes are suspected first."""
+    values = dict(values)
+    for name in configurations:
+        made = values[name]
+        keys = made if isinstance(made, Mapping) else (*SIZES, *getattr(made, "__dict__", ()))
+        values |= {f"{name}.{key}": getattr(made, key, True) for key in keys if not key.startswith("_")}
+    unset = [name for name, value in values.items() if value is None]
+    sizes = [name for name in unset if name.rpartition(".")[2] in SIZES]
+    suspects = (sizes or unset)[:3] if "None" in str(error) else sizes[:3] * isinstance(error, AssertionError)
+    remedy = " or ".join(f"model.{name}=VALUE" for name in suspects)
+    return f"; it was built with {listed(f'{name}=None' for name in suspects)}, so set {remedy}" if suspects else ""
 
 
 def _arguments(

@@ -117,13 +117,14 @@ def task_of(make: Any, settings: Mapping[str, Any], use: Use) -> Any:
     problems: list[str] = []
     needs_process_group = False
     for way in _ways(made, sizes, use, passes_on):
-        build, inferred = arguments.builder(make, {**settings, **way.more}, sizes, way.replaced)
+        build, inferred, suggest_unset = arguments.builder(make, {**settings, **way.more}, sizes, way.replaced)
         inferred = ", ".join(filter(None, [inferred, *(f"{key}={value}" for key, value in way.more.items())]))
         try:
             found = _trained(made, build, use, way)
         except (ValueError, TypeError, ProcessGroupError) as error:
             needs_process_group |= isinstance(error, ProcessGroupError) and not problems
-            problems.append(f"{error}{f' (it was built with {inferred})' * bool(inferred)}")
+            remedy = "" if isinstance(error, UnbuiltError) else suggest_unset(error)
+            problems.append(f"{error}{f' (it was built with {inferred})' * bool(inferred)}{remedy}")
             suits = bool(way.loss.names) if way.loss else not (way.more or isinstance(error, layouts.UnsuitedError))
             unbuilt = isinstance(error, UnbuiltError) and not problems[1:]
             is_step = way.loss and isinstance(way.loss.function, lightning.Steps)  # later ways do with fewer steps

@@ -10,6 +10,8 @@ from safetensors.numpy import save_file
 
 from distopt.models.gpt import NORM_EPSILON
 from distopt.models.pipeline import STACK
+from distopt.records import BYTES
+from distopt.runs.results import Run
 from distopt.trained import pretrained, usage
 from distopt.trained.saved import Saved
 
@@ -31,9 +33,29 @@ def export_gpt2(saved: Saved, params: Mapping[str, np.ndarray], path: str | Path
     target = pretrained.choose_folder(saved, path, adapter=False)
     with pretrained.filling(target) as folder:
         save_file(make_state_dict(params, settings["layers"]), folder / "model.safetensors", {"format": "pt"})
+        for name, content in make_tokenizer(len(params["positions"])).items() if has_tokenizer(saved.run) else ():
+            (folder / name).write_text(content, encoding="utf-8")
         (folder / "config.json").write_text(json.dumps(make_config(params, settings), indent=2))
         (folder / pretrained.METADATA).write_text(json.dumps(usage.metadata(saved), indent=2))
     return target
+
+
+def has_tokenizer(run: Run) -> bool:
+    """Return whether a run's tokens are bytes, as `predict` takes them; it knows no other tokenizer."""
+    return bool(run.info.get("classes") == BYTES)
+
+
+def make_tokenizer(context: int) -> dict[str, str]:
+    """Return the files of a GPT-2 tokenizer without merges and special tokens, whose ids are the bytes of UTF-8."""
+    hidden = [byte for byte in range(BYTES) if byte == ord(" ") or not chr(byte).isprintable()]
+    vocabulary = {chr(BYTES + hidden.index(byte) if byte in hidden else byte): byte for byte in range(BYTES)}
+    settings = {"tokenizer_class": "GPT2Tokenizer", "model_max_length": context, "clean_up_tokenization_spaces": False}
+    no_special_tokens = dict.fromkeys(("bos_token", "eos_token", "unk_token"))
+    return {
+        "vocab.json": json.dumps(vocabulary),
+        "merges.txt": "#version: 0.2\n",
+        "tokenizer_config.json": json.dumps(settings | no_special_tokens, indent=2),
+    }
 
 
 def make_state_dict(params: Mapping[str, np.ndarray], layers: int) -> dict[str, np.ndarray]:

@@ -13,26 +13,25 @@ from distopt.errors import DataError
 from distopt.trained.inputs import WHAT
 
 
-def pixels(
-    samples: Any, reader: pictures.Resizer | pictures.Processor, pixel_range: pictures.PixelRange | None = None
-) -> Any:
+def pixels(samples: Any, decoder: pictures.ImageDecoder) -> Any:
     """Return files, PIL images and arrays as pixels of the model's shape, from 0 to 255; raises DataError.
 
     An array of floats or signed integers is taken for such pixels already, unless it is greyscale and the run has a
     `pixel_range`. Then it has the unit of the training files.
     """
+    pixel_range = decoder.pixel_range
     is_signed = isinstance(samples, np.ndarray) and samples.dtype.kind in "fi"
     if is_signed and (pixel_range is None or samples.shape[-1] == 3):
         return samples
-    if is_signed and samples.ndim <= 2 and samples.shape[-1] == np.prod(reader.shape):  # flattened images
-        samples = samples.reshape(-1, *reader.shape)
+    if is_signed and samples.ndim <= 2 and samples.shape[-1] == np.prod(decoder.shape):  # flattened images
+        samples = samples.reshape(-1, *decoder.shape)
     shape = getattr(samples, "shape", ())
     single = isinstance(samples, str | Path | Image.Image) or len(shape) == 2 or shape[2:] in ((1,), (3,), (4,))
     decoded, quantiles = [], []
     for index, sample in enumerate([samples] if single else samples):
         image = _image(sample, pixel_range)
         try:
-            decoded.append(reader.pixels(pictures.reduce_to_8_bits(image, pixel_range)))
+            decoded.append(decoder.apply([image]))
         except ValueError as error:
             raise DataError(f"{WHAT}: image {index} cannot be read ({error}); replace or remove it") from None
         if pictures.exceeds_8_bits(image):
@@ -41,13 +40,13 @@ def pixels(
     if problem := image_content.describe_range_mismatch(np.array(quantiles), applied_range):
         remedy = "train a new run on such images" if pixel_range is None else "use the unit of the training images"
         warnings.warn(f"{WHAT}: {problem}; {remedy}", stacklevel=6)  # the caller of `predict`
-    return np.array(decoded).reshape(-1, *reader.shape)
+    return np.array(decoded).reshape(-1, *decoder.shape)
 
 
 def _image(given: Any, pixel_range: pictures.PixelRange | None) -> Any:
     if isinstance(given, str | Path):
         try:
-            return pictures.opened(given)
+            return pictures.open_upright(given)
         except ValueError as error:
             raise DataError(f"{WHAT}: {given} cannot be read ({error}); give the path of an image") from None
     if isinstance(given, Image.Image):

@@ -53,7 +53,7 @@ def _encode_rows(samples: Any, encoder: ColumnEncoder, encoding: Encoding) -> An
     if encoder.fill is None:
         return table
     cells, strays = parse_new_rows(table, encoder.types, encoding, WHAT)
-    for warning in (*encoder.describe_unseen(cells), *strays):
+    for warning in (*encoder.describe_ambiguous(table), *encoder.describe_unseen(cells), *strays):
         warnings.warn(f"{WHAT}: {warning}", stacklevel=7)  # the caller of `predict`
     return encoder.apply(cells)
 

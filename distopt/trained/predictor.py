@@ -1,6 +1,7 @@
 """Predictions of a saved model, in the terms of the run's source: class names, units, identifiers."""
 
 from collections.abc import Callable
+from dataclasses import replace
 from typing import Any
 
 import jax
@@ -11,7 +12,7 @@ from scipy import special
 from distopt.compat.corrections import read_release
 from distopt.datasets.language.chat import Chat
 from distopt.datasets.spec import resolve_data
-from distopt.datasets.transforms.pictures import Processor, Resizer
+from distopt.datasets.transforms.pictures import ImageDecoder, Processor
 from distopt.datasets.transforms.targets import decode_outputs
 from distopt.datasets.transforms.tokenizer import Tokenizer
 from distopt.errors import DataError, ResultsError
@@ -45,7 +46,7 @@ class Predictor:
         self._program = self._task.jit(self._forward)
         own = tokenizer(saved.config)
         self._tokenizer = own if isinstance(own, Tokenizer) else None
-        self._images = own if isinstance(own, Processor) else Resizer(saved.shape)
+        self._processor = own if isinstance(own, Processor) else None
 
     def predict(self, samples: Any) -> np.ndarray:
         """See `TrainedRun.predict`."""
@@ -84,8 +85,8 @@ class Predictor:
         if saved.kind == "ranking":
             user = inputs.users(samples, encoding, spec.options)
             return (user, np.zeros((len(user), 1), np.int32), np.zeros((len(user), 0), np.int32)), None
-        if spec.name == "images":
-            samples = image_inputs.pixels(samples, self._images, encoding.pixel_range)
+        if decoder := ImageDecoder.restore(encoding):
+            samples = image_inputs.pixels(samples, replace(decoder, processor=self._processor))
         x = inputs.pairs(samples, self._shape) if saved.sparse else inputs.dense(samples, encoding, self._shape)
         return (x, None), None
 

@@ -54,9 +54,11 @@ def choose_folder(saved: Saved, path: str | Path | None, *, adapter: bool) -> Pa
 
 @contextmanager
 def filling(target: Path) -> Iterator[Path]:
-    """Yield a temporary folder, whose files move to the target once all are written."""
+    """Yield a temporary folder, whose files move to the target once all are written, among them `METADATA`."""
     target.mkdir(parents=True, exist_ok=True)
     with tempfile.TemporaryDirectory(dir=target, prefix=".partial-") as name:
         yield Path(name)
+        mode = Path(name, METADATA).stat().st_mode
         for file in Path(name).iterdir():
+            file.chmod(mode)  # safetensors lets only the owner read its files
             file.replace(target / file.name)

@@ -10,7 +10,7 @@ import numpy as np
 
 from distopt.adapters.layouts import SAME
 from distopt.datasets.tabular.delimited import list_pandas_arguments
-from distopt.datasets.transforms.pictures import export_reduction
+from distopt.datasets.transforms.pictures import ImageDecoder
 from distopt.datasets.transforms.stored import export_transforms
 from distopt.datasets.transforms.targets import export_decoding
 from distopt.trained.saved import Saved
@@ -18,6 +18,7 @@ from distopt.training.plan import state_dict
 from distopt.training.plan.preprocessing import METADATA as PREPROCESSING
 
 USAGE = "distopt.usage"
+IMAGES = "image files, PIL images or arrays of shape (height, width, channels)"
 
 
 def metadata(saved: Saved) -> dict[str, str]:
@@ -41,11 +42,9 @@ def _usage(saved: Saved) -> list[str]:
     source = f"the JSON in {PREPROCESSING}" if saved.encoding.storable else "too large to export; use the run's predict"
     if saved.run.config["model"]["name"] == "hf":
         given, call = "texts", f"tokenizer(x, padding=True, truncation=True, max_length={saved.shape[0]}"
-        if len(saved.shape) > 1:
-            given, call = "PIL images", "image_processor(x"
-        lines = [f"# x: a list of {given}; p: {source}"]
-        if saved.encoding.pixel_range is not None:
-            lines += export_reduction("L" if saved.shape[-1] == 1 else "RGB")
+        if decoder := ImageDecoder.restore(saved.encoding):
+            given, call = IMAGES, "image_processor([*map(decode, x)]"
+        lines = [f"# x: a list of {given}; p: {source}", *(decoder.export_opening() if decoder else ())]
         lines += [f'x = {call}, return_tensors="pt")', "y = model(**x).logits.detach().numpy()"]
     else:
         lines = [f"# x: {_describe_samples(saved)}; p: {source}", *export_transforms(saved.encoding, saved.shape)]
@@ -61,10 +60,14 @@ def _usage(saved: Saved) -> list[str]:
 
 def _describe_samples(saved: Saved) -> str:
     """Return what `x` is; of a table, with the call that reads a CSV file such as the run's."""
+    if ImageDecoder.restore(saved.encoding):
+        return f"a list of {IMAGES}"
     if saved.encoding.columns is None:
         return f"an array of raw samples of shape {saved.shape}"
     detected = (saved.run.info.get("detected") or {}).get("file", {})
     arguments = list_pandas_arguments(detected) | saved.encoding.cells
+    if saved.encoding.fill is not None:  # the lines parse numbers, and pandas would make 1.1 of the category 1.10
+        arguments["dtype"] = "str"
     return f"a DataFrame, as of pd.read_csv(file{''.join(f', {name}={value!r}' for name, value in arguments.items())})"
 
 

@@ -12,7 +12,7 @@ import distopt
 from distopt import datasets
 from distopt.datasets.encoding import Source
 from distopt.datasets.inherited import differences
-from distopt.datasets.transforms.pictures import Processor, Resizer
+from distopt.datasets.transforms.pictures import ImageDecoder, Processor
 from distopt.datasets.vision import images
 from distopt.errors import DataError
 from distopt.system.files import digest
@@ -105,11 +105,11 @@ def test_the_training_range_scales_validation_and_new_images(dtype, black, step)
     np.testing.assert_allclose(data.validation[0], expected / 255, atol=1e-7)
     assert not data.warnings
     for samples in (paths, [*map(read, paths)], shifted, shifted[..., None], shifted.reshape(10, -1).astype(float)):
-        pixels = image_inputs.pixels(samples, Resizer(data.shape), data.encoding.pixel_range)
+        pixels = image_inputs.pixels(samples, ImageDecoder.restore(data.encoding))
         np.testing.assert_array_equal(pixels, expected)
     for offset in (-500.0, 500.0):
         with pytest.warns(UserWarning, match="clips these images"):
-            image_inputs.pixels(shifted + offset * step, Resizer(data.shape), data.encoding.pixel_range)
+            image_inputs.pixels(shifted + offset * step, ImageDecoder.restore(data.encoding))
 
 
 def test_held_out_images_do_not_set_the_range():

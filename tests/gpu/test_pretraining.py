@@ -112,6 +112,6 @@ def test_another_packaged_model_gets_the_settings_that_it_takes(capsys):
 
 @pytest.mark.parametrize("make", [lambda cfg: cfg["vocab_size"], lambda cfg: cfg.vocab_size], ids=["item", "attribute"])
 def test_a_missing_entry_of_a_configuration_names_its_override(make):
-    construct, _ = builder(make, {"width": 8}, {}, ())
+    construct = builder(make, {"width": 8}, {}, ()).build
     with pytest.raises(UnbuiltError, match=r"has no vocab_size; add it, as with model\.vocab_size=VALUE"):
         construct(None)

@@ -1,5 +1,7 @@
 """What is inferred about a user's model: its layout, arguments and outputs, and what the probes find."""
 
+from dataclasses import dataclass
+
 import equinox as eqx
 import flax.linen as nn
 import jax
@@ -56,6 +58,26 @@ class Text(nn.Module):
         x = nn.Embed(self.vocab_size, 4)(tokens)
         neighbour = jnp.eye(x.shape[1], k=self.shift) @ x
         return nn.Dense(self.vocab_size)(x + nn.Dense(4, kernel_init=nn.initializers.zeros)(neighbour))
+
+
+@dataclass(frozen=True, slots=True)
+class Config:
+    vocab_size: int | None = None
+    dropout: float | None = None
+
+
+class Bag(nn.Module):
+    config: Config
+
+    @nn.compact
+    def __call__(self, x):
+        return nn.Embed(self.config.vocab_size, 3)(x.astype(int)).mean(1)
+
+
+def asserting_bag(config: Config):
+    if config.vocab_size is None:
+        raise AssertionError
+    return Bag(config)
 
 
 def equinox_conv(in_channels, key):
@@ -158,6 +180,14 @@ def test_a_function_that_passes_its_keywords_on_is_no_factory():
     assert task_of("builder", (5,), 3, end="logits").initial[0]["Dense_0"]["kernel"].shape == (5, 3)
     with pytest.raises(ConfigError, match="widht"):
         task_of("builder", (5,), 3, widht=2)
+
+
+@pytest.mark.parametrize("name", ["Bag", "asserting_bag"])
+def test_a_size_that_is_none_is_named(name):
+    with pytest.raises(ConfigError, match=r"config\.vocab_size=None, so set model\.config\.vocab_size=VALUE(\.|$)"):
+        task_of(name, (5,), 3, config={"dropout": None})
+    params, _ = task_of(name, (5,), 3, config={"vocab_size": 7}).initial
+    assert [leaf.shape for leaf in jax.tree.leaves(params)] == [(7, 3)]
 
 
 def test_what_is_inferred_is_told_and_a_stored_run_keeps_what_it_had():

@@ -1,21 +1,28 @@
-"""Training, `init_from`, `predict` and an export give the same features for the same rows, however they are spelled."""
+"""A sample has the same features in training, a later file, with `init_from`, a teacher, `predict` and an export."""
 
 import json
 import re
+from contextlib import ExitStack
+from pathlib import Path
 from types import SimpleNamespace
 
 import numpy as np
 import pandas as pd
 import pytest
+from PIL import Image
 from safetensors.numpy import save_file
 from sklearn.datasets import load_digits
 
+import distopt
 from distopt import datasets
+from distopt.config import compose, validate
 from distopt.datasets.cells import GAPS
 from distopt.datasets.encoding import Source
 from distopt.datasets.held_out import stratified
-from distopt.trained import inputs, usage
-from distopt.training.plan import preprocessing
+from distopt.datasets.transforms.pictures import ImageDecoder
+from distopt.trained import image_inputs, inputs, usage
+from distopt.trained.export import usage_of
+from distopt.training.plan import loading, preprocessing
 
 NUMBERS = {"12.5": 12.5, " 7 ": 7, "+3": 3, ".5": 0.5, "1e3": 1000, "−4.5": -4.5, "１２": 12, "TRUE": 1, "false": 0}
 NUMBERS |= {"$5,150.88": 5150.88, "-$3.25": -3.25, "$-3.5": -3.5, "R$ 9.5": 9.5, "12.5 €": 12.5, "USD 4": 4, "8 kr": 8}
@@ -36,6 +43,12 @@ DIALECTS = {
 }
 
 
+@pytest.fixture(autouse=True)
+def project(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
+
+
 def make_table(decimal="."):
     spellings = [*NUMBERS]
     if decimal == ",":
@@ -53,7 +66,13 @@ def export(data, path):
 
 
 def run_exported_lines(metadata, x):
-    names = {"np": np, "pd": pd, "x": x, "p": json.loads(metadata[preprocessing.METADATA]), "model": lambda x: x[:, :1]}
+    names = {
+        "np": np,
+        "pd": pd,
+        "x": x,
+        "p": json.loads(metadata[preprocessing.METADATA]),
+        "model": lambda x: x.reshape(len(x), -1)[:, :1],
+    }
     exec(metadata[usage.USAGE], names)
     return names["x"]
 
@@ -113,3 +132,190 @@ def test_all_four_agree_on_images(settings, tmp_path):
     for loaded, fraction in ((data, 0.2), (inherited, 0.5)):
         images = digits.images[stratified(digits.target, fraction)[1]]
         assert_same_features(data, metadata, images, loaded.validation[0])
+
+
+def make_customers(thousands):
+    """Return a table whose first six rows prove neither decimal sign, nor columns of text, nor encoding."""
+    decimal = {".": ",", ",": "."}[thousands]
+    columns = {
+        "income": [f"{i + 1}{thousands}{500 + i}" for i in range(20)] + [f"12{decimal}5"] * 40,
+        "version": np.resize(["1.10", "1.1", "1.10", "7", "7", "1.1", "2.x", "2.x"], 60),
+        "town": np.resize(["Łódź", "Lodz", "Lodz", "Lodz", "Lodz", "Lodz", "Kraków"], 60),
+        "label": np.resize(["yes", "no"], 60),
+    }
+    return pd.DataFrame(columns)
+
+
+def save_table(table, path, **more):
+    Path(path).parent.mkdir(exist_ok=True)
+    table.to_csv(path, **{"sep": ";", "index": False, "encoding": "cp1250"} | more)
+    return path
+
+
+def export_source(data):
+    metadata = export(data, Path("model.safetensors"))
+    return metadata, Source("init_from=model.safetensors", preprocessing.of_export(Path("model.safetensors")))
+
+
+@pytest.mark.parametrize("on_disk", [(), ("file",), ("validation_file",), ("file", "validation_file")], ids=str)
+@pytest.mark.parametrize("thousands", ".,")
+def test_a_later_file_inherits_what_it_does_not_prove(thousands, on_disk):
+    table = make_customers(thousands)
+    settings = {"name": "csv", "standardize": False, "validation_file": save_table(table[:6], "few.csv")}
+    first = {"file": save_table(table, "all.csv"), "encoding": "cp1250"}
+    data = datasets.load(settings | first, on_disk=on_disk)
+    expected = data.train[0][:6]
+    np.testing.assert_array_equal(expected[:, 0], 1500 + 1001 * np.arange(6))
+    np.testing.assert_array_equal(expected[:2, 1:], [[0, 1, 0, 0, 0, 0, 1], [1, 0, 0, 0, 0, 1, 0]])
+    np.testing.assert_array_equal(data.validation[0][:], expected)
+
+    metadata, source = export_source(data)
+    for file in ("few.csv", save_table(table[:6], "unicode.csv", encoding="utf-8")):
+        inherited = datasets.load(settings | {"file": file}, source=source, on_disk=on_disk)
+        np.testing.assert_array_equal([inherited.train[0][:], inherited.validation[0][:]], [expected] * 2)
+
+    printed_call = re.search(r"pd\.read_csv\(.*\)", metadata[usage.USAGE])[0]
+    for row in range(6):
+        rows = eval(printed_call, {"pd": pd, "file": save_table(table[row : row + 1], "one.csv")})
+        assert_same_features(data, metadata, rows, expected[row : row + 1])
+
+
+@pytest.mark.parametrize("on_disk", [(), ("file",)], ids=str)
+def test_shards_and_records_inherit_from_the_first_file(on_disk):
+    table = make_customers(".")
+    save_table(table, "shards/0.csv", encoding="utf-8")
+    save_table(table[:6], "shards/1.csv", encoding="utf-8")
+    table[:6].to_json("few.jsonl", orient="records", lines=True)
+    settings = {"name": "csv", "file": "shards", "validation_file": "few.jsonl"}
+    data = datasets.load(settings, on_disk=on_disk)
+    np.testing.assert_array_equal([data.train[0][60:], data.validation[0][:]], [data.train[0][:6]] * 2)
+
+
+def test_what_a_later_file_proves_or_a_setting_says_holds():
+    settings = {"name": "csv", "standardize": False, "validation_fraction": 0.5}
+    _, source = export_source(datasets.load(settings | {"file": save_table(make_customers("."), "german.csv")}))
+
+    def read_incomes(table, **more):
+        files = dict.fromkeys(("file", "validation_file"), save_table(table, "later.csv"))
+        return datasets.load(settings | files, source=source, **more).train[0][:2, 0].tolist()
+
+    assert read_incomes(make_customers(",")) == [1500, 2501]
+    ambiguous = make_customers(".")[:6]
+    assert read_incomes(ambiguous.assign(unused="0.5")) == [1500, 2501]
+    as_decimals = pytest.approx([1.5, 2.501])
+    assert read_incomes(ambiguous, release="0.9") == as_decimals
+    assert read_incomes(ambiguous[["income", "label"]].rename(columns={"income": "unrelated"})) == as_decimals
+    settings["decimal"] = "."
+    assert read_incomes(ambiguous) == as_decimals
+
+
+def test_a_table_that_is_not_cleaned_passes_on_its_decimal_sign():
+    table = pd.DataFrame({"size": [f"{i},250" if i % 2 else str(i) for i in range(1, 21)], "label": ["a", "b"] * 10})
+    file = save_table(table, "all.csv")
+    settings = {"name": "csv", "clean": False, "file": file, "validation_file": file}
+    metadata, source = export_source(data := datasets.load(settings | {"decimal": ","}))
+    np.testing.assert_array_equal(datasets.load(settings, source=source).train[0], data.train[0])
+    rows = eval(re.search(r"pd\.read_csv\(.*\)", metadata[usage.USAGE])[0])
+    assert_same_features(data, metadata, rows, data.train[0])
+
+
+def test_a_later_file_of_words_has_a_header_only_if_the_first_has():
+    table = pd.DataFrame({"colour": ["rare", *["red", "blue"] * 20], "shape": ["oval", *["flat"] * 20, *["tall"] * 20]})
+    table = table.assign(edible=np.resize(["yes", "no"], 41))
+    for header in (True, False):
+        first = save_table(pd.concat([table[1:], table, table]), "all.csv", header=header)
+        for rows in (1, 20):
+            later = save_table(table[:rows], "few.csv", header=header)
+            data = datasets.load({"name": "csv", "label": -1, "file": first, "validation_file": later})
+            np.testing.assert_array_equal(data.validation[0], data.train[0][40 : 40 + rows])
+
+
+def test_every_spelling_of_a_category_counts_beside_the_others():
+    table = pd.DataFrame({"code": ["7", "A", "B"] * 4, "label": ["a", "b"] * 6})
+    later = table[:4].assign(code=["7", "007", "7.0", "A"])
+    settings = {"name": "csv", "file": save_table(table, "all.csv"), "validation_file": save_table(later, "few.csv")}
+    data = datasets.load(settings)
+    expected = np.eye(3)[[0, 0, 0, 1]]
+    np.testing.assert_array_equal(data.validation[0], expected)
+    assert_same_features(data, export_source(data)[0], later, expected)
+    assert datasets.load(settings, release="0.9").validation[0][:, 0].tolist() == [1, 0, 0, 0]
+
+
+def test_categories_that_arrive_as_numbers_warn():
+    data = datasets.load({"name": "csv", "file": save_table(make_customers("."), "all.csv", encoding="utf-8")})
+    with pytest.warns(UserWarning, match=r"do not tell the categories 1\.1, 1\.10 apart"):
+        inputs.dense({"income": 1, "version": 1.1, "town": "Lodz"}, data.encoding, data.shape)
+
+
+@pytest.mark.parametrize("setting", ["init_from", "teacher"])
+def test_a_stored_run_passes_on_how_its_table_was_read(setting):
+    save_table(make_customers(".")[:20], "all.csv", encoding="utf-8")
+    common = "launcher=sim model=logistic workers=1 steps=1 batch_size=4 dataset.file=all.csv dataset.standardize=false"
+    run = distopt.run(common, ["dataset.decimal=','"])
+    data = loading.loaded(validate(compose(f"{common} {setting}={run.folder}")))
+    np.testing.assert_array_equal(data.train[0], loading.loaded(run.config).train[0])
+    assert data.train[0][:, 0].min() >= 1500
+
+
+def write_photos(folder, mode, size=(9, 14)):
+    """Write images with all eight EXIF orientations; return their paths, and their upright pixels."""
+    rng, paths, upright = np.random.default_rng(0), [], []
+    turns = [None, *(Image.Transpose(each) for each in (0, 3, 1, 5, 2, 6, 4))]
+    for orientation, turn in enumerate(turns, 1):
+        if mode == "I;16":
+            image = Image.fromarray(rng.integers(1000, 60000, size).astype(np.uint16))
+        else:
+            image = Image.fromarray(rng.integers(256, size=(*size, 3)).astype(np.uint8)).convert(mode)
+        (exif := Image.Exif())[0x0112] = orientation
+        paths.append(Path(folder, "ab"[orientation > 4], f"{orientation}.png"))
+        paths[-1].parent.mkdir(parents=True, exist_ok=True)
+        (image if turn is None else image.transpose(turn)).save(paths[-1], exif=exif)
+        upright.append(np.asarray(image.convert("RGB") if mode == "P" else image))
+    return paths, upright
+
+
+def assert_same_pixels(data, metadata, images, expected):
+    pixels = image_inputs.pixels(images, ImageDecoder.restore(data.encoding))
+    np.testing.assert_array_equal(inputs.dense(pixels, data.encoding, data.shape), expected)
+    np.testing.assert_allclose(run_exported_lines(metadata, images), expected, atol=1e-6)
+
+
+@pytest.mark.parametrize("mode", ["RGB", "L", "P", "RGBA", "I;16"])
+def test_all_paths_agree_on_image_files(mode):
+    paths, upright = write_photos("photos", mode)
+    settings = {"name": "images", "file": "photos", "validation_file": "photos"}
+    data = datasets.load(settings | {"size": [9, 6]})
+    expected = data.train[0]
+    if mode == "RGB":
+        np.testing.assert_allclose(expected, np.stack(upright)[:, :, 4:10] / 255, atol=1e-7)
+    metadata, source = export_source(data)
+    np.testing.assert_array_equal(datasets.load(settings, source=source).train[0], expected)
+    with ExitStack() as stack:
+        opened = [stack.enter_context(Image.open(path)) for path in paths]
+        for images in (paths, [*map(str, paths)], opened, upright, np.stack(upright)):
+            assert_same_pixels(data, metadata, images, expected)
+
+
+@pytest.mark.parametrize("mode", ["L", "I;16"])
+def test_later_images_get_the_size_and_the_channels_of_the_first(mode):
+    write_photos("first", "RGB", (5, 4))
+    metadata, source = export_source(
+        data := datasets.load({"name": "images", "file": "first", "validation_file": "first"})
+    )
+    paths, _ = write_photos("later", mode)
+    settings = {"name": "images", "file": "later", "validation_file": "later"}
+    assert_same_pixels(data, metadata, paths, datasets.load(settings, source=source).train[0])
+    assert datasets.load(settings | {"size": 3}, source=source).shape == (3, 3, 3)
+    assert datasets.load(settings, source=source, release="0.9").shape == (9, 14, 1)
+
+
+def test_a_run_that_stored_no_decoder_predicts_and_exports_with_its_shape():
+    paths, _ = write_photos("photos", "RGB")
+    run = distopt.run("dataset.file=photos dataset.size=4 model=logistic launcher=sim workers=1 steps=1 batch_size=2")
+    expected, lines = run.predict_proba(paths), usage_of(run.export())
+    arrays = dict(np.load(run.folder / "preprocessing.npz"))
+    del arrays["image_shape"]
+    np.savez(run.folder / "preprocessing.npz", **arrays)
+    old = distopt.load(run.folder)
+    np.testing.assert_array_equal(old.predict_proba(paths), expected)
+    assert usage_of(old.export()) == lines

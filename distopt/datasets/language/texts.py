@@ -1,13 +1,15 @@
 """A table's texts with their labels, for a pretrained classifier."""
 
+from distopt.datasets.dataset import Dataset
 from distopt.datasets.encoding import Source
+from distopt.datasets.held_out import Split
 from distopt.datasets.labelled import label_samples
 from distopt.datasets.labels import RawLabels
 from distopt.datasets.language import documents
 from distopt.datasets.notes import Notes
 from distopt.datasets.raw import RawSamples
 from distopt.datasets.tabular import doubts, frames, table_labels
-from distopt.datasets.tabular.options import TableSpec
+from distopt.datasets.tabular.options import TableSpec, inherit_reading
 from distopt.datasets.tabular.roles import key_in, labels_in
 from distopt.datasets.transforms.tokenizer import Tokenizer
 from distopt.errors import listed
@@ -16,6 +18,7 @@ from distopt.records import PADDING
 
 def read(spec: TableSpec, tokenizer: Tokenizer, source: Source, notes: Notes) -> RawSamples:
     """Return the tokens of each text, int32 of shape (N, T), padded to the longest; raises DataError."""
+    spec = inherit_reading(spec, source.precedent)
     tables = frames.read(spec.files, spec.options)
     training = tables[spec.file]
     label_columns = labels_in(training, spec, source)
@@ -45,4 +48,9 @@ def read(spec: TableSpec, tokenizer: Tokenizer, source: Source, notes: Notes) ->
     labels = RawLabels(y, spec.file.path, f"dataset.label=[{','.join(label_columns)}]", label_columns)
     labels = table_labels.unify_spellings(labels, notes)
     raw = label_samples([part[:, :longest] for part in tokens], labels, spec, notes, keys=keys)
-    return raw._replace(assemble=lambda split: raw.assemble(split).encoded(columns=[text_column]))
+
+    def assemble(split: Split) -> Dataset:
+        data = raw.assemble(split).encoded(columns=[text_column])
+        return data._replace(encoding=training.record_reading(data.encoding, spec.options))
+
+    return raw._replace(assemble=assemble)

@@ -29,7 +29,7 @@ CACHE = "tables"
 NOTES = "notes.json"
 FORM = "3"  # of the files that are made; another one makes them anew
 #: settings by which a table is read
-SAID = ("encoding", "skip_rows", "header", "sep", "decimal", "na_values", "keep_default_na", "clean")
+SAID = ("encoding", "skip_rows", "header", "sep", "decimal", "na_values", "keep_default_na", "clean", "precedent")
 NUMBER = np.dtype("<f8")
 
 

@@ -4,13 +4,14 @@ import csv
 import re
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
-from itertools import pairwise
+from itertools import pairwise, zip_longest
 from pathlib import Path
 from typing import Any, NamedTuple
 
 from distopt.datasets.cells import GAPS, decimal_of, folded, number, tidy
 from distopt.datasets.tabular import arff
 from distopt.datasets.tabular.options import TableOptions
+from distopt.datasets.tabular.precedent import Precedent
 from distopt.system.files import text
 
 SEPARATORS = (",", ";", "\t", "|", "::")
@@ -18,6 +19,7 @@ SPACE, UNIT = " ", "\x1f"  # any run of blanks; what `::` becomes, as parsers wa
 NAMED = {"tab": "\t", r"\t": "\t", "space": SPACE}
 LINES, ENOUGH, FEWEST = 1000, 1 << 18, 30  # lines that are looked at, fewer beyond so many characters
 LONGEST, WIDEST = 1 << 24, 100_000  # characters of a line, and columns
+SUBHEADERS = 2  # most rows below the header that `_is_subheader` skips
 DECLARED = re.compile(r'"?sep=(.)"?\s*')  # Excel's first line
 LABELS = ("label", "labels", "target", "class", "y")  # names by which the label column is found
 Row = list[str]
@@ -36,6 +38,7 @@ class Dialect(NamedTuple):
     regular: float  # the share of the first lines that have as many columns as the table
     skipped: int = 0  # lines before the first sample that look like samples
     arff: bool = False
+    subheaders: int = 0  # rows between the header and the first sample, such as units
 
     @property
     def settings(self) -> dict[str, Any]:
@@ -47,6 +50,9 @@ class Dialect(NamedTuple):
 def detect(path: Path, options: TableOptions) -> Dialect:
     """Return the dialect of a file; raises one of `untrusted.BROKEN`."""
     given = {key: value for key in Dialect._fields[:5] if (value := getattr(options, key)) != "auto"}
+    precedent = options.precedent or Precedent()
+    if "encoding" not in given and (detected := text.encoding(path)):
+        given["encoding"] = precedent.choose_charset(detected)
     encoding = str(text.encoding(path, given.get("encoding", "auto")))
     if given.get("header", True) and not given.get("skip_rows"):
         with text.opened(path, given.get("encoding", "auto")) as file:
@@ -63,15 +69,19 @@ def detect(path: Path, options: TableOptions) -> Dialect:
     if width > WIDEST:
         raise ValueError(f"it has {width:,} columns, and at most {WIDEST:,} are read; save it as .npz or SVMlight")
     body = [row for row in rows.values() if len(row) == width]
-    decimal = given.get("decimal") or _decimal(body, sep)
-    title, first = _layout(rows, body, decimal, given, _asked(options))
+    decimal = given.get("decimal") or _decimal(body, sep, precedent.decimal)
+    title, first = _layout(rows, body, decimal, given, options)
     names = _names(rows[title], body, width) if title is not None else [*map(str, range(width))]
+    if precedent.decimal and "decimal" not in given:
+        samples = [row for line, row in rows.items() if line >= first and len(row) == width]
+        decimal = precedent.choose_decimal(dict(zip(names, zip(*samples, strict=True), strict=False)))
     before = [row for line, row in rows.items() if line < first and line != title and len(row) == width]
     lost = sum(2 * sum(number(cell, decimal) is not None for cell in row) > sum(map(bool, row)) for row in before)
     if len(after := [row for line, row in rows.items() if line >= first]) >= FEWEST:
         regular = _width(after)[1]
     start = first if title is None else title
-    return Dialect(encoding, start, title is not None, sep, decimal, names, first, regular, lost)
+    subheaders = sum(start < line < first for line in rows)
+    return Dialect(encoding, start, title is not None, sep, decimal, names, first, regular, lost, subheaders=subheaders)
 
 
 def _lines(path: Path, encoding: str) -> list[str]:
@@ -128,11 +138,11 @@ def _separator(lines: Sequence[str]) -> str:
     return "\t" if tabs and "\t" in lines[0] and found not in lines[0] else found  # which is then punctuation
 
 
-def _decimal(body: Sequence[Row], sep: str) -> str:
+def _decimal(body: Sequence[Row], sep: str, inherited: str) -> str:
     proven, open_ = decimal_of(cell for row in body for cell in row)
     commas = [cell for cell in open_ if "," in cell]
-    if proven or sep == "," or not commas:
-        return proven or "."
+    if proven or inherited or sep == "," or not commas:
+        return proven or inherited or "."
     doubtful = {*commas}
     columns = [column for column in zip(*body, strict=True) if not doubtful.isdisjoint(column)]
     if any(cell.lstrip("-").isdigit() for column in columns for cell in column):  # else both differ by a factor
@@ -141,10 +151,10 @@ def _decimal(body: Sequence[Row], sep: str) -> str:
 
 
 def _layout(
-    rows: Mapping[int, Row], body: Sequence[Row], decimal: str, given: Mapping[str, Any], asked: set[str]
+    rows: Mapping[int, Row], body: Sequence[Row], decimal: str, given: Mapping[str, Any], options: TableOptions
 ) -> tuple[int | None, int]:
-    """Return the line of the header, if there is one, and the first line after it and a row of units."""
-    width = len(body[0])
+    """Return the line of the header, if there is one, and the first line after it and its subheaders."""
+    width, asked = len(body[0]), _asked(options)
     columns = [
         [cell for cell in column if cell.casefold() not in GAPS] for column in zip(*body[-LINES // 5 :], strict=True)
     ]
@@ -167,9 +177,33 @@ def _layout(
     top = max(
         leading or places[:1], key=lambda line: (bool(asked & {*map(folded, rows[line])}), len({*rows[line]} - {""}))
     )
-    if not given.get("header", bool(leading) or _names_columns(rows[top], columns, numeric, asked, decimal)):
+    has_header = bool(leading) or _names_columns(rows[top], columns, numeric, asked, decimal)
+    if options.precedent and options.precedent.lacks_header(rows[top]) and not any(numeric):  # a rare word is no proof
+        has_header = len(body) >= FEWEST and _is_subheader([row for line, row in rows.items() if line >= top], decimal)
+    if not given.get("header", has_header):
         return None, top
-    return top, next((line for line in rows if line > max([top, *leading])), max(rows) + 1)
+    below = [line for line in rows if line > max([top, *leading])]
+    for _ in range(SUBHEADERS if options.precedent is not None and "skip_rows" not in given else 0):
+        if below and _is_subheader([rows[line] for line in below], decimal):
+            below.pop(0)
+    return top, next(iter(below), max(rows) + 1)
+
+
+def _is_subheader(rows: Sequence[Row], decimal: str) -> bool:
+    """Return whether the first of some rows describes the columns, as a survey's row of `Response` does.
+
+    Such a row has no number, and in several columns of categories a word that no later row has.
+    """
+    first, *later = rows
+    if any(number(cell, decimal) is not None for cell in first):
+        return False
+    are_new = []
+    for cell, column in zip(first, zip_longest(*later, fillvalue=""), strict=False):
+        categories = {*column} - {""}
+        is_checkbox = categories == {cell}  # which repeats its name if it is ticked
+        if cell.casefold() not in GAPS and 0 < 4 * len(categories) <= len(column) and not is_checkbox:
+            are_new.append(cell not in categories)
+    return len(are_new) > 1 and all(are_new)
 
 
 def _belongs(row: Row, width: int, filled: int, asked: set[str]) -> bool:
@@ -244,8 +278,9 @@ def _is_axis(cells: Sequence[tuple[str, Row]], decimal: str, named: bool) -> boo
 
 
 def _asked(options: TableOptions) -> set[str]:
-    """Return the names of columns that the settings mention, or that are looked for."""
-    return {folded(each) for each in options.named_columns if isinstance(each, str)} | {*LABELS} - {"y"}
+    """Return the names of columns that the settings mention, that the first table has, or that are looked for."""
+    known = {name for name in (options.precedent or Precedent()).columns if _is_word(name)}
+    return {folded(each) for each in options.named_columns if isinstance(each, str)} | known | {*LABELS} - {"y"}
 
 
 def _names(header: Row, body: Sequence[Row], width: int) -> list[str]:

@@ -12,7 +12,16 @@ from distopt.datasets.tabular.conversion import Columns
 from distopt.datasets.tabular.dialect import LABELS, NAMED
 from distopt.datasets.tabular.frames import Frame
 from distopt.datasets.tabular.options import TableOptions, TableSpec
-from distopt.datasets.tabular.roles import COUNTING, FEW, IDENTIFIER, ONE_CATEGORY, Roles, documents_in, has_classes
+from distopt.datasets.tabular.roles import (
+    COUNTING,
+    FEW,
+    IDENTIFIER,
+    ONE_CATEGORY,
+    Roles,
+    documents_in,
+    has_classes,
+    suggest_ratings,
+)
 from distopt.errors import listed
 
 MOST = 3  # examples in a warning
@@ -38,7 +47,8 @@ def of_label(frame: Frame, label: str, options: TableOptions) -> list[str]:
     if options.label is not None:
         return []
     if folded(label) not in LABELS:
-        return [f"dataset.label: column {label} is taken, as it looks like classes; set it to be sure"]
+        remedy = "set it to be sure" + (suggest_ratings(frame) if frame.detected.get("header") is False else "")
+        return [f"dataset.label: column {label} is taken, as it looks like classes; {remedy}"]
     names = [n for n in frame.table.columns if n not in frame.apart and not IDENTIFIER.fullmatch(n)] or [label]
     weak = folded(label) in ("class", "y")  # also a ticket's class, and a coordinate
     rivals = [name for name in names if folded(name) in (OUTCOMES if weak else ("label", "labels", "target"))]

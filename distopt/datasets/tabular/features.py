@@ -27,7 +27,7 @@ from distopt.errors import DataError
 def read(frames: Mapping[InputFile, Frame], spec: TableSpec, source: Source, notes: Notes) -> RawSamples:
     """Return the raw samples of some tables; of one that stays on disk, the frame is its first piece."""
     options, training = spec.options, frames[spec.file]
-    if not _shares_features(training, source):
+    if not training.shares_columns(source.encoding):
         source = Source()
     elif options.standardize != bool(Standardizer.restore(source.encoding)):
         raise source.refusal(f"was trained with dataset.standardize={str(not options.standardize).lower()}", "set that")
@@ -60,17 +60,13 @@ def read(frames: Mapping[InputFile, Frame], spec: TableSpec, source: Source, not
         data = raw.assemble(split)
         train = Cells(data.train[0], list(roles.features), levels[0], roles.left_out)
         validation = replace(train, values=data.validation[0], levels=levels[-1])  # each file has its own codes
+        data = data._replace(encoding=training.record_reading(data.encoding, options))
         if options.clean:
-            encoding = data.encoding.with_cells(options.na_values, options.keep_default_na, training.decimal)
-            data = data._replace(encoding=encoding).encoded(strays=np.array(sorted(strays), str))
+            data = data.encoded(strays=np.array(sorted(strays), str))
         return data._replace(train=(train, data.train[1]), validation=(validation, data.validation[1]))
 
     scaling = ColumnStandardizer if options.standardize else SinglePrecision
     return raw._replace(assemble=assemble, transforms=[ColumnEncoder, scaling])
-
-
-def _shares_features(frame: Frame, source: Source) -> bool:
-    return source.encoding.columns is not None and any(frame.find_all(source.encoding.columns.tolist()))
 
 
 def _parse_table(
@@ -78,6 +74,7 @@ def _parse_table(
 ) -> Columns:
     """Return the raw values, labels and keys of the labelled rows. The parser's findings count the other rows."""
     decimal = frames[file].decimal
+    spec = spec.with_options(precedent=frames[file].precedent)
     parser.findings["unlabelled"] = 0
 
     def parse_piece(piece: Frame) -> Columns:

@@ -8,12 +8,14 @@ from itertools import islice
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from distopt.datasets.cells import SAMPLED, decimal_of, folded, places, tidy
+from distopt.datasets.cells import SAMPLED, STRAYS, decimal_of, folded, numbers, places, tidy
+from distopt.datasets.encoding import Encoding
 from distopt.datasets.spec import InputFile
 from distopt.datasets.tabular import delimited, formats, jsonl
 from distopt.datasets.tabular.columns import ROOM, Parquet, kind, opened
 from distopt.datasets.tabular.dialect import Dialect, detect
 from distopt.datasets.tabular.options import TableOptions
+from distopt.datasets.tabular.precedent import Precedent, is_unicode
 from distopt.errors import DataError
 from distopt.system.files import text
 
@@ -37,6 +39,8 @@ class Frame(NamedTuple):
     detected: dict[str, Any]  # its format, and of delimited text the settings that read it
     skipped: int = 0  # see `Dialect`
     faults: Mapping[str, str] = {}  # malformed columns, each with the error that its use raises
+    subheaders: int = 0  # see `Dialect`
+    precedent: Precedent | None = None  # with which it was read
 
     @property
     def texts(self) -> list[str]:
@@ -48,8 +52,28 @@ class Frame(NamedTuple):
         """The decimal sign of numbers that are kept as text."""
         if "decimal" in self.detected:
             return str(self.detected["decimal"])
-        cells = (tidy(cell) for name in self.texts for cell in self.table[name].head(SAMPLED).dropna())
-        return decimal_of(cells)[0] or "."
+        columns = {name: self.table[name].head(SAMPLED).dropna() for name in self.texts}
+        if self.precedent and self.precedent.decimal:
+            texts = {name: [tidy(cell) for cell in cells if isinstance(cell, str)] for name, cells in columns.items()}
+            return self.precedent.choose_decimal(texts)
+        return decimal_of(tidy(cell) for cells in columns.values() for cell in cells)[0] or "."
+
+    def pass_on(self, options: TableOptions) -> TableOptions:
+        """Return the options for a later table, with this one as its precedent."""
+        if options.precedent is None or self.table.empty:
+            return options
+        decimal, texts = self.decimal, self.texts
+        worded = [name for name in texts if numbers(self.table[name].head(SAMPLED), decimal)[1].mean() > STRAYS]
+        categories = {*options.precedent.texts}.difference(options.precedent.numbers).union(map(folded, worded))
+        numeric = tuple(name for name in map(folded, self.table.columns) if name not in categories)
+        charset = self.detected.get("encoding", "utf-8")
+        charset = options.precedent.charset if is_unicode(charset) else charset
+        return options._replace(precedent=Precedent(decimal, charset, numeric, tuple(map(folded, texts))))
+
+    def record_reading(self, encoding: Encoding, options: TableOptions) -> Encoding:
+        """Return an encoding that also says how this table was read, for `inherit_reading`."""
+        charset = self.detected.get("encoding")
+        return encoding.with_cells(options.na_values, options.keep_default_na, self.decimal, charset)
 
     def find(self, name: Any) -> str | None:
         """Return the column of a name, of the only name that differs in case or spaces, or at a position."""
@@ -67,6 +91,10 @@ class Frame(NamedTuple):
         """Return the column of each name, in linear time also where their spelling differs."""
         own = self.table.columns.tolist()
         return [own[i] if i >= 0 else None for i in places(names, own)]
+
+    def shares_columns(self, trained: Encoding) -> bool:
+        """Return whether it has a column of a trained model."""
+        return trained.columns is not None and any(self.find_all(trained.columns.tolist()))
 
     def column(self, name: Any, setting: str, file: str) -> str:
         """Return the same; raise DataError if there is none, or it is malformed or neither numbers nor text."""
@@ -98,6 +126,7 @@ class Frame(NamedTuple):
             words += [
                 "no header" * (not how["header"]),
                 f"after {how['skip_rows']} other lines" * bool(how["skip_rows"]),
+                f"{self.subheaders} more header row(s) skipped" * bool(self.subheaders),
             ]
         return ", ".join(filter(None, words))
 
@@ -116,12 +145,17 @@ def read(files: Sequence[InputFile], options: TableOptions) -> dict[InputFile, F
     Raises:
         DataError: one is missing, damaged or empty, or is written otherwise than the options say.
     """
-    shards = {file: [*_shards(file, options)] for file in files}
+    first, *later = files
+    shards = {first: [*_shards(first, options)]}
+    own_options = {first: options}
+    for file in later:
+        own_options[file] = _joined(shards[first]).pass_on(options)
+        shards[file] = [*_shards(file, own_options[file])]
     texts = {folded(name) for frames in shards.values() for frame in frames for name in frame.texts}
     for file in files if options.clean else ():
         parsed = [frame.table.columns.difference(frame.texts) for frame in shards[file] if "sep" in frame.detected]
         if any(texts.intersection(map(folded, names)) for names in parsed):
-            shards[file] = [*_shards(file, options, texts)]
+            shards[file] = [*_shards(file, own_options[file], texts)]
     return {file: _finished(_joined(shards[file]), file, options) for file in files}
 
 
@@ -165,7 +199,10 @@ def _shards(file: InputFile, options: TableOptions, texts: Collection[str] = (),
     with file.reading():
         paths, first = formats.sources(file.path), None
         for path in paths:
+            if first and options.precedent is first.precedent:
+                options = first.pass_on(options)
             for frame in _frames(path, options, texts, room):
+                frame = frame._replace(precedent=options.precedent)
                 first = first or frame
                 frame = _like(first, frame, path)
                 faults = {column: file.describe_damage(cause) for column, cause in frame.faults.items()}
@@ -180,7 +217,9 @@ def _frames(path: Path, options: TableOptions, texts: Collection[str], room: int
     form = "text" if stated else formats.require(path, "text", *formats.TABLES)
     if form == "text":
         dialect = detect(path, options)
-        own = [name for name in dialect.names if folded(name) in texts]
+        inherited = options.precedent.texts if options.precedent and options.clean else ()
+        wanted = {*texts, *inherited}
+        own = [name for name in dialect.names if folded(name) in wanted]
         for table in delimited.tables(path, dialect, options, own, rows(len(dialect.names))):
             yield _of_csv(table, dialect)
     elif form == "jsonl":
@@ -236,7 +275,7 @@ def _of_csv(table: "pd.DataFrame", dialect: Dialect) -> Frame:
     repeated = [name for name, count in Counter(dialect.names).items() if name and count > 1]
     remedy = "rename one, or set dataset.header=false"
     faults = {name: f"the first line names {name!r} twice; {remedy}" for name in repeated}
-    return Frame(table, apart, {}, {"format": "text", **dialect.settings}, dialect.skipped, faults)
+    return Frame(table, apart, {}, {"format": "text", **dialect.settings}, dialect.skipped, faults, dialect.subheaders)
 
 
 def _of_records(records: list[dict[str, Any]]) -> Frame:

@@ -2,8 +2,11 @@
 
 from typing import Any, NamedTuple
 
+from distopt.compat import corrections
 from distopt.datasets.cells import GAPS, list_gaps
+from distopt.datasets.encoding import Encoding
 from distopt.datasets.spec import DataSpec
+from distopt.datasets.tabular.precedent import Precedent
 
 Column = str | int  # a name or a position
 
@@ -28,6 +31,7 @@ class TableOptions(NamedTuple):
     user: Column | None = None
     item: Column | None = None
     rating: Column | None = None
+    precedent: Precedent | None = None  # no setting, see `inherit_reading`; None: each file is judged alone
 
     @property
     def named_columns(self) -> list[Column]:
@@ -42,6 +46,20 @@ class TableOptions(NamedTuple):
 
 
 TableSpec = DataSpec[TableOptions]
+
+
+def inherit_reading(spec: TableSpec, trained: Encoding) -> TableSpec:
+    """Return a spec whose files are read as a trained model's table was, where the options have their defaults."""
+    options, is_corrected = spec.options, corrections.INHERITED_CELLS.is_in(spec.release)
+    cells = trained.cells if is_corrected or trained.fill is not None else {}
+    precedent = Precedent.restore(trained)
+    if options.decimal != "auto":  # also for formats without a dialect
+        precedent = precedent._replace(decimal=options.decimal)
+    return spec.with_options(
+        na_values=cells.get("na_values") if options.na_values is None else options.na_values,
+        keep_default_na=options.keep_default_na and cells.get("keep_default_na", True),
+        precedent=precedent if is_corrected else None,
+    )
 
 
 def make_cache_key(spec: TableSpec, *names: str) -> list[Any]:

@@ -15,7 +15,7 @@ from distopt.datasets.settings import rating_columns
 from distopt.datasets.spec import InputFile
 from distopt.datasets.tabular import frames
 from distopt.datasets.tabular.frames import Frame
-from distopt.datasets.tabular.options import TableOptions, TableSpec
+from distopt.datasets.tabular.options import TableOptions, TableSpec, inherit_reading
 from distopt.datasets.transforms.targets import scale_targets
 from distopt.errors import DataError
 from distopt.system.files.untrusted import need, reason
@@ -46,6 +46,7 @@ def read(spec: TableSpec, pretrained: Pretrained, notes: Notes) -> RawSamples:
     """
     import pandas as pd
 
+    spec = inherit_reading(spec, pretrained.source.precedent)
     options = spec.options._replace(keep_default_na=False, na_values=[""], index_col=False)  # NA is a name
     tables = frames.read(spec.files, options)
     table = _join_ratings(tables, spec, notes)
@@ -73,6 +74,7 @@ def read(spec: TableSpec, pretrained: Pretrained, notes: Notes) -> RawSamples:
         validation_keys = np.where(np.isin(data.validation[0], data.train[0]), data.validation[0], -1).astype(np.int32)
         data = data._replace(keys=data.train[0], validation_keys=validation_keys, key_names=identifiers(users))
         columns = [column_of(tables[spec.file], options, side) for side in SIDES]
+        data = data._replace(encoding=tables[spec.file].record_reading(data.encoding, spec.options))
         return data.encoded(users=data.key_names, items=identifiers(items), columns=columns)
 
     shortage = f"holds out no rating, as users of {spec.file.path} have {len(table) / len(users):.1f} on average"

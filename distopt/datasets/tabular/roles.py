@@ -5,7 +5,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 import numpy as np
 
-from distopt.datasets.cells import CATEGORIES, LEVELS, NAMED_LEVELS, NUMBERS, distinct, folded, numbers
+from distopt.datasets.cells import CATEGORIES, LEVELS, NAMED_LEVELS, NUMBERS, STRAYS, distinct, folded, numbers
 from distopt.datasets.encoding import Source
 from distopt.datasets.labels import has_fractions
 from distopt.datasets.spec import InputFile
@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     import pandas as pd
 
 ONE_CATEGORY = "one text in several spellings"  # why a column is left out
-STRAYS, FEW = 0.05, 10  # share of words in a column of numbers; different values up to which it may be categories
+FEW = 10  # different values up to which a column of numbers and words may be categories
 CLASSES = 30  # most different values of a column that is taken for the label unasked
 COUNTING = 10  # rows from which a column that counts them is no accident
 IDENTIFIER = re.compile(r"(?i:(.*[\W_])?(id|idx|index|no|nr|row|rownames|number|#)\.?)|.*[a-z](Id|ID)")
@@ -115,7 +115,19 @@ def labels_in(frame: Frame, spec: TableSpec, source: Source) -> list[str]:
     if len(fitting) == len(ends) == 1 and spec.kind == "classes":
         return ends
     remedy = f"choose one of {list_columns(names)}" if names else "add one"
-    raise DataError(f"dataset.label: {spec.file.path} has no column called label; {remedy}")
+    raise DataError(f"dataset.label: {spec.file.path} has no column called label; {remedy}{suggest_ratings(frame)}")
+
+
+def suggest_ratings(frame: Frame) -> str:
+    """Return the end of a message about the label, if the columns may be user, item, rating and perhaps a time."""
+    columns = [column for _, column in frame.table.items()]
+    if len(columns) not in (3, 4) or columns[2].name in frame.texts:
+        return ""
+    if any(has_fractions(column.dropna().to_numpy()) for column in columns[:2]):
+        return ""
+    names = " ".join(f"dataset.{role}={i}" for i, role in enumerate(("user", "item", "rating")))
+    positions = f" {names}" if frame.detected.get("header") is not False else ""
+    return f"; if the columns are user, item and rating, set dataset=ratings model=factorisation{positions}"
 
 
 def _require_flat_table(frame: Frame, file: str) -> None:

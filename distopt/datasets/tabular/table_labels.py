@@ -1,5 +1,7 @@
 """The labels and keys of a table's rows."""
 
+import json
+import shlex
 from collections import Counter
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
@@ -7,7 +9,7 @@ from typing import TYPE_CHECKING
 import numpy as np
 
 from distopt.datasets.cells import UNLABELLED, distinct, folded, numbers
-from distopt.datasets.labels import RawLabels
+from distopt.datasets.labels import NAMED, RawLabels
 from distopt.datasets.notes import Notes
 from distopt.datasets.spec import InputFile
 from distopt.datasets.tabular.frames import Frame
@@ -42,7 +44,7 @@ def labels_of(frame: Frame, first: Frame, labels: Sequence[str], file: InputFile
     for label in labels:
         worded = numbers(first.table[label], decimals[0], spec.options.list_gaps(UNLABELLED))[1].any()
         column = frame.table[frame.column(label, "label", file.path)]
-        found.append(_values(column, None if worded else decimals[1], spec, file.path))
+        found.append(_values(column, decimals[1], spec, file.path, is_text=worded))
     return found[0] if len(found) == 1 else np.stack(found, axis=1)
 
 
@@ -82,7 +84,18 @@ def warn_of_unlabelled(count: int, labels: Sequence[str], file: InputFile, spec:
         notes.warn(warning)
 
 
-def _values(column: "pd.Series", decimal: str | None, spec: TableSpec, file: str) -> np.ndarray:
+def _describe_strays(strays: "pd.Series", spec: TableSpec, file: str) -> str:
+    """Return the message for some words among numbers to predict."""
+    words = distinct(strays)[1][:-1][:NAMED]
+    gaps = json.dumps([*(spec.options.na_values or ()), *words], ensure_ascii=False, separators=(",", ":"))
+    remedy = "dataset=csv " * (not spec.offers("na_values")) + shlex.quote(f"dataset.na_values={gaps}")
+    cause = (
+        f"is text such as {words[0][:40]!r} in {len(strays):,} rows of {file}, and dataset.kind=numbers needs numbers"
+    )
+    return f"dataset.label={strays.name}: {cause}; to leave these rows out, set {remedy}"
+
+
+def _values(column: "pd.Series", decimal: str, spec: TableSpec, file: str, *, is_text: bool) -> np.ndarray:
     from pandas.api.types import is_integer_dtype, is_numeric_dtype
 
     if is_numeric_dtype(column):
@@ -92,9 +105,11 @@ def _values(column: "pd.Series", decimal: str | None, spec: TableSpec, file: str
     places, texts = distinct(column)
     if max(map(len, texts)) > LONGEST:
         raise DataError(f"{file}: column {column.name} has labels of more than {LONGEST} characters; is it the label?")
+    values, words = numbers(column, decimal, frozenset())
+    if spec.kind == "numbers" and 0 < 2 * words.sum() < len(column):
+        raise DataError(_describe_strays(column[words], spec, file))
     if not spec.options.clean:
         return column.astype(str).to_numpy(str)
-    values, words = numbers(column, decimal or ".", frozenset())
-    if decimal is None or words.any() or (spec.kind == "classes" and (abs(values) >= 2**53).any()):
+    if is_text or words.any() or (spec.kind == "classes" and (abs(values) >= 2**53).any()):
         return np.array(texts)[places]
     return values.astype(np.int64) if (abs(values) < 2**53).all() and not (values % 1).any() else values

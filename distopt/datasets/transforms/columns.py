@@ -2,11 +2,12 @@
 
 from dataclasses import dataclass, replace
 from functools import cached_property
-from typing import Any, Self
+from typing import TYPE_CHECKING, Any, Self
 
 import numpy as np
 
-from distopt.datasets.cells import CATEGORIES, NUMBERS, export_functions, places
+from distopt.compat import corrections
+from distopt.datasets.cells import CATEGORIES, NUMBERS, export_functions, number, places
 from distopt.datasets.dataset import Dataset
 from distopt.datasets.mapped import STEP, Lazy, Rowed, chunks
 from distopt.datasets.notes import abridge
@@ -15,6 +16,9 @@ from distopt.datasets.transforms.parsing import Cells
 from distopt.errors import listed
 from distopt.system.files.untrusted import need
 
+if TYPE_CHECKING:
+    import pandas as pd
+
 NAMED = 5  # columns that a message names
 UNSEEN = 0.05  # share of the rows that may have rare categories, which training lacks, without a warning
 EXPORTED = """columns = [x[name if name in x else find(name, x.columns)] for name in p["columns"]]
@@ -22,13 +26,16 @@ texts = [tidy(c) for column, fill in zip(columns, p["fill"]) if fill is not None
 decimal = max(p["decimal"] + ".,", key=lambda sign: sum(number(text, sign) is not None for text in texts))
 features = []
 for i, (column, fill) in enumerate(zip(columns, p["fill"])):
-    cells = column.dropna().unique()
     if fill is None:
         names = [name for name, owner in zip(p["categories"], p["owners"]) if owner == i]
-        column = column.map({cell: find(cell, names + p.get("baselines", [])[i : i + 1]) for cell in cells})
+        column = column.map({cell: find(cell, names + p.get("baselines", [])[i : i + 1]) for cell in column.dropna().unique()})
         features += [column.isin([name]) for name in names]
     else:
-        column = (column.map({c: parse(c, decimal) for c in cells}) if column.dtype.kind == "O" else column).astype(float)
+        if column.dtype.kind == "O":
+            plain = pd.to_numeric(column.astype(object), errors="coerce").astype(float)
+            written = column.astype(object).where(plain.isna() | (decimal == ","))
+            column = written.map({c: parse(c, decimal) for c in written.dropna().unique()}).where(written.notna(), plain)
+        column = column.astype(float)
         features.append(column.mask(column.isin([*map(number, p["na_values"])])).fillna(fill))
 x = np.stack(features, axis=1).astype(float)"""  # noqa: E501
 
@@ -45,6 +52,7 @@ class ColumnEncoder(Transform):
     categories: Any = None  # those that have a feature, in order
     owners: Any = None  # the column of each of them
     baselines: Any = None  # by column, the one of two categories that has no feature, or ""; None: unknown
+    merges_spellings: bool = True  # False: of 7 and 007 in one file only one matches the category 7, as before 0.10
 
     @classmethod
     def fit(cls, data: Dataset, fitting: Fitting) -> Self:
@@ -61,6 +69,7 @@ class ColumnEncoder(Transform):
             remedy = "spell them alike"
         elif not spec.options.clean:
             encoder = cls(encoder.columns)
+        encoder = replace(encoder, merges_spellings=corrections.INHERITED_CELLS.is_in(spec.release))
 
         for key, cells in unfitted.items():
             warnings = [f"{cause}; {remedy}" for cause in encoder.describe_unseen(cells, UNSEEN)]
@@ -111,13 +120,25 @@ class ColumnEncoder(Transform):
         is_indicator[list(self.levels)] = True
         return is_indicator[self._sources]
 
+    def describe_ambiguous(self, table: "pd.DataFrame") -> list[str]:
+        """Describe the columns, given in order, that hold numbers although categories differ only in their spelling."""
+        warnings = []
+        for j, known in self.levels.items():
+            by_value: dict[float | None, list[str]] = {}
+            for name in (*known, self._get_baseline(j)) if table.dtypes.iloc[j].kind in "fiu" else ():
+                by_value.setdefault(number(name), []).append(name)
+            alike = [names for value, names in by_value.items() if len(names) > 1 and (table.iloc[:, j] == value).any()]
+            if alike:
+                cause = f"has numbers, which do not tell the categories {listed(alike[0], 3)} apart"
+                warnings.append(f"column {self.columns[j]} {cause}; give it as text, as read_csv does with dtype=str")
+        return warnings
+
     def describe_unseen(self, cells: Cells, share: float = 0) -> list[str]:
         """Describe the columns in which more than a share of the rows have a category that training has not seen."""
         warnings = []
         for j, counts in _count_categories(cells).items():
             column, baseline, known = cells.columns[j], self._get_baseline(j), self.levels[j]
-            codes = self._find_codes(j, cells)
-            counts[codes[codes >= 0]] = 0
+            counts[self._match_categories(j, cells) >= 0] = 0
             if not baseline:  # then all zeros mean a missing value
                 counts[-1] = 0
             if self.baselines is None and len(known) == 1 and np.count_nonzero(counts) == 1:
@@ -161,23 +182,21 @@ class ColumnEncoder(Transform):
     def _get_baseline(self, j: int) -> str:
         return "" if self.baselines is None else str(self.baselines[j])
 
-    def _find_codes(self, j: int, cells: Cells) -> np.ndarray:
-        """Return the code that cells have for each category of a column, and last for its baseline; -1: none."""
+    def _match_categories(self, j: int, cells: Cells) -> np.ndarray:
+        """Return the place of each code of a column among its categories and baseline, or -1; last, -1 for a gap."""
         names = [*self.levels[j], self._get_baseline(j)]
         given = cells.levels[cells.columns[j]]
-        codes = np.full(len(names), -1)
-        for code, place in enumerate(places(given, names)):
-            if place >= 0 and (codes[place] < 0 or given[code] == names[place]):
-                codes[place] = code
-        return codes
+        matches = np.append(places(given, names), -1)
+        for place in () if self.merges_spellings else np.unique(matches[matches >= 0]):
+            codes = np.flatnonzero(matches == place)
+            kept = next((code for code in codes if given[code] == names[place]), codes[0])
+            matches[codes[codes != kept]] = -1
+        return matches
 
     def _encode_lazily(self, cells: Cells) -> "_Features":
         fill = np.full(len(self.columns), np.nan) if self.fill is None else self.fill
-        codes = np.full(len(self._sources), np.nan)
-        for j in self.levels:
-            first, end = np.searchsorted(self._sources, [j, j + 1])
-            codes[first:end] = self._find_codes(j, cells)[:-1]
-        return _Features(cells.values, self._sources, codes, fill[self._sources])
+        matches = {j: self._match_categories(j, cells) for j in self.levels}
+        return _Features(cells.values, self._sources, matches, fill[self._sources])
 
     def _describe(self, cells: Cells, missing: np.ndarray) -> str:
         """Return the end of the line that describes the training table."""
@@ -204,11 +223,20 @@ def _count_categories(cells: Cells) -> dict[int, np.ndarray]:
     return counts
 
 
-class _Features(Lazy):
-    """Encodes rows when they are read. Each feature has a source column, and a code or else a fill value."""
+def are_equal_but_for_rounding(one: np.ndarray, other: np.ndarray, rows: int) -> np.ndarray:
+    """Return where two values of a column differ by no more than the rounding error of a sum over its rows."""
+    are_exact = (one == np.floor(one)) & (other == np.floor(other))
+    tolerance = np.where(are_exact, 0, rows * np.finfo(np.float64).eps * np.abs(one))
+    return np.asarray(np.abs(one - other) <= tolerance)
 
-    def __init__(self, raw: Rowed, sources: np.ndarray, codes: np.ndarray, fill: np.ndarray) -> None:
-        self._raw, self._sources, self._codes, self._fill = raw, sources, codes, fill
+
+class _Features(Lazy):
+    """Encodes rows when they are read. Each feature has a source column, and a category or else a fill value."""
+
+    def __init__(self, raw: Rowed, sources: np.ndarray, matches: dict[int, np.ndarray], fill: np.ndarray) -> None:
+        self._raw, self._sources, self._matches, self._fill = raw, sources, matches, fill
+        self._is_category = np.isin(sources, list(matches))
+        self._places = np.arange(len(sources)) - np.searchsorted(sources, sources)  # among the features of a column
         self.shape, self.dtype = (len(raw), len(sources)), np.dtype(np.float64)
 
     def __getitem__(self, rows: Any) -> np.ndarray:
@@ -220,10 +248,14 @@ class _Features(Lazy):
         step = max(1, STEP // max(1, self[:1].nbytes))
         for first in range(0, len(self), step):
             rows = self._encode(slice(first, first + step), candidates)
-            candidates = candidates[(rows == self._encode(slice(1), candidates)).all(axis=0)]
+            is_same = are_equal_but_for_rounding(self._encode(slice(1), candidates), rows, len(self))
+            candidates = candidates[is_same.all(axis=0)]
         return candidates
 
     def _encode(self, rows: Any, features: Any) -> np.ndarray:
-        values = np.take(self._raw[rows], self._sources[features], axis=-1)
-        codes = self._codes[features]
-        return np.where(np.isnan(codes), np.where(np.isnan(values), self._fill[features], values), values == codes)
+        raw = np.array(self._raw[rows])
+        for j, matches in self._matches.items():
+            raw[..., j] = matches[np.nan_to_num(raw[..., j], nan=-1).astype(int)]
+        values = np.take(raw, self._sources[features], axis=-1)
+        numbers = np.where(np.isnan(values), self._fill[features], values)
+        return np.where(self._is_category[features], values == self._places[features], numbers)

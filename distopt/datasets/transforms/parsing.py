@@ -100,6 +100,7 @@ def parse_new_rows(
     for column, kind in zip(columns, types.values(), strict=True):
         if kind == NUMBERS and column.dtype.kind == "O":
             texts += [tidy(cell) for cell in column.head(SAMPLED) if isinstance(cell, str)]
-    values = parser.parse(columns, decimal_of(texts)[0] or options.get("decimal", "."), what)
+    decimal = options.get("decimal", ".")
+    values = parser.parse(columns, decimal_of(texts, decimal)[0] or decimal, what)
     warnings = [] if parser.known_strays.issuperset(parser.findings["words"]) else parser.describe_strays()
     return Cells(values, list(types), parser.findings["levels"], {}), warnings

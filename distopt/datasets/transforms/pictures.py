@@ -1,33 +1,31 @@
 """From an image file to pixels of one size: by a pretrained model's image processor, or by a resize and a crop."""
 
+import math
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, nullcontext
+from dataclasses import dataclass
 from functools import lru_cache
 from pathlib import Path
 from typing import Any, NamedTuple
 
 import numpy as np
 
+from distopt.datasets.transforms.base import Transform
 from distopt.system.files.untrusted import reason
 
 BRIGHTEST = 255
 PixelRange = np.ndarray  # the two values that become black and white in images of more than 8 bits
 RANGE_OF_16_BITS = (0, 2**16 - 1)
 QUANTILES = (0, 0.25, 0.75, 1)
-
-
-class Resizer(NamedTuple):
-    """Scales an image until it covers a shape, and keeps its centre."""
-
-    shape: tuple[int, ...]  # height, width, and 1 or 3 channels
-
-    def pixels(self, image: Any) -> np.ndarray:
-        """Return a PIL image as bytes of that shape."""
-        from PIL import Image, ImageOps
-
-        height, width, channels = self.shape
-        image = image.convert("L" if channels == 1 else "RGB")
-        return np.asarray(ImageOps.fit(image, (width, height), Image.Resampling.BILINEAR)).reshape(self.shape)
+EXPORTED = """from PIL import Image, ImageOps
+def decode(image):
+    if isinstance(image, np.ndarray):
+        image = image[:, :, 0] if image.shape[2:] == (1,) else image
+        image = Image.fromarray(image if image.dtype == np.uint8 else image.astype(np.float32))
+    image = ImageOps.exif_transpose(image if isinstance(image, Image.Image) else Image.open(image))  # turn upright
+    if image.mode[0] in "IF":  # more than 8 bits
+        image = Image.fromarray(({reduced}).astype(np.uint8))
+    return (image.convert("RGBA") if image.mode == "P" else image).convert("{mode}")"""
 
 
 class Processor(NamedTuple):
@@ -43,16 +41,68 @@ class Processor(NamedTuple):
 
     def pixels(self, image: Any) -> np.ndarray:
         """Return what the image processor makes of a PIL image, with the normalization undone, as bytes."""
-        image = image.convert("L" if self.shape[-1] == 1 else "RGB")
         values = np.moveaxis(np.asarray(_loaded(self)(image)["pixel_values"][0]), 0, -1)
         return np.rint((values * self.std + self.mean).clip(0, 1) * BRIGHTEST).astype(np.uint8)
 
 
-def opened(path: str | Path) -> Any:
-    """Return a file's PIL image, upright; raises ValueError if it cannot be read."""
+@dataclass(frozen=True)
+class ImageDecoder(Transform):
+    """Turns images upright, reduces them to 8 bits, and resizes them to cover a shape, of which it keeps the centre."""
+
+    image_shape: np.ndarray  # height, width, and 1 or 3 channels
+    pixel_range: PixelRange | None = None  # None: the upper byte of 16 bits
+    processor: Processor | None = None  # of a pretrained model, which then resizes and crops; it is not stored
+
+    @property
+    def shape(self) -> tuple[int, ...]:
+        """The shape of a decoded image."""
+        return tuple(self.image_shape.tolist())
+
+    @property
+    def mode(self) -> str:
+        """Pillow's name for the channels of a decoded image."""
+        return "L" if self.shape[-1] == 1 else "RGB"
+
+    def apply(self, x: Any) -> Any:
+        """Return paths or PIL images as bytes of shape (N, *shape); raises ValueError if one cannot be read."""
+        return np.array([*map(self._decode, x)], np.uint8).reshape(-1, *self.shape)
+
+    def export(self, shape: tuple[int, ...]) -> list[str]:
+        height, width, _ = self.shape
+        fitted = f"ImageOps.fit(decode(image), ({width}, {height}), Image.Resampling.BILINEAR)"
+        resizing = f"x = np.stack([{fitted} for image in x])  # resize, and crop at the centre"
+        lines = [resizing]
+        if self.pixel_range is None:
+            lines = ['if not (isinstance(x, np.ndarray) and x.dtype.kind in "fi"):  # else pixels', f"    {resizing}"]
+        return [*self.export_opening(), *lines, f"x = x.reshape(-1, {', '.join(map(str, self.shape))})"]
+
+    def export_opening(self) -> list[str]:
+        """Return the lines of a function `decode`, which takes an image through all steps before resizing."""
+        reduced = "np.asarray(image).clip(0, 65535) // 256"
+        if self.pixel_range is not None:
+            reduced = 'np.rint(np.interp(image, p["pixel_range"], (0, 255)))'
+        return EXPORTED.format(reduced=reduced, mode=self.mode).splitlines()
+
+    def _decode(self, given: Any) -> np.ndarray:
+        from PIL import Image, ImageOps
+
+        image = reduce_to_8_bits(open_upright(given), self.pixel_range).convert(self.mode)
+        if self.processor:
+            return self.processor.pixels(image)
+        height, width, _ = self.shape
+        return np.asarray(ImageOps.fit(image, (width, height), Image.Resampling.BILINEAR))
+
+
+def is_image_shape(shape: np.ndarray) -> bool:
+    """Return whether three stored numbers can be the shape of a decoded image."""
+    return shape.dtype.kind in "iu" and shape.min() > 0 and shape[-1] in (1, 3) and math.prod(shape.tolist()) < 2**31
+
+
+def open_upright(given: Any) -> Any:
+    """Return a path or a PIL image as a PIL image, turned as its EXIF tag says; raises ValueError."""
     from PIL import ImageOps
 
-    with _open_lazily(path) as file:
+    with _open_lazily(given) as file:
         image = ImageOps.exif_transpose(file)
     return image.convert("RGBA") if image.mode == "P" else image
 
@@ -76,14 +126,6 @@ def reduce_to_8_bits(image: Any, pixel_range: PixelRange | None) -> Any:
     return Image.fromarray(np.rint(np.interp(values, pixel_range, (0, BRIGHTEST))).astype(np.uint8))
 
 
-def export_reduction(mode: str | None = None) -> list[str]:
-    """Return `reduce_to_8_bits` with a range as lines of Python: for an array, or for PIL images that get a `mode`."""
-    if mode is None:
-        return ['x = x if x.dtype == np.uint8 else np.rint(np.interp(x, p["pixel_range"], (0, 255)))']
-    scaled = 'Image.fromarray(np.rint(np.interp(image, p["pixel_range"], (0, 255))).astype(np.uint8))'
-    return [f'x = [({scaled} if image.mode[0] in "IF" else image).convert("{mode}") for image in x]']
-
-
 def compute_quantiles(image: Any) -> np.ndarray:
     """Return the `QUANTILES` of a PIL image's distinct values, in which a background counts once; raises ValueError."""
     return np.quantile(np.unique(_read_values(image)).astype(np.float64), QUANTILES)
@@ -103,11 +145,11 @@ def _read_values(image: Any) -> np.ndarray:
 
 
 @contextmanager
-def _open_lazily(path: str | Path) -> Iterator[Any]:
+def _open_lazily(given: Any) -> Iterator[Any]:
     from PIL import Image, UnidentifiedImageError
 
     try:
-        with Image.open(Path(path).expanduser()) as file:
+        with nullcontext(given) if isinstance(given, Image.Image) else Image.open(Path(given).expanduser()) as file:
             yield file
     except UnidentifiedImageError:
         raise ValueError("it is no image") from None

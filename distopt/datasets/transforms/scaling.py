@@ -10,7 +10,7 @@ from distopt.datasets.dataset import Dataset, as_float32
 from distopt.datasets.encoding import FAR
 from distopt.datasets.mapped import chunks, extent, moments, scaled
 from distopt.datasets.transforms.base import Fitting, Transform
-from distopt.datasets.transforms.columns import NAMED, ColumnEncoder
+from distopt.datasets.transforms.columns import NAMED, ColumnEncoder, are_equal_but_for_rounding
 from distopt.errors import DataError, listed
 
 
@@ -86,6 +86,8 @@ class ColumnStandardizer(Standardizer):
             std[is_indicator] = 1
         least, most = extent(data.train[0])
         is_constant = least == most  # rounding may leave it a standard deviation of 1e-15
+        if corrections.CONSTANT_COLUMNS.is_in(spec.release):
+            is_constant = are_equal_but_for_rounding(least, most, len(data.train[0]))
         mean[is_constant] = least[is_constant]
         std[is_constant] = np.inf  # so it is 0 in new samples too: nothing was learnt of it
 

@@ -3,7 +3,7 @@
 from distopt.datasets.encoding import Encoding
 from distopt.datasets.transforms.base import Transform
 from distopt.datasets.transforms.columns import ColumnEncoder
-from distopt.datasets.transforms.pictures import export_reduction
+from distopt.datasets.transforms.pictures import ImageDecoder
 from distopt.datasets.transforms.scaling import PixelScaler, Standardizer
 from distopt.datasets.transforms.whitening import Whitener
 
@@ -16,7 +16,5 @@ def restore_scaling(encoding: Encoding) -> list[Transform]:
 
 def export_transforms(encoding: Encoding, shape: tuple[int, ...]) -> list[str]:
     """Return the lines of Python that lead from raw samples to features; see `Transform.export`."""
-    lines = [] if encoding.pixel_range is None else export_reduction()
-    for transform in filter(None, [ColumnEncoder.restore(encoding), *restore_scaling(encoding)]):
-        lines += transform.export(shape)
-    return lines
+    transforms = ImageDecoder.restore(encoding), ColumnEncoder.restore(encoding), *restore_scaling(encoding)
+    return [line for transform in transforms if transform for line in transform.export(shape)]

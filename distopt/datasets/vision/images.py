@@ -22,7 +22,7 @@ from distopt.datasets.pretrained import Pretrained
 from distopt.datasets.raw import RawSamples
 from distopt.datasets.spec import DataSpec, InputFile
 from distopt.datasets.transforms import pictures
-from distopt.datasets.transforms.pictures import BRIGHTEST, PixelRange, Processor, Resizer
+from distopt.datasets.transforms.pictures import BRIGHTEST, ImageDecoder, PixelRange, Processor
 from distopt.datasets.transforms.scaling import PixelScaler, ProcessorScaler
 from distopt.datasets.vision import image_content, image_layout
 from distopt.errors import DataError, listed
@@ -54,10 +54,6 @@ class _Folder(NamedTuple):
             except ValueError as error:
                 raise DataError(f"{self.setting}: {path} cannot be read ({error}); replace or remove it") from None
 
-    def images(self, pixel_range: PixelRange | None) -> Iterator[Any]:
-        """Yield the PIL images, with 8 bits per channel; raises DataError."""
-        return self.read_each(lambda path: pictures.reduce_to_8_bits(pictures.opened(path), pixel_range))
-
 
 class Options(NamedTuple):
     """See `conf/dataset/images.yaml`."""
@@ -83,7 +79,8 @@ def read(spec: DataSpec[Options], pretrained: Pretrained, notes: Notes) -> RawSa
 
     def assemble(split: Split) -> Dataset:
         pixel_range = _fit_pixel_range(folders[0], split.train[0], spec.release, pretrained.source)
-        train, validation = split.divide(_decode_folders(folders, pixel_range, spec, pretrained, notes))
+        decoder, method = _fit_decoder(folders[0], pixel_range, spec, pretrained)
+        train, validation = split.divide(_decode_folders(folders, decoder, method, pretrained.source, notes))
         if 4 * (train.size + validation.size) <= IN_MEMORY:  # as float32
             train, validation = train[:], validation[:]
         data = raw.assemble(split._replace(train=(train, split.train[1]), validation=(validation, split.validation[1])))
@@ -93,25 +90,45 @@ def read(spec: DataSpec[Options], pretrained: Pretrained, notes: Notes) -> RawSa
             data = data._replace(relative=True).encoded(pixel_range=pixel_range)
         if processor:
             data = data.encoded(mean=np.array(processor.mean, np.float32), std=np.array(processor.std, np.float32))
-        return data.encoded(brightest=BRIGHTEST)
+        return data.encoded(image_shape=decoder.image_shape, brightest=BRIGHTEST)
 
     return raw._replace(assemble=assemble, transforms=[ProcessorScaler if processor else PixelScaler])
 
 
+def _fit_decoder(
+    folder: _Folder, pixel_range: PixelRange | None, spec: DataSpec[Options], pretrained: Pretrained
+) -> tuple[ImageDecoder, str]:
+    """Return the decoder of all images, and in words how it gives them their size.
+
+    That is the size of an image processor, of `dataset.size` or of a trained model, or else the training images' own,
+    or a square of their usual shorter side.
+    """
+    if isinstance(processor := pretrained.preprocessor, Processor):
+        return ImageDecoder(np.array(processor.shape), pixel_range, processor), "by the model's image processor"
+    shapes = _read_shapes(folder)
+    sizes, size, channels = shapes[:, :2], spec.options.size, shapes[:, 2].max()
+    origin = "dataset.size"
+    trained = pretrained.source.precedent.image_shape
+    if trained is not None and corrections.INHERITED_CELLS.is_in(spec.release):
+        channels = trained[2]
+        if size is None:
+            size, origin = trained[:2].tolist(), "as for the trained model"
+    if size is None:
+        usual = int(np.median(sizes.min(axis=1)))
+        size = sizes[0] if (sizes == sizes[0]).all() and usual <= LARGEST else min(usual, LARGEST)
+    method = "pixels" + f", resized and cropped at the centre ({origin})" * bool((sizes != size).any())
+    return ImageDecoder(np.array([*np.broadcast_to(size, 2), channels], np.int64), pixel_range), method
+
+
 def _decode_folders(
-    folders: list[_Folder], pixel_range: PixelRange | None, spec: DataSpec[Any], pretrained: Pretrained, notes: Notes
+    folders: list[_Folder], decoder: ImageDecoder, method: str, source: Source, notes: Notes
 ) -> list[Mapped]:
     """Return the pixels of each folder as bytes."""
-    reader: Resizer | Processor
-    if isinstance(pretrained.preprocessor, Processor):
-        reader, method = pretrained.preprocessor, "by the model's image processor"
-    else:
-        reader, method = _resizer(folders[0], spec.options.size, pixel_range)
-    size = " × ".join(map(str, reader.shape))
-    parts = [_decoded(folder, reader, pixel_range) for folder in folders]
+    size = " × ".join(map(str, decoder.shape))
+    parts = [_decoded(folder, decoder) for folder in folders]
     for folder, pixels in zip(folders, parts, strict=True):
         notes.describe(f"{folder.root}: {len(folder.paths):,} images, read as {size} {method}")
-        notes.warn(*_check_content(folder, pixels, pixel_range, pretrained.source))
+        notes.warn(*_check_content(folder, pixels, decoder.pixel_range, source))
     for folder in folders:
         if skipped := listed(folder.skipped, 3):
             notes.warn(f"{folder.setting}: leaves out {skipped}, as only images in the folder of a class are read")
@@ -210,28 +227,23 @@ def _check_content(folder: _Folder, pixels: Mapped, pixel_range: PixelRange | No
     return [f"{folder.setting}: in {folder.root}, {problem}; {remedy}"]
 
 
-def _resizer(folder: _Folder, size: Any, pixel_range: PixelRange | None) -> tuple[Resizer, str]:
-    """Return the shape of `dataset.size`, or the images' own, or else a square of their usual shorter side."""
+def _read_shapes(folder: _Folder) -> np.ndarray:
+    """Return height, width and channels of each upright image."""
 
     def shapes() -> Iterator[bytes]:
-        for image in folder.images(pixel_range):
-            yield np.array([image.height, image.width, 1 if image.mode in ("1", "L", "LA") else 3], np.int32).tobytes()
+        for image in folder.read_each(pictures.open_upright):
+            is_grey = image.mode in ("1", "L", "LA") or pictures.exceeds_8_bits(image)
+            yield np.array([image.height, image.width, 1 if is_grey else 3], np.int32).tobytes()
 
-    own = joined(f"shapes\0{FORM}\0{folder.content}", shapes, folder.setting)[:].view(np.int32).reshape(-1, 3)
-    sizes = own[:, :2]
-    if size is None:
-        usual = int(np.median(sizes.min(axis=1)))
-        size = sizes[0] if (sizes == sizes[0]).all() and usual <= LARGEST else min(usual, LARGEST)
-    how = "pixels" + ", resized and cropped at the centre (dataset.size)" * bool((sizes != size).any())
-    return Resizer((*np.broadcast_to(size, 2).tolist(), int(own[:, 2].max()))), how
+    return joined(f"shapes\0{FORM}\0{folder.content}", shapes, folder.setting)[:].view(np.int32).reshape(-1, 3)
 
 
-def _decoded(folder: _Folder, reader: Resizer | Processor, pixel_range: PixelRange | None) -> Mapped:
+def _decoded(folder: _Folder, decoder: ImageDecoder) -> Mapped:
     def parts() -> Iterator[bytes]:
         if len(folder.paths) >= ANNOUNCED:
             say(f"{folder.root}: decoding {len(folder.paths):,} images, once for this size", file=sys.stderr)
-        yield from (reader.pixels(image).tobytes() for image in folder.images(pixel_range))
+        yield from folder.read_each(lambda path: decoder.apply([path]).tobytes())
 
-    scaling = [] if pixel_range is None else pixel_range.tolist()
-    file = joined(json.dumps([FORM, folder.content, reader, *scaling]), parts, folder.setting)
-    return Mapped(file.path, np.uint8, 0, (len(folder.paths), *reader.shape))
+    scaling = [] if decoder.pixel_range is None else decoder.pixel_range.tolist()
+    mark = json.dumps([FORM, folder.content, decoder.processor or [decoder.shape], *scaling])
+    return Mapped(joined(mark, parts, folder.setting).path, np.uint8, 0, (len(folder.paths), *decoder.shape))

@@ -152,15 +152,17 @@ def _source(config: Mapping[str, Any]) -> Source | None:
                 return Source(f"teacher={given}", found)
             if _scales_differently(its, config) and (found := _encoding(folder / "model.npz")):
                 return Source(f"teacher={given}", found)
+            if corrections.INHERITED_CELLS.is_in(config["release"]):
+                return Source(teacher=preprocessing.of_run(folder))
     return None
 
 
 def _scales_differently(teacher: Mapping[str, Any], student: Mapping[str, Any]) -> bool:
-    """Return whether only one of two runs standardizes the indicators of a table."""
-    correction = corrections.INDICATORS
-    if not (correction.concerns(flat(teacher)) and correction.concerns(flat(student))):
+    """Return whether the releases of two runs standardize a table differently."""
+    if not all(corrections.INDICATORS.concerns(flat(config)) for config in (teacher, student)):
         return False
-    return correction.is_in(teacher["release"]) != correction.is_in(student["release"])
+    changes = corrections.INDICATORS, corrections.CONSTANT_COLUMNS
+    return any(change.is_in(teacher["release"]) != change.is_in(student["release"]) for change in changes)
 
 
 def _encoding(file: Path) -> Encoding | None:

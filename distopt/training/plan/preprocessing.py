@@ -10,6 +10,7 @@ import numpy as np
 from distopt.compat.settings import completed
 from distopt.datasets.encoding import FILE, Encoding
 from distopt.datasets.transforms.columns import ColumnEncoder
+from distopt.datasets.transforms.pictures import is_image_shape
 from distopt.system.files.npz import read_arrays
 from distopt.system.files.untrusted import read_mapping
 
@@ -29,12 +30,17 @@ def of_run(folder: Path) -> Encoding | None:
     if not (folder / FILE).is_file():
         return None
     encoding = _checked(read_arrays(folder / FILE))
-    if encoding.fill is None:
+    if encoding.columns is None and encoding.brightest is None:
         return encoding
-    config, info = recorded(folder)  # an earlier release did not store how cells were read
+    config, info = recorded(folder)  # an earlier release did not store how files were read
     settings = config.get("dataset", {})
-    decimal = (info.get("detected") or {}).get("file", {}).get("decimal", ".")
-    return encoding.with_cells(settings.get("na_values"), settings.get("keep_default_na", True), decimal)
+    if encoding.columns is not None:
+        dialect = (info.get("detected") or {}).get("file", {})
+        gaps = settings.get("na_values"), settings.get("keep_default_na", True)
+        encoding = encoding.with_cells(*gaps, dialect.get("decimal", "."), dialect.get("encoding"))
+    elif settings.get("name") == "images" and encoding.image_shape is None and info.get("shape"):
+        encoding = encoding._replace(image_shape=np.array(info["shape"]))
+    return _checked(encoding.arrays)
 
 
 def of_export(file: Path) -> Encoding | None:
@@ -57,7 +63,7 @@ def of_export(file: Path) -> Encoding | None:
 def _checked(arrays: Mapping[str, np.ndarray]) -> Encoding:
     """Return the encoding of some arrays; raises one of `BROKEN` if they do not fit each other."""
     found = Encoding(*map(arrays.get, Encoding._fields))
-    shapes = {"target": (2,), "indices": (2,), "pixel_range": (2,)}
+    shapes = {"target": (2,), "indices": (2,), "pixel_range": (2,), "image_shape": (3,), "decimal": (), "charset": ()}
     shapes |= {name: (arrays[name].size,) for name in arrays.keys() & {"columns", "classes", "users", "items"}}
     if encoder := ColumnEncoder.restore(found):
         shapes |= dict.fromkeys(("mean", "std"), (len(encoder.features),))
@@ -65,4 +71,8 @@ def _checked(arrays: Mapping[str, np.ndarray]) -> Encoding:
     for name in sorted(shapes.keys() & arrays.keys()):
         if arrays[name].shape != shapes[name]:
             raise ValueError(f"its preprocessing has {name} of the shape {arrays[name].shape}, not {shapes[name]}")
+    if found.image_shape is not None and not is_image_shape(found.image_shape):
+        raise ValueError(f"its preprocessing has images of the shape {found.image_shape.tolist()}")
+    if found.cells.get("decimal", ".") not in (".", ","):
+        raise ValueError(f"its preprocessing has the decimal sign {found.decimal}")
     return found

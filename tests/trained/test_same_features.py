@@ -191,13 +191,14 @@ def test_shards_and_records_inherit_from_the_first_file(on_disk):
     np.testing.assert_array_equal([data.train[0][60:], data.validation[0][:]], [data.train[0][:6]] * 2)
 
 
-def test_what_a_later_file_proves_or_a_setting_says_holds():
+@pytest.mark.parametrize("on_disk", [(), ("file",)], ids=str)
+def test_what_a_later_file_proves_or_a_setting_says_holds(on_disk):
     settings = {"name": "csv", "standardize": False, "validation_fraction": 0.5}
     _, source = export_source(datasets.load(settings | {"file": save_table(make_customers("."), "german.csv")}))
 
     def read_incomes(table, **more):
         files = dict.fromkeys(("file", "validation_file"), save_table(table, "later.csv"))
-        return datasets.load(settings | files, source=source, **more).train[0][:2, 0].tolist()
+        return datasets.load(settings | files, source=source, on_disk=on_disk, **more).train[0][:2, 0].tolist()
 
     assert read_incomes(make_customers(",")) == [1500, 2501]
     ambiguous = make_customers(".")[:6]

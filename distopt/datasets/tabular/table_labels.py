@@ -44,7 +44,7 @@ def labels_of(frame: Frame, first: Frame, labels: Sequence[str], file: InputFile
     for label in labels:
         worded = numbers(first.table[label], decimals[0], spec.options.list_gaps(UNLABELLED))[1].any()
         column = frame.table[frame.column(label, "label", file.path)]
-        found.append(_values(column, decimals[1], spec, file.path, is_text=worded))
+        found.append(_values(column, decimals[1], spec, file.path, is_text=bool(worded)))
     return found[0] if len(found) == 1 else np.stack(found, axis=1)
 
 

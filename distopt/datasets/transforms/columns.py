@@ -187,7 +187,7 @@ class ColumnEncoder(Transform):
         names = [*self.levels[j], self._get_baseline(j)]
         given = cells.levels[cells.columns[j]]
         matches = np.append(places(given, names), -1)
-        for place in () if self.merges_spellings else np.unique(matches[matches >= 0]):
+        for place in () if self.merges_spellings else {*matches.tolist()} - {-1}:
             codes = np.flatnonzero(matches == place)
             kept = next((code for code in codes if given[code] == names[place]), codes[0])
             matches[codes[codes != kept]] = -1

@@ -198,7 +198,7 @@ def test_what_a_later_file_proves_or_a_setting_says_holds(on_disk):
 
     def read_incomes(table, **more):
         files = dict.fromkeys(("file", "validation_file"), save_table(table, "later.csv"))
-        return datasets.load(settings | files, source=source, on_disk=on_disk, **more).train[0][:2, 0].tolist()
+        return datasets.load(settings | files, source=source, on_disk=on_disk, **more).train[0][:2][:, 0].tolist()
 
     assert read_incomes(make_customers(",")) == [1500, 2501]
     ambiguous = make_customers(".")[:6]

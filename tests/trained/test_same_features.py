@@ -202,7 +202,7 @@ def test_what_a_later_file_proves_or_a_setting_says_holds(on_disk):
 
     assert read_incomes(make_customers(",")) == [1500, 2501]
     ambiguous = make_customers(".")[:6]
-    assert read_incomes(ambiguous.assign(unused="0.5")) == [1500, 2501]
+    assert read_incomes(ambiguous) == read_incomes(ambiguous.assign(unused="0.5")) == [1500, 2501]
     as_decimals = pytest.approx([1.5, 2.501])
     assert read_incomes(ambiguous, release="0.9") == as_decimals
     assert read_incomes(ambiguous[["income", "label"]].rename(columns={"income": "unrelated"})) == as_decimals

@@ -189,7 +189,7 @@ class ColumnEncoder(Transform):
         matches = np.append(places(given, names), -1)
         for place in () if self.merges_spellings else {*matches.tolist()} - {-1}:
             codes = np.flatnonzero(matches == place)
-            kept = next((code for code in codes if given[code] == names[place]), codes[0])
+            kept = next((code for code in codes.tolist() if given[code] == names[place]), codes[0])
             matches[codes[codes != kept]] = -1
         return matches
 

@@ -28,6 +28,7 @@ NUMBERS = {
     "78ea888": "0.6",
     "30bd817": "0.7",
     "2d6318c": "0.8",
+    "63097de": "0.9",
 }
 #: old parameters of functions that `distopt.compat` translates; test_spellings.py calls them
 RENAMED = {"metric": "better", "commits": "sent"}

@@ -15,7 +15,7 @@ from typing import Any
 
 from distopt import compat, plugins
 from distopt.adapters import layouts
-from distopt.compat.corrections import GRADIENT_SUMS
+from distopt.compat.corrections import GRADIENT_SUMS, LOOP_GRADIENTS
 from distopt.compat.models import as_task
 from distopt.errors import ConfigError, listed
 from distopt.models import foreign, hf, outputs
@@ -246,6 +246,7 @@ def _completed(
         task = task._replace(arrays=labels.arrays(classes))
     if settings.get("precision", "float32") != "float32":
         task = _mixed(task, settings, kind)._replace(widens_sums=GRADIENT_SUMS.is_in(adapter.release))
+        task = task._replace(widens_loops=LOOP_GRADIENTS.is_in(adapter.release))
     if kind == "tokens" and shape and classes:
         return tokens.bounded(tokens.told(task, classes), shape[0], classes)
     return task

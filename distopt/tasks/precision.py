@@ -9,19 +9,16 @@ of float32, so the loss need not be scaled.
 """
 
 from collections.abc import Callable
-from functools import partial
 from typing import Any
 
 import jax
 import jax.numpy as jnp
-from jax.extend.core import JaxprEqn, primitives
 
 from distopt.rules import Params
 from distopt.tasks import Batch, Key, ModelState, Outputs, Task
-from distopt.tasks.rewriting import replace_equations
+from distopt.tasks.gradient_sums import widen_all_sums, widen_reductions
 
 KINDS = ("classes", "labels", "tokens")  # of data, whose outputs are logits: a rounding error hardly moves them
-SCATTER_OPTIONS = ("dimension_numbers", "indices_are_sorted", "unique_indices", "mode")
 
 
 def mixed(task: Task) -> Task:
@@ -47,22 +44,9 @@ def differentiate(task: Task, function: Callable[..., Any], params: Params, *oth
     if not task.widens_sums:
         return jax.value_and_grad(function, has_aux=True)(params, *others)
     value, pull_back, extras = jax.vjp(lambda point: function(point, *others), params, has_aux=True)
-    (gradient,) = replace_equations(lambda seed: pull_back(seed), _widen_sum)(jnp.ones_like(value))
+    widen = widen_all_sums if task.widens_loops else widen_reductions
+    (gradient,) = widen(lambda seed: pull_back(seed))(jnp.ones_like(value))
     return (value, extras), gradient
-
-
-def _widen_sum(equation: JaxprEqn) -> Callable[..., Any] | None:
-    """Return a sum in float32 for one in bfloat16: a reduction for a bias, or a scatter-add for an embedding."""
-    if equation.primitive is primitives.reduce_sum_p:
-        add_up = partial(primitives.reduce_sum_p.bind, **equation.params)
-    elif equation.primitive is primitives.scatter_add_p:
-        add_up = partial(jax.lax.scatter_add, **{name: equation.params[name] for name in SCATTER_OPTIONS})
-    else:
-        return None
-    result: Any = equation.outvars[0].aval
-    if result.dtype != jnp.bfloat16:
-        return None
-    return lambda *operands: _rounded(add_up(*_as(jnp.float32, [*map(jnp.asarray, operands)])))
 
 
 def _entering(task: Task, batch: Batch) -> Batch:

@@ -19,21 +19,23 @@ def replace_equations(function: Callable[..., Any], rule: Rule) -> Callable[...,
     def call(*arguments: Any) -> Any:
         inlined = jax.jit(function, inline=WHILE_TRACING)
         traced = inlined.trace(*arguments)
-        if not _changes(traced.jaxpr.jaxpr, rule):
+        if not contains(traced.jaxpr.jaxpr, rule):
             return inlined(*arguments)  # not traced again
         closed, like = jax.make_jaxpr(inlined, return_shape=True)(*arguments)
-        results = _evaluate(closed, rule, *jax.tree.leaves(arguments))
+        results = interpret_jaxpr(closed, partial(apply_rule, rule), *jax.tree.leaves(arguments))
         return jax.tree.unflatten(jax.tree.structure(like), results)
 
     return call
 
 
-def _changes(jaxpr: Jaxpr, rule: Rule) -> bool:
+def contains(jaxpr: Jaxpr, is_wanted: Callable[[JaxprEqn], object]) -> bool:
+    """Return whether an equation passes a test, also one inside a call, a loop or a branch."""
     inner = (nested for each in jaxpr.eqns for nested in jaxprs_in_params(each.params))
-    return any(rule(each) for each in jaxpr.eqns) or any(_changes(each, rule) for each in inner)
+    return any(map(is_wanted, jaxpr.eqns)) or any(contains(each, is_wanted) for each in inner)
 
 
-def _evaluate(closed: ClosedJaxpr, rule: Rule, *arguments: Any) -> list[Any]:
+def interpret_jaxpr(closed: ClosedJaxpr, compute: Callable[..., Any], *arguments: Any) -> list[Any]:
+    """Return the results of a traced function, each of whose equations is `compute(equation, *operands)`."""
     jaxpr = closed.jaxpr
     values = dict(zip((*jaxpr.constvars, *jaxpr.invars), (*closed.consts, *arguments), strict=True))
 
@@ -41,23 +43,26 @@ def _evaluate(closed: ClosedJaxpr, rule: Rule, *arguments: Any) -> list[Any]:
         return variable.val if isinstance(variable, Literal) else values[variable]
 
     for equation in jaxpr.eqns:
-        operands, primitive = [*map(read, equation.invars)], equation.primitive
         with equation.ctx.manager:
-            if replacement := rule(equation):
-                found = replacement(*operands)
-            else:
-                params = {name: _nested(value, rule) for name, value in equation.params.items()}
-                found = primitive.bind(*operands, **primitive.get_bind_params(params))
-        values.update(zip(equation.outvars, found if primitive.multiple_results else [found], strict=True))
+            found = compute(equation, *map(read, equation.invars))
+        values.update(zip(equation.outvars, found if equation.primitive.multiple_results else [found], strict=True))
     return [*map(read, jaxpr.outvars)]
+
+
+def apply_rule(rule: Rule, equation: JaxprEqn, *operands: Any) -> Any:
+    """Compute an equation with a rule's replacements."""
+    if replacement := rule(equation):
+        return replacement(*operands)
+    params = {name: _nested(value, rule) for name, value in equation.params.items()}
+    return equation.primitive.bind(*operands, **equation.primitive.get_bind_params(params))
 
 
 def _nested(value: Any, rule: Rule) -> Any:
     """Return a parameter of an equation, rewritten if it is the body of a call, a loop or a branch."""
     if type(value) is tuple:
         return tuple(_nested(each, rule) for each in value)
-    if isinstance(value, ClosedJaxpr) and _changes(value.jaxpr, rule):
-        return jax.make_jaxpr(partial(_evaluate, value, rule))(*value.in_avals)
-    if isinstance(value, Jaxpr) and _changes(value, rule):
+    if isinstance(value, ClosedJaxpr) and contains(value.jaxpr, rule):
+        return jax.make_jaxpr(partial(interpret_jaxpr, value, partial(apply_rule, rule)))(*value.in_avals)
+    if isinstance(value, Jaxpr) and contains(value, rule):
         return _nested(ClosedJaxpr(value, ()), rule).jaxpr
     return value

@@ -37,8 +37,12 @@ def parsed(word: str) -> "Override | str":
     from hydra.core.override_parser.overrides_parser import OverridesParser
     from hydra.errors import HydraException
 
+    from distopt.config.sorting import sort_values
+
+    parser = OverridesParser.create()
+    parser.functions.functions["sort"] = sort_values
     try:
-        return OverridesParser.create().parse_override(word)
+        return parser.parse_override(word)
     except (HydraException, *BROKEN) as error:
         return reason(error).partition(": ")[0]
 

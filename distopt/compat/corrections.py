@@ -10,7 +10,7 @@ from typing import Any, NamedTuple
 
 from distopt.schema.choices import descriptions
 from distopt.schema.cluster import ACCELERATORS
-from distopt.schema.run import RELEASE, RELEASES
+from distopt.schema.run import RELEASE, RELEASES, spell_release
 from distopt.settings import flat, list_of, whole
 
 Settings = Mapping[str, Any]  # by dotted key
@@ -379,7 +379,7 @@ CORRECTIONS = (
 def read_release(stored: Mapping[str, Any]) -> str:
     """Return the release that wrote a configuration."""
     if "release" in stored:
-        return str(stored["release"])
+        return spell_release(stored["release"])
     return next((release for release, key in FIRST_KEYS.items() if key in stored), RELEASES[0])
 
 

@@ -11,6 +11,7 @@ __all__ = [
     "GROUPS",
     "SAMPLE_BUDGETS",
     "SETTINGS",
+    "VERSION_KEYS",
     "Affects",
     "Text",
     "affects",
@@ -26,6 +27,7 @@ GROUPS = (
     *("model", "dataset", "launcher", "cluster", "experiment"),
 )
 SETTINGS = run.SETTINGS | groups.SETTINGS | cluster.SETTINGS | dataset.SETTINGS
+VERSION_KEYS = frozenset(key for key, setting in SETTINGS.items() if setting.text & Text.VERSION)
 #: the settings that end a run by its length, and those of them that count samples, in their order of precedence
 BUDGETS = tuple(key for key, setting in SETTINGS.items() if setting.budget)
 SAMPLE_BUDGETS = tuple(key for key in BUDGETS if SETTINGS[key].budget is Budget.SAMPLES)

@@ -28,6 +28,7 @@ class Text(Flag):
 
     NAME = auto()
     POSITION = auto()  # whole numbers stay numbers: they are positions of columns
+    VERSION = auto()  # it is never a number, since 0.10 is not 0.1 and comes after 0.9
     LIST = auto()  # the same holds for the items of a list
     SOURCE = auto()  # a file, folder or pattern that is read
     CONTENT = auto()  # its content identifies a run, and not its path

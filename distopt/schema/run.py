@@ -2,6 +2,7 @@
 
 import re
 
+from distopt.errors import ConfigError
 from distopt.schema.fields import DETAIL, FILE, NOTHING, PROBLEM, RESULTS, TRAINING, Affects, Budget, Setting, Text
 from distopt.settings import FLAG, PATH, TEXT, WORD, Check, count, list_of, number, one_of, or_null, whole
 
@@ -42,7 +43,7 @@ SETTINGS = {
     "held_out": Setting(RESULTS | Affects.TABLE, or_null(one_of(*HELD_OUT)), absent=None, compiled=False),
     "matmul_precision": Setting(TRAINING, or_null(PRECISIONS), absent=None),
     "legacy_kernels": Setting(DETAIL, FLAG, absent=False),
-    "release": Setting(DETAIL, one_of(*RELEASES), absent=RELEASE, text=Text.NAME),
+    "release": Setting(DETAIL, one_of(*RELEASES), absent=RELEASE, text=Text.NAME | Text.VERSION),
     "seed": Setting(DETAIL | Affects.REPLAY, whole(0), compiled=False),
     "seeds": Setting(NOTHING, SEEDS, compiled=False),
     "on_bad_commit": Setting(TRAINING, one_of("stop", "drop", "restart"), formerly="stop"),
@@ -114,3 +115,11 @@ SETTINGS = {
 }
 DISTILLATION = {key: each.formerly for key, each in SETTINGS.items() if key.startswith("distillation.")}
 """The settings that have no effect without a teacher, with their defaults."""
+
+
+def spell_release(value: object) -> str:
+    """Return a release as text; raises ConfigError for a number such as 0.1, which is 0.10 too."""
+    meant = [f'"{release}"' for release in RELEASES if float(release) == value]
+    if len(meant) > 1:
+        raise ConfigError(f"release={value}: this number could mean {' or '.join(meant)}; give that text")
+    return str(value)

@@ -17,7 +17,7 @@ from distopt.compat.corrections import find_equivalent_release, read_release
 from distopt.errors import listed
 from distopt.runs.identity import identify, select_problem
 from distopt.runs.results import Run
-from distopt.schema import Affects, affects
+from distopt.schema import VERSION_KEYS, Affects, affects
 from distopt.schema.choices import descriptions, packaged
 from distopt.schema.run import DISTILLATION, RELEASE, RELEASES
 from distopt.settings import METHOD, TUNED
@@ -274,7 +274,11 @@ def rank_configuration(setting: Mapping[str, str]) -> tuple[Any, ...]:
 
 def rank_values(setting: Mapping[str, str]) -> list[tuple[str, bool, float, str]]:
     """Return a key that sorts by one setting after the other: the plain value first, and numbers by size."""
-    return [(key, not is_plain(key, value), *natural_key(value)) for key, value in setting.items()]
+    return [(key, not is_plain(key, value), *_rank_value(key, value)) for key, value in setting.items()]
+
+
+def _rank_value(key: str, value: str) -> tuple[float, str]:
+    return (RELEASES.index(value), "") if key in VERSION_KEYS and value in RELEASES else natural_key(value)
 
 
 def _by_code(runs: Sequence[Run]) -> list[tuple[dict[str, str], tuple[Run, ...], tuple[LeftOut, ...]]]:

@@ -25,6 +25,7 @@ from distopt.report.figures.progress import list_logged
 from distopt.report.figures.style import name_axis
 from distopt.report.figures.tuned import named
 from distopt.runs.identity import list_consequences
+from distopt.schema import VERSION_KEYS
 
 
 def plan_over_setting(comparison: Comparison, key: str, quantity: str) -> dict[str, Callable[[], Figure | None]]:
@@ -113,7 +114,7 @@ def _place(settings: Sequence[Mapping[str, str]], key: str) -> "pd.Series[Any]":
     texts = pd.Series([row.get(key) for row in settings], dtype=object)
     numbers = pd.to_numeric(texts, errors="coerce")
     finite = numbers.where(np.isfinite(numbers))
-    if numbers.count() == texts.count() and finite.nunique() > 1:
+    if numbers.count() == texts.count() and finite.nunique() > 1 and key not in VERSION_KEYS:
         return finite
     with_nulls = [varied.get(key, row.get(key)) for row, varied in zip(settings, differing(settings), strict=True)]
     return pd.Series(with_nulls, dtype=object)

@@ -205,7 +205,7 @@ const MEASURES = {
 /** Offer the numeric settings that have several values for the same optimizer and other settings. */
 function openTrends() {
   const numeric = Object.entries(group().facets).filter(([key, values]) =>
-    values.every((value) => value === null || !isNaN(value)) &&
+    !group().versions.includes(key) && values.every((value) => value === null || !isNaN(value)) &&
     [...trendLines(key, values.keys())].some(([, members]) => members.length > 1));
   find("#trends").hidden = !numeric.length;
   find("#setting").replaceChildren(...options(numeric.map(([key]) => [key, key])));

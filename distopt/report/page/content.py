@@ -30,6 +30,7 @@ from distopt.report.page.series import Curves
 from distopt.report.table import plain, text
 from distopt.report.table import told as with_infinite
 from distopt.runs.results import Run
+from distopt.schema import VERSION_KEYS
 from distopt.tasks.metric_names import describe_guess
 
 NAMED = 6  # optimizers that fit into a heading
@@ -140,6 +141,7 @@ def _group(
             "limits": _list_limits(group.runs),
             "axes": {axis: x_label(axis, group.runs) for axis in axes},
             "facets": facets(group),
+            "versions": sorted(VERSION_KEYS),  # facets whose values are no numbers
             "panels": list(panels),
             "configurations": [
                 name | places[configuration.runs] | _drawn(configuration, row, curves)

@@ -19,6 +19,7 @@ from typing import IO, TYPE_CHECKING, Any
 
 import yaml
 
+from distopt.schema import VERSION_KEYS
 from distopt.system.files import memory
 from distopt.system.files.encodings import decoded
 
@@ -214,7 +215,13 @@ def _parse_whole(text: str) -> Any:
 
 
 class _Distinct(_YAML):  # type: ignore[misc, valid-type]
-    """A loader that refuses a repeated key, whose first value PyYAML would drop."""
+    """A loader that refuses a repeated key, whose first value PyYAML would drop, and reads versions as text."""
+
+    def construct_document(self, node: yaml.Node) -> Any:
+        for key, value in node.value if isinstance(node, yaml.MappingNode) else ():
+            if value.tag.endswith(":float") and str(key.value) in VERSION_KEYS:
+                value.tag = self.DEFAULT_SCALAR_TAG
+        return super().construct_document(node)
 
     def construct_mapping(self, node: yaml.MappingNode, deep: bool = False) -> Any:
         seen = set()

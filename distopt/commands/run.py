@@ -10,7 +10,8 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from distopt.commands import columns, compare, remarks, skipped
-from distopt.errors import ConfigError, DistoptError, unwritten
+from distopt.errors import ConfigError
+from distopt.system.extras import optional
 from distopt.system.terminal import say
 
 if TYPE_CHECKING:
@@ -205,7 +206,12 @@ def _run_several(
     code = max(EXIT_CODES.get(end.status, 1) for end in carried_out)
     failures = remarks("table", ends.list_failures(carried_out), WIDTH).splitlines()
     folders = [end.folder for end in carried_out if end.folder]
-    say(_conclude_sweep(folders, [*failures, ends.count_statuses(carried_out)]), flush=True)
+    statuses = [*failures, ends.count_statuses(carried_out)]
+    answer = "\n".join(statuses)
+    if folders:
+        with optional("no comparison"):
+            answer = _conclude_sweep(folders, statuses)
+    say(answer, flush=True)
     if code == EXIT_CODES["interrupted"]:
         say(f"interrupted; to resume: {shlex.join(['distopt', 'run', *arguments])}", file=sys.stderr)
     return code
@@ -230,20 +236,21 @@ def _show(run: "Run", arguments: list[str]) -> None:
     from distopt.system import process
 
     process.mute_unread_output()
-    say(ends.summary(run, arguments, columns(None)), flush=True)
+    summary = run.status
+    with optional("no summary"):
+        summary = ends.summary(run, arguments, columns(None))
+    say(summary, flush=True)
     _draw(run)
     say(f"results: {run.folder}", flush=True)
 
 
 def _draw(run: "Run") -> None:
     """Draw the figures of a run, which takes longer than to make a short run."""
-    if len(run.commits):
-        from distopt.report.figures import plots  # imports matplotlib: nobody waits for that to read the end
+    with optional("no figures"):
+        if len(run.commits):
+            from distopt.report.figures import plots  # imports matplotlib: nobody waits for that to read the end
 
-        try:
             plots.plot_run(run, run.folder / "plots")
-        except OSError as error:
-            say(f"distopt: no figures: {unwritten(error)}", file=sys.stderr)
 
 
 def _conclude_sweep(folders: Sequence[Path], statuses: Sequence[str]) -> str:
@@ -252,25 +259,15 @@ def _conclude_sweep(folders: Sequence[Path], statuses: Sequence[str]) -> str:
     from distopt.analysis.comparison.sources import gather
     from distopt.report.answer.screen import render_screen
 
-    if not folders:
-        return "\n".join(statuses)
     sources = gather(folders)
     skipped(sources.problems, f"{len(sources.every)} compared")
-    try:
-        comparison = compare_runs(sources)
-    except DistoptError as error:
-        say(f"distopt: no comparison: {error}", file=sys.stderr)
-        return "\n".join(statuses)
+    comparison = compare_runs(sources)
     output = Path(os.path.commonpath([folder.absolute().parent for folder in folders]))
     output = output.relative_to(Path.cwd()) if output.is_relative_to(Path.cwd()) else output
     quoted = shlex.quote(str(output))
     closing_lines = [f"figures: distopt plot {quoted}", f"report: distopt report {quoted}", *statuses]
-    try:
+    with optional("the table is not saved"):
         closing_lines.insert(0, _save_folder_table(output, sources, comparison))
-    except OSError as error:
-        say(f"distopt: the table is not saved: {unwritten(error)}", file=sys.stderr)
-    except DistoptError as error:
-        say(f"distopt: the table is not saved: {error}", file=sys.stderr)
     return render_screen(comparison, closing_lines, columns(None))
 
 

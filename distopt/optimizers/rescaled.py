@@ -7,11 +7,12 @@
 T counts all commits so far, this one included, and Nᵏ those of worker k; Nᵏ/T is its share. Plain asynchronous SGD
 (`downpour`) minimizes Σ rᵏ fᵏ with rᵏ the commits of worker k per second: the data of fast workers count more. Here a
 worker with twice the mean share counts half. With n = 1 it is Downpour, and with workers that take turns it tends to
-that. The column `weight` is wᵏ.
+that. The column `weight` is wᵏ, and `unlimited_weight` is T / (n Nᵏ).
 
 The weight is a function of the order of commits alone, so that a replay repeats it. A slow worker's step is larger than
 a fast one's, which bounds the learning rate: the slowest takes T / (n Nᵏ) times Downpour's step. A worker that commits
 late for the first time would take a step of T / n, unless L bounds it; bounded commits count too little.
+A run with such commits warns, and names the limit that would suffice.
 
 Family: asynchronous on non-IID data.
 Use: Removing the bias towards fast workers' data, without storing an update for each worker.
@@ -27,8 +28,11 @@ import jax
 import jax.numpy as jnp
 
 from distopt.optimizers.parts import DELTA, weighted_sum
-from distopt.rules import Commits, DistributedOptimizer, Params, ServerRule, Update
+from distopt.rules import Clipping, Commits, DistributedOptimizer, Params, ServerRule, Update
 from distopt.settings import require_number
+
+UNLIMITED = "unlimited_weight"
+BIAS = "the data of slow workers count too little"
 
 
 class Counts(NamedTuple):
@@ -56,11 +60,11 @@ def rescaled(*, limit: float | None) -> DistributedOptimizer:
     def update(commits: Commits, state: Counts, center: Params) -> Update:
         state = Counts(state.of.at[commits.worker].add(1), state.all + len(commits.worker))
         own = state.of[commits.worker].astype(jnp.result_type(float))
-        weight = state.all / (len(state.of) * own)
-        if limit is not None:
-            weight = jnp.minimum(weight, limit)
+        unlimited = state.all / (len(state.of) * own)
+        weight = unlimited if limit is None else jnp.minimum(unlimited, limit)
         step = weighted_sum(weight, commits.message)
-        return Update(jax.tree.map(jnp.add, center, step), state, metrics={"weight": weight})
+        return Update(jax.tree.map(jnp.add, center, step), state, metrics={"weight": weight, UNLIMITED: unlimited})
 
     server = ServerRule(init, update).declare(mean_only=False, elementwise=True)
-    return DistributedOptimizer(DELTA, server).declare_per_client(True)
+    clipping = None if limit is None else Clipping("limit", limit, UNLIMITED, BIAS)
+    return DistributedOptimizer(DELTA, server, clipping=clipping).declare_per_client(True)

@@ -32,6 +32,7 @@ from distopt.report.figures.tuned import scaling_of, scalings
 from distopt.report.labels import Names, find_aliases
 from distopt.report.markdown import code, escaped
 from distopt.report.table import ENDS, render
+from distopt.system.extras import optional
 from distopt.system.files import formats
 from distopt.system.files.spreadsheet import to_csv
 
@@ -86,7 +87,8 @@ def write_study(folder: Path, question: str, workloads: Workloads, planned: int)
         file.write(folder, to_csv(getattr(outcome, name), "%.6g").encode())
 
     names = Names(aliases=find_aliases(outcome.workloads["optimizer"]))
-    with styled(), using(Options(names=names)):
+    figures = []
+    with optional("no figures"), styled(), using(Options(names=names)):
         figures = _draw_figures(folder, workloads, outcome)
     paragraphs = [f"# {escaped(question[:1].upper() + question[1:])}"]
     if len(workloads) < planned:

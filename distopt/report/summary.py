@@ -11,6 +11,7 @@ from distopt.report.figures import plots
 from distopt.report.figures.arguments import showing
 from distopt.report.figures.tuned import tuned_figures
 from distopt.report.table import render
+from distopt.system.extras import optional
 from distopt.system.files.generated import GeneratedFile
 
 TABLE = GeneratedFile("table.csv", r"optimizer,[^\n]*,chosen_by,typical_worse_by,")
@@ -31,6 +32,7 @@ def write_summary(tuning: TuningResult) -> None:
     TABLE.write(tuning.folder, render(tuning.table, "csv").encode())
     comparison = compare_runs(found)
     if "figure" in files:
-        with showing(comparison.groups):
+        with optional("no figures"), showing(comparison.groups):
             plots.write(tuned_figures(tuning), files["figure"].parent)
-    page.REPORT.write(tuning.folder, page.render(comparison, found.problems, tuning.folder).encode())
+    with optional("no report"):
+        page.REPORT.write(tuning.folder, page.render(comparison, found.problems, tuning.folder).encode())

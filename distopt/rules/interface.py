@@ -19,7 +19,7 @@ from distopt.rules.evaluated import Carried, Evaluated, Result, Statistic
 from distopt.rules.gossip import Meetings, Needs, Rounds, any_graph
 from distopt.rules.periodic import Periodic
 from distopt.rules.pytrees import Message, Params, Reply, State
-from distopt.rules.server import NOBODY, Commits, Links, ServerRule, Update
+from distopt.rules.server import NOBODY, Clipping, Commits, Links, ServerRule, Update
 from distopt.rules.synchrony import ALL, ASYNCHRONOUS, BARRIER, Synchrony
 from distopt.rules.windows import Judged, Planned, Until, WhenFree, are_equal
 from distopt.rules.worker import (  # noqa: F401 - pickled rules of stored runs name them here
@@ -46,6 +46,7 @@ __all__ = [
     "Adopted",
     "Carried",
     "Client",
+    "Clipping",
     "CommitKind",
     "Commits",
     "DistributedOptimizer",
@@ -144,6 +145,8 @@ class DistributedOptimizer(NamedTuple):
     inherited_per_client: bool | None = None  # set by `declare_per_client`; only runs of release 0.7 read it
     inner_momentum: float | None = None
     """Its setting `momentum`, if that must be the inner optimizer's, which then starts from zero in every window."""
+
+    clipping: Clipping | None = None  # a limit of the server rule that distorts training where it binds
 
     @property
     def pulls_apart(self) -> bool:

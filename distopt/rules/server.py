@@ -45,6 +45,15 @@ class Update(NamedTuple):
     norm: jax.Array | None = None  # the L2 norm to record for each encoded commit, shape (q,); None: the message's
 
 
+class Clipping(NamedTuple):
+    """A setting that limits a quantity of each commit; a run warns if the limit binds."""
+
+    setting: str  # its name among the optimizer's settings
+    limit: float  # its value
+    column: str  # the entry of `Update.metrics` with the quantity before clipping
+    effect: str  # how clipping distorts training, in words for the warning
+
+
 @compat.old_fields
 class ServerRule(NamedTuple):
     """The server's half of an optimizer: how it aggregates commits, and updates the center.

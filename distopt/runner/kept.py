@@ -14,7 +14,6 @@ from distopt import config as configuration
 from distopt import plugins
 from distopt.datasets import encoding
 from distopt.datasets.absences import read_absences
-from distopt.errors import unwritten
 from distopt.launchers import forecast
 from distopt.launchers.workload import pulls_apart
 from distopt.optimizers import read_own_title
@@ -28,10 +27,10 @@ from distopt.runner.trackers import Tracking
 from distopt.runs import checkpoints, code, trust
 from distopt.runs.provenance import code_of, list_distributions, peak_memory, provenance
 from distopt.runs.recorder import Recorder, make_folder
+from distopt.system.extras import optional
 from distopt.system.files import hub
 from distopt.system.files.atomic import replacing, write_atomically
 from distopt.system.files.lock import Lock
-from distopt.system.files.untrusted import reason
 from distopt.training.checks import support
 from distopt.training.checks.schedule_fit import ScheduleWatch
 from distopt.training.checks.small_rounds import SmallRounds
@@ -65,6 +64,10 @@ class ActiveRun:
         self._small_rounds = SmallRounds(experiment)
         self._schedule = ScheduleWatch(experiment)
         self._info = _info(experiment, clock) | (cut.info if cut else {})
+        with optional("no count of a local step's operations", self.warn):
+            self._info["step_flops"] = count_gradients(experiment) * step_flops(experiment)
+        with optional("no loss of a constant prediction", self.warn):
+            self._info["constant_loss"] = compute_constant_loss(experiment)
         if together > 1:
             self._info["trained_together"] = together
 
@@ -152,11 +155,9 @@ class ActiveRun:
             self.warn(warning)
         details = {**outcome.details, "peak_memory_bytes": peak_memory()}
         rules = self.experiment.method.optimizer
-        try:
-            center, whole = outcome.center and with_state(self.experiment, outcome.center), True
-        except (MemoryError, RuntimeError) as error:  # the parameters must be kept all the same
-            center, whole = outcome.center, False
-            self.warn(f"model.npz lacks the model state ({reason(error)}); `distopt.load` recomputes it from the data")
+        center, whole = outcome.center, False
+        with optional("model.npz lacks the model state, which `distopt.load` recomputes from the data", self.warn):
+            center, whole = center and with_state(self.experiment, center), True
         told = outcome._replace(center=center, details=details | {"saves_state": whole})
         finished = self._recorder.finish(
             told,
@@ -165,10 +166,14 @@ class ActiveRun:
             fetch=rules.synchrony.fetch,
             evaluated=rules.evaluated_words,
         )
-        self._show(told)
+        recorded = len(self._info["warnings"])
+        with optional(f"no {SHOWN}", self.warn):
+            self._show(told)
         if center and whole and per_client.wanted(self.experiment.spec, rules):
-            self._beside(CLIENTS, client_table(self.experiment, center))
+            with optional(f"no {CLIENTS}", self.warn):
+                write_atomically(finished.folder / CLIENTS, client_table(self.experiment, center))
         self._tracking.finish(finished.status, finished.summary)
+        self._recorder.add_warnings(finished, self._info["warnings"][recorded:])
         return finished
 
     def _show(self, outcome: Outcome) -> None:
@@ -182,20 +187,13 @@ class ActiveRun:
             state = draw_initial_values(experiment)[1]
         text = task.show(unnamed(outcome.center, params), state, jax.random.key(experiment.seed))
         if text is not None:
-            self._beside(SHOWN, text.encode())
-
-    def _beside(self, name: str, content: bytes) -> None:
-        """Write a file that the results are whole without."""
-        try:
-            write_atomically(self._recorder.folder / name, content)
-        except OSError as error:
-            words = f"warning: no {name}: {unwritten(error)}"
-            self._console.print(words, style="yellow", markup=False, soft_wrap=True, highlight=False)
+            write_atomically(self._recorder.folder / SHOWN, text.encode())
 
 
 def _info(experiment: Experiment, clock: str) -> dict[str, Any]:
     """Return what `run.json` holds from the start."""
     data, converted = experiment.problem.dataset, experiment.problem.model.converted
+    clipping = experiment.method.optimizer.clipping
     # A pretrained model is converted in another process, so this one has not imported them.
     frameworks = hub.PACKAGES if experiment.config["model"]["name"] == "hf" else ["torch"] if converted else []
     return {
@@ -221,7 +219,7 @@ def _info(experiment: Experiment, clock: str) -> dict[str, Any]:
         "evaluated": experiment.method.optimizer.evaluated_words,
         "peering": experiment.method.peering.told if experiment.method.peering else None,
         "pulls": experiment.method.optimizer.worker.pull,
-        "step_flops": count_gradients(experiment) * step_flops(experiment),
+        "step_flops": None,
         "train_samples": data.size if data else None,
         "classes": data.classes if data else None,
         "kind": data.kind if data else None,
@@ -231,13 +229,14 @@ def _info(experiment: Experiment, clock: str) -> dict[str, Any]:
         "detected": dict(data.detected) if data else {},
         "metrics": [metric._asdict() for metric in experiment.evaluation.metrics],
         "optimum": known(experiment).optimum.value if experiment.problem.model.optimum else None,
-        "constant_loss": compute_constant_loss(experiment),
+        "constant_loss": None,
         "shard_sizes": [len(shard) for shard in experiment.problem.shards] if data else None,
         "local_steps": int(experiment.budget.steps.sum()) if experiment.budget.limited else None,
         "worker_steps": experiment.budget.steps.tolist() if _can_finish_early(experiment) else None,
         forecast.KEY: list(experiment.budget.schedule_scale),
         "can_share_budget": "sharing" not in support.list_refused(experiment.config, experiment.method.optimizer),
         "after_loss": experiment.method.optimizer.after_loss,
+        "clipping": clipping and clipping._replace(limit=float(clipping.limit))._asdict(),
         **_describe_trace(experiment.config),
         "warnings": [],
         **provenance(list_distributions(experiment.config, frameworks)),

@@ -1,4 +1,4 @@
-"""The warnings for a run that waits for absent workers, never meets its trace, or ignores some workers' commits."""
+"""The warnings for a run that waits for absent workers, never meets its trace, or ignores or clips some commits."""
 
 import math
 
@@ -116,4 +116,20 @@ def describe_ignored_workers(run: Run) -> str | None:
     return (
         f"commits come too late: only {ignored['sum'].sum():,} of the {ignored['size'].sum():,} of {workers} were "
         f"accepted, so their data are hardly learnt; {remedy}"
+    )
+
+
+def describe_clipping(run: Run) -> str | None:
+    """Return a warning if the limit that the optimizer declares has clipped commits, with one that would not."""
+    clipping = run.info.get("clipping")
+    if not clipping or clipping["column"] not in run.commits:
+        return None
+    values = run.commits[clipping["column"]]
+    is_clipped = values > np.float32(clipping["limit"])
+    if not is_clipped.any():
+        return None
+    key = f"optimizer.{clipping['setting']}"
+    return (
+        f"{key}={clipping['limit']:g} clipped {is_clipped.sum():,} of {len(values):,} commits: {clipping['effect']}; "
+        f"{key}={np.ceil(values.max()):.0f} would suffice, and may need a lower learning rate"
     )

@@ -7,7 +7,7 @@ import re
 import shutil
 import tempfile
 import time
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from datetime import UTC, datetime
 from pathlib import Path
@@ -232,6 +232,13 @@ class Recorder:
         write_atomically(self.folder / "summary.json", json.dumps(run.summary, indent=2).encode())
         self._lock.release()
         return run
+
+    def add_warnings(self, run: "Run", warnings: Sequence[str]) -> None:
+        """Add warnings to the run that `finish` has returned, and to its `run.json` if there is room."""
+        if warnings:
+            run.info["warnings"] = self.info["warnings"] = [*run.info.get("warnings", ()), *warnings]
+            with suppress(OSError):
+                self._write_info()
 
     def _save(self, center: Mapping[str, Any] | None) -> None:
         if center is None or center is self._saved:

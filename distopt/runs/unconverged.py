@@ -3,6 +3,7 @@
 from distopt.runs.early_finishers import describe_early_finishers, measure_tail, suggest_common_end
 from distopt.runs.health import Diagnosis, Health, diagnose_run
 from distopt.runs.participation import (
+    describe_clipping,
     describe_departures,
     describe_ignored_workers,
     describe_stall,
@@ -12,6 +13,7 @@ from distopt.runs.participation import (
 from distopt.runs.results import Run
 from distopt.schema import SAMPLE_BUDGETS
 from distopt.schema.choices import packaged
+from distopt.system.extras import optional
 
 #: the warnings about who took part in a run, by their labels in its summary
 PARTICIPATION = {
@@ -20,6 +22,7 @@ PARTICIPATION = {
     "failures": describe_waiting,
     "departed": describe_departures,
     "dropped": describe_ignored_workers,
+    "clipped": describe_clipping,
     "end": describe_early_finishers,
 }
 
@@ -28,11 +31,13 @@ def list_result_warnings(run: Run) -> list[str]:
     """Return what a finished run's curves and budget call for."""
     if not run.finished:
         return []
-    checks = (describe_preempted_limit, *PARTICIPATION.values())
-    warnings = [warning for check in checks if (warning := check(run))]
-    diagnosis = diagnose_run(run)
-    if diagnosis and (remedy := suggest_remedy(run, diagnosis)):
-        warnings.append(f"{diagnosis.health}: {diagnosis.evidence}; {remedy}")
+    warnings: list[str] = []
+    with optional("the checks of the result are incomplete", warnings.append):
+        checks = (describe_preempted_limit, *PARTICIPATION.values())
+        warnings.extend(warning for check in checks if (warning := check(run)))
+        diagnosis = diagnose_run(run)
+        if diagnosis and (remedy := suggest_remedy(run, diagnosis)):
+            warnings.append(f"{diagnosis.health}: {diagnosis.evidence}; {remedy}")
     return warnings
 
 

@@ -1,6 +1,7 @@
 """Modules that a command needs after training, imported while its launcher waits for other processes."""
 
 import importlib
+from contextlib import suppress
 
 _wanted = ["pandas"]  # pyarrow imports it with the first table, which would take a core from the workers
 
@@ -13,4 +14,5 @@ def later(module: str) -> None:
 def now() -> None:
     """Import the modules that were noted."""
     while _wanted:
-        importlib.import_module(_wanted.pop())
+        with suppress(Exception):  # the command reports it when it needs the module
+            importlib.import_module(_wanted.pop())

@@ -73,7 +73,10 @@ def write(
 
     None if its tokens are no bytes. On a CPU a large model writes less, and nothing if that would be a few bytes.
     """
-    outputs, _ = jax.eval_shape(lambda: forward(params, state, (jnp.zeros((1, context + 1), jnp.uint8),), None))
+    block = jax.ShapeDtypeStruct((1, context + 1), jnp.uint8)
+    outputs, _ = jax.eval_shape(
+        lambda params, state, batch: forward(params, state, batch, None), params, state, (block,)
+    )
     each = 2 * context * sum(leaf.size for leaf in jax.tree.leaves(params))  # every byte reads the whole context
     on_cpu = get_default_device().platform == "cpu"
     length = min(WRITTEN, WRITING_FLOPS // max(1, each)) if on_cpu else WRITTEN

@@ -93,7 +93,7 @@ def test_a_model_whose_state_cannot_be_computed_is_kept_with_a_warning(normalize
 
     monkeypatch.setattr("distopt.runner.kept.with_state", full)
     run = trained(tmp_path, "model.norm=batch")
-    assert any("lacks the model state (no room)" in warning for warning in run.info["warnings"])
+    assert any("lacks the model state" in warning and "no room" in warning for warning in run.info["warnings"])
     assert accuracy(run) == accuracy(normalized)
 
 

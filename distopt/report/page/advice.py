@@ -15,6 +15,7 @@ from distopt.report.figures.style import css
 from distopt.report.labels import Names
 from distopt.report.page.template import SIGNATURE, filled
 from distopt.report.table import plain, records, with_interval
+from distopt.system.extras import optional
 from distopt.system.files import formats
 from distopt.system.files.generated import GeneratedFile
 
@@ -43,9 +44,10 @@ def write_advice(advice: Advice, folder: Path, names: Names) -> dict[str, Path]:
         (folder / f"crossover.{format}").unlink(missing_ok=True)
     if advice.networks.empty:
         return files
-    with using(current()._replace(names=names)):
+    with optional("no figure"), using(current()._replace(names=names)):
         figure, *_ = plots.write({"crossover": lambda: crossover_figure(advice, alone_s)}, folder)
-    return {"figure": figure, **files}
+        return {"figure": figure, **files}
+    return files
 
 
 def _render_page(advice: Advice, alone_s: float, names: Names) -> str:

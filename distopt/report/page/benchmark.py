@@ -14,6 +14,7 @@ from distopt.report.figures.benchmark import draw_speedups
 from distopt.report.figures.options import current, using
 from distopt.report.page import REPORT
 from distopt.report.page.template import filled
+from distopt.system.extras import optional
 
 
 def write_benchmark(rows: pd.DataFrame, folder: Path, caption: str) -> dict[str, Path]:
@@ -22,7 +23,7 @@ def write_benchmark(rows: pd.DataFrame, folder: Path, caption: str) -> dict[str,
     files = {}
     if panels := list_panels(rows):
         columns = len(panels) // rows["cluster"].nunique()
-        with using(current()._replace(names=benchmark.read_names(rows))):
+        with optional("no figure"), using(current()._replace(names=benchmark.read_names(rows))):
             files["figure"], *_ = plots.write({benchmark.NAME: lambda: draw_speedups(panels, columns, caption)}, folder)
     return files | {"report": REPORT.write(folder, render_benchmark(folder).encode()), "data": data}
 

@@ -8,11 +8,14 @@ import importlib
 import math
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
+from functools import partial
 from pathlib import Path
 from typing import Any, Protocol
 
 from distopt.records import News
+from distopt.system.extras import optional
 
+DROPPED = "trackers={} is dropped, the run continues"
 IDENTITIES = {"update", "worker", "sequence", "time_s"}  # columns of a commit that are not measurements
 
 
@@ -81,19 +84,18 @@ class Tracking:
         self._each(lambda tracker: tracker.finish(status, summary))
 
     def _start(self, name: str, *arguments: Any) -> None:
-        try:
-            self._trackers[name] = importlib.import_module(f"{__name__}.{name}").start(*arguments)
-        except ModuleNotFoundError as error:
-            self._warn(
-                f"trackers={name} needs {error.name}: pip install 'distopt[{name}]'; the run continues without it"
-            )
-        except Exception as error:  # third-party code may raise anything, and must not end the run
-            self._warn(_dropped(name, error))
+        with optional(DROPPED.format(name), self._warn):
+            try:
+                self._trackers[name] = importlib.import_module(f"{__name__}.{name}").start(*arguments)
+            except ModuleNotFoundError as error:
+                self._warn(
+                    f"trackers={name} needs {error.name}: pip install 'distopt[{name}]'; the run continues without it"
+                )
 
     def _flush(self) -> None:
         rows, self._commits = self._commits, []
         names = [name for name, value in rows[0].items() if name not in IDENTITIES and isinstance(value, int | float)]
-        means = {f"commits/{name}": _mean([row.get(name, math.nan) for row in rows]) for name in names}
+        means = {f"commits/{name}": _mean([row.get(name) for row in rows]) for name in names}
         self._log(rows[-1]["update"], means | {"commits/time_s": rows[-1]["time_s"]})
 
     def _log(self, update: int, values: Mapping[str, float]) -> None:
@@ -103,21 +105,16 @@ class Tracking:
     def _each(self, call: Callable[[Tracker], None]) -> None:
         """Call all trackers; close and drop those that fail."""
         for name, tracker in list(self._trackers.items()):
-            try:
+            with optional(DROPPED.format(name), partial(self._drop, name)):
                 call(tracker)
-            except Exception as error:  # as above
-                del self._trackers[name]
-                self._warn(_dropped(name, error))
-                with suppress(Exception):
-                    tracker.finish("interrupted", {})
+
+    def _drop(self, name: str, warning: str) -> None:
+        self._warn(warning)
+        with suppress(Exception):
+            self._trackers.pop(name).finish("interrupted", {})
 
 
-def _dropped(name: str, error: Exception) -> str:
-    reason = (str(error).strip() or "no reason given").splitlines()[0]
-    return f"trackers={name} is dropped, the run continues: {type(error).__name__}: {reason}"
-
-
-def _mean(values: Sequence[float]) -> float:
+def _mean(values: Sequence[float | None]) -> float:
     """Return the mean of the finite values: a dropped commit has no norm."""
-    known = [value for value in values if math.isfinite(value)]
+    known = [value for value in values if value is not None and math.isfinite(value)]
     return sum(known) / len(known) if known else math.nan

@@ -13,6 +13,7 @@ import numpy as np
 from jax.extend.core import jaxprs_in_params
 
 from distopt.adapters import HASTY
+from distopt.system.extras import optional
 from distopt.tasks.accumulation import value_and_grad
 from distopt.training.plan.experiment import Experiment
 from distopt.training.plan.kernels import rewritten
@@ -114,9 +115,11 @@ def product_rate(precision: str = "float32") -> float:
     """Return the operations per second of this process in products of matrices, measured once.
 
     On GPUs products of float32 use TF32 unless `jax_default_matmul_precision` says otherwise, as those of a model do.
-    The rate of an eager module's device is not measured, and is 0.
+    The rate of an eager module's device is not measured, and is 0; so is one whose measurement fails.
     """
-    return 0.0 if describe_placed() else _measure_products(jax.local_devices()[0], precision)
+    with optional("no rate of matrix products"):
+        return 0.0 if describe_placed() else _measure_products(jax.local_devices()[0], precision)
+    return 0.0
 
 
 @cache

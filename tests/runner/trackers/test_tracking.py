@@ -95,8 +95,9 @@ def test_a_tracker_that_fails_is_closed_and_dropped_and_the_others_go_on(
     assert sound.ends == ["stopped"]
     assert len(sound.rows) > 8
     assert broken.ends == (["interrupted"] if call == "log" else [])
-    if call != "finish":  # which comes after run.json is written
-        assert "trackers=wandb is dropped, the run continues: OSError: no room left" in finished.info["warnings"]
+    for info in (finished.info, distopt.load(finished.folder).info):
+        assert info["warnings"].count("trackers=wandb is dropped, the run continues: OSError: no room left") == 1
+    if call != "finish":
         assert broken.rows == []
 
 

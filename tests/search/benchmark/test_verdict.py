@@ -275,3 +275,9 @@ def test_a_gain_over_synchronous_sgd_on_links_that_are_not_free_is_no_trick():
     for ratios, workloads in (((0.1, 30), "toy"), ((1, 30), None)):
         grid = verdict.Grid({"toy": 1.0}, ["equal"], ratios, ["equal"])
         assert verdict.compare_without_communication(*searches, grid).name == workloads
+
+
+def test_a_figure_that_fails_leaves_the_other_files(request_of_toy, tmp_path, monkeypatch):
+    monkeypatch.setattr("distopt.report.figures.plots.save", lambda *given: 1 / 0)
+    rows = answer.tabulate_answer(request_of_toy, BASELINES, make_method("mine", [2, 3]))
+    assert write_benchmark(rows, tmp_path, "").keys() == {"report", "data"}

@@ -17,6 +17,7 @@ if TYPE_CHECKING:
     from hydra.core.override_parser.types import Override
 
 _PASTED_SPACE = re.compile(r"\xa0(?=\+*[\w.@]+=)")  # a no-break space before an override, as a web page may have it
+_TRAILING_ZERO = re.compile(r"\d+\.\d+0\b")  # a version that a number would shorten
 
 
 def words(overrides: Any) -> list[str]:
@@ -70,8 +71,7 @@ def swept(override: "Override") -> Iterator[str]:
 def _require_versions(override: "Override") -> None:
     """Raise ConfigError if a function of the grammar has taken a version such as 0.10 for a number."""
     values = swept(override) if override.is_choice_sweep() else [str(override.value())]
-    written = re.findall(r"\d+\.\d+0\b", str(override.input_line))
-    if lost := set(written) - {value.strip("\"'") for value in values}:
+    if lost := {*_TRAILING_ZERO.findall(str(override.input_line))} - {*_TRAILING_ZERO.findall(" ".join(values))}:
         version = min(lost)
         raise ConfigError(
             f"{override.input_line}: reads {version} as a number; list the versions, as in "

@@ -4,6 +4,7 @@ import csv
 import io
 import json
 import re
+import shlex
 
 import numpy as np
 import pytest
@@ -16,6 +17,7 @@ from distopt.config import combine, compose, from_plain, python, validate
 from distopt.config.request import compose_request
 from distopt.config.spaces import space
 from distopt.errors import ConfigError
+from distopt.runs.commands import read_commands
 from distopt.schema.overrides import Overrides
 from distopt.search.study import file as study_file
 from distopt.system.files.untrusted import read_mapping
@@ -102,6 +104,11 @@ def test_a_stored_configuration_that_has_lost_its_quotes(tmp_path, text):
     assert read_release(read_mapping(tmp_path / "config.yaml")) == "0.10"
 
 
+def test_a_single_run_names_the_releases_as_they_were_given():
+    with pytest.raises(ConfigError, match=r"release=0\.9,0\.10 must be one of"):
+        validate(compose(["release=0.9,0.10"]))
+
+
 def test_a_printed_configuration(capsys):
     assert main(["run", "--cfg", "job"]) == 0
     assert yaml.safe_load(capsys.readouterr().out)["release"] == "0.10"
@@ -116,6 +123,11 @@ def swept(tmp_path_factory):
 def test_stored_runs(swept):
     stored = [yaml.safe_load((run.folder / "config.yaml").read_text())["release"] for run in swept[1]]
     assert stored == [run.config["release"] for run in swept[1]] == ["0.10", "0.9", "0.8"]
+
+
+def test_a_recorded_command_repeats_the_sweep(swept):
+    (command,) = read_commands(swept[1][0].folder)
+    assert list_releases(shlex.split(command.line)[3:]) == ["0.10", "0.9", "0.8"]
 
 
 @pytest.mark.parametrize("format", ["csv", "json"])

@@ -75,6 +75,7 @@ LOOPS = {
     "carry through jit": carried(jax.jit),
     "carry through remat": carried(jax.checkpoint),
     "carry through a branch": carried(in_branch),
+    "carry through where": carried(lambda step: lambda weight, x: step(jnp.where(x > 0, weight, 0), x)),
     "carry through an idle call": carried(through_idle_call),
 }
 

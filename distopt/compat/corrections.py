@@ -6,6 +6,7 @@ have one each, listed in `SWITCHES`.
 """
 
 from collections.abc import Callable, Mapping
+from pathlib import PurePath
 from typing import Any, NamedTuple
 
 from distopt.schema.choices import descriptions
@@ -80,9 +81,13 @@ def _standardizes_table(settings: Settings) -> bool:
     return has_features and bool(settings.get("dataset.standardize"))
 
 
-def _reads_later_table(settings: Settings) -> bool:
+def _reads_later_file(settings: Settings) -> bool:
+    name, file = settings.get("dataset.name"), PurePath(str(settings.get("dataset.file")))
     has_trained_model = bool(settings.get("init_from") or settings.get("teacher"))
-    return settings.get("dataset.name") == "csv" and has_trained_model
+    has_later_table = bool(settings.get("dataset.validation_file")) or "*" in str(file) or not file.suffix
+    if name == "images":
+        return has_trained_model
+    return name in ("csv", "jsonl", "parquet", "arrow", "ratings") and (has_trained_model or has_later_table)
 
 
 def _has_unequal_clients(settings: Settings) -> bool:
@@ -329,10 +334,12 @@ RETURNING_CLIENTS = Correction(
 LOOP_GRADIENTS = Correction(
     "0.10",
     lambda settings: settings.get("model.precision") == "bf16",
-    "the gradients of weights that a loop reuses are summed in bfloat16",
+    "the gradients of pooling, and of weights that a loop reuses, are summed in bfloat16",
 )
 INHERITED_CELLS = Correction(
-    "0.10", _reads_later_table, "a table does not take the decimal sign from the training file or the trained model"
+    "0.10",
+    _reads_later_file,
+    "a later file does not take its decimal sign, column types, encoding or image size from the first",
 )
 #: these change at most the rounding of sound runs, so they are not among the `CORRECTIONS` that warn and set rows apart
 SHORT_RUNS = Correction("0.6", lambda settings: False, "short simulations are vectorized")

@@ -16,6 +16,7 @@ from distopt.rules.synchrony import ASYNCHRONOUS, Synchrony
 from distopt.rules.windows import Until, lengths, plan_of
 from distopt.training.plan.attendance import Attendance
 from distopt.training.plan.cohorts import BLOCK, Cohorts
+from distopt.training.schedule.clock import ScheduleClock
 from distopt.training.spec.participation import Turnover, decide_turnover
 
 #: draws made at a time: enough to hide the cost of a call, few enough for 100,000 workers
@@ -59,6 +60,7 @@ class Workload(NamedTuple):
     has_client_state: bool = False  # the server keeps a state for each sampled client
     shared_steps: int | None = None  # of all workers together, which end the run; None: each has its own `steps`
     attendance: Attendance | None = None  # of a barrier whose windows follow the round; None: each worker's own count
+    clock: ScheduleClock = ScheduleClock()  # of its schedule, which windows may follow
 
     def count_bytes(self, sequence: int) -> tuple[int, int]:
         """Return the size of a worker's commit number `sequence`, and of its reply."""

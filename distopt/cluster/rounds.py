@@ -3,8 +3,8 @@
 from collections.abc import Iterable, Mapping
 
 from distopt.cluster.draws import Workload
-from distopt.training.plan.attendance import Attendance, cut_window
-from distopt.training.plan.progress import NO_PROGRESS
+from distopt.training.plan.attendance import Attendance
+from distopt.training.schedule.progress import NO_PROGRESS
 
 
 class RoundWindows:
@@ -33,17 +33,15 @@ class RoundWindows:
     def count_steps(self, worker: int, clients: Mapping[int, int]) -> int:
         """Return the local steps of a worker's window in this round."""
         steps = self._plan_window(worker, clients)
-        expected_steps = steps * self._attendance.expect_round_size(self._progress)  # a quorum's members are not known
-        round_steps = self._round_steps if self._has_barrier else expected_steps
-        if self._total is None or round_steps is None:
+        if self._has_barrier and self._round_steps is None:  # a quorum's members are never known
             return steps
-        return cut_window(steps, round_steps, self._total - self._progress.used_steps)
+        return self._attendance.cut_window(steps, self._progress, self._total, self._round_steps)
 
     def count_commits(self, applied: Mapping[int, int], dropped_steps: int) -> None:
         """Count dropped steps, and an update with these steps by worker if there are any."""
         self._progress = self._progress.add_dropped(dropped_steps)
         if applied:
-            self._progress = self._progress.add_update(applied, self._attendance.departing)
+            self._progress = self._progress.add_update(applied, self._load.clock.ignored)
             self._round_steps = None
 
     def _plan_window(self, worker: int, clients: Mapping[int, int]) -> int:
@@ -51,4 +49,4 @@ class RoundWindows:
         if load.cohorts and load.cohorts.windows is not None:
             client = clients[worker] if worker in clients else load.cohorts.client(worker, self._progress.updates)
             return int(load.cohorts.windows[client])
-        return self._attendance.plan_window(load.until, load.window, self._speeds[worker], self._progress)
+        return self._attendance.plan_window(load.until, load.window, self._speeds[worker], self._progress, load.clock)

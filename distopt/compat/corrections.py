@@ -158,10 +158,15 @@ def _has_own_optimizer(settings: Settings) -> bool:
     return str(settings.get("optimizer.name")) not in descriptions("optimizer")
 
 
+def _has_simulated_outages(settings: Settings) -> bool:
+    is_real = settings.get("launcher.name") == "ray"
+    return not is_real and any(settings.get(f"cluster.failures.{key}") for key in ("trace", "mean_time_s"))
+
+
 def _depends_on_attendance(settings: Settings) -> bool:
     """Return whether a shared budget, a schedule or planned windows may meet rounds that lack workers or steps."""
     is_real = settings.get("launcher.name") == "ray"
-    has_outages = not is_real and any(settings.get(f"cluster.failures.{key}") for key in ("trace", "mean_time_s"))
+    has_outages = _has_simulated_outages(settings)
     name = settings.get("optimizer.name")
     if settings.get("budget") == "shared":
         may_shrink = has_outages or (is_real and settings.get("launcher.on_worker_loss") == "continue")
@@ -186,12 +191,10 @@ def _may_inherit_per_client(settings: Settings) -> bool:
 
 
 def _may_leave_schedule_unfinished(settings: Settings) -> bool:
-    is_real = settings.get("launcher.name") == "ray"
-    has_outages = not is_real and any(settings.get(f"cluster.failures.{key}") for key in ("trace", "mean_time_s"))
     needs_full_rounds = settings.get("fold.name", "mean") != "mean" or settings.get("attack.name", "none") != "none"
     has_equal_limits = settings.get("steps") or settings.get("tokens") or not settings.get("epochs")
     ends_early = needs_full_rounds and not has_equal_limits
-    return settings.get("schedule.name", "constant") != "constant" and (has_outages or ends_early)
+    return settings.get("schedule.name", "constant") != "constant" and (_has_simulated_outages(settings) or ends_early)
 
 
 def _shares_budget_among_quorums(settings: Settings) -> bool:
@@ -326,6 +329,11 @@ RETURNING_CLIENTS = Correction(
     lambda settings: bool(settings.get("cluster.failures.trace")) and _has_own_optimizer(settings),
     "a worker that has missed rounds keeps what its rule took from an old reply",
 )
+STEP_DURATIONS = Correction(
+    "0.10",
+    lambda settings: settings.get("schedule.name", "constant") != "constant" and _has_simulated_outages(settings),
+    "a later outage changes a schedule's durations that are given in steps, such as its warm-up",
+)
 LOOP_GRADIENTS = Correction(
     "0.10",
     lambda settings: settings.get("model.precision") == "bf16",
@@ -371,6 +379,7 @@ CORRECTIONS = (
     GRADIENT_SUMS,
     ONE_WORKER,
     RETURNING_CLIENTS,
+    STEP_DURATIONS,
     LOOP_GRADIENTS,
     INHERITED_CELLS,
 )

@@ -56,6 +56,7 @@ def workload(experiment: Experiment) -> Workload:
         steps=experiment.budget.own_limits.steps,
         shared_steps=experiment.budget.shared_steps,
         attendance=experiment.budget.attendance,
+        clock=experiment.clock,
         synchrony=rules.synchrony,
         until=rules.worker.steps.until,
         bytes_up=sent.up,

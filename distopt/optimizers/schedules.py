@@ -19,6 +19,7 @@ inverse_time, with c = `rate`, H = `hold` and P = `period`: X. Li et al., "On th
 Data", 2020 (arXiv:1907.02189).
 """
 
+import math
 from collections.abc import Callable, Mapping
 from typing import Any, Literal, NamedTuple
 
@@ -121,6 +122,13 @@ def _build_own(settings: Mapping[str, Any]) -> Schedule:
 
 def unfit(schedule: Schedule, clock: str, length: float, budget: float) -> list[str]:
     """Return what is wrong with a schedule of length T on a clock that gets as far as `budget`."""
+    if clock == "share" and budget == math.inf:
+        return ["schedule.clock=share: there is no budget to have a share of; set epochs, steps or tokens"]
+    if length == math.inf:
+        return [
+            f"schedule.length=null: nothing says how long the schedule is; set it in {clock}, or set a budget (epochs, "
+            "steps or tokens)"
+        ]
     if length > budget:
         return [
             f"schedule.length={length:g} is longer than the budget of {budget:g} {clock}; shorten it, or leave it null "
@@ -153,16 +161,20 @@ def measure_warmup(schedule: Schedule, length: float) -> float:
     return float(_span(dict(schedule.durations).get("schedule.warmup", 0.0), Clock(0, 0, length)))
 
 
-ENDLESS = ("warmup", "inverse_sqrt", "inverse_time", "step")  # whose `_factor` needs the length only for shares
+ENDLESS = ("constant", "warmup", "inverse_sqrt", "inverse_time", "step")  # need the length only for shares
+
+
+def depends_on_length(settings: Mapping[str, Any]) -> bool:
+    """Return whether the learning rates of the configuration group `schedule` depend on T, up to there."""
+    if settings["name"] not in ENDLESS:
+        return True
+    durations = [*(settings.get(key, 0) for key in DURATIONS), *settings.get("milestones", ())]
+    return any(0 < duration < 1 for duration in durations)
 
 
 def is_stretched(settings: Mapping[str, Any]) -> bool:
-    """Return whether the learning rates of the configuration group `schedule` depend on the size of the budget."""
-    if settings["name"] == "constant":
-        return False
-    durations = [*(settings.get(key, 0) for key in DURATIONS), *settings.get("milestones", ())]
-    is_absolute = settings["name"] in ENDLESS and not any(0 < duration < 1 for duration in durations)
-    return settings["clock"] == "share" or not (settings["length"] or is_absolute)
+    """Return whether they depend on the size of the budget."""
+    return depends_on_length(settings) and (settings["clock"] == "share" or not settings["length"])
 
 
 def find_decay_start(settings: Mapping[str, Any], length: float) -> float | None:

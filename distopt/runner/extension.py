@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 
 from distopt.errors import ResultsError
-from distopt.launchers.forecast import fit_schedule
+from distopt.launchers.forecast import describe_fit, fit_schedule
 from distopt.launchers.inprocess.engine_plan import plan_engine
 from distopt.launchers.interface import load_launcher
 from distopt.optimizers.schedules import find_decay_start, is_stretched
@@ -58,7 +58,7 @@ def count_shared_commits(longer: Experiment, run: "Run") -> int:
         shared_room = np.inf
     if (room < 0).any() or shared_room < 0 or _changes_engine(shorter, longer):
         return -1
-    if fit_schedule(shorter).budget.schedule_scale != longer.budget.schedule_scale:
+    if describe_fit(fit_schedule(shorter).clock) != describe_fit(longer.clock):
         return -1
     taken_by_then = run.commits.groupby("worker")["steps"].cumsum().to_numpy()
     is_too_late = (taken_by_then > room[workers]) | (steps.cumsum() > shared_room)
@@ -83,16 +83,16 @@ def find_last_stable_clock(experiment: Experiment) -> float:
     settings, budget = experiment.spec.recipe.schedule, experiment.budget
     if not is_stretched(settings) or experiment.spec.outages.are_expected or budget.has_local_epochs:
         return math.inf
-    clock = str(experiment.method.schedule.clock) if experiment.method.schedule else "updates"
-    decay_start = find_decay_start(settings, budget.reach[clock])
+    decay_start = find_decay_start(settings, experiment.clock.reach)
     if decay_start is None:
         return math.inf
-    pace = {"updates": 0, "steps": 1, "samples": budget.workers * budget.batch_size}[clock]
+    pace = {"updates": 0, "steps": 1, "samples": budget.workers * budget.batch_size}[experiment.clock.unit]
     return decay_start - 2 * budget.window * pace  # the commit's own window, and the next one
 
 
 def _moves_schedule(shorter: Experiment, longer: Experiment) -> bool:
-    return is_stretched(longer.spec.recipe.schedule) and shorter.budget.reach != longer.budget.reach
+    has_other_end = shorter.clock.reach != longer.clock.reach or shorter.clock.divisor != longer.clock.divisor
+    return is_stretched(longer.spec.recipe.schedule) and has_other_end
 
 
 def _changes_engine(shorter: Experiment, longer: Experiment) -> bool:

@@ -235,7 +235,7 @@ def _info(experiment: Experiment, clock: str) -> dict[str, Any]:
         "shard_sizes": [len(shard) for shard in experiment.problem.shards] if data else None,
         "local_steps": int(experiment.budget.steps.sum()) if experiment.budget.limited else None,
         "worker_steps": experiment.budget.steps.tolist() if _can_finish_early(experiment) else None,
-        forecast.KEY: list(experiment.budget.schedule_scale),
+        **forecast.describe_fit(experiment.clock),
         "can_share_budget": "sharing" not in support.list_refused(experiment.config, experiment.method.optimizer),
         "after_loss": experiment.method.optimizer.after_loss,
         **_describe_trace(experiment.config),

@@ -2,9 +2,11 @@
 
 from collections.abc import Mapping, Sequence
 from contextlib import ExitStack
+from functools import partial
 from typing import Any, NamedTuple
 
 from omegaconf import DictConfig
+from rich.console import Console
 
 from distopt import config as configuration
 from distopt.config.recorded import adopt_stored_run
@@ -48,13 +50,13 @@ def take_devices(config: Config) -> None:
     devices.request_cpu_devices(config)
 
 
-def build_runs(configs: Sequence[Config], resources: ExitStack) -> list[BuiltRun]:
+def build_runs(configs: Sequence[Config], resources: ExitStack, console: Console) -> list[BuiltRun]:
     """Build runs on the same data. Their devices, and the folders that they resume, are held in `resources`."""
     runs: list[BuiltRun] = []
     for config in configs:
         resumed = pick_up(config, resources) if config["resume"] else None
         experiment = _build_sibling(config, runs[0].experiment) if runs else _build_first(config, resources)
-        experiment = fit_schedule(experiment)
+        experiment = fit_schedule(experiment, partial(console.print, markup=False, soft_wrap=True, highlight=False))
         if resumed and resumed.is_extended:
             resumed = extend(resumed, experiment)
         if resumed:

@@ -96,7 +96,7 @@ def run_together(
         devices.use_default_device(device_request),
         ExitStack() as resources,
     ):
-        built = build_runs(validated, resources)
+        built = build_runs(validated, resources, console)
         runs = _check_runs(built, console, said)
         with interrupt:
             _open_folders(runs, watch, resources)

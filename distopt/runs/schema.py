@@ -43,6 +43,7 @@ INFO: Rules = {
     "title": or_null(WORD._replace(words="text")),
     "pulls": FLAG,
     "schedule_scale": Check("four factors", lambda value: _FACTORS.accepts(value) and len(value) == 4),
+    "schedule_length_factor": number(0, above=True),
     "worker_steps": or_null(list_of(_COUNT, "a list of whole numbers")),
     **dict.fromkeys(("trace_s", "trace_rounds"), list_of(number(0), "a list of two numbers", least=2)),
     "evaluated": WORD._replace(words="text"),

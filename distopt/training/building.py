@@ -8,6 +8,8 @@ import jax.numpy as jnp
 import numpy as np
 
 from distopt import datasets, optimizers
+from distopt.compat.clocks import choose_former_clock, restore_former_budget
+from distopt.compat.corrections import LAST_QUORUM, STEP_DURATIONS
 from distopt.datasets import Dataset
 from distopt.datasets.builtin.blank import blank
 from distopt.errors import ConfigError, listed
@@ -15,6 +17,7 @@ from distopt.records import LOSS
 from distopt.rules import DistributedOptimizer, Meetings
 from distopt.rules.layout import NO_LAYOUT
 from distopt.rules.peering import Peering
+from distopt.rules.windows import plan_of
 from distopt.schema.dataset import find_scheme
 from distopt.settings import changed
 from distopt.tasks import Task
@@ -23,21 +26,25 @@ from distopt.tasks.distillation import distilled
 from distopt.tasks.smoothing import smoothed
 from distopt.training.checks import contract, support
 from distopt.training.checks.compatibility import require_compatible, require_outputs, require_replies
+from distopt.training.checks.schedule_fit import require_known_updates
 from distopt.training.evaluation import evaluation_budget
 from distopt.training.evaluation.directions import apply_directions
 from distopt.training.pipeline import statistics
+from distopt.training.pipeline.assembly import Source
 from distopt.training.pipeline.factories import once
 from distopt.training.pipeline.stages import build_exchange, build_rules
 from distopt.training.plan import origin, rounds, teacher
 from distopt.training.plan.budget import UNLIMITED, Budget
+from distopt.training.plan.clock import choose_clock
 from distopt.training.plan.division import by_key, divide, whole_portions
 from distopt.training.plan.experiment import Experiment
 from distopt.training.plan.layout import read_layout
 from distopt.training.plan.loading import loaded, tokenizer
 from distopt.training.plan.method import Method
 from distopt.training.plan.problem import Problem
-from distopt.training.plan.sharing import expect_absences, share_budget
+from distopt.training.plan.sharing import plan_attendance, share_budget
 from distopt.training.plan.weights import Weights
+from distopt.training.schedule.clock import ScheduleClock
 from distopt.training.spec.resolve import RunSpec, resolve
 
 SPARSE = 2**20  # padded values of the sparse samples that are evaluated together
@@ -155,7 +162,7 @@ def _plan_budget(
     workers = spec.recipe.clients.count_workers(optimizer)
     barrier = optimizer.synchrony.barrier(workers)
     window, steps, cohorts, shares = rounds.plan(spec, shard_sizes, client_steps, workers, barrier=barrier)
-    budget = Budget(
+    divided = Budget(
         steps=whole_portions(steps, optimizer, window),
         window=window,
         batch_size=spec.inputs.batch_size,
@@ -166,9 +173,19 @@ def _plan_budget(
         shares=shares,
         may_miss_rounds=barrier and not (optimizer.peers or optimizer.above) and spec.outages.are_expected,
     )
-    if spec.limits.is_shared:
-        budget = share_budget(spec, budget, optimizer)
-    return expect_absences(spec, budget, optimizer)
+    budget = share_budget(spec.execution, divided, optimizer) if spec.limits.is_shared else divided
+    budget = budget._replace(attendance=plan_attendance(spec.outages, budget, optimizer))
+    return budget if LAST_QUORUM.is_in(spec.release) else restore_former_budget(spec, divided, budget, optimizer)
+
+
+def _plan_clock(experiment: Experiment) -> ScheduleClock:
+    spec, budget = experiment.spec, experiment.budget
+    if not spec.recipe.is_scheduled:  # only the planned windows of a shared budget read it
+        return choose_clock(spec, budget, "steps") if budget.is_shared else ScheduleClock()
+    default_unit = "updates" if experiment.unwrapped.worker.leaves_steps_to_server else "steps"
+    is_current = STEP_DURATIONS.is_in(spec.release) and spec.limits.has_separate_epochs
+    choose = choose_clock if is_current else choose_former_clock
+    return choose(spec, budget, spec.recipe.schedule["clock"] or default_unit)
 
 
 def _complete(draft: Experiment) -> Experiment:
@@ -184,8 +201,12 @@ def _complete(draft: Experiment) -> Experiment:
         model = model.noting(f"{draft.spec.inputs.model.label}: {lost} values, because {obstacle}")
         names = []
     carried = statistics.read_initial_values(draft.spec, draft.method.optimizer, model, names, draft.problem.weights)
-    rules = build_rules(draft.make_source(carried))
+    draft = draft._replace(clock=_plan_clock(draft))
+    require_known_updates(draft)
+    rules = build_rules(Source(draft.spec.recipe, draft.problem.layout, carried, draft.clock))
     whole = draft.with_problem(model=model).with_method(**rules._asdict(), configured=rules)
+    if (plan := plan_of(whole.budget.until)) and plan.at_step:  # its windows, and so its last full round, are new
+        whole = whole._replace(clock=_plan_clock(whole))
     require_replies(whole)
     return whole
 

@@ -6,7 +6,7 @@ import pytest
 import distopt
 from distopt.cli import main
 from distopt.training.plan.attendance import Attendance
-from distopt.training.plan.progress import NO_PROGRESS
+from distopt.training.schedule.progress import NO_PROGRESS
 from tests.absences.tools import CONTINUE, COSINE, ENGINES, RATE, ROUNDS, build_task, list_overrides, write_trace
 from tests.clients.tools import built, trained
 from tests.marks import mark_repetitions

@@ -9,7 +9,7 @@ from distopt.cluster import Update
 from distopt.launchers.inprocess.foreseen import Foreseen
 from distopt.records import Event, News, Row
 from distopt.rules import Params
-from distopt.training.plan.progress import Progress
+from distopt.training.schedule.progress import Progress
 
 Rows = list[Row]
 Taking = Generator[News, None, Rows]

@@ -27,8 +27,8 @@ from distopt.runs.checkpoints import unpack
 from distopt.training.pipeline import debugging
 from distopt.training.plan.experiment import Experiment
 from distopt.training.plan.program_cache import shared
-from distopt.training.plan.progress import NO_PROGRESS
 from distopt.training.plan.shapes import Shapes, shapes, traffic
+from distopt.training.schedule.progress import NO_PROGRESS
 from distopt.training.server.messages import Applied, Delivery, Diverged
 from distopt.training.server.regions import Regions
 from distopt.training.server.server import Server
@@ -93,7 +93,7 @@ class Single:
             guarded=experiment.guarded,
             peering=experiment.method.peering,
             keeps_reply=self._replica.restart_policy.adopts_last_reply,
-            departing=experiment.budget.departing,
+            departing=experiment.clock.ignored,
         )
 
     def _warm_up_servers(self, layout: Shapes) -> None:

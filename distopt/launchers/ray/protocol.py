@@ -21,9 +21,9 @@ from distopt.tasks.converted import Converted
 from distopt.training.evaluation.stopping import StopPolicy
 from distopt.training.pipeline.assembly import Source
 from distopt.training.plan.cadence import Cadence
-from distopt.training.plan.progress import NO_PROGRESS, Progress
 from distopt.training.plan.shapes import Shapes
 from distopt.training.plan.weights import Weights
+from distopt.training.schedule.progress import NO_PROGRESS, Progress
 from distopt.training.server.messages import Delivery
 from distopt.training.spec.resolve import RunSpec
 from distopt.training.worker.state import LocalState, WorkerState

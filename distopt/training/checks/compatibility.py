@@ -50,7 +50,7 @@ def require_outputs(inputs: Inputs) -> None:
 def require_replies(whole: Experiment) -> None:
     """Raise ConfigError if the pipeline's replies do not suit a schedule at the server, or skipped commits."""
     spec = whole.spec
-    if whole.method.schedule is None and spec.recipe.is_scheduled:
+    if whole.clock.unit == "updates":
         _check_replies(whole)
     follows_total = whole.method.schedule is not None and whole.budget.is_shared
     if follows_total and whole.budget.synchrony.overlap and spec.execution.is_real:

@@ -1,25 +1,39 @@
-"""Warnings of a schedule that ends before its run or after it. With a stop criterion, only the run shows that."""
+"""Checks for a schedule that ends before its run or after it. With a stop criterion, only the run shows that."""
 
 import math
 from collections.abc import Iterable, Mapping
 from typing import Any
 
+from distopt.errors import ConfigError
 from distopt.optimizers import schedules
 from distopt.optimizers.schedules import Clock
 from distopt.records import Row
-from distopt.training.plan.clock import ScheduleClock
+from distopt.rules.windows import depends_on_speed
 from distopt.training.plan.experiment import Experiment
 
 TOLERANCE = 0.1  # of the peak learning rate, by which the last one may differ from the schedule's final one
 
 
+def require_known_updates(experiment: Experiment) -> None:
+    """Raise ConfigError if a schedule spans a number of updates that depends on the workers' speeds."""
+    recipe, budget = experiment.spec.recipe, experiment.budget
+    spans_updates = experiment.clock.unit == "updates" and not recipe.schedule["length"]
+    if spans_updates and budget.own_limits.limited and depends_on_speed(budget.until, budget.window):
+        raise ConfigError(
+            f"schedule.clock=updates: optimizer={recipe.optimizer.name} gives slower workers shorter windows, so that "
+            "the number of updates is not known beforehand; set schedule.clock=steps, or schedule.length"
+        )
+
+
 def warn_of_short_schedule(experiment: Experiment) -> list[str]:
-    """Return a warning if the budget alone ends a run, and its learning rate is 0 before then."""
-    if not experiment.spec.recipe.is_scheduled or experiment.spec.limits.stop.is_set:
+    """Return a warning if outages leave no room for a schedule's durations, or it ends early at the rate 0."""
+    settings, clock = experiment.spec.recipe.schedule, experiment.clock
+    if (schedule := schedules.build(settings)) is None:
         return []
-    schedule = experiment.method.schedule
-    clock = (schedule and schedule.clock) or "updates"
-    return _warn_of_rate_zero(experiment.spec.recipe.schedule, experiment.budget.reach[clock])
+    length = max(1, clock.length)
+    if clock.length_factor < 1 and (problems := schedules.unfit(schedule, clock.unit, length, length)):
+        return [f"{problems[0]} with these outages; shorten the durations, or give them as shares of the length"]
+    return [] if experiment.spec.limits.stop.is_set else _warn_of_rate_zero(settings, clock.reach)
 
 
 def _warn_of_rate_zero(settings: Mapping[str, Any], end: float) -> list[str]:
@@ -58,22 +72,22 @@ class ScheduleWatch:
 
     def list_warnings(self) -> list[str]:
         """Return a warning if a finished run has not completed its schedule, or has outlasted it."""
-        experiment = self._experiment
-        settings = experiment.spec.recipe.schedule
+        settings, clock = self._experiment.spec.recipe.schedule, self._experiment.clock
         if self._reached is None or (schedule := schedules.build(settings)) is None:
             return []
-        if experiment.method.schedule:
-            length = ScheduleClock(experiment.method.schedule, experiment.budget, experiment.spec.limits).length
-        else:
-            length = schedule.length or experiment.budget.reach["updates"]
+        length = clock.length
         last, final = (float(schedule.factor(Clock(now, 0.0, length))) for now in (self._reached, length))
         if self._reached < schedules.measure_warmup(schedule, length):
             finding = "in the warm-up"
         elif abs(last - final) > TOLERANCE:
             finding = f"at {last:.2g} of the peak learning rate instead of {final:.2g}"
         else:
-            return _warn_of_rate_zero(settings, self._furthest) if experiment.spec.limits.stop.is_set else []
+            has_stop = self._experiment.spec.limits.stop.is_set
+            return _warn_of_rate_zero(settings, self._furthest / clock.length_factor) if has_stop else []
+        remedy = f"set schedule.length={self._reached / clock.length_factor:.6g}"
+        if schedules.unfit(schedule, clock.unit, self._reached, self._reached):
+            remedy = f"shorten its durations to fit into {self._reached:.6g} {clock.unit}"
         return [
             f"{settings.label}: the run ended after {self._reached / length:.0%} of the schedule, {finding}; to "
-            f"complete it in such a run, set schedule.length={self._reached:.6g}"
+            f"complete it in such a run, {remedy}"
         ]

@@ -300,8 +300,7 @@ def _unsent(recipe: MethodRecipe, problem: Problem, budget: Budget) -> list[str]
 def _unforeseen(experiment: Experiment) -> list[str]:
     """Return a warning if a schedule is as long as a number of updates that only the run will show."""
     schedule, synchrony = experiment.spec.recipe.schedule, experiment.method.optimizer.synchrony
-    at_server = experiment.spec.recipe.is_scheduled and experiment.method.schedule is None
-    if not (at_server and experiment.budget.limited) or schedule["length"]:
+    if not (experiment.clock.unit == "updates" and experiment.budget.limited) or schedule["length"]:
         return []
     drops = synchrony.max_staleness is not None and synchrony.quorum < experiment.workers
     sizes_vary = synchrony.grace or isinstance(experiment.method.optimizer.worker.steps.until, Judged | WhenFree)

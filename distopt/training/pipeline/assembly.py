@@ -1,6 +1,6 @@
 """What the wrappers of an optimizer are given, and what they pass on."""
 
-from collections.abc import Hashable, Mapping, Sequence
+from collections.abc import Hashable, Sequence
 from typing import NamedTuple
 
 import jax
@@ -10,21 +10,11 @@ from distopt.optimizers import local
 from distopt.optimizers.schedules import Schedule
 from distopt.rules import DistributedOptimizer, Statistic
 from distopt.rules.layout import NO_LAYOUT, Layout
-from distopt.rules.pacing import Pacing
 from distopt.training.pipeline import debugging
 from distopt.training.pipeline.factories import Build
+from distopt.training.schedule.clock import ScheduleClock
 from distopt.training.spec.choice import make_key
 from distopt.training.spec.recipe import MethodRecipe
-
-
-class Horizon(NamedTuple):
-    """What a schedule knows of the budget; see the fields of these names in `Budget`."""
-
-    reach: Mapping[str, float] = {}
-    steps_per_update: int | None = None
-    commit_pacing: Pacing | None = None
-    window: int = 1
-    server_scale: float = 1.0
 
 
 class Source(NamedTuple):
@@ -33,7 +23,7 @@ class Source(NamedTuple):
     recipe: MethodRecipe
     layout: Layout = NO_LAYOUT  # of the parameters, if anything reads it
     statistics: tuple[Statistic, ...] = ()  # that commits carry
-    horizon: Horizon = Horizon()  # empty without a schedule, so that all budgets share programs
+    clock: ScheduleClock = ScheduleClock()
 
     def with_numbers(self, names: Sequence[str], values: jax.Array) -> "Source":
         """Return the source with other values, which may be traced, in the place of settings."""
@@ -42,8 +32,7 @@ class Source(NamedTuple):
     def key(self, names: Sequence[str]) -> Hashable:
         """Return everything that rules follow from but these settings."""
         recipe = self.recipe.with_numbers(dict.fromkeys(names))
-        horizon = self.horizon
-        at_server = horizon.reach.get("updates"), horizon.steps_per_update, horizon.commit_pacing, horizon.server_scale
+        at_server = self.clock if self.clock.unit == "updates" else None  # workers get theirs with each window
         return recipe.key, tuple(names), self.layout, self.statistics, at_server, debugging.is_eager(recipe)
 
     def key_of_steps(self, names: Sequence[str]) -> Hashable:

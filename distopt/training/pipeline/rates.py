@@ -37,13 +37,13 @@ def size_windows_by_rate(optimizer: DistributedOptimizer, assembly: Assembly) ->
             f"{recipe.local.label}: {named} plans its windows by local.learning_rate, which "
             "this inner optimizer lacks; choose another one"
         )
-    clock = schedule.clock if schedule else "updates"
-    if recipe.is_scheduled and clock != "steps":
+    clock = assembly.source.clock
+    if clock.unit != "steps":
         raise ConfigError(
-            f"schedule.clock={clock}: {named} plans its windows by the learning rate of each local step; set "
+            f"schedule.clock={clock.unit}: {named} plans its windows by the learning rate of each local step; set "
             "schedule.clock=steps"
         )
-    length = schedule and (schedule.length or assembly.source.horizon.reach["steps"])
+    length = schedule and (schedule.length or clock.reach) * clock.length_factor
     return assembly.build(_tell_rates, optimizer, named, recipe.local["learning_rate"], schedule, length)
 
 

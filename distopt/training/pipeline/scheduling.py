@@ -1,21 +1,23 @@
 """An optimizer and its local method, made to follow the schedule of a configuration."""
 
-import math
 from collections.abc import Mapping
 from typing import Any
+
+import jax
+import jax.numpy as jnp
 
 from distopt.errors import ConfigError
 from distopt.optimizers import local, schedules
 from distopt.optimizers.parts import scheduled
-from distopt.optimizers.schedules import Schedule
-from distopt.rules import DistributedOptimizer
-from distopt.rules.windows import depends_on_speed
-from distopt.training.pipeline.assembly import Assembly, Horizon
+from distopt.optimizers.schedules import Clock, Schedule
+from distopt.rules import NOBODY, Commits, DistributedOptimizer, Params, State, Update
+from distopt.training.pipeline.assembly import Assembly
+from distopt.training.schedule.clock import Pacing, ScheduleClock
 from distopt.training.spec.recipe import MethodRecipe
 
 
 def add_schedule(assembly: Assembly, core: DistributedOptimizer) -> Assembly:
-    """Choose the schedule's clock by the unwrapped optimizer; if workers follow it, their inner optimizer takes it.
+    """Add the schedule for an unwrapped optimizer; if workers follow it, their inner optimizer takes it.
 
     Raises:
         ConfigError: a schedule that does not suit the optimizer or the inner optimizer.
@@ -27,8 +29,7 @@ def add_schedule(assembly: Assembly, core: DistributedOptimizer) -> Assembly:
             f"schedule={recipe.schedule.name} local={recipe.local.name}: it is schedule-free; "
             "set schedule=constant, and local.warmup for a warm-up"
         )
-    steps_at_server = core.worker.leaves_steps_to_server
-    clock = schedule.clock or ("updates" if steps_at_server else "steps")
+    clock, steps_at_server = assembly.source.clock.unit, core.worker.leaves_steps_to_server
     assembly = assembly._replace(schedule=schedule._replace(clock=clock), steps_at_server=steps_at_server)
     if clock == "updates":
         return assembly
@@ -50,50 +51,52 @@ def follow_schedule(optimizer: DistributedOptimizer, assembly: Assembly) -> Dist
     schedule = assembly.schedule
     if schedule is None:
         return optimizer
-    clock = str(schedule.clock)
-    horizon = assembly.source.horizon
-    named = f"optimizer={assembly.recipe.optimizer.name}"
-    if clock == "updates" and not schedule.length and _updates_depend_on_speed(optimizer, horizon):
-        raise ConfigError(
-            f"schedule.clock=updates: {named} gives slower workers shorter windows, so that the number of updates is "
-            "not known beforehand; set schedule.clock=steps, or schedule.length"
-        )
-    length = _length(schedule, clock, horizon.reach[clock])
+    clock = assembly.source.clock
+    if problems := schedules.unfit(schedule, clock.unit, schedule.length or clock.reach, clock.reach):
+        raise ConfigError(problems)
     try:
-        if clock == "updates":
+        if clock.unit == "updates":
             rate = _server_rate(assembly.recipe) if assembly.steps_at_server else 1.0
-            pace = horizon.steps_per_update, horizon.commit_pacing, horizon.server_scale
-            return assembly.build(scheduled.moved, optimizer, schedule, length, rate, *pace)
-        return assembly.build(scheduled.counted, optimizer) if clock == "samples" else optimizer
+            return assembly.build(scale_updates, optimizer, schedule, clock, rate)
+        return assembly.build(scheduled.counted, optimizer) if clock.unit == "samples" else optimizer
     except ValueError as error:
-        raise ConfigError(f"schedule.clock={clock} {named}: {error}") from None
+        raise ConfigError(f"schedule.clock={clock.unit} optimizer={assembly.recipe.optimizer.name}: {error}") from None
 
 
-def _updates_depend_on_speed(optimizer: DistributedOptimizer, horizon: Horizon) -> bool:
-    has_own_limits = horizon.reach["steps"] < math.inf and horizon.steps_per_update is None
-    return has_own_limits and depends_on_speed(optimizer.worker.steps.until, horizon.window)
+def scale_updates(
+    optimizer: DistributedOptimizer, schedule: Schedule, clock: ScheduleClock, rate: float
+) -> DistributedOptimizer:
+    """Return the optimizer with f(s) times the moves of its center: θ̃ ← θ̃ + f(s) (θ̃' − θ̃), s the clock's position.
+
+    For a server that takes steps of a local method this is the schedule of the method's rate, in the form in which
+    momentum sums gradients without it. `rate` is η, for the metric η f(s) alone.
+
+    Raises:
+        ValueError: as the rules are traced, if replies are anything but the center.
+    """
+    server = optimizer.server
+
+    def init(params: Params, workers: int) -> State:
+        return scheduled.Counted(server.init(params, workers), jnp.zeros((), jnp.int32))
+
+    def update(commits: Commits, state: State, center: Params) -> Update:
+        result = server.update(commits, state.rule, center)
+        if result.replies is not None:
+            raise ValueError("its workers adopt something else than the center, whose moves alone follow a schedule")
+        traced = clock._replace(pacing=clock.pacing and Pacing(*map(jnp.int32, clock.pacing)))
+        now, _ = traced.locate(state.total, search=lambda totals, total: jnp.sum(totals <= total))
+        f = schedule.factor(Clock(now, 1.0, float(clock.length)))
+        scaled = jax.tree.map(lambda new, old: old + (f * (new - old)).astype(old.dtype), result.center, center)
+        told = {**result.metrics, "clock": now, "rate": rate * f}
+        counted = jnp.sum(~jnp.isin(commits.worker, jnp.int32([NOBODY, *clock.ignored])), dtype=jnp.int32)
+        advance = {"steps": scheduled.sum_steps(commits), "commits": counted, "updates": 1}[clock.counter]
+        state = scheduled.Counted(result.state, state.total + advance)
+        return result._replace(center=scaled, state=state, metrics=told)
+
+    return optimizer.wrapped(server.around(init, update))
 
 
 def _server_rate(recipe: MethodRecipe) -> Any:
     """Return the learning rate of the steps at the server; 1 if it is unknown, so that the factor is recorded."""
     server = recipe.optimizer.get("server")
     return (server if isinstance(server, Mapping) else recipe.local).get("learning_rate", 1.0)
-
-
-def _length(schedule: Schedule, clock: str, budget: float) -> float:
-    """Return T of a schedule on a clock.
-
-    Raises:
-        ConfigError: it has none, or one beyond the budget, or its parts are longer.
-    """
-    if clock == "share" and budget == math.inf:
-        raise ConfigError("schedule.clock=share: there is no budget to have a share of; set epochs, steps or tokens")
-    length = schedule.length or budget
-    if length == math.inf:
-        raise ConfigError(
-            f"schedule.length=null: nothing says how long the schedule is; set it in {clock}, or set a budget (epochs, "
-            "steps or tokens)"
-        )
-    if problems := schedules.unfit(schedule, clock, length, budget):
-        raise ConfigError(problems)
-    return length

@@ -6,15 +6,12 @@ from typing import NamedTuple
 
 import numpy as np
 
-from distopt.optimizers.schedules import CLOCKS
 from distopt.rules import windows
-from distopt.rules.pacing import Pacing, ScheduleScale
 from distopt.rules.synchrony import Synchrony
 from distopt.rules.windows import Judged, Until, WhenFree
 from distopt.settings import MOST
-from distopt.training.plan.attendance import Attendance, cut_window
+from distopt.training.plan.attendance import Attendance
 from distopt.training.plan.cohorts import Cohorts
-from distopt.training.plan.progress import Progress
 
 UNLIMITED = 2**31 - 1  # local steps of a worker that no budget limits
 
@@ -33,9 +30,7 @@ class Budget(NamedTuple):
     speeds: tuple[float, ...] = ()  # of each worker relative to the fastest, in (0, 1]; (): not known, taken as 1
     is_shared: bool = False  # workers have no limits of their own, and the server counts the steps of all
     may_miss_rounds: bool = False  # a barrier's workers may be absent, so that their own steps differ from the rounds'
-    attendance: Attendance | None = None  # None: the windows and the schedule of a worker follow its own count
-    commit_pacing: Pacing | None = None  # of a schedule that counts updates or rounds; None: each counts as one
-    schedule_scale: ScheduleScale = ScheduleScale()
+    attendance: Attendance | None = None  # None: the windows of a worker follow its own count
 
     @property
     def workers(self) -> int:
@@ -58,6 +53,11 @@ class Budget(NamedTuple):
         return int(self.steps.sum()) if self.is_shared and self.limited else None
 
     @property
+    def worker_steps(self) -> int:
+        """The local steps of the busiest worker; of a shared budget, an equal part."""
+        return math.ceil(self.shared_steps / self.workers) if self.shared_steps else int(self.steps.max())
+
+    @property
     def own_limits(self) -> "Budget":
         """The budget as each worker sees it: a shared one lets it train until the server ends the run."""
         if not self.is_shared:
@@ -74,23 +74,6 @@ class Budget(NamedTuple):
         rounds = windows.count(self.until, self.window, 1.0, int(self.steps.min()))
         lengths = windows.lengths(self.until, self.window, 1.0, UNLIMITED)
         return self._replace(steps=np.minimum(self.steps, sum(islice(lengths, rounds))))
-
-    @property
-    def steps_per_update(self) -> int | None:
-        """The local steps that count as one update in the schedule of a shared budget: a quorum of full windows."""
-        return self.window * self.quorum if self.is_shared and not self.commit_pacing else None
-
-    @property
-    def server_scale(self) -> float:
-        """The factor on what a schedule at the server counts."""
-        if self.steps_per_update:
-            return self.schedule_scale.steps
-        return self.schedule_scale.commits if self.commit_pacing else self.schedule_scale.updates
-
-    @property
-    def departing(self) -> tuple[int, ...]:
-        """The workers that `Progress` counts apart; see `Attendance.departing`."""
-        return self.attendance.departing if self.attendance else ()
 
     @property
     def uncut_steps(self) -> float:
@@ -127,16 +110,6 @@ class Budget(NamedTuple):
             return min(int(self.cohorts.windows[client]), remaining)
         return windows.length(self.until, self.window, sequence, self.read_speed(worker), remaining)
 
-    def count_next_steps(self, worker: int, sequence: int, remaining: int, progress: Progress) -> int:
-        """Return the same for a worker that knows this progress. A simulation has the last word on a cut window."""
-        attendance = self.attendance
-        if attendance is None or self.has_local_epochs:
-            return self.count_window_steps(worker, sequence, remaining)
-        steps = attendance.plan_window(self.until, self.window, self.read_speed(worker), progress)
-        if attendance.cuts_last_round and (total := self.shared_steps):
-            steps = cut_window(steps, steps * attendance.expect_round_size(progress), total - progress.used_steps)
-        return min(steps, remaining)
-
     def read_speed(self, worker: int) -> float:
         """Return a worker's local steps per second relative to the fastest worker's, in (0, 1]."""
         return self.speeds[worker] if self.speeds else 1.0
@@ -151,25 +124,8 @@ class Budget(NamedTuple):
         """The number of updates that the budget allows; None if only the run will show it."""
         if not self.limited or isinstance(self.until, Judged | WhenFree):
             return self.max_updates
-        updates = self._count_updates()
+        updates = self.count_updates()
         return min(updates, self.max_updates or updates)
-
-    @property
-    def reach(self) -> dict[str, float]:
-        """How far each clock of a schedule gets; infinite if nothing limits it."""
-        if not self.limited:
-            return dict.fromkeys(CLOCKS, math.inf) | {"updates": self.max_updates or math.inf}
-        reach: dict[str, float] = {
-            "steps": int(self.steps.max()),
-            "share": 1,
-            "samples": int(self.steps.sum()) * self.batch_size,
-            "updates": self._count_updates(),
-        }
-        if self.shared_steps:
-            reach["steps"] = math.ceil(self.shared_steps / self.workers)
-        if self.shared_steps and self.steps_per_update:
-            reach["updates"] = math.ceil(self.shared_steps / self.steps_per_update)
-        return reach
 
     def list_last_round_sizes(self) -> list[int]:
         """Return the smaller numbers of commits that a barrier's updates have once some workers are done, ordered."""
@@ -190,7 +146,7 @@ class Budget(NamedTuple):
             windows_by_group.setdefault(group, []).append(count)
         return list(windows_by_group.values())
 
-    def _count_updates(self) -> int:
+    def count_updates(self) -> int:
         """Return the number of updates that the local steps are enough for."""
         if self.synchrony.whole:
             return sorted(self.windows)[-self.quorum]

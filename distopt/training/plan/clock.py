@@ -1,91 +1,88 @@
-"""A worker's position in its learning-rate schedule."""
+"""Chooses the clock of a run's schedule. The choices of earlier releases are in `distopt.compat.clocks`."""
 
-from functools import cached_property
+import math
 
-import numpy as np
-
-from distopt.optimizers.schedules import Clock, Schedule
+from distopt.optimizers.schedules import is_stretched
+from distopt.rules.windows import are_equal
 from distopt.training.plan.budget import UNLIMITED, Budget
-from distopt.training.plan.progress import NO_PROGRESS, Progress
-from distopt.training.spec.limits import Limits
+from distopt.training.schedule.clock import Pacing, ScheduleClock
+from distopt.training.spec.resolve import RunSpec
 
 
-class ScheduleClock:
-    """Turns a worker's place in its budget, or the progress of all workers, into a position in a schedule."""
+def choose_clock(spec: RunSpec, budget: Budget, unit: str) -> ScheduleClock:
+    """Return the clock of a schedule in a unit of `schedules.CLOCKS`, with the length that it has without outages."""
+    if budget.has_local_epochs and budget.may_miss_rounds and are_equal(budget.until, budget.window):
+        budget = budget._replace(is_shared=False)  # as without outages, when equally many rounds divide a shared budget
+    by_rounds = spec.recipe.schedule.get("clock") is None or spec.recipe.clients.are_sampled
+    clock = choose_counter(spec, budget, unit, by_rounds=by_rounds and budget.has_local_epochs)
+    return calibrate_clock(clock._replace(unit=unit), spec, budget, budget.usable)
 
-    def __init__(self, schedule: Schedule, budget: Budget, limits: Limits) -> None:
-        self._schedule = schedule
-        self._budget = budget.usable if limits.fits_schedule else budget
-        self._follows_rounds = limits.schedules_by_round
 
-    def read(self, worker: int, step: int, number: int = 0, progress: Progress = NO_PROGRESS) -> Clock:
-        """Return the clock at the beginning of a window.
+def choose_counter(spec: RunSpec, budget: Budget, unit: str, *, by_rounds: bool) -> ScheduleClock:
+    """Return what a clock counts: the first row that applies. `by_rounds` gives small and large clients equal rates."""
+    mean = Pacing.from_limits([UNLIMITED] * budget.workers)
+    has_equal_windows = are_equal(budget.until, budget.window)
+    first_round_size = budget.attendance.first_round_size if budget.attendance else None
+    match unit:
+        case "samples":  # `Worker` updates these steps from its replies, and turns them into samples by the pace
+            return ScheduleClock("steps", pace=budget.workers * budget.batch_size)
 
-        Args:
-            worker: who takes it.
-            step: the worker's local steps before it.
-            number: the worker's windows before it.
-            progress: of all workers at the worker's last commit or return.
-        """
-        budget = self._budget
-        scale = budget.schedule_scale
-        if self._schedule.clock == "samples":  # `Worker` turns these steps into samples
-            return self._make_clock(progress.steps, scale.steps * budget.workers * budget.batch_size)
-        if budget.has_local_epochs and self._follows_rounds:
-            return self._read_by_rounds(worker, number, progress)
-        position = scale.worker_steps * step
-        pace = scale.worker_steps
-        end = budget.steps[worker]
-        if budget.attendance and budget.attendance.step_pacing:
-            position, workers = budget.attendance.locate(progress)
-            pace = self._expect_pace(progress, workers, scale.steps)
-            end = self._reach["steps"]
-        elif budget.is_shared:
-            position = scale.steps * progress.steps / budget.workers
-            pace = 1.0
-            end = self._reach["steps"]
-        elif budget.may_miss_rounds:  # only in runs of earlier releases
-            position = progress.round_steps
-            end = self._reach["steps"]
-        if self._schedule.clock == "share":
-            return self._make_clock(position / end, pace / end)
-        return self._make_clock(position, pace)
+        case "updates" if budget.is_shared and budget.synchrony.barrier(budget.workers) and has_equal_windows:
+            return ScheduleClock("commits", mean)
+        case "updates" if budget.is_shared:
+            return ScheduleClock("steps", divisor=budget.window * budget.quorum)
+        case "updates" if budget.may_miss_rounds:
+            return ScheduleClock("commits", Pacing.from_limits(budget.windows))
+        case "updates" if _spans_shrinking_quorums(spec, budget):
+            return ScheduleClock("commits", Pacing.from_limits([UNLIMITED] * budget.quorum))
+        case "updates":
+            return ScheduleClock("updates")
 
-    def _read_by_rounds(self, worker: int, number: int, progress: Progress) -> Clock:
-        """Return the clock of local epochs, on which small and large clients pass through the same learning rates."""
-        budget = self._budget
-        scale = budget.schedule_scale
-        assert budget.cohorts is not None
-        end = self._reach[str(self._schedule.clock)]
+        case _ if by_rounds and budget.is_shared:
+            return ScheduleClock("steps", paces_windows=True)
+        case _ if by_rounds and budget.may_miss_rounds:
+            pacing = Pacing.from_limits(budget.windows)
+            return ScheduleClock("commits", pacing, paces_windows=True, first_round_size=first_round_size)
+        case _ if by_rounds:
+            return ScheduleClock("worker_windows", paces_windows=True)
+
+        case _ if budget.is_shared:
+            return ScheduleClock("steps", mean)
+        case _ if budget.may_miss_rounds and has_equal_windows and not budget.has_local_epochs:
+            return ScheduleClock("steps", Pacing.from_limits(budget.steps.tolist()), first_round_size=first_round_size)
+        case _ if budget.may_miss_rounds:
+            return ScheduleClock("nominal_steps")
+    return ScheduleClock("worker_steps")
+
+
+def _spans_shrinking_quorums(spec: RunSpec, budget: Budget) -> bool:
+    """Return whether a schedule spans a budget whose updates have equal quorums, unless workers are away."""
+    synchrony = budget.synchrony
+    has_equal_quorums = synchrony.max_staleness is None and synchrony.quorums(budget.workers) == [budget.quorum]
+    may_shrink = budget.quorum > 1 and spec.outages.are_expected
+    return has_equal_quorums and may_shrink and budget.limited and is_stretched(spec.recipe.schedule)
+
+
+def calibrate_clock(clock: ScheduleClock, spec: RunSpec, budget: Budget, usable: Budget) -> ScheduleClock:
+    """Return the clock that shows its count in its unit, and by default ends with the `usable` part of the budget."""
+    end = _measure_reach(clock, usable)
+    length = spec.recipe.schedule.get("length") or end
+    clock = clock._replace(reach=_measure_reach(clock, budget), planned_length=length)
+    if clock.paces_windows and budget.cohorts:  # each round covers an equal part of the way
         round_length = end / budget.cohorts.rounds if budget.limited else budget.window
-        pace = round_length / budget.count_window_steps(worker, number + 1, UNLIMITED)
-        if budget.is_shared:
-            steps_per_unit = budget.shared_steps / end if budget.shared_steps else budget.workers
-            return self._make_clock(scale.steps * progress.steps / steps_per_unit, pace)
-        rounds: float = progress.updates if budget.may_miss_rounds else scale.worker_steps * number
-        if budget.attendance and budget.commit_pacing:
-            rounds, workers = budget.commit_pacing.locate(scale.commits * progress.commits)
-            pace *= self._expect_pace(progress, workers, scale.commits)
-        return self._make_clock(rounds * round_length, pace)
+        steps_per_unit = budget.shared_steps / end if budget.shared_steps else budget.workers
+        divisor = steps_per_unit if clock.counter == "steps" else 1 / round_length
+        return clock._replace(divisor=divisor, pace=round_length * divisor)
+    if clock.unit == "share" and clock.counter in ("worker_steps", "nominal_steps"):
+        return clock._replace(divisor=tuple(usable.steps.clip(1).tolist()))
+    return clock._replace(divisor=usable.worker_steps) if clock.unit == "share" else clock
 
-    def _expect_pace(self, progress: Progress, workers: int, scale: float) -> float:
-        """Return what a step of the next round adds to a clock that so many workers would advance by `scale`.
 
-        A shared budget extrapolates as if all workers trained, with or without a barrier.
-        """
-        attendance = self._budget.attendance
-        if attendance is None or self._budget.is_shared:
-            return 1.0
-        return scale * min(1.0, attendance.expect_round_size(progress) / workers)
-
-    def _make_clock(self, now: float, pace: float) -> Clock:
-        return Clock(np.float32(now), np.float32(pace), np.float32(self.length))
-
-    @property
-    def length(self) -> float:
-        """T, in units of the clock."""
-        return self._schedule.length or self._reach[str(self._schedule.clock)]
-
-    @cached_property
-    def _reach(self) -> dict[str, float]:
-        return self._budget.reach
+def _measure_reach(clock: ScheduleClock, budget: Budget) -> float:
+    """Return the position at the end of a budget; infinite if nothing limits it."""
+    if not budget.limited:
+        return budget.max_updates if clock.unit == "updates" and budget.max_updates else math.inf
+    total = int(budget.steps.sum())
+    if clock.unit == "updates":
+        return math.ceil(clock.locate(total)[0]) if clock.counter == "steps" else budget.count_updates()
+    return {"steps": budget.worker_steps, "share": 1, "samples": total * budget.batch_size}[clock.unit]

@@ -6,10 +6,9 @@ from typing import Any, NamedTuple
 import jax
 
 from distopt.records import Checkpoint
-from distopt.rules import DistributedOptimizer, Statistic, modes
-from distopt.rules.pacing import ScheduleScale
+from distopt.rules import DistributedOptimizer, modes
 from distopt.settings import changed
-from distopt.training.pipeline.assembly import Horizon, Source
+from distopt.training.pipeline.assembly import Source
 from distopt.training.pipeline.factories import anew
 from distopt.training.pipeline.stages import build_rules, unwrapped
 from distopt.training.plan.budget import Budget
@@ -17,6 +16,7 @@ from distopt.training.plan.evaluations import EvaluationBounds, EvaluationPlan
 from distopt.training.plan.method import Method
 from distopt.training.plan.problem import Problem
 from distopt.training.plan.sizes import ProgramSizes
+from distopt.training.schedule.clock import ScheduleClock
 from distopt.training.spec.participation import Participation
 from distopt.training.spec.resolve import RunSpec, resolve
 
@@ -28,6 +28,7 @@ class Experiment(NamedTuple):
     problem: Problem
     method: Method
     budget: Budget
+    clock: ScheduleClock = ScheduleClock()  # of its schedule
     evaluation_bounds: EvaluationBounds | None = None  # as `evaluate.share` sets them; None: all that is asked for
     start: Checkpoint | None = None  # the checkpoint that a run resumes from
 
@@ -90,17 +91,7 @@ class Experiment(NamedTuple):
         if not self.method.is_as_configured:
             return None
         carried = self.method.optimizer.carried
-        return self.make_source(carried.statistics if carried else ())
-
-    def make_source(self, statistics: tuple[Statistic, ...]) -> Source:
-        """Return what rules are built from whose commits carry some model state."""
-        source = Source(self.spec.recipe, self.problem.layout, statistics)
-        if not source.recipe.is_scheduled:
-            return source
-        budget = self.budget
-        scale = 1.0 if self.method.schedule else budget.server_scale  # workers get theirs with each window
-        horizon = Horizon(budget.reach, budget.steps_per_update, budget.commit_pacing, budget.window, scale)
-        return source._replace(horizon=horizon)
+        return Source(self.spec.recipe, self.problem.layout, carried.statistics if carried else (), self.clock)
 
     @property
     def without_samples(self) -> "Experiment":
@@ -126,11 +117,9 @@ class Experiment(NamedTuple):
         experiment = self._replace(spec=resolve(changed(self.config, values)))
         return experiment if experiment.spec.recipe == self.spec.recipe else experiment._rebuild_rules()
 
-    def with_schedule_scale(self, scale: ScheduleScale) -> "Experiment":
-        """Return the experiment whose schedule advances faster or slower, at its workers or at its server."""
-        attendance = self.budget.attendance and self.budget.attendance._replace(step_scale=scale.steps)
-        experiment = self.with_budget(schedule_scale=scale, attendance=attendance)
-        return experiment if self.method.schedule else experiment._rebuild_rules()
+    def with_clock(self, clock: ScheduleClock) -> "Experiment":
+        """Return the experiment whose schedule has another clock, also in the rules that follow it."""
+        return self._replace(clock=clock)._rebuild_rules() if self.source else self._replace(clock=clock)
 
     def _rebuild_rules(self) -> "Experiment":
         assert self.source is not None, "its rules follow from its configuration"

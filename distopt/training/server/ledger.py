@@ -12,7 +12,7 @@ import numpy as np
 
 from distopt.rules import DistributedOptimizer, Params
 from distopt.rules.peering import Gone, Heard, Peering
-from distopt.training.plan.progress import NO_PROGRESS
+from distopt.training.schedule.progress import NO_PROGRESS
 from distopt.training.server.admission import Admission
 from distopt.training.server.messages import Applied, Delivery
 from distopt.training.server.server import Server

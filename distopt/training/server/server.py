@@ -13,7 +13,7 @@ from distopt.rules import DistributedOptimizer, Evaluated, Links, Message, Param
 from distopt.rules.peering import Gone, Peering
 from distopt.system import process
 from distopt.training.pipeline.trial import trial_commit
-from distopt.training.plan.progress import NO_PROGRESS, Progress
+from distopt.training.schedule.progress import NO_PROGRESS, Progress
 from distopt.training.server.admission import Admission, Verdict
 from distopt.training.server.messages import (
     Applied,
@@ -39,7 +39,7 @@ class Server:
 
     With a `peering` workers exchange with neighbours: the replies are what they hear, and the center stays as it is.
     With `members` only these of the workers commit; the others have servers of their own. With `keeps_reply`
-    the last update's reply stays available for workers that return. `departing` is that of `Budget`.
+    the last update's reply stays available for workers that return. `departing` is `ScheduleClock.ignored`.
     """
 
     def __init__(

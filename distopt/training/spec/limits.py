@@ -56,9 +56,6 @@ class Limits(NamedTuple):
     is_shared: bool  # all workers train until together they have used the budget
     window: int  # λ
     has_separate_epochs: bool  # each local epoch ends with a batch of its own
-    schedules_by_round: bool  # with local epochs a schedule counts rounds, and not a worker's steps
-    fits_schedule: bool  # to the steps that the run will take; see `corrections.FITTED_SCHEDULE`
-    cuts_quorums: bool  # where they use up a shared budget; see `corrections.LAST_QUORUM`
     stop: StopCriteria
     evaluation: EvaluationRequest
     checkpoints: Mapping[str, Any]  # arguments of `checkpoints.Due`

@@ -25,7 +25,6 @@ class Outages(NamedTuple):
     causes: tuple[RestartCause, ...]  # with which workers return; none in releases that replaced them instead
     keeps_estimates: bool  # see `corrections.KEPT_ESTIMATES`
     returns_as_sampled: bool  # see `corrections.RETURNING_CLIENTS`
-    follows_attendance: bool  # budgets and schedules do; see `corrections.ABSENT_WORKERS`
     tells_progress: bool  # a schedule reads the server's count of steps; see `corrections.RETURNING_WORKERS`
 
     @property

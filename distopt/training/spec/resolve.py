@@ -61,7 +61,7 @@ def resolve(config: Config) -> RunSpec:
         topology=Choice("topology", config["topology"]),
         execution=execution,
         outages=outages,
-        limits=_resolve_limits(config, recipe.clients),
+        limits=_resolve_limits(config),
     )
 
 
@@ -145,7 +145,6 @@ def _resolve_outages(config: Config, execution: Execution) -> Outages:
         causes=tuple(causes) if workers_return else (),
         keeps_estimates=corrections.KEPT_ESTIMATES.is_in(release),
         returns_as_sampled=corrections.RETURNING_CLIENTS.is_in(release),
-        follows_attendance=corrections.ABSENT_WORKERS.is_in(release),
         tells_progress=workers_return,
     )
 
@@ -227,21 +226,13 @@ def _resolve_inputs(config: Config) -> Inputs:
     )
 
 
-def _resolve_limits(config: Config, clients: Clients) -> Limits:
-    is_legacy = config["clients"]["legacy"]
-    if config["schedule"].get("clock") is None:
-        schedules_by_round = not is_legacy
-    else:  # a sampled client has no steps of its own
-        schedules_by_round = clients.are_sampled and corrections.CLIENT_CLOCK.is_in(config["release"])
+def _resolve_limits(config: Config) -> Limits:
     lengths = (Length(unit, config[unit]) for unit in SAMPLE_BUDGETS if config[unit] is not None)
     return Limits(
         length=next(lengths, None),
         is_shared=config["budget"] == "shared",
         window=config["optimizer"]["window"],
-        has_separate_epochs=not is_legacy,
-        schedules_by_round=schedules_by_round,
-        fits_schedule=corrections.FITTED_SCHEDULE.is_in(config["release"]),
-        cuts_quorums=corrections.LAST_QUORUM.is_in(config["release"]),
+        has_separate_epochs=not config["clients"]["legacy"],
         stop=_resolve_stop(config["stop"]),
         evaluation=_resolve_evaluation(config),
         checkpoints=config["checkpoint"],

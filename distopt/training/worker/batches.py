@@ -10,10 +10,11 @@ import numpy as np
 
 from distopt.datasets.mapped import Draw
 from distopt.datasets.sampler import RoundSampler, Sampler
+from distopt.optimizers.schedules import Clock
 from distopt.rules import Client
-from distopt.training.plan.clock import ScheduleClock
+from distopt.training.plan.budget import UNLIMITED
 from distopt.training.plan.experiment import Experiment
-from distopt.training.plan.progress import NO_PROGRESS, Progress
+from distopt.training.schedule.progress import NO_PROGRESS, Progress
 from distopt.training.worker.gathering import Gatherer, drawn
 
 
@@ -42,8 +43,6 @@ class Itinerary:
         self._windows = windows  # windows begun so far
         self.last = 0  # steps of the last window
         self._experiment = experiment
-        schedule = experiment.method.schedule
-        self._clock = ScheduleClock(schedule, experiment.budget, experiment.spec.limits) if schedule else None
         data = experiment.problem.dataset
         batch = experiment.budget.batch_size
         self._rows = experiment.sizes.rows
@@ -76,15 +75,20 @@ class Itinerary:
 
     @property
     def ahead(self) -> int:
-        """Return the number of steps of the next window."""
-        return self._experiment.budget.count_next_steps(self.worker, self._windows + 1, self.remaining, self.progress)
+        """Return the number of steps of the next window. A simulation has the last word on a cut window."""
+        budget, progress = self._experiment.budget, self.progress
+        if (attendance := budget.attendance) is None or budget.has_local_epochs:
+            return budget.count_window_steps(self.worker, self._windows + 1, self.remaining)
+        speed = budget.read_speed(self.worker)
+        steps = attendance.plan_window(budget.until, budget.window, speed, progress, self._experiment.clock)
+        return min(attendance.cut_window(steps, progress, budget.shared_steps), self.remaining)
 
     def next(self, steps: int = 0) -> Batches:
         """Return the next window's batches and advance; `steps`, if not 0, overrides its length."""
         steps = steps or self.ahead
         first = self.step
         number = self._windows
-        clock = self._clock.read(self.worker, first, number, self.progress) if self._clock else None
+        clock = self.read_clock(first, number, self.progress) if self._experiment.method.schedule else None
         samples = None
         window = first, steps, number, self._whose(number)
         if self._gatherer:
@@ -125,9 +129,9 @@ class Itinerary:
         if (shares := self._experiment.budget.shares) is not None:
             whose = np.array([self._whose(number) for number in (*numbers, numbers.stop)], np.int32)
             client = Client(whose[:-1], shares[whose[:-1]], whose[1:])
-        if self._clock:
+        if self._experiment.method.schedule:
             beginnings = zip(firsts.tolist(), numbers, [self.progress, *progress[:-1]], strict=True)
-            clocks = [self._clock.read(self.worker, *beginning) for beginning in beginnings]
+            clocks = [self.read_clock(*beginning) for beginning in beginnings]
             clock = jax.tree.map(lambda *leaves: np.array(leaves), *clocks)
         self.progress = progress[-1]
         self.step += total
@@ -136,6 +140,14 @@ class Itinerary:
         numbered = np.array(numbers, np.int32) + 1 if self._numbered else None
         workers = np.full(len(steps), self.worker, np.int32)
         return Batches(workers, firsts, steps, indices, None, clock, client, numbered)
+
+    def read_clock(self, step: int, number: int, progress: Progress) -> Clock:
+        """Return the schedule's clock for the window that follows so many local steps and windows of this worker."""
+        clock = self._experiment.clock
+        position, pace = clock.read(progress, self.worker, step, number)
+        if clock.paces_windows:
+            pace /= self._experiment.budget.count_window_steps(self.worker, number + 1, UNLIMITED)
+        return Clock(np.float32(position), np.float32(pace), np.float32(clock.length))
 
     def _indices(self, first: int, steps: int, number: int, client: int) -> np.ndarray:
         """Return the rows of the samples of a window, int32 of shape (`ProgramSizes.rows`, batch size)."""

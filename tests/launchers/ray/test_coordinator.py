@@ -13,7 +13,7 @@ from distopt.launchers.ray.modes.allreduce.protocol import CompletedUpdate, Upda
 from distopt.launchers.ray.protocol import SenderId
 from distopt.rules import Evaluated
 from distopt.runs.stops import DONE, Cause, Stop
-from distopt.training.plan.progress import Progress
+from distopt.training.schedule.progress import Progress
 from distopt.training.server.messages import Delivery
 from tests.launchers.ray.local import read_report, start_controller
 

@@ -22,8 +22,8 @@ from distopt.rules import Params, Seat
 from distopt.rules.windows import Judged, WhenFree
 from distopt.training.pipeline import debugging
 from distopt.training.plan.experiment import Experiment
-from distopt.training.plan.progress import NO_PROGRESS, Progress
 from distopt.training.plan.shapes import replies, shapes, traffic
+from distopt.training.schedule.progress import NO_PROGRESS, Progress
 from distopt.training.server.admission import Admission
 from distopt.training.server.messages import FINITE, describe_divergence, describe_server_divergence
 from distopt.training.spec.participation import RestartCause
@@ -80,7 +80,7 @@ class Batched:
         self._spoiled = False  # whether the last update has made the center non-finite
         self._outages = experiment.spec.outages
         self._has_barrier = experiment.budget.synchrony.barrier(experiment.workers)
-        self._departing = experiment.budget.departing
+        self._departing = experiment.clock.ignored
         self._returning: tuple[int, ...] = ()  # workers that the update being taken has yet to restart
         self._pool = pool
         self._run = run

@@ -11,7 +11,7 @@ from distopt.launchers.inprocess.vectorized.fleet import Pulls, Turns
 from distopt.rules import Links
 from distopt.rules.peering import Heard
 from distopt.training.plan.experiment import Experiment
-from distopt.training.plan.progress import NO_PROGRESS, Progress
+from distopt.training.schedule.progress import NO_PROGRESS, Progress
 
 STRETCH = 1024  # turns taken in one go, at most
 

@@ -19,8 +19,8 @@ from distopt.records import Row
 from distopt.rules import Params, Reply
 from distopt.system.files.scratch import Scratch
 from distopt.training.plan.experiment import Experiment
-from distopt.training.plan.progress import NO_PROGRESS
 from distopt.training.plan.shapes import shapes
+from distopt.training.schedule.progress import NO_PROGRESS
 from distopt.training.server.messages import Delivery
 from distopt.training.worker.state import FinishedWindow, WorkerState
 from distopt.training.worker.worker_programs import Replica

@@ -8,7 +8,7 @@ import numpy as np
 from distopt.launchers.ray.protocol import SenderId, ServerApi
 from distopt.launchers.ray.remote import remote_call, state_call
 from distopt.rules import Evaluated, Params, State
-from distopt.training.plan.progress import NO_PROGRESS, Progress
+from distopt.training.schedule.progress import NO_PROGRESS, Progress
 from distopt.training.server.messages import Delivery
 
 

@@ -13,8 +13,8 @@ from distopt.launchers.ray.remote import Pending
 from distopt.launchers.ray.transport.channel import Channel
 from distopt.launchers.ray.transport.shared_memory import CENTER, DOWN, UP
 from distopt.rules import Message, Params, Reply
-from distopt.training.plan.progress import Progress
 from distopt.training.plan.shapes import Shapes
+from distopt.training.schedule.progress import Progress
 from distopt.training.server.messages import Delivery
 
 

@@ -9,8 +9,8 @@ from distopt.launchers.ray.protocol import SenderId, ServerApi
 from distopt.launchers.ray.remote import ActorApi, message_call, remote_call, state_call
 from distopt.launchers.ray.transport.link import Actor
 from distopt.launchers.ray.transport.shared_memory import Wire
-from distopt.training.plan.progress import NO_PROGRESS, Progress
 from distopt.training.plan.shapes import Shapes
+from distopt.training.schedule.progress import NO_PROGRESS, Progress
 from distopt.training.server.messages import Delivery
 
 

@@ -11,7 +11,7 @@ class Progress(NamedTuple):
     steps: int = 0  # local steps of all commits up to the last update, dropped ones included
     round_steps: int = 0  # the longest window of each update, summed
     dropped_steps: int = 0  # since the last update; kept apart, since a replay knows only the version of a pull
-    departing_steps: int = 0  # of `steps`, those of `Pacing.ignored`; the next two leave these workers out
+    departing_steps: int = 0  # of `steps`, those of `ScheduleClock.ignored`; the next two leave these workers out
     commits: int = 0  # of all updates
     round_size: int = 0  # the commits of the last update
 
@@ -19,6 +19,11 @@ class Progress(NamedTuple):
     def used_steps(self) -> int:
         """The local steps that count against a shared budget."""
         return self.steps + self.dropped_steps
+
+    @property
+    def staying_steps(self) -> int:
+        """The `steps` of the workers that are not ignored."""
+        return self.steps - self.departing_steps
 
     def add_update(self, steps_by_worker: Mapping[int, int], departing: Collection[int] = ()) -> "Progress":
         """Return the progress after an update whose commits have these numbers of local steps."""

@@ -1,0 +1,1 @@
+"""Where a run is in its learning-rate schedule. No JAX: cluster models read it."""

@@ -166,10 +166,8 @@ ENDLESS = ("constant", "warmup", "inverse_sqrt", "inverse_time", "step")  # need
 
 def depends_on_length(settings: Mapping[str, Any]) -> bool:
     """Return whether the learning rates of the configuration group `schedule` depend on T, up to there."""
-    if settings["name"] not in ENDLESS:
-        return True
     durations = [*(settings.get(key, 0) for key in DURATIONS), *settings.get("milestones", ())]
-    return any(0 < duration < 1 for duration in durations)
+    return settings["name"] not in ENDLESS or any(0 < duration < 1 for duration in durations)
 
 
 def is_stretched(settings: Mapping[str, Any]) -> bool:

@@ -5,7 +5,7 @@ import pytest
 
 import distopt
 from distopt.cli import main
-from distopt.training.plan.attendance import Attendance
+from distopt.training.schedule.clock import Pacing, ScheduleClock
 from distopt.training.schedule.progress import NO_PROGRESS
 from tests.absences.tools import CONTINUE, COSINE, ENGINES, RATE, ROUNDS, build_task, list_overrides, write_trace
 from tests.clients.tools import built, trained
@@ -90,9 +90,9 @@ def test_the_law_fails_with_the_faults_of_an_earlier_release(tmp_path, end):
 
 
 def test_a_window_is_paced_for_as_many_workers_as_the_last_round_had():
-    attendance = Attendance(first_round_size=4)
-    assert attendance.expect_round_size(NO_PROGRESS) == 4
-    assert attendance.expect_round_size(NO_PROGRESS.add_update({0: 3, 2: 3})) == 2
+    clock = ScheduleClock("steps", Pacing.from_limits([9] * 4), first_round_size=3)
+    assert clock.read(NO_PROGRESS) == (0, 0.75)
+    assert clock.read(NO_PROGRESS.add_update({0: 3, 2: 3})) == (1.5, 0.5)
 
 
 @pytest.mark.parametrize("name", ["averaging", "synchronous"])

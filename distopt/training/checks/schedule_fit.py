@@ -6,9 +6,9 @@ from typing import Any
 
 from distopt.errors import ConfigError
 from distopt.optimizers import schedules
-from distopt.optimizers.schedules import Clock
+from distopt.optimizers.schedules import Clock, Schedule
 from distopt.records import Row
-from distopt.rules.windows import depends_on_speed
+from distopt.rules.windows import Judged, WhenFree, depends_on_speed
 from distopt.training.plan.experiment import Experiment
 
 TOLERANCE = 0.1  # of the peak learning rate, by which the last one may differ from the schedule's final one
@@ -26,21 +26,28 @@ def require_known_updates(experiment: Experiment) -> None:
 
 
 def warn_of_short_schedule(experiment: Experiment) -> list[str]:
-    """Return a warning if outages leave no room for a schedule's durations, or it ends early at the rate 0."""
-    settings, clock = experiment.spec.recipe.schedule, experiment.clock
+    """Return warnings of a schedule that may not end with its budget, or whose durations outages leave no room for."""
+    settings, clock, budget = experiment.spec.recipe.schedule, experiment.clock, experiment.budget
     if (schedule := schedules.build(settings)) is None:
         return []
+    warnings = [] if experiment.spec.limits.stop.is_set else _warn_of_rate_zero(settings, schedule, clock.reach)
     length = max(1, clock.length)
     if clock.length_factor < 1 and (problems := schedules.unfit(schedule, clock.unit, length, length)):
-        return [f"{problems[0]} with these outages; shorten the durations, or give them as shares of the length"]
-    return [] if experiment.spec.limits.stop.is_set else _warn_of_rate_zero(settings, clock.reach)
+        warnings.append(f"{problems[0]} with these outages; shorten the durations, or give them as shares")
+    drops_commits = budget.synchrony.max_staleness is not None and budget.synchrony.quorum < budget.workers
+    sizes_vary = (budget.synchrony.grace or isinstance(budget.until, Judged | WhenFree)) and not budget.is_shared
+    if clock.unit == "updates" and budget.limited and not schedule.length and (drops_commits or sizes_vary):
+        warnings.append(
+            "schedule.clock=updates: how many updates there will be is not known beforehand, so the schedule may end "
+            "too early, or not at all; set schedule.length"
+        )
+    return warnings
 
 
-def _warn_of_rate_zero(settings: Mapping[str, Any], end: float) -> list[str]:
+def _warn_of_rate_zero(settings: Mapping[str, Any], schedule: Schedule, end: float) -> list[str]:
     """Return a warning if a schedule is over, at the learning rate 0, before its clock gets to an end."""
-    length = settings.get("length")
-    schedule = schedules.build(settings)
-    if not (length and schedule) or end <= length or schedule.factor(Clock(length, 1.0, length)) > 1e-6:
+    length = schedule.length
+    if not length or end <= length or schedule.factor(Clock(length, 1.0, length)) > 1e-6:
         return []
     remedy = "raise schedule.length" + ", or set schedule.final above 0" * ("final" in settings)
     return [
@@ -83,7 +90,7 @@ class ScheduleWatch:
             finding = f"at {last:.2g} of the peak learning rate instead of {final:.2g}"
         else:
             has_stop = self._experiment.spec.limits.stop.is_set
-            return _warn_of_rate_zero(settings, self._furthest / clock.length_factor) if has_stop else []
+            return _warn_of_rate_zero(settings, schedule, self._furthest / clock.length_factor) if has_stop else []
         remedy = f"set schedule.length={self._reached / clock.length_factor:.6g}"
         if schedules.unfit(schedule, clock.unit, self._reached, self._reached):
             remedy = f"shorten its durations to fit into {self._reached:.6g} {clock.unit}"

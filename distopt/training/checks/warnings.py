@@ -6,7 +6,7 @@ from distopt import plugins
 from distopt.compat import corrections
 from distopt.optimizers.parts.federated import unweighable
 from distopt.optimizers.robust import attackers
-from distopt.rules import Judged, Rounds, WhenFree
+from distopt.rules import Rounds
 from distopt.training.checks.absent_clients import warn_of_client_starts
 from distopt.training.checks.assumptions import warn_of_flat_fragments
 from distopt.training.checks.properties import sends_codes
@@ -58,7 +58,7 @@ def warnings_of(experiment: Experiment) -> list[str]:
             "model; set a shorter optimizer.window"
         )
     words += _apart(experiment) + warn_of_undeclared(experiment) + _drained(experiment)
-    words += _uncovered(experiment) + _noisy(spec, method) + _unforeseen(experiment) + _unsent(recipe, problem, budget)
+    words += _uncovered(experiment) + _noisy(spec, method) + _unsent(recipe, problem, budget)
     words += _weights(recipe, problem) + _unowned(spec, problem, method) + evaluation_budget.warnings(experiment)
     words += _departed(spec, method, budget) + _converted(spec.inputs, problem) + _warn_on_ray(experiment)
     words += _warn_of_graph(experiment) + _warn_of_lost_classes(spec, problem, budget)
@@ -294,19 +294,4 @@ def _unsent(recipe: MethodRecipe, problem: Problem, budget: Budget) -> list[str]
     return [
         f"compression.{key}={settings[key]}: in its {commits} commits a worker never sends about {never:.0%} of the "
         f"parameters; raise compression.{key} or the budget, or set compression=topk"
-    ]
-
-
-def _unforeseen(experiment: Experiment) -> list[str]:
-    """Return a warning if a schedule is as long as a number of updates that only the run will show."""
-    schedule, synchrony = experiment.spec.recipe.schedule, experiment.method.optimizer.synchrony
-    if not (experiment.clock.unit == "updates" and experiment.budget.limited) or schedule["length"]:
-        return []
-    drops = synchrony.max_staleness is not None and synchrony.quorum < experiment.workers
-    sizes_vary = synchrony.grace or isinstance(experiment.method.optimizer.worker.steps.until, Judged | WhenFree)
-    if not (drops or (sizes_vary and not experiment.budget.is_shared)):
-        return []
-    return [
-        "schedule.clock=updates: how many updates there will be is not known beforehand, so the schedule may end too "
-        "early, or not at all; set schedule.length"
     ]

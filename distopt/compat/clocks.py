@@ -6,7 +6,7 @@ from math import inf
 from distopt.compat.corrections import ABSENT_WORKERS, CLIENT_CLOCK, FITTED_SCHEDULE
 from distopt.optimizers.schedules import is_stretched
 from distopt.rules import DistributedOptimizer
-from distopt.training.plan.budget import Budget
+from distopt.training.plan.budget import UNLIMITED, Budget
 from distopt.training.plan.clock import calibrate_clock, choose_counter
 from distopt.training.plan.sharing import equalize_limits
 from distopt.training.schedule.clock import Pacing, ScheduleClock
@@ -29,13 +29,23 @@ def choose_former_clock(spec: RunSpec, budget: Budget, unit: str) -> ScheduleClo
     by_rounds = spec.recipe.clients.are_sampled and CLIENT_CLOCK.is_in(spec.release)
     if spec.recipe.schedule.get("clock") is None:
         by_rounds = spec.limits.has_separate_epochs
-    clock = choose_counter(spec, budget, unit, by_rounds=by_rounds and budget.has_local_epochs)._replace(unit=unit)
+    clock = choose_counter(budget, unit, by_rounds=by_rounds and budget.has_local_epochs)._replace(unit=unit)
     if unit == "updates" and not ABSENT_WORKERS.is_in(spec.release):
         counter, divisor = ("steps", budget.window * budget.quorum) if budget.is_shared else ("updates", 1)
         clock = ScheduleClock(counter, divisor=divisor, unit=unit)
+    elif clock.counter == "updates" and _spans_shrinking_quorums(spec, budget):
+        clock = clock._replace(counter="commits", pacing=Pacing.from_limits([UNLIMITED] * budget.quorum))
     elif unit != "samples" and budget.may_miss_rounds and not budget.is_shared:
         clock = _count_missed_rounds(clock, spec, budget)
     return calibrate_clock(clock, spec, budget, budget.usable if FITTED_SCHEDULE.is_in(spec.release) else budget)
+
+
+def _spans_shrinking_quorums(spec: RunSpec, budget: Budget) -> bool:
+    """Return whether a schedule spans a budget whose updates have equal quorums, unless workers are away."""
+    synchrony = budget.synchrony
+    has_equal_quorums = synchrony.max_staleness is None and synchrony.quorums(budget.workers) == [budget.quorum]
+    may_shrink = budget.quorum > 1 and spec.outages.are_expected
+    return has_equal_quorums and may_shrink and budget.limited and is_stretched(spec.recipe.schedule)
 
 
 def _count_missed_rounds(clock: ScheduleClock, spec: RunSpec, budget: Budget) -> ScheduleClock:

@@ -127,7 +127,9 @@ def test_a_finished_schedule_reaches_its_end(outages, method, clock):
     for budget in BUDGETS:
         planned = read_schedule(config, "cosine", clock, {}, budget).covered
         if len(budget) == 2 and budget["stop.updates"] is None:
-            assert planned == pytest.approx(1, abs=0.04), budget
+            assert planned > 0.96, budget
+            has_small_last_quorums = "quorum" in method and clock == "updates"  # which the budget does not foresee
+            assert planned < 1.04 or has_small_last_quorums, budget
         for outage in outages:
             covered = read_schedule(config, "cosine", clock, {}, budget, outage).covered
             assert covered == pytest.approx(planned, rel=0.04), (budget, outage)  # a shared budget may be exceeded

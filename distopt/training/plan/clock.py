@@ -2,7 +2,6 @@
 
 import math
 
-from distopt.optimizers.schedules import is_stretched
 from distopt.rules.windows import are_equal
 from distopt.training.plan.budget import UNLIMITED, Budget
 from distopt.training.schedule.clock import Pacing, ScheduleClock
@@ -14,11 +13,11 @@ def choose_clock(spec: RunSpec, budget: Budget, unit: str) -> ScheduleClock:
     if budget.has_local_epochs and budget.may_miss_rounds and are_equal(budget.until, budget.window):
         budget = budget._replace(is_shared=False)  # as without outages, when equally many rounds divide a shared budget
     by_rounds = spec.recipe.schedule.get("clock") is None or spec.recipe.clients.are_sampled
-    clock = choose_counter(spec, budget, unit, by_rounds=by_rounds and budget.has_local_epochs)
+    clock = choose_counter(budget, unit, by_rounds=by_rounds and budget.has_local_epochs)
     return calibrate_clock(clock._replace(unit=unit), spec, budget, budget.usable)
 
 
-def choose_counter(spec: RunSpec, budget: Budget, unit: str, *, by_rounds: bool) -> ScheduleClock:
+def choose_counter(budget: Budget, unit: str, *, by_rounds: bool) -> ScheduleClock:
     """Return what a clock counts: the first row that applies. `by_rounds` gives small and large clients equal rates."""
     mean = Pacing.from_limits([UNLIMITED] * budget.workers)
     has_equal_windows = are_equal(budget.until, budget.window)
@@ -33,8 +32,6 @@ def choose_counter(spec: RunSpec, budget: Budget, unit: str, *, by_rounds: bool)
             return ScheduleClock("steps", divisor=budget.window * budget.quorum)
         case "updates" if budget.may_miss_rounds:
             return ScheduleClock("commits", Pacing.from_limits(budget.windows))
-        case "updates" if _spans_shrinking_quorums(spec, budget):
-            return ScheduleClock("commits", Pacing.from_limits([UNLIMITED] * budget.quorum))
         case "updates":
             return ScheduleClock("updates")
 
@@ -53,14 +50,6 @@ def choose_counter(spec: RunSpec, budget: Budget, unit: str, *, by_rounds: bool)
         case _ if budget.may_miss_rounds:
             return ScheduleClock("nominal_steps")
     return ScheduleClock("worker_steps")
-
-
-def _spans_shrinking_quorums(spec: RunSpec, budget: Budget) -> bool:
-    """Return whether a schedule spans a budget whose updates have equal quorums, unless workers are away."""
-    synchrony = budget.synchrony
-    has_equal_quorums = synchrony.max_staleness is None and synchrony.quorums(budget.workers) == [budget.quorum]
-    may_shrink = budget.quorum > 1 and spec.outages.are_expected
-    return has_equal_quorums and may_shrink and budget.limited and is_stretched(spec.recipe.schedule)
 
 
 def calibrate_clock(clock: ScheduleClock, spec: RunSpec, budget: Budget, usable: Budget) -> ScheduleClock:

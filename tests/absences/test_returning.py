@@ -110,7 +110,9 @@ def test_windows_that_are_planned_by_the_rate_follow_the_rate_that_they_get(tmp_
     (path := tmp_path / "by_rate.py").write_text(BY_RATE)
     overrides = f"optimizer={path}:by_rate steps=21 {COSINE} {write_trace(tmp_path, '0,0,28 1,0,28', ROUNDS)}"
     commits = trained(build_task(f"{overrides} stop.updates=24")).commits
-    assert commits["steps"].tolist() == np.where(commits["clock"] < 11, 1, WINDOW).tolist()
+    length = 14  # counted with the plan for 21 steps: half of the workers take 22 windows of one step, and two of three
+    np.testing.assert_allclose(commits["rate"], compute_cosine(commits["clock"].clip(upper=length), length), atol=1e-7)
+    assert commits["steps"].tolist() == np.where(np.floor(commits["clock"]) < length / 2, 1, WINDOW).tolist()
     assert set(commits["steps"]) == {1, WINDOW}
 
 

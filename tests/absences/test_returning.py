@@ -112,7 +112,9 @@ def test_windows_that_are_planned_by_the_rate_follow_the_rate_that_they_get(tmp_
     commits = trained(build_task(f"{overrides} stop.updates=24")).commits
     length = 14  # counted with the plan for 21 steps: half of the workers take 22 windows of one step, and two of three
     np.testing.assert_allclose(commits["rate"], compute_cosine(commits["clock"].clip(upper=length), length), atol=1e-7)
-    assert commits["steps"].tolist() == np.where(np.floor(commits["clock"]) < length / 2, 1, WINDOW).tolist()
+    planned = np.where(commits["clock"] < length / 2, 1, WINDOW)
+    remaining = 21 - commits.groupby("worker")["steps"].cumsum() + commits["steps"]
+    assert commits["steps"].tolist() == np.minimum(planned, remaining).tolist()
     assert set(commits["steps"]) == {1, WINDOW}
 
 

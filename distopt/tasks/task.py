@@ -64,7 +64,8 @@ class Task(NamedTuple):
       are averaged over batches before an evaluation, as no worker's running averages are those of the center.
     - `show(params, state, key)` returns a text that lets people see what was learnt; None: there is no such thing, for
       this model or at all.
-    - `at_once` is the number of examples that are evaluated together: it bounds the memory of activations.
+    - `at_once` is the most examples that are evaluated together: it bounds the memory of activations. A CPU takes fewer
+      if their activations would overflow its cache.
     - `optimum(objective)` finds the smallest value of what workers minimize, over all training samples, where that is
       possible, see `distopt.tasks.optima`; evaluations then record how far from it the center is.
     - `minimum` is the point where the function is smallest, None if it is unknown. With a minimum, the parameters are

@@ -1,8 +1,14 @@
-"""Keeps the evaluations of a large model within `evaluate.share` of a run's floating-point operations."""
+"""Keeps the evaluations of a large model, and of gossip's replicas, within `evaluate.share` of a run's operations."""
 
+import math
+from collections.abc import Sequence
+
+from distopt.compat import corrections
 from distopt.datasets.dataset import length
+from distopt.records import Row
+from distopt.training.evaluation.stopping import StopPolicy
 from distopt.training.plan import per_client
-from distopt.training.plan.evaluations import EvaluationBounds
+from distopt.training.plan.evaluations import ASSUMED_UPDATES, EvaluationBounds
 from distopt.training.plan.experiment import Experiment
 from distopt.training.plan.flops import forward_flops, step_flops
 from distopt.training.plan.step_time import step_seconds
@@ -10,6 +16,7 @@ from distopt.training.plan.step_time import step_seconds
 LARGE = 10**8  # operations of one sample's forward pass from which a model's evaluations are bounded
 SAMPLES = 8  # points go first, down to `evaluate.min_points`; then validation samples, down to this many
 SUBSET = 4  # validation samples for each evaluated training sample
+NEGLIGIBLE = 5 * 10**10  # operations that the replicas' evaluations may always take: a few seconds of one core
 
 
 def bounded(experiment: Experiment) -> EvaluationBounds | None:
@@ -18,13 +25,12 @@ def bounded(experiment: Experiment) -> EvaluationBounds | None:
     The samples depend on model, data and budget alone, so that all optimizers are measured on the same ones.
     """
     request = experiment.spec.limits.evaluation
-    share = request.compute_share
-    data = experiment.problem.dataset
-    steps = _steps(experiment)
-    if share is None or data is None or steps is None or (forward := forward_flops(experiment)) < LARGE:
+    if request.compute_share is None or experiment.problem.dataset is None or _steps(experiment) is None:
         return None
-    allowed = share / (1 - share) * steps * step_flops(experiment) / forward
-    asked = EvaluationBounds(request.points, min(request.train_samples, data.size), length(data.validation))
+    if (forward := forward_flops(experiment)) < LARGE:
+        return None
+    allowed = _count_allowed_flops(experiment) / forward
+    asked = _read_request(experiment)
     models = _models(experiment)
     if (asked.points + 1) * models * (asked.train + asked.validation) <= allowed:
         return None
@@ -35,8 +41,53 @@ def bounded(experiment: Experiment) -> EvaluationBounds | None:
     return EvaluationBounds(max(1, min(asked.points, points)), train, validation)
 
 
+def choose_replica_stride(experiment: Experiment) -> int:
+    """Return k such that gossip's replicas are evaluated at every k-th evaluation of their mean.
+
+    They get what the mean leaves of the bound, and at least as many operations as the mean takes.
+    """
+    spec, replicas = experiment.spec, _count_replicas(experiment)
+    if not replicas or spec.limits.evaluation.compute_share is None or experiment.problem.dataset is None:
+        return 1
+    if not corrections.ENGINE_CHOICE.is_in(spec.release):
+        return 1
+    plan = experiment.evaluation_bounds or _read_request(experiment)
+    model_flops = _count_evaluations(experiment) * (plan.train + plan.validation) * forward_flops(experiment)
+    if replicas * model_flops <= NEGLIGIBLE:
+        return 1
+    center_flops = (_models(experiment) - replicas) * model_flops
+    allowed = max(_count_allowed_flops(experiment) - center_flops, center_flops, NEGLIGIBLE)
+    return math.ceil(replicas * model_flops / allowed)
+
+
+def are_replicas_due(experiment: Experiment, stride: int, rows: Sequence[Row]) -> bool:
+    """Return whether an evaluation of the replicas' mean is a `stride`-th one, or is known to be the last.
+
+    Its rows alone decide, so that a resumed run and all evaluators of a real one agree.
+    """
+    update, time_s = rows[-1]["update"], rows[-1]["time_s"]
+    if experiment.evaluation.make_cadence().count_intervals(update, time_s) % stride == 0:
+        return True
+    policy = StopPolicy(experiment.spec.limits.stop, experiment.evaluation.goals)
+    is_stopped = policy.check_update(update, time_s) or policy.check_evaluation(rows)
+    return bool(is_stopped) or update == experiment.budget.expected_updates
+
+
 def warnings(experiment: Experiment) -> list[str]:
     """Return what the bound leaves out."""
+    return _warn_of_center(experiment) + _warn_of_replicas(experiment)
+
+
+def _warn_of_replicas(experiment: Experiment) -> list[str]:
+    if (stride := choose_replica_stride(experiment)) == 1:
+        return []
+    return [
+        f"evaluate.share={experiment.spec.limits.evaluation.compute_share}: the {experiment.workers} single replicas "
+        f"are evaluated at one in {stride} points; evaluate.share=null takes all, and evaluate.replicas=false none"
+    ]
+
+
+def _warn_of_center(experiment: Experiment) -> list[str]:
     if (plan := experiment.evaluation_bounds) is None or experiment.problem.dataset is None:
         return []
     request = experiment.spec.limits.evaluation
@@ -46,6 +97,32 @@ def warnings(experiment: Experiment) -> list[str]:
         f"{length(experiment.problem.dataset.validation):,} "
         f"validation samples and {plan.train:,} training samples are evaluated{points}; evaluate.share=null takes all"
     ]
+
+
+def _read_request(experiment: Experiment) -> EvaluationBounds:
+    """Return the points and samples that `evaluate` asks for."""
+    request, data = experiment.spec.limits.evaluation, experiment.problem.dataset
+    assert data is not None
+    return EvaluationBounds(request.points, min(request.train_samples, data.size), length(data.validation))
+
+
+def _count_allowed_flops(experiment: Experiment) -> float:
+    """Return the bound on the operations of all evaluations; 0 if the length of the run is not known."""
+    share = experiment.spec.limits.evaluation.compute_share or 0
+    return share / (1 - share) * (_steps(experiment) or 0) * step_flops(experiment)
+
+
+def _count_evaluations(experiment: Experiment) -> int:
+    """Return the expected number of evaluations, with that of the initial parameters."""
+    plan, updates = experiment.evaluation, experiment.budget.expected_updates or ASSUMED_UPDATES
+    intervals = plan.make_cadence().count_intervals(updates, experiment.spec.limits.stop.seconds or 0)
+    return 1 + min(updates, intervals or plan.points)
+
+
+def _count_replicas(experiment: Experiment) -> int:
+    """Return how many replicas an evaluation can measure besides their mean."""
+    is_wanted = experiment.method.optimizer.peers and experiment.spec.limits.evaluation.of_replicas
+    return experiment.workers if is_wanted else 0
 
 
 def _steps(experiment: Experiment) -> float | None:
@@ -63,6 +140,5 @@ def _models(experiment: Experiment) -> int:
     """Return how many sets of parameters one evaluation measures."""
     rules = experiment.method.optimizer
     several = (rules.result and rules.result.members) or (rules.carried and rules.carried.each)
-    replicas = bool(rules.peers) and experiment.spec.limits.evaluation.of_replicas
-    beside: int = experiment.workers * replicas + per_client.wanted(experiment.spec, rules)
+    beside: int = _count_replicas(experiment) + per_client.wanted(experiment.spec, rules)
     return (experiment.workers if several else 1) * (2 if experiment.spec.recipe.average else 1) + beside

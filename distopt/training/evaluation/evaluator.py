@@ -12,6 +12,7 @@ import optax
 from distopt.records import AVERAGE, CONSENSUS, LOSS
 from distopt.rules import Evaluated, Params
 from distopt.tasks import Batch, ModelState, Sums, Task
+from distopt.training.evaluation.evaluation_budget import are_replicas_due, choose_replica_stride
 from distopt.training.evaluation.optimum import known
 from distopt.training.evaluation.replicas import Replicas, list_last_rounds, mean_replica, measure_consensus
 from distopt.training.evaluation.splits import (
@@ -46,8 +47,9 @@ class Evaluator:
     they come with the parameters; with those of each worker a metric is the mean of its values with one and the other.
 
     Where workers exchange with neighbours, the parameters have a leading axis of workers. Evaluated is their mean;
-    `mean_replica_METRIC` and `worst_replica_METRIC` are the mean and the worst of the metric over single workers, and
-    `consensus_distance` is how far those that still train are from their mean, ((1/n) Σₖ ‖θᵏ − θ̄‖²)^½.
+    `mean_replica_METRIC` and `worst_replica_METRIC` are the mean and the worst of the metric over single workers, or
+    NaN where `evaluation_budget` leaves these out. `consensus_distance` is how far those that still train are from
+    their mean, ((1/n) Σₖ ‖θᵏ − θ̄‖²)^½.
 
     With an average of the center, `average_METRIC` is the metric at that. For `client_mean_METRIC` and
     `worst_tenth_METRIC` see `per_client`.
@@ -102,6 +104,7 @@ class Evaluator:
         self._last_rounds = list_last_rounds(experiment)
         each = self._gossip and experiment.spec.limits.evaluation.of_replicas
         self._replicas = Replicas(experiment, model_state, self._batches) if each else None
+        self._are_replicas_due = partial(are_replicas_due, experiment, choose_replica_stride(experiment))
 
     def __call__(self, found: Params, *, update: int, time_s: float, samples: int) -> list[dict[str, Any]]:
         """Return one row per split, with the norm of the parameters; of an ensemble, the root mean square over members.
@@ -112,7 +115,6 @@ class Evaluator:
         """
         rows = []
         params, given, average = found if isinstance(found, Evaluated) else (found, None, None)
-        states = self._replicas.states(params) if self._replicas else None
         replicas, params = params, mean_replica(params) if self._gossip else params
         apart = {CONSENSUS: measure_consensus(replicas, self._last_rounds >= update)} if self._gossip else {}
         members = len(jax.tree.leaves(params)[0]) if self._ensemble else 1
@@ -125,7 +127,7 @@ class Evaluator:
         for split, data in self._splits.items():
             measured, single = self._correct_metrics(self._metrics(sums[split]), split, self._sums, params, state), {}
             if self._replicas:
-                single = self._replicas.columns(self._measured(replicas, states, split, self._replicas.sums))
+                single = self._replicas.columns(None)
             point = params["x"] if self._analytic else ()
             if self._ensemble:
                 point = point[measured[f"{MEMBER}loss"].argmin()] if self._analytic else ()
@@ -152,6 +154,10 @@ class Evaluator:
                     **penalties,
                 }
             )
+        if self._replicas and self._are_replicas_due(rows):
+            states = self._replicas.states(replicas)
+            for row, split in zip(rows, self._splits, strict=True):
+                row |= self._replicas.columns(self._measured(replicas, states, split, self._replicas.sums))
         return rows
 
     def of_clients(self, params: Params, state: ModelState) -> dict[str, np.ndarray]:

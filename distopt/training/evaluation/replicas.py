@@ -80,16 +80,17 @@ class Replicas:
             return self._refresh(replicas, self._state, self._batches)
         return repeated(self._state, len(jax.tree.leaves(replicas)[0]))
 
-    def columns(self, measured: dict[str, Any]) -> dict[str, float]:
+    def columns(self, measured: dict[str, Any] | None) -> dict[str, float]:
         """Return the mean and the worst of each metric over single workers.
 
         Args:
-            measured: the metrics by name, arrays of shape (n,).
+            measured: the metrics by name, arrays of shape (n,); None gives NaN.
         """
         found: dict[str, float] = {}
         for name, better, *_ in self._metrics:
-            found[f"{MEAN_REPLICA}{name}"] = float(measured[name].mean())
-            found[f"{WORST_REPLICA}{name}"] = float(measured[name].max() if better == "lower" else measured[name].min())
+            values = np.array(np.nan) if measured is None else measured[name]
+            found[f"{MEAN_REPLICA}{name}"] = float(values.mean())
+            found[f"{WORST_REPLICA}{name}"] = float(values.max() if better == "lower" else values.min())
         return found
 
 

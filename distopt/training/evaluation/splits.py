@@ -8,18 +8,24 @@ import jax
 import jax.numpy as jnp
 import numpy as np
 
+from distopt.compat import corrections
 from distopt.datasets.dataset import length, take, whole
 from distopt.rules import Params
 from distopt.tasks import Batch, ModelState
+from distopt.training.evaluation.activations import count_largest_activation
 from distopt.training.evaluation.spool import Spool
 from distopt.training.plan.experiment import Experiment
 from distopt.training.plan.flops import forward_flops
 from distopt.training.plan.module_device import describe_placed
 from distopt.training.plan.sizes import RESIDENT
+from distopt.training.plan.teacher import batch_shapes
 from distopt.trees import Chunks, fetched, tree_bytes
 
 FEW = 8  # batches of which one program is still compiled quickly
 CHEAP_FLOPS = 10**8  # of an evaluation up to which its calls from Python count
+CACHED = 2**19  # entries of a chunk's largest activation that stay in a core's cache
+OVERFLOWING = 2**21  # the same from which smaller chunks repay their calls
+CHUNK_SIZES = tuple(size for size in range(1, 2001) if 2000 % size == 0)  # a shorter last chunk needs another program
 
 
 def splits(train: Batch, validation: Batch, experiment: Experiment) -> dict[str, Iterable[Batch]]:
@@ -57,9 +63,34 @@ def subset(samples: Batch, size: int) -> Batch:
 
 
 def choose_chunk_size(experiment: Experiment) -> int:
-    """Return how many samples are evaluated together: on a GPU at least as many as it trains on, which fill it."""
+    """Return how many samples are evaluated together: on a CPU so few that their activations stay in the cache.
+
+    Each chunk reads all weights, so its activations may be as large as these.
+    """
+    task, data = experiment.problem.model, experiment.problem.dataset
+    size = count_fitting_samples(experiment)
+    depends_on_batch = task.reduction and not task.reduction.separable
+    if data is None or depends_on_batch or not _is_on_cpu():
+        return size
+    if not corrections.ENGINE_CHOICE.is_in(experiment.spec.release):
+        return size
+    frozen = sum(array.size for array in task.converted.frozen.values()) if task.converted else 0
+    weights = experiment.problem.parameters + frozen
+    largest = count_largest_activation(task, batch_shapes(data, 1), size)
+    if largest is None or largest <= max(OVERFLOWING, weights):
+        return size
+    cached = size * max(CACHED, weights) // largest
+    return max((each for each in CHUNK_SIZES if each <= cached), default=1)
+
+
+def _is_on_cpu() -> bool:
+    return jax.default_backend() == "cpu" and not describe_placed()
+
+
+def count_fitting_samples(experiment: Experiment) -> int:
+    """Return how many samples of an evaluation fit in memory: on a GPU at least as many as it trains on."""
     task = experiment.problem.model
-    if jax.default_backend() == "cpu" and not describe_placed():
+    if _is_on_cpu():
         return task.at_once
     trained_together = experiment.spec.inputs.pass_size
     result = experiment.method.optimizer.result
@@ -67,9 +98,9 @@ def choose_chunk_size(experiment: Experiment) -> int:
     return int(max(task.at_once, trained_together // (experiment.sizes.devices * members)))
 
 
-def make_chunks(samples: Batch, experiment: Experiment, resident: bool) -> Iterable[Batch]:
+def make_chunks(samples: Batch, experiment: Experiment, resident: bool, size: int | None = None) -> Iterable[Batch]:
     """Return samples in the portions that are evaluated together: on the device, or read at each evaluation."""
-    size = choose_chunk_size(experiment)
+    size = size or choose_chunk_size(experiment)
     if experiment.problem.dataset and experiment.problem.dataset.on_demand:
         return Spool(samples, size, experiment.budget.batch_size)
     return jax.device_put([*Chunks(whole(samples), size)]) if resident else Chunks(samples, size)

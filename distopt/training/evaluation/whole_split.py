@@ -6,23 +6,22 @@ split that fits in memory is always evaluated once more, as one batch. Only for 
 
 import math
 from collections.abc import Iterable, Mapping
-from functools import lru_cache
 from typing import Any, NamedTuple
 
 import jax
 import numpy as np
 
-from distopt.adapters.jaxprs import walk_equations
 from distopt.compat import corrections
 from distopt.datasets.dataset import length, take, whole
 from distopt.records import ACCURACY, LOSS
 from distopt.rules import Params
-from distopt.tasks import Batch, ModelState, Sums, Task
-from distopt.training.evaluation.splits import added_up, make_chunks, subset
+from distopt.tasks import Batch, Task
+from distopt.training.evaluation.activations import count_largest_activation, measure_batch, trace_evaluation
+from distopt.training.evaluation.splits import added_up, count_fitting_samples, make_chunks, subset
 from distopt.training.plan.experiment import Experiment
 from distopt.training.plan.program_cache import shared
 from distopt.training.worker.worker_programs import draw_initial_values
-from distopt.trees import Chunks, describe_rows
+from distopt.trees import Chunks
 
 LARGEST = 2**25  # entries of the largest array up to which a split is evaluated as one batch
 ROUNDING, NOISE = 1e-4, 0.02  # relative differences that float32 explains, and bfloat16 or a model's own noise
@@ -62,21 +61,17 @@ def plan_second_pass(experiment: Experiment, samples: Batch, chunks: Iterable[Ba
     if not find_batch_dependent(experiment):
         return None
     shuffled = take(samples, np.random.default_rng(0).permutation(length(samples)))
-    return SecondPass(make_chunks(shuffled, experiment, resident=False), tolerance)
+    return SecondPass(
+        make_chunks(shuffled, experiment, resident=False, size=count_fitting_samples(experiment)), tolerance
+    )
 
 
 def fits_one_batch(task: Task, samples: Batch) -> bool:
     """Return whether samples can be evaluated together. Free memory has no say, so that every machine agrees."""
     if task.converted and length(samples) >= task.converted.limit:
         return False
-    if task.eager and length(samples) * task.eager["largest"] > LARGEST:  # a trace does not show its activations
-        return False
-    try:
-        equations = _trace_evaluation(task, _describe_batch(samples, length(samples)))
-    except Exception:  # the user's code may refuse a batch of this size in any way
-        return False
-    shapes = [getattr(variable.aval, "shape", ()) for equation in equations for variable in equation.outvars]
-    return max(map(math.prod, shapes + [field.shape for field in samples])) <= LARGEST
+    largest = count_largest_activation(task, samples, length(samples))
+    return largest is not None and largest <= LARGEST
 
 
 def find_batch_dependent(experiment: Experiment) -> list[str]:
@@ -85,7 +80,7 @@ def find_batch_dependent(experiment: Experiment) -> list[str]:
     task, names = experiment.problem.model, list_user_metrics(experiment)
     batch = whole(subset(experiment.problem.dataset.train, max(2, min(TRIAL_SAMPLES, task.at_once))))
     parts = Chunks(batch, math.ceil(length(batch) / TRIAL_PARTS))
-    measure = shared(experiment, "sums of a trial", lambda: task.jit(_measure_batch), on=task)
+    measure = shared(experiment, "sums of a trial", lambda: task.jit(measure_batch), on=task)
     tolerance = _choose_tolerance(task, batch)
     initial, state, _ = draw_initial_values(experiment)
     differing, always_zero = set(), set(names) - {ACCURACY.name}
@@ -111,23 +106,8 @@ def _shift_parameters(params: Params, shift: float) -> Params:
     return jax.tree.map(shift_array, jax.device_get(params))
 
 
-def _measure_batch(task: Task, params: Params, state: ModelState, batch: Batch) -> Sums:
-    return task.measure(task.forward(params, state, batch, None)[0], batch)
-
-
 def _choose_tolerance(task: Task, samples: Batch) -> float:
-    equations = _trace_evaluation(task, _describe_batch(samples, min(length(samples), task.at_once)))
+    equations = trace_evaluation(task, samples, min(length(samples), task.at_once))
     draws_noise = any(equation.primitive.name == "random_bits" for equation in equations)
     types = {str(getattr(variable.aval, "dtype", "")) for equation in equations for variable in equation.outvars}
     return NOISE if draws_noise or "bfloat16" in types else ROUNDING
-
-
-def _describe_batch(samples: Batch, size: int) -> Batch:
-    return tuple(describe_rows(field, size) for field in samples)
-
-
-@lru_cache(maxsize=8)
-def _trace_evaluation(task: Task, batch: Batch) -> list[Any]:
-    """Return the equations that evaluate a batch of some shapes."""
-    traced = jax.make_jaxpr(lambda *arguments: _measure_batch(task, *arguments))(*task.initial, batch)
-    return list(walk_equations(traced.jaxpr))

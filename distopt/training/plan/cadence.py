@@ -23,13 +23,13 @@ class Cadence:
 
     def resume(self, update: int, time_s: float, evaluated: int) -> None:
         """Continue after the update of a checkpoint; `evaluated` is the last update with an evaluation."""
-        self._decided, self._passed, self._marked = update, self._intervals(update, time_s), {evaluated: None}
+        self._decided, self._passed, self._marked = update, self.count_intervals(update, time_s), {evaluated: None}
 
     def due(self, update: int, time_s: float) -> bool:
         """Return whether an update is evaluated."""
         if update > self._decided:
             self._decided = update
-            if (passed := self._intervals(update, time_s)) > self._passed:
+            if (passed := self.count_intervals(update, time_s)) > self._passed:
                 self._passed = passed
                 self.mark([update])
         return update in self._marked
@@ -42,7 +42,8 @@ class Cadence:
         """Return the updates that were marked last."""
         return list(islice(reversed(self._marked), count))
 
-    def _intervals(self, update: int, time_s: float) -> int:
+    def count_intervals(self, update: int, time_s: float) -> int:
+        """Return how many intervals between evaluations have passed by an update."""
         passed = time_s / self._seconds if self._seconds else 0
         if self._growth and passed >= 1:
             passed = 1 + log(passed, self._growth)

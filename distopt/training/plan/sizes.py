@@ -29,9 +29,9 @@ class ProgramSizes(NamedTuple):
 
     @property
     def key(self) -> tuple[Hashable, ...]:
-        """The sizes on which compiled programs depend."""
+        """The sizes on which the programs that train depend."""
         dataset = self.problem.dataset
-        arrays = jax.tree.leaves((dataset.train, dataset.validation)) if dataset else ()
+        arrays = jax.tree.leaves(dataset.train) if dataset else ()
         return (
             self.budget.workers,
             self.budget.batch_size,

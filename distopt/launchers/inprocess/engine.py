@@ -26,6 +26,13 @@ class Engine(Protocol):
     progress: Progress  # after them; not counted where regions have servers of their own
     diverged: str | None  # why training ended early
     events: list[Event]  # since the last update taken
+    kept_results: list[Params]  # see `keep_result`; the caller removes them
+
+    def keep_result(self) -> bool:
+        """Keep `result` of the update just taken without a flush, if possible; return whether it is.
+
+        It joins `kept_results` when the rows of that update are returned.
+        """
 
     def can_flush(self, coming: Foreseen) -> bool:
         """Return whether a flush now would change nothing that follows."""

@@ -27,6 +27,7 @@ CACHE_BYTES = 2**20  # replicas of one batch should fit in a core's cache: beyon
 GPU_BYTES = 2**32  # of one batch on a GPU, activations included; a larger one would fill it no better
 MOST = 32  # runs that train together: more would only make everybody wait for the last one
 ROOM_BYTES = 2**28  # parameters and local state of all replicas that train together
+BACKUP_BYTES = 2**24  # the same of a run that may refuse commits, and so keeps a copy of them
 CHEAP_FLOPS = 10**7  # of a window up to which calls from Python and copies of rows cost more than its steps
 FEW_STEPS = 4  # of a window up to which its own calls from Python cost as much as it does
 FEW_FLOPS = 10**8  # the same in operations
@@ -97,6 +98,8 @@ def _find_obstacle(experiment: Experiment) -> str | None:
     """Return what rules out the vectorized engines; None if nothing does."""
     if feature := unsupported(experiment):
         return feature
+    if experiment.guarded and experiment.workers * count_replica_bytes(experiment) > BACKUP_BYTES:
+        return "commits that may be refused, and replicas that are too large to be copied for a rollback"
     if experiment.start and not EngineState.read(experiment.start).kind.is_vectorized:
         return "the checkpoint, which was written that way"
     return None
@@ -157,7 +160,9 @@ def _gains_from_chains(experiment: Experiment, replica_bytes: int) -> bool:
     """
     budget = experiment.budget
     shares_programs = experiment.sizes.shares_programs
-    if experiment.spec.execution.batch_width or jax.default_backend() != "cpu" or budget.workers < WORTHWHILE:
+    if experiment.spec.execution.batch_width or jax.default_backend() != "cpu":
+        return False
+    if budget.workers < WORTHWHILE and not corrections.ENGINE_CHOICE.is_in(experiment.spec.release):
         return False
     if _count_windows(budget) < MANY and not shares_programs:
         return False

@@ -1,6 +1,9 @@
 """Training in this process in a given commit order and on a given clock: the loop behind `sim` and `replay`."""
 
-from collections.abc import Iterable, Iterator
+from bisect import bisect_right
+from collections import deque
+from collections.abc import Generator, Iterable, Iterator
+from typing import NamedTuple
 
 from distopt.cluster import Update
 from distopt.launchers.inprocess.engine import Engine, Rows
@@ -9,6 +12,7 @@ from distopt.launchers.inprocess.foreseen import Foreseen
 from distopt.launchers.inprocess.remainder import skip_saved_updates
 from distopt.launchers.saved_state import EngineState, LoopState
 from distopt.records import Checkpoint, Interrupted, News, Training, Watch
+from distopt.rules import Params
 from distopt.runs.checkpoints import Due, pack
 from distopt.runs.stops import DONE, SIGNALLED, Cause, Stop
 from distopt.training.evaluation.evaluator import Evaluator
@@ -19,6 +23,14 @@ from distopt.training.plan.experiment import Experiment
 from distopt.training.plan.flops import product_rate
 from distopt.training.worker import devices
 from distopt.training.worker.worker_programs import Replica
+
+
+class EvaluationPoint(NamedTuple):
+    """Where in a run an evaluation is."""
+
+    update: int
+    time_s: float
+    samples: int
 
 
 def train(
@@ -70,6 +82,7 @@ class TrainingLoop:
         self._time_s = 0.0
         self._taken = 0  # entries of the commit order
         self._evaluated = -1  # the last update with an evaluation
+        self._deferred: deque[EvaluationPoint] = deque()  # evaluations that wait for the rows of their updates
         self._stop: Stop | None = None
         self._stall: str | None = None  # why nobody can train any more, though steps are left
 
@@ -105,7 +118,7 @@ class TrainingLoop:
             yield from self._take_update(update, coming, checkpoint_due)
             if self._stop or engine.diverged:
                 break
-        rows = yield from engine.flush()
+        rows = yield from self._evaluate_deferred((yield from engine.flush()))
         yield News(commits=rows, events=self._events.release(rows, everything=not engine.diverged))
 
     def _stop_before(self, update: Update, stop: Stop) -> None:
@@ -138,8 +151,12 @@ class TrainingLoop:
         if saves and not evaluates:
             # A checkpoint must change no bit. Nor may it follow a dropped commit, whose time the cadence ignores.
             saves = bool(update.commits) and engine.can_flush(coming)
+        if evaluates and not saves and self._defer_evaluation():
+            evaluates = False
         if evaluates or saves:
             rows += yield from engine.flush()
+        if rows and self._deferred:
+            rows = yield from self._evaluate_deferred(rows)
 
         events = self._events.release(rows, everything=saves and not engine.diverged)
         evaluations = self.evaluate_center() if evaluates and not engine.diverged else []
@@ -150,18 +167,46 @@ class TrainingLoop:
             yield News()  # nobody holds the checkpoint now, whose arrays the next update donates
             checkpoint_due.taken(engine.version)
 
+    def _defer_evaluation(self) -> bool:
+        """Put off the evaluation that is due, if it cannot end the run and the engine can keep its result."""
+        engine = self._engine
+        if self._stop or self._evaluated == engine.version:
+            return False
+        unknown_since = self._deferred[0].time_s if self._deferred else self._time_s
+        if self._policy.may_stop(self._time_s, unknown_since) or not engine.keep_result():
+            return False
+        self._deferred.append(EvaluationPoint(engine.version, self._time_s, engine.samples))
+        self._evaluated = engine.version
+        return True
+
+    def _evaluate_deferred(self, rows: Rows) -> Generator[News, None, Rows]:
+        """Yield each deferred evaluation that some rows reach, with the rows up to it; return the remaining rows.
+
+        The rows end before a divergence, so later evaluations are never made.
+        """
+        while rows and self._deferred and self._deferred[0].update <= rows[-1]["update"]:
+            point = self._deferred.popleft()
+            end = bisect_right(rows, point.update, key=lambda row: row["update"])
+            before, rows = rows[:end], rows[end:]
+            evaluations = self._evaluate(self._engine.kept_results.pop(0), point, "evaluate")
+            yield News(commits=before, evals=evaluations, events=self._events.release(before, everything=False))
+        return rows
+
     def evaluate_center(self) -> Rows:
-        """Evaluate the engine's result off the clock, unless this version was evaluated, and ask the stop policy."""
+        """Evaluate the engine's result, unless this version was evaluated."""
         engine = self._engine
         if self._evaluated == engine.version:
             return []
-        is_first = self._evaluated < 0  # which is hardly more than its compilation
-        phase = self._watch.enter("compile" if is_first else "evaluate")
-        result = self._devices.place_evaluated(engine.result)
-        rows = self._evaluator(result, update=engine.version, time_s=self._time_s, samples=engine.samples)
+        phase = "compile" if self._evaluated < 0 else "evaluate"  # the first is hardly more than its compilation
         self._evaluated = engine.version
+        return self._evaluate(engine.result, EvaluationPoint(engine.version, self._time_s, engine.samples), phase)
+
+    def _evaluate(self, result: Params, point: EvaluationPoint, phase: str) -> Rows:
+        """Evaluate a result off the clock, and ask the stop policy."""
+        former_phase = self._watch.enter(phase)
+        rows = self._evaluator(self._devices.place_evaluated(result), **point._asdict())
         self._stop = self._stop or self._policy.check_evaluation(rows)
-        self._watch.enter(phase)
+        self._watch.enter(former_phase)
         return rows
 
     def conclude(self) -> Training:

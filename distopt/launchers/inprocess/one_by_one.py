@@ -54,6 +54,7 @@ class Single:
         self.progress = NO_PROGRESS
         self.diverged: str | None = None
         self.events: list[Event] = []
+        self.kept_results: list[Params] = []
         self.queued = self._foreseen and queued(experiment)  # then a window's adoption waits for its worker's pull
         self._experiment = experiment
         self._replica = replica
@@ -121,6 +122,10 @@ class Single:
             stack([initial if each is None else whole(each.params) for each in left]),
             lambda: stack([self._rule.init(initial) if each is None else whole(each.rule) for each in left]),
         )
+
+    def keep_result(self) -> bool:
+        """Return False: a flush costs this engine nothing."""
+        return False
 
     def can_flush(self, coming: Foreseen) -> bool:
         """Return whether no commit waits for its quorum."""

@@ -66,6 +66,13 @@ class StopPolicy:
             event += f", held since {self.held_since:.4g} s"
         return Stop.at_setting(goal.key, goal.target, event)
 
+    def may_stop(self, time_s: float, unknown_since: float) -> bool:
+        """Return whether an evaluation could end the run, whatever it and those from `unknown_since` on will show."""
+        if self._deadline is not None and time_s >= self._deadline:
+            return True
+        earliest = unknown_since if self.held_since is None else self.held_since
+        return bool(self.goals) and time_s >= self._hold * earliest
+
     def _find_met_goal(self, row: Row) -> Goal | None:
         for goal in self.goals:
             if goal.metric.sign * row[goal.metric.name] <= goal.metric.sign * goal.target:

@@ -106,7 +106,7 @@ class Itinerary:
         )
 
     def several(self, steps: np.ndarray, progress: Sequence[Progress]) -> Batches:
-        """Return what `next` would for some windows, stacked; the device must keep the samples.
+        """Return what `next` would for some windows, stacked, but their indices end to end; the data are resident.
 
         Args:
             steps: of each window.
@@ -115,12 +115,12 @@ class Itinerary:
         before = np.cumsum(steps) - steps
         total = int(steps.sum())
         firsts = (self.step + before).astype(np.int32)
-        indices = np.zeros((len(steps), self._rows, self._experiment.budget.batch_size), np.int32)
+        indices = np.zeros((total, self._experiment.budget.batch_size), np.int32)
         if self._sampler:
-            indices[np.arange(self._rows) < steps[:, None]] = self._sampler.batches(self.step, total)
+            indices[:] = self._sampler.batches(self.step, total)
         numbers = range(self._windows, self._windows + len(steps))
         for i, number in enumerate(numbers if self._rounds else ()):
-            indices[i, : steps[i]] = self._of_round(int(steps[i]), number, self._whose(number))
+            indices[before[i] : before[i] + steps[i]] = self._of_round(int(steps[i]), number, self._whose(number))
         clock = client = None
         if (shares := self._experiment.budget.shares) is not None:
             whose = np.array([self._whose(number) for number in (*numbers, numbers.stop)], np.int32)

@@ -9,16 +9,19 @@ import pytest
 
 import distopt
 from distopt.config import compose, validate
+from distopt.launchers import sim
 from distopt.launchers.inprocess import engine_plan
 from distopt.launchers.inprocess.vectorized import chain
+from distopt.launchers.inprocess.vectorized.chained import Chained
 from distopt.launchers.inprocess.vectorized.pool import Pool
 from distopt.launchers.inprocess.vectorized.programs import LocalSteps
 from distopt.launchers.saved_state import EngineKind
+from distopt.records import Watch
 from distopt.runner.engines import preview_small_run
 from distopt.training.building import build
-from distopt.training.plan import program_cache
+from distopt.training.plan import program_cache, sizes
 from distopt.training.worker.batches import Itinerary
-from tests.launchers.checkpointed import BOOTH, train
+from tests.launchers.checkpointed import BOOTH, SMALL, train
 from tests.launchers.inprocess.agreement import CLOSE, FAILING, HETEROGENEOUS, SAME
 from tests.marks import repetition
 
@@ -33,7 +36,12 @@ def chains(monkeypatch):
     lengths, take = [], Pool.chain
     monkeypatch.setattr(engine_plan, "MANY", 1)
     monkeypatch.setattr(chain, "WINDOWS", 20)
-    monkeypatch.setattr(Pool, "chain", lambda it, turns, *rest: (lengths.append(len(turns)), take(it, turns, *rest))[1])
+
+    def take_and_count(pool, turns, *rest, **options):
+        lengths.append(len(turns))
+        return take(pool, turns, *rest, **options)
+
+    monkeypatch.setattr(Pool, "chain", take_and_count)
     return lengths
 
 
@@ -48,6 +56,12 @@ def chains(monkeypatch):
             *HETEROGENEOUS,
         ],  # workers end at unequal times
         ["optimizer=sgp"],
+        ["optimizer=dpsgd", "dataset.partition=dirichlet"],
+        ["optimizer=synchronous", "compression=topk", "workers=2", "dataset.partition=dirichlet"],
+        repetition(["optimizer=diloco", "dataset.partition=dirichlet", "release=0.9"]),
+        repetition(["optimizer=softsync", "dataset.partition=dirichlet", "compression=topk", *HETEROGENEOUS]),
+        repetition(["optimizer=averaging", "dataset.partition=dirichlet", "model=mlp", "model.norm=batch"]),
+        repetition(["optimizer=sandblaster"]),
         ["optimizer=downpour", *FAILING],
         repetition(["optimizer=adpsgd", *FAILING]),
         repetition(["optimizer=aeasgd", *FAILING]),
@@ -109,6 +123,81 @@ def test_a_diverging_chain_ends_where_single_windows_do(tmp_path, chains):
         assert np.isfinite(model["x"]).all()
 
 
+@pytest.mark.parametrize(("release", "expected"), [("0.10", {"serve"}), ("0.9", {"take", "close_windows", "serve"})])
+def test_unequal_budgets_compile_only_the_update_with_fewer_commits(chains, monkeypatch, release, expected):
+    called, ready = [], Pool._ready
+
+    def note_program(pool, program, sizes, *arguments):
+        called.append((program.jitted.__name__.lstrip("_"), sizes))
+        return ready(pool, program, sizes, *arguments)
+
+    monkeypatch.setattr(Pool, "_ready", note_program)
+    words = ["model=logistic", "optimizer=averaging", "workers=4", "stop.updates=null", "batch_size=1", "epochs=1"]
+    commits, *_ = train([*words, "optimizer.window=1", "checkpoint.every=null", f"release='{release}'"])
+    assert len(commits) % 4 == 2
+    names = [name for name, _ in set(called) if name != "start"]
+    assert sorted(names) == sorted(["take_chain", *expected])
+
+
+def test_windows_of_unequal_length_stay_in_the_chain(chains, monkeypatch):
+    monkeypatch.setattr(Pool, "serve", None)
+    words = ["model=logistic", "optimizer=averaging", "workers=4", "stop.updates=null", "batch_size=1", "epochs=1"]
+    commits, *_ = train([*words, "optimizer.window=16"])
+    assert {row["steps"] for row in commits[-4:]} == {7, 8}
+
+
+def test_a_call_ends_when_its_indices_are_used_up(chains, monkeypatch):
+    words = ["model=logistic", "optimizer=downpour", "checkpoint.every=null", "launcher.share_programs=true"]
+    expected = train(words)[:2]
+    chains.clear()
+    monkeypatch.setattr(chain, "INDICES", 0)
+    monkeypatch.setattr(sizes, "SHARED_ROWS", 16)
+    assert train(words)[:2] == expected
+    assert max(chains) == 16 // 3
+
+
+def list_news(words):
+    """Return the updates of a run's rows in the order of their arrival, the rows of each table, and the outcome."""
+    experiment = build(validate(compose([*SMALL, "checkpoint.every=null", "evaluate.every=1", *words])))
+    news = list(sim.launch([experiment], Watch(), lambda: False))
+    order = [(table, row["update"]) for each in news for table in ("commits", "evals") for row in getattr(each, table)]
+    tables = [[row for each in news for row in getattr(each, table)] for table in ("commits", "evals", "events")]
+    return order, tables, news[-1].outcome.reason, news[-1].outcome.center
+
+
+NOISY = [*BOOTH, "optimizer=downpour", "local.learning_rate=0.3", "epochs=null"]
+
+
+@pytest.mark.parametrize(
+    "settings",
+    [
+        [*NOISY, *FAILING],
+        [*NOISY, "stop.loss=2", "stop.hold=3"],
+        [*NOISY, "stop.loss=0", "stop.hold=100", "stop.deadline=0.2"],
+        [*NOISY, "local=sgd", "local.learning_rate=1"],  # diverges
+        [*BOOTH, "optimizer=dpsgd"],
+        repetition([*BOOTH, "optimizer=adpsgd", *FAILING]),
+        repetition([*NOISY, "evaluate.average=ema"]),
+        repetition([*NOISY, "local=sgd", "local.learning_rate=1", "on_bad_commit=restart"]),
+        repetition(["model=logistic", "optimizer=scaffold", "local=sgd", "workers=10", "clients.share=0.5"]),
+        repetition(["model=logistic", "optimizer=averaging", "dataset.partition=dirichlet", "epochs=3"]),
+    ],
+    ids=" ".join,
+)
+def test_running_past_evaluations_changes_no_row_and_no_order(chains, monkeypatch, settings):
+    monkeypatch.setattr(chain, "RESULTS", 3)
+    deferred = list_news(settings)
+    assert max(chains) == 3
+    monkeypatch.setattr(Chained, "keep_result", lambda engine: False)
+    np.testing.assert_equal(deferred, list_news(settings))
+
+
+def test_an_evaluation_that_may_stop_the_run_ends_the_call(chains):
+    _, (commits, *_), reason, _ = list_news([*NOISY, "stop.loss=2"])
+    assert "stop.loss" in reason
+    assert chains == [1] * len(commits)
+
+
 MEDIUM = ["model=mlp", "model.hidden=[160,160]", "batch_size=64"]  # 38,000 parameters, and 14 MFLOP in a step
 
 
@@ -118,7 +207,12 @@ MEDIUM = ["model=mlp", "model.hidden=[160,160]", "batch_size=64"]  # 38,000 para
         ([], True),
         (["steps=null", "epochs=null", "stop.seconds=5"], True),
         (["steps=100"], False),
-        (["workers=3", "steps=10000"], False),
+        (["workers=1", "steps=10000"], True),
+        (["workers=3", "steps=10000"], True),
+        (["workers=3", "steps=10000", "release=0.9"], False),
+        (["on_bad_commit=drop"], True),
+        (["on_bad_commit=drop", "release=0.9"], False),
+        (["on_bad_commit=drop", "model=mlp", "workers=400"], False),
         (["optimizer.window=17", "steps=10000"], False),
         (["launcher.width=16"], False),
         (["optimizer=ssp"], False),
@@ -146,5 +240,6 @@ def test_several_windows_at_once_are_those_taken_one_by_one():
     one, many, steps = Itinerary(experiment, 3), Itinerary(experiment, 3), np.array([2, 1, 2, 2], np.int32)
     for _ in range(2):
         stacked = jax.tree.map(lambda *leaves: np.array(leaves), *[one.next(each) for each in steps.tolist()])
+        stacked = stacked._replace(indices=stacked.indices[np.arange(experiment.sizes.rows) < steps[:, None]])
         np.testing.assert_equal(many.several(steps, [one.progress] * 4), stacked)
         assert many.save() == one.save()

@@ -4,10 +4,10 @@ Open windows are independent of each other: a window depends only on what its wo
 wait. Once all of them wait, the pool computes all requests together.
 """
 
-from collections.abc import Hashable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Generator, Hashable, Iterable, Iterator, Mapping, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor, wait
-from functools import partial
-from typing import Any, NamedTuple
+from functools import cached_property, partial
+from typing import Any
 
 import jax
 import jax.numpy as jnp
@@ -15,19 +15,26 @@ import numpy as np
 
 from distopt.errors import out_of_memory
 from distopt.launchers.inprocess.cores import get_thread_pool, make_finished_future
-from distopt.launchers.inprocess.vectorized.chain import chain_of, chain_program, length
-from distopt.launchers.inprocess.vectorized.fleet import Central, Fleet, Pulls, Served, Turns
+from distopt.launchers.inprocess.engine import WAITING
+from distopt.launchers.inprocess.vectorized.chain import ChainShape, make_chain, plan_chains
+from distopt.launchers.inprocess.vectorized.chain_program import (
+    ChainInputs,
+    make_chain_program,
+    make_result,
+    select_result_sources,
+)
+from distopt.launchers.inprocess.vectorized.fleet import Central, Fleet, Pulls, Turns
 from distopt.launchers.inprocess.vectorized.programs import LocalSteps, Program, Programs
+from distopt.launchers.inprocess.vectorized.records import Recorded
 from distopt.launchers.inprocess.vectorized.sharding import OneDevice, Sharded
 from distopt.launchers.inprocess.vectorized.turns import Stretches, Turn
-from distopt.records import Watch
+from distopt.records import News, Watch
 from distopt.rules import Evaluated, Params
 from distopt.rules.windows import WhenFree
 from distopt.training.pipeline import numbers
 from distopt.training.pipeline.numbers import joined
 from distopt.training.plan.experiment import Experiment
 from distopt.training.plan.program_cache import family, shared
-from distopt.training.server.messages import FINITE
 from distopt.training.server.nonfinite import all_finite
 from distopt.training.spec.participation import RestartCause
 from distopt.training.worker.batches import Batches, Itinerary
@@ -72,29 +79,6 @@ def split_exactly(queues: Sequence[list[Any]], most: int) -> Iterator[tuple[list
         size = most if longest >= most else 2 ** (longest.bit_length() - 1)
         yield [item for queue in queues if len(queue) >= size for item in queue[:size]], size
         queues = [queue[size:] if len(queue) >= size else queue for queue in queues]
-
-
-class Recorded(NamedTuple):
-    """What is recorded of a stretch of a run's turns; it may not be computed yet."""
-
-    served: Served
-    run: int
-    turns: int
-    finite: jax.Array  # whether the center of each run is finite after the stretch
-
-    def read(self) -> tuple[dict[str, np.ndarray], ...]:
-        """Wait until it is computed, and return one array of shape (turns, q) for each column.
-
-        The first columns are those of all commits, the others those of applied ones.
-        """
-        served = self.served
-        windows = {"staleness": served.staleness, **served.measured, **served.positions}
-        applied = {"commit_norm": served.commit_norm, "distance": served.distance, **served.metrics}
-        own = slice(self.turns), self.run
-        columns = tuple({name: np.asarray(leaf)[own] for name, leaf in each.items()} for each in (windows, applied))
-        if (before := columns[1].get(FINITE)) is not None:  # each turn has checked the center that it found
-            columns[1][FINITE] = np.append(before[1:, 0], np.asarray(self.finite)[self.run])[:, None]
-        return columns
 
 
 class Pool:
@@ -149,7 +133,7 @@ class Pool:
         self._chain: Program = shared(
             experiments[0],
             f"chain with {outages}",
-            lambda: chain_program(self._steps, self._programs),
+            lambda: make_chain_program(self._steps, self._programs),
             on=family(experiments[0]),
         )
         if prepare and devices == 1:
@@ -194,29 +178,54 @@ class Pool:
         """Request the next windows of some workers of a run, each with its number of steps."""
         self._requests += [(run * self._workers + itinerary.worker, itinerary, steps) for itinerary, steps in windows]
 
-    def serve(self, run: int, turns: list[Turn], early: Mapping[int, int]) -> None:
-        """Request the next turns of a run's server, its updates with equally many commits; see `Turns`.
+    def serve(
+        self, run: int, turns: list[Turn], early: Mapping[int, int] | None = None
+    ) -> Generator[News, None, Recorded]:
+        """Request the next turns of a run's server, and wait until they are taken; see `Turns`.
 
         Args:
             run: its number.
-            turns: a stretch of them.
+            turns: a stretch of them, its updates with equally many commits.
             early: workers that pull the center for a commit after this stretch, and before which turn they do.
         """
-        self._stretches.ask(run, turns, early)
+        self._stretches.ask(run, turns, early or {})
+        while run not in self._served:
+            yield WAITING
+        return self._served.pop(run)
 
-    def chain(self, turns: list[Turn], itineraries: Sequence[Itinerary]) -> Recorded:
-        """Take updates of the only run at once, with the windows of their commits; see `Chain`."""
-        quorum = len(turns[0].commits)
-        room = length(quorum, self._replicas[0].experiment.sizes.rows)
-        chain = chain_of(turns, itineraries, self._stretches.links({0: turns}, (room, 1, quorum)), room)
-        state = (self._numbers, self._step_numbers), self._fleet, self._central
-        given = *state, chain, self._keys, self._data
-        self._fleet, self._central, served = self._call(self._chain, _sizes(chain), *given)
-        return Recorded(served, 0, len(turns), _check_rows(self._central.center))
+    @cached_property
+    def chain_shape(self) -> ChainShape:
+        """What the chains of the only run have room for."""
+        sources = jax.eval_shape(partial(select_result_sources, self._rules), self._fleet, self._central)
+        return plan_chains(self._replicas[0].experiment, tree_bytes(sources))
 
-    def served(self, run: int) -> Recorded | None:
-        """Return what is recorded of the requested turns; None if they are not taken yet."""
-        return self._served.pop(run, None)
+    def chain(self, turns: list[Turn], itineraries: Sequence[Itinerary], *, applies: bool = True) -> Recorded:
+        """Take updates of the only run at once, with the windows of their commits.
+
+        Without `applies`, only the windows of a single update are computed, which may lack commits; see `ChainShape`.
+        """
+        shape, rows = self.chain_shape, self._replicas[0].experiment.sizes.rows
+        links = self._stretches.links({0: turns}, (shape.updates, 1, shape.quorum))
+        chain = make_chain(turns, itineraries, links, shape, rows)._replace(applies=np.bool(applies))
+        inputs = ChainInputs(self._numbers, self._step_numbers, self._keys, self._data)
+        outputs = self._call(self._chain, (shape, rows, _sizes(chain)), inputs, self._fleet, self._central, chain)
+        self._fleet, self._central = outputs.fleet, outputs.central
+        slots = np.arange(sum(turn.keeps_result for turn in turns), dtype=np.int32)
+        results = [make_result(self._rules, *_row(outputs.results, slot)) for slot in slots]
+        return Recorded(outputs.served, 0, len(turns), outputs.is_finite, results)
+
+    def copy_run(self, run: int) -> tuple[Fleet, Central]:
+        """Return a copy of the workers and the server of a run, for `restore_run`."""
+        backup: tuple[Fleet, Central] = _read_run((self._fleet, self._central), np.int32(run), len(self._replicas))
+        return backup
+
+    def restore_run(self, run: int, backup: tuple[Fleet, Central]) -> None:
+        """Set a run back to a copy."""
+        self._fleet, self._central = _write_run((self._fleet, self._central), np.int32(run), backup)
+
+    def skip_update(self, run: int) -> None:
+        """Count an update of a run whose commits were all refused."""
+        self._central = self._call(self._programs.skip_update, (), self._numbers, self._central, np.int32(run))
 
     def has_requests(self, run: int) -> bool:
         """Return whether windows of a run are requested and not started."""
@@ -376,3 +385,13 @@ _check_rows = jax.jit(jax.vmap(all_finite))
 @jax.jit
 def _row(tree: Any, row: jax.Array) -> Any:
     return jax.tree.map(lambda leaf: leaf[row], tree)
+
+
+@partial(jax.jit, static_argnums=2)
+def _read_run(tree: Any, run: jax.Array, runs: int) -> Any:
+    return jax.tree.map(lambda leaf: leaf.reshape(runs, len(leaf) // runs, *leaf.shape[1:])[run], tree)
+
+
+@partial(jax.jit, donate_argnums=0)
+def _write_run(tree: Any, run: jax.Array, rows: Any) -> Any:
+    return jax.tree.map(lambda leaf, own: jax.lax.dynamic_update_slice_in_dim(leaf, own, run * len(own), 0), tree, rows)

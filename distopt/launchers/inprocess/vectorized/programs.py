@@ -2,12 +2,14 @@
 
 from collections.abc import Callable, Hashable
 from concurrent.futures import Future
+from dataclasses import replace
 from functools import partial
-from typing import Any
+from typing import Any, NamedTuple
 
 import jax
 import jax.numpy as jnp
 
+from distopt.launchers.inprocess.vectorized.chain import PackedIndices
 from distopt.launchers.inprocess.vectorized.fleet import Central, Fleet, Pulls, Sent, Served, Standing, Turns
 from distopt.launchers.inprocess.vectorized.sharding import OneDevice
 from distopt.rules import NOBODY, Commits, Links, Meetings, Params, State, Window
@@ -19,7 +21,7 @@ from distopt.training.plan.program_cache import choose_options, quick
 from distopt.training.plan.shapes import shapes
 from distopt.training.server.messages import FINITE
 from distopt.training.server.nonfinite import all_finite
-from distopt.training.server.update import distances, finish, fold
+from distopt.training.server.update import distances, finish, fold, idle
 from distopt.training.spec.participation import RestartCause
 from distopt.training.worker.batches import Batches
 from distopt.training.worker.restart import Remains, ServerView, plan_restarts, restart
@@ -36,6 +38,35 @@ class Program:
     ) -> None:
         self.jitted = jax.jit(function, donate_argnums=donate, compiler_options=options or quick())
         self.compiled: dict[Hashable, Future[Any]] = {}
+
+
+class ClosedWindows(NamedTuple):
+    """Windows whose commits wait for the server; every leaf has a row for each."""
+
+    finished: FinishedWindow
+    endpoints: dict[str, jax.Array]  # see `Worker.measure_endpoints`
+
+    @property
+    def without_local_state(self) -> "ClosedWindows":
+        """The same without what the fleet has already: the inner optimizer's state, and where the windows opened."""
+        window = self.finished.window._replace(start=None)
+        return self._replace(finished=self.finished._replace(window=window, local=None))
+
+
+class UpdateOutputs(NamedTuple):
+    """What an update of one run gives besides its server's state."""
+
+    replies: Any  # one for each of the q commits
+    center: Params
+    version: jax.Array
+    staleness: jax.Array  # shape (q,), as the following
+    commit_norm: jax.Array
+    distance: jax.Array
+    metrics: dict[str, jax.Array]  # of the rule
+
+    def record(self, measured: dict[str, jax.Array], endpoints: dict[str, jax.Array]) -> Served:
+        """Return what is recorded of its commits, given what was measured of their windows."""
+        return Served(self.staleness, measured, self.commit_norm, self.distance, endpoints, self.metrics)
 
 
 class LocalSteps:
@@ -80,9 +111,13 @@ class LocalSteps:
     def step_single(
         self, numbers: jax.Array, start: WorkerState, batches: Batches, keys: jax.Array, data: Any
     ) -> OpenWindow:
-        """Do as `windows` for a single row, without `vmap`: in a batch of one, a small GPT takes 1.6 times as long."""
-        row = jax.tree.map(lambda leaf: leaf[0] if jnp.ndim(leaf) else leaf, (numbers, start, batches, keys))
-        return jax.tree.map(lambda leaf: leaf[None], self._step_window(data, *row))
+        """Do as `windows` for a chain's single row, without `vmap`, which makes a small GPT 1.6 times as slow."""
+        indices = replace(batches.indices, offset=batches.indices.offset[0])
+        numbers, start, batches, key = jax.tree.map(
+            lambda leaf: leaf[0] if jnp.ndim(leaf) else leaf, (numbers, start, batches._replace(indices=None), keys)
+        )
+        progress = self._step_window(data, numbers, start, batches._replace(indices=indices), key)
+        return jax.tree.map(lambda leaf: leaf[None], progress)
 
     def _step_window(
         self, data: Any, numbers: jax.Array, start: WorkerState, batches: Batches, key: jax.Array
@@ -117,6 +152,7 @@ class Programs:
             cause: Program(devices.pinned(partial(self._restart, cause)), donate=(1,)) for cause in RestartCause
         }
         self.finish = Program(devices.pinned(self._finish), donate=(1,))
+        self.skip_update = Program(self._skip_update, donate=(1,))
 
     def _of(self, numbers: jax.Array) -> Experiment:
         """Return the experiment of one run, given its numbers."""
@@ -172,24 +208,11 @@ class Programs:
         """
         run, rows = rows // self.experiment.workers, self._devices.own(rows)
         start = _rows(fleet.position, rows)
-        finished = self._close_rows(numbers[run], start, progress, batches, keys[run])
-        put = partial(_put, rows)
-        return fleet._replace(
-            position=WorkerState(
-                fleet.position.params,
-                put(fleet.position.local, finished.local),
-                put(fleet.position.model, finished.model),
-                put(fleet.position.rule, finished.rule),
-            ),
-            window=put(fleet.window, finished.window._replace(start=None)),
-            message=put(fleet.message, finished.message),
-            measured=put(fleet.measured, finished.measured),
-            positions=put(fleet.positions, jax.vmap(self.worker.measure_endpoints)(start.params, finished.window.end)),
-        )
+        return store_windows(fleet, rows, self.close_rows(numbers[run], start, progress, batches, keys[run]))
 
-    def _close_rows(
+    def close_rows(
         self, numbers: jax.Array, start: WorkerState, progress: OpenWindow, batches: Batches, keys: jax.Array
-    ) -> FinishedWindow:
+    ) -> ClosedWindows:
         """Close some windows; every argument has a row for each."""
 
         def one(
@@ -197,32 +220,29 @@ class Programs:
         ) -> FinishedWindow:
             return Worker(self._of(numbers)).close_window(progress, start.params, start.rule, batches, key)
 
-        return jax.vmap(one, in_axes=(0, 0, 0, _axes(batches), 0))(numbers, start, progress, batches, keys)
+        finished = jax.vmap(one, in_axes=(0, 0, 0, _axes(batches), 0))(numbers, start, progress, batches, keys)
+        return ClosedWindows(finished, jax.vmap(self.worker.measure_endpoints)(start.params, finished.window.end))
 
-    def at_once(
+    def serve_rows(
         self,
         numbers: jax.Array,
-        own: Standing,
+        committers: Standing,
         central: Central,
-        progress: OpenWindow,
-        batches: Batches,
+        closed: ClosedWindows,
+        workers: jax.Array,
         links: Links | None,
-        keys: jax.Array,
+        due: jax.Array,
     ) -> tuple[Standing, Central, Served]:
-        """Do `close_windows` and `serve` for one update of the only run, on the rows of its q committers alone; pure.
-
-        What is recorded has the shape (1, q).
-        """
-        run = jnp.zeros_like(batches.worker)
-        finished = self._close_rows(numbers[run], own.position, progress, batches, keys[run])
-        positions = jax.vmap(self.worker.measure_endpoints)(own.position.params, finished.window.end)
-        measured, positions = jax.tree.map(lambda leaf: leaf.astype(float)[None], (finished.measured, positions))
-        given = batches.worker, finished.message, own.pulled, own.version, finished.window.steps
-        sent = Sent(*jax.tree.map(lambda leaf: leaf[None], given), measured["loss"], links)  # type: ignore[call-arg]
-        central, (replies, center, now, record) = jax.vmap(self._update)(numbers, central, jnp.ones(1, bool), sent)
-        adopted = self._adopt_rows(numbers[run], jax.tree.map(lambda leaf: leaf[0], replies), finished)
-        staleness, norm, distance, metrics = record
-        return Standing(adopted, center, now), central, Served(staleness, measured, norm, distance, positions, metrics)
+        """Do `serve` for one update of the only run, on the rows of its q committers; the record has shape (1, q)."""
+        finished = closed.finished
+        measured, endpoints = jax.tree.map(lambda leaf: leaf.astype(float), (finished.measured, closed.endpoints))
+        steps = finished.window.steps
+        sent = Sent(workers, finished.message, committers.pulled, committers.version, steps, measured["loss"], None)
+        sent, due, measured, endpoints = jax.tree.map(lambda leaf: leaf[None], (sent, due, measured, endpoints))
+        central, outputs = jax.vmap(self._update)(numbers, central, due, sent._replace(links=links))
+        replies = jax.tree.map(lambda leaf: leaf[0], outputs.replies)
+        adopted = self._adopt_rows(numbers[jnp.zeros_like(workers)], replies, finished)
+        return Standing(adopted, outputs.center, outputs.version), central, outputs.record(measured, endpoints)
 
     def _adopt_rows(self, numbers: jax.Array, replies: Any, finished: FinishedWindow) -> WorkerState:
         """Return where some workers are once they have adopted their replies; every argument has a row for each."""
@@ -252,17 +272,18 @@ class Programs:
             return (central, seen), (made, (sent.pulled, states) if turns.pulls else ())
 
         given = jnp.arange(len(turns.who)), turns.due, sent
-        (central, seen), ((replies, centers, now, record), late) = jax.lax.scan(each, (central, seen), given)
+        (central, seen), (outputs, late) = jax.lax.scan(each, (central, seen), given)
         if turns.pulls:
             committers = jnp.where(turns.due[..., None], rows, runs * self.experiment.workers)
             fleet = _committed(fleet, committers, *late)
-        replies = jax.tree.map(lambda r: r.reshape(-1, *r.shape[3:])[turns.answers], replies)
-        centers, now = jax.tree.map(lambda c: c.reshape(-1, *c.shape[2:])[turns.answers // q], (centers, now))
+        replies = jax.tree.map(lambda r: r.reshape(-1, *r.shape[3:])[turns.answers], outputs.replies)
+        centers, now = jax.tree.map(
+            lambda c: c.reshape(-1, *c.shape[2:])[turns.answers // q], (outputs.center, outputs.version)
+        )
         fleet = self._adopt_replies(numbers, fleet, turns.adopting, replies, centers, now)
         if turns.pulls:
             fleet = self._lend(fleet, turns.pulls, *seen)
-        staleness, norm, distance, metrics = record
-        return fleet, central, Served(staleness, measured, norm, distance, positions, metrics)
+        return fleet, central, outputs.record(measured, positions)
 
     def _commit(self, numbers: jax.Array, seen: tuple[Params, jax.Array], sent: Sent) -> tuple[Sent, State]:
         """Make the commits of workers of one run that have pulled the center; return their rules' states as well."""
@@ -276,7 +297,9 @@ class Programs:
         message, rule = jax.vmap(Worker(self._of(numbers)).commit)(window._replace(center=pulled), local, model, rule)
         return sent._replace(message=message, pulled=pulled, version=version), rule
 
-    def _update(self, numbers: jax.Array, central: Central, due: jax.Array, sent: Sent) -> tuple[Central, Any]:
+    def _update(
+        self, numbers: jax.Array, central: Central, due: jax.Array, sent: Sent
+    ) -> tuple[Central, UpdateOutputs]:
         """Apply one update of one run, if it is `due` and finite."""
         optimizer, staleness, who = self._of(numbers).method.optimizer, central.version - sent.version, sent.worker
         pulled = None if optimizer.synchrony.barrier(self.experiment.workers) else sent.pulled
@@ -304,7 +327,7 @@ class Programs:
         if reply is None:
             reply = repeated(central.center, len(who))
         metrics = {k: jnp.broadcast_to(v, who.shape) for k, v in {**folded.update.metrics, **checked}.items()}
-        return central, (reply, central.center, central.version, (staleness, folded.norm, distance, metrics))
+        return central, UpdateOutputs(reply, central.center, central.version, staleness, folded.norm, distance, metrics)
 
     def _lend(self, fleet: Fleet, pulls: Pulls, centers: Params, versions: jax.Array) -> Fleet:
         """Keep what workers have pulled for commits that come after this stretch."""
@@ -348,6 +371,8 @@ class Programs:
             own = jax.tree.map(lambda leaf: leaf[row % self.experiment.workers], values)
         version, state, reply = jax.tree.map(lambda leaf: leaf[run], (central.version, central.state, central.reply))
         server = ServerView(own, version, state, reply, row % self.experiment.workers)
+        if cause is RestartCause.REFUSAL:  # as `Replica.restart_after_refusal`
+            server = ServerView(own)
         before = jax.tree.map(lambda leaf: leaf[row], fleet.position)
         remains = Remains(model) if cause is RestartCause.REPLACEMENT else Remains(model, before.kept, before.params)
         start = restart(cause, method, self._restart_policy, server, remains)
@@ -368,6 +393,32 @@ class Programs:
         )
         return central._replace(center=jax.tree.map(lambda leaf, value: leaf.at[run].set(value), central.center, moved))
 
+    def _skip_update(self, numbers: jax.Array, central: Central, run: jax.Array) -> Central:
+        """Count an update of one run whose commits were all refused; it keeps its place in the rule's period."""
+        rules = self._of(numbers[run]).method.optimizer
+        center, state = jax.tree.map(lambda leaf: leaf[run], (central.center, central.state))
+        if rules.synchrony.period > 1:
+            center, state = idle(rules, center, state, self._layout.message, 1, self.experiment.budget.quorum)
+        center, state = _put(run, (central.center, central.state), (center, state))
+        return central._replace(center=center, state=state, version=central.version.at[run].add(1))
+
+
+def store_windows(fleet: Fleet, rows: jax.Array, closed: ClosedWindows) -> Fleet:
+    """Return a fleet with the closed windows of the workers in `rows`."""
+    put, position, finished = partial(_put, rows), fleet.position, closed.finished
+    return fleet._replace(
+        position=WorkerState(
+            position.params,
+            position.local if finished.local is None else put(position.local, finished.local),
+            put(position.model, finished.model),
+            put(position.rule, finished.rule),
+        ),
+        window=put(fleet.window, finished.window._replace(start=None)),
+        message=put(fleet.message, finished.message),
+        measured=put(fleet.measured, finished.measured),
+        positions=put(fleet.positions, closed.endpoints),
+    )
+
 
 def _rows(tree: Any, rows: jax.Array) -> Any:
     return jax.tree.map(lambda leaf: leaf.at[rows].get(mode="clip"), tree)
@@ -383,7 +434,8 @@ def _committed(fleet: Fleet, rows: jax.Array, pulled: Params, rule: State) -> Fl
 def _axes(batches: Batches) -> Batches:
     """Return which axis of each part counts windows; these have equally many steps, or a number for each."""
     steps = 0 if jnp.ndim(batches.steps) else None
-    return Batches(0, 0, steps, indices=0, samples=0, clock=0, client=0, number=0)
+    indices = replace(batches.indices, table=None, offset=0) if isinstance(batches.indices, PackedIndices) else 0
+    return Batches(0, 0, steps, indices, samples=0, clock=0, client=0, number=0)
 
 
 def _put(rows: jax.Array, tree: Any, values: Any) -> Any:

@@ -5,19 +5,22 @@ computes the windows of all idle workers together. Runs that differ only in seed
 """
 
 import math
-from collections.abc import Iterable, Mapping
+from collections.abc import Generator, Iterable, Mapping
 from typing import Any
 
 import numpy as np
 
 from distopt.cluster import Commit, Update
+from distopt.compat import corrections
 from distopt.launchers.inprocess.engine import WAITING, Rows, Taking
 from distopt.launchers.inprocess.events import describe_return
 from distopt.launchers.inprocess.foreseen import Foreseen
-from distopt.launchers.inprocess.vectorized.pool import Pool, Recorded
+from distopt.launchers.inprocess.vectorized.pool import Pool
+from distopt.launchers.inprocess.vectorized.records import Recorded, TurnColumns
+from distopt.launchers.inprocess.vectorized.refusals import REFUSED, take_guarded
 from distopt.launchers.inprocess.vectorized.turns import STRETCH, Turn
 from distopt.launchers.workload import queued
-from distopt.records import Event, commit_row
+from distopt.records import Event, News, commit_row
 from distopt.rules import Params, Seat
 from distopt.rules.windows import Judged, WhenFree
 from distopt.training.pipeline import debugging
@@ -25,9 +28,11 @@ from distopt.training.plan.experiment import Experiment
 from distopt.training.plan.progress import NO_PROGRESS, Progress
 from distopt.training.plan.shapes import replies, shapes, traffic
 from distopt.training.server.admission import Admission
-from distopt.training.server.messages import FINITE, describe_divergence, describe_server_divergence
+from distopt.training.server.messages import describe_divergence, describe_server_divergence
 from distopt.training.spec.participation import RestartCause
 from distopt.training.worker.batches import Itinerary
+from distopt.training.worker.restart import plan_restarts
+from distopt.trees import tree_bytes
 
 UNKNOWN = dict.fromkeys(("commit_norm", "distance"), math.nan)  # of a commit that was dropped
 Columns = Mapping[str, list[list[Any]]]  # values by turn and commit
@@ -45,7 +50,7 @@ def unsupported(experiment: Experiment) -> str | None:
         return "a PyTorch module that runs eagerly"
     if experiment.sizes.devices > 1:
         return "replicas over several devices (launcher.devices_per_worker)"
-    if experiment.guarded:
+    if experiment.guarded and not _can_refuse_commits(experiment):
         return "commits that may be refused: it cannot leave one out of an update"
     if isinstance(shapes(experiment).reply, Seat) and experiment.spec.outages.can_occur:
         return "workers that fail, and return with the state of their clients"
@@ -64,6 +69,14 @@ def unsupported(experiment: Experiment) -> str | None:
     if isinstance(rules.worker.steps.until, Judged):
         return "windows whose end shows only as they are computed"
     return None
+
+
+def _can_refuse_commits(experiment: Experiment) -> bool:
+    """Return whether `refusals` can roll a run back, and repeat one of its updates with fewer commits."""
+    rules = experiment.method.optimizer
+    if not corrections.ENGINE_CHOICE.is_in(experiment.spec.release) or experiment.spec.execution.devices.simulating > 1:
+        return False
+    return rules.synchrony.direct and not rules.worker.pull and not plan_restarts(experiment).adopts_last_reply
 
 
 class Batched:
@@ -102,12 +115,19 @@ class Batched:
         self._admission = (
             None if direct else Admission(experiment.method.optimizer.synchrony, experiment.workers, active)
         )
-        self._unread: tuple[list[Turn], Recorded] | None = None
+        self._unread: tuple[list[Turn], Recorded | TurnColumns] | None = None
+        self._is_guarded = experiment.guarded
+        self._center_bytes = tree_bytes(layout.params)
+        self.kept_results: list[Params] = []
 
     @property
     def result(self) -> Params:
         """Return what is evaluated after the updates applied so far; see `Engine.result`."""
         return self._pool.result(self._run, before_last=self._spoiled)
+
+    def keep_result(self) -> bool:
+        """Return False; see `Engine.keep_result`."""
+        return False
 
     def can_flush(self, coming: Foreseen) -> bool:
         """Return whether the next update ends the stretch anyway: to end it early changes what is computed together."""
@@ -262,36 +282,35 @@ class Batched:
         """Take the turns put off; their rows are read later."""
         if not self._turns or self.diverged:
             return []
-        self._pool.serve(self._run, self._turns, self._pulled)
-        while (served := self._pool.served(self._run)) is None:
-            yield WAITING
-        self._unread = self._turns, served
+        if self._is_guarded:
+            self._unread = self._turns, (yield from take_guarded(self._pool, self._run, self._turns, (), self._serve))
+        else:
+            self._unread = self._turns, (yield from self._serve(self._turns))
         self._idle.update(*(turn.answered for turn in self._turns))
         self._turns, self._moving, self._pulled = [], set(), {}
         return []
+
+    def _serve(self, turns: list[Turn]) -> Generator[News, None, Recorded]:
+        return self._pool.serve(self._run, turns, self._pulled)
 
     def _read(self) -> Rows:
         """Return the rows of the updates applied last; notes the first one that was not finite."""
         if self._unread is None:
             return []
         (turns, recorded), self._unread = self._unread, None
-        windows, applied = recorded.read()
-        losses, norms = windows["loss"], applied["commit_norm"]
-        bad_commits = ~np.isfinite(losses) | ~np.isfinite(norms)
-        bad = bad_commits | np.logical_not(applied.pop(FINITE, True))
-        if not all(turn.applied for turn in turns):
-            bad &= np.array([[turn.applied] for turn in turns])
-        if bad.any():
-            i = np.argwhere(bad)[0, 0]
-            if bad_commits[i].any():
-                j = bad_commits[i].argmax()
-                self.diverged = describe_divergence(
-                    turns[i].version, turns[i].commits[j].worker, losses[i, j], norms[i, j]
-                )
-            else:
+        columns = recorded.read()
+        self.kept_results += columns.results
+        is_bad = ~columns.is_turn_finite & np.array([turn.applied for turn in turns])
+        if is_bad.any() and not self._is_guarded:
+            i = is_bad.argmax()
+            if columns.is_commit_finite[i].all():
                 self.diverged, self._spoiled = describe_server_divergence(turns[i].version), True
+            else:
+                j = columns.is_commit_finite[i].argmin()
+                loss, norm = columns.of_all["loss"][i, j], columns.of_applied["commit_norm"][i, j]
+                self.diverged = describe_divergence(turns[i].version, turns[i].commits[j].worker, loss, norm)
             turns = turns[:i]
-        return self._rows(turns, _lists(windows), _lists(applied))
+        return self._rows(turns, _lists(columns.of_all), _lists(columns.of_applied))
 
     def _rows(self, turns: list[Turn], windows: Columns, applied: Columns) -> Rows:
         rows = []
@@ -302,6 +321,8 @@ class Batched:
                 sequence = self._sequence[commit.worker]
                 up, down = commit.traffic or (self._traffic.sent(sequence), self._traffic.down(sequence))
                 told = {name: values[i][j] for name, values in applied.items()} if turn.applied else UNKNOWN
+                if told.get(REFUSED):  # answered with the center, whatever the rule replies
+                    down = self._center_bytes
                 rows.append(
                     commit_row(
                         turn.version,

@@ -26,6 +26,7 @@ class Turn(NamedTuple):
     answered: tuple[int, ...]  # workers that go on after it
     before: tuple[int, ...] = ()  # the turns of this stretch before which its committers pulled the center; −1: earlier
     progress: Progress = NO_PROGRESS  # after it, in a chain
+    keeps_result: bool = False  # whether a chain keeps what is evaluated after it
 
 
 class Stretches:
@@ -99,8 +100,9 @@ class Stretches:
         sources, weights = np.zeros((*shape, width), np.int32), np.zeros((*shape, width), np.float32)
         for run, each in found.items():
             for i, (source, weight) in enumerate(each):
-                sources[i, run, :, : source.shape[1]], weights[i, run, :, : weight.shape[1]] = source, weight
-                sources[i, run, :, source.shape[1] :] = source[:, :1]
+                place = i, run, slice(len(source))  # a chain's update may lack commits
+                sources[*place, : source.shape[1]], weights[*place, : weight.shape[1]] = source, weight
+                sources[*place, source.shape[1] :] = source[:, :1]
         return Links(jnp.asarray(sources), jnp.asarray(weights))
 
     def _heard(self, run: int, turn: Turn) -> Heard:

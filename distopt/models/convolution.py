@@ -1,6 +1,7 @@
 """Convolutions in the form that is fast on the device.
 
-On a CPU those with a stride or few input channels are shifted slices and one matrix product. For the others see
+On a CPU those with a stride or few input channels are shifted slices and one matrix product, for the sake of their
+gradients. For the others, and for evaluations, see
 `distopt.training.plan.convolutions`.
 """
 

@@ -12,6 +12,7 @@ import jax
 import jax.numpy as jnp
 
 from distopt.adapters.linen import Mode, linen_task
+from distopt.compat.corrections import ENGINE_CHOICE
 from distopt.models.convolution import Conv, check_images
 from distopt.models.norms import norm
 from distopt.records import Kind
@@ -28,14 +29,15 @@ class Block(nn.Module):
     features: int
     stride: int
     norm: str
+    sliced: bool | None = None  # see `Conv`
 
     @nn.compact
     def __call__(self, x: jax.Array, train: Mode) -> jax.Array:
         """Map (batch, height, width, channels) to (batch, ⌈height / stride⌉, ⌈width / stride⌉, features)."""
         he = nn.initializers.he_normal()
-        y = Conv(self.features, stride=self.stride, bias=False, kernel_init=he)(x)
+        y = Conv(self.features, stride=self.stride, bias=False, kernel_init=he, sliced=self.sliced)(x)
         y = nn.relu(norm(self.norm, y, train))
-        y = Conv(self.features, bias=False, kernel_init=he)(y)
+        y = Conv(self.features, bias=False, kernel_init=he, sliced=self.sliced)(y)
         y = norm(self.norm, y, train, gain=nn.initializers.zeros_init())
         x = x[:, :: self.stride, :: self.stride]
         return nn.relu(y + jnp.pad(x, ((0, 0), (0, 0), (0, 0), (0, self.features - x.shape[-1]))))
@@ -48,16 +50,18 @@ class ResNet(nn.Module):
     width: int
     norm: str
     classes: int
+    evaluates_unsliced: bool = False
 
     @nn.compact
     def __call__(self, x: jax.Array, train: Mode) -> jax.Array:
         """Map images (batch, height, width[, channels]) to logits (batch, classes)."""
         x = x if x.ndim == 4 else x[..., None]
-        x = Conv(self.width, bias=False, kernel_init=nn.initializers.he_normal())(x)
+        sliced = False if self.evaluates_unsliced and not train else None
+        x = Conv(self.width, bias=False, kernel_init=nn.initializers.he_normal(), sliced=sliced)(x)
         x = nn.relu(norm(self.norm, x, train))
         for stage, blocks in enumerate(self.blocks):
             for block in range(blocks):
-                x = Block(self.width * 2**stage, 2 if stage and not block else 1, self.norm)(x, train)
+                x = Block(self.width * 2**stage, 2 if stage and not block else 1, self.norm, sliced)(x, train)
         return nn.Dense(self.classes)(x.mean(axis=(1, 2)))
 
 
@@ -69,6 +73,7 @@ def resnet(
     width: int,
     norm: str = "group",
     kind: Kind = "classes",
+    release: str = "0.9",
 ) -> Task:
     """Build the residual network, of 2 Σ blocks + 2 layers.
 
@@ -79,6 +84,7 @@ def resnet(
         width: channels of the first stage.
         norm: one of `NORMS`.
         kind: of the data.
+        release: of the run; it decides how evaluations round.
 
     Raises:
         ValueError: examples that are no images, sizes out of range, or no such norm.
@@ -88,5 +94,5 @@ def resnet(
     require_whole("model.width", width)
     require("model.norm", norm, one_of(*NORMS))
     widest = 9 * width * shape[0] * shape[1]
-    task = linen_task(ResNet(tuple(blocks), width, norm, classes), shape, kind)
+    task = linen_task(ResNet(tuple(blocks), width, norm, classes, ENGINE_CHOICE.is_in(release)), shape, kind)
     return task._replace(at_once=min(task.at_once, max(1, AT_ONCE // widest)))

@@ -20,6 +20,7 @@ from distopt.training.evaluation.splits import (
     are_cheap,
     by_split,
     choose_chunk_size,
+    compile_sums,
     in_one_call,
     select_evaluated,
     splits,
@@ -69,7 +70,7 @@ class Evaluator:
         self._refresh = shared(experiment, what, lambda: task.jit(fresh), on=task) if refreshes else None
         name = "ensemble" if self._ensemble else "sums of each" if self._each else "sums"
         measures = {"ensemble": _ensemble, "sums of each": _each, "sums": _single}[name]
-        self._sums = shared(experiment, name, lambda: task.jit(measures), on=task)
+        self._sums = compile_sums(experiment, name, measures)
         self._norm = shared(experiment, "norm", lambda: jax.jit(optax.tree.norm), on=task)
         self._penalty = self._penalize(experiment, task) if task.penalty else None
         self._known = known(experiment) if task.optimum else None
@@ -98,7 +99,7 @@ class Evaluator:
                     self._second_passes[split] = plan_second_pass(experiment, samples, self._splits[split])
             if are_cheap(self._splits, experiment):
                 parts = self._norm, self._penalty, self._sums
-                self._whole = shared(experiment, f"all {name}", lambda: jax.jit(partial(in_one_call, *parts)), on=task)
+                self._whole = shared(experiment, "all sums", lambda: jax.jit(partial(in_one_call, *parts)), on=parts)
             self._batches = jax.device_put(statistics.batches(data, experiment.budget.batch_size)) if refreshes else ()
         self._gossip = bool(experiment.method.optimizer.peers)
         self._last_rounds = list_last_rounds(experiment)

@@ -10,6 +10,7 @@ import numpy as np
 from distopt.records import MEAN_REPLICA, WORST_REPLICA
 from distopt.rules import DistributedOptimizer, Evaluated, Params, Rounds
 from distopt.tasks import ModelState, Sums, Task
+from distopt.training.evaluation.splits import compile_sums
 from distopt.training.pipeline import statistics
 from distopt.training.plan.experiment import Experiment
 from distopt.training.plan.program_cache import shared
@@ -69,7 +70,7 @@ class Replicas:
     def __init__(self, experiment: Experiment, model_state: ModelState, batches: Any) -> None:
         task, each = experiment.problem.model, statistics.compute_member_states
         self._metrics, self._state, self._batches = task.metrics, model_state, batches
-        self.sums = shared(experiment, "replicas", lambda: task.jit(_sums), on=task)
+        self.sums = compile_sums(experiment, "replicas", _sums)
         self._refresh: Callable[..., ModelState] | None = None
         if batches:
             self._refresh = shared(experiment, "member statistics", lambda: task.jit(each), on=task)

@@ -1,7 +1,7 @@
 """The samples that are evaluated, in batches, and the sums over these."""
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from functools import reduce
+from functools import partial, reduce
 from typing import Any
 
 import jax
@@ -11,12 +11,14 @@ import numpy as np
 from distopt.compat import corrections
 from distopt.datasets.dataset import length, take, whole
 from distopt.rules import Params
-from distopt.tasks import Batch, ModelState
+from distopt.tasks import Batch, ModelState, Task
 from distopt.training.evaluation.activations import count_largest_activation
 from distopt.training.evaluation.spool import Spool
 from distopt.training.plan.experiment import Experiment
 from distopt.training.plan.flops import forward_flops
+from distopt.training.plan.kernels import rewrite_forward
 from distopt.training.plan.module_device import describe_placed
+from distopt.training.plan.program_cache import shared
 from distopt.training.plan.sizes import RESIDENT
 from distopt.training.plan.teacher import batch_shapes
 from distopt.trees import Chunks, fetched, tree_bytes
@@ -104,6 +106,18 @@ def make_chunks(samples: Batch, experiment: Experiment, resident: bool, size: in
     if experiment.problem.dataset and experiment.problem.dataset.on_demand:
         return Spool(samples, size, experiment.budget.batch_size)
     return jax.device_put([*Chunks(whole(samples), size)]) if resident else Chunks(samples, size)
+
+
+def compile_sums(experiment: Experiment, name: str, measure: Callable[..., Any]) -> Callable[..., Any]:
+    """Return `measure(task, params, state, batch)` as a program that the runs of a model share."""
+    task = experiment.problem.model
+    if experiment.sizes.devices > 1 or not corrections.ENGINE_CHOICE.is_in(experiment.spec.release):
+        return shared(experiment, name, lambda: task.jit(measure), on=task)
+
+    def measure_fast(task: Task, *arguments: Any) -> Any:
+        return rewrite_forward(partial(measure, task))(*arguments)
+
+    return shared(experiment, f"fast {name}", lambda: task.jit(measure_fast), on=task)
 
 
 def added_up(sums: Iterable[Any]) -> Any:

@@ -5,17 +5,19 @@ convolution has other layouts, so it would run on a naive kernel that is many ti
 """
 
 import math
+from functools import reduce
 from typing import Any
 
 import jax
 import jax.numpy as jnp
 import numpy as np
-from jax.extend.core import primitives
+from jax.extend.core import JaxprEqn, primitives
 
 CONVOLUTION = primitives.conv_general_dilated_p
 GROUPS = ("feature_group_count", "batch_group_count")
 PIXELS = 128  # of an image from which it repays a matrix product of its own
 FEATURES = 32  # that fill the vector registers of XLA's fastest kernel with AVX-512; fewer take as long
+TAPS = 27  # weights of one feature up to which a matrix product would leave those registers mostly empty
 
 
 def lanes() -> int:
@@ -42,6 +44,32 @@ def convolution(x: jax.Array, kernel: jax.Array, *, legacy: bool, dimension_numb
         y = _widened(x, kernel, filling, dimension_numbers=layout, **params)
     else:
         y = _plain(x, kernel, dimension_numbers=layout, **params)
+    return y.transpose(np.argsort((rows, *places, features)))
+
+
+def has_few_taps(equation: JaxprEqn) -> bool:
+    """Return whether a convolution of float32 images sums so few products that `sum_taps` is faster."""
+    params, kernel = equation.params, equation.invars[1].aval
+    assert isinstance(kernel, jax.core.ShapedArray)
+    counts = (*params["lhs_dilation"], *params["rhs_dilation"], *(params[name] for name in GROUPS))
+    is_plain = kernel.ndim == 4 and kernel.dtype == jnp.float32 and set(counts) == {1}
+    return is_plain and kernel.size <= TAPS * kernel.shape[params["dimension_numbers"].rhs_spec[0]]
+
+
+def sum_taps(
+    x: jax.Array, kernel: jax.Array, *, dimension_numbers: Any, window_strides: Any, padding: Any, **_: Any
+) -> jax.Array:
+    """Compute `conv_general_dilated` as a sum of shifted images times rows of the kernel, which XLA fuses."""
+    (batch, channels, *pixels), (outputs, inputs, *taps), (rows, features, *places) = dimension_numbers
+    x, kernel = x.transpose(batch, *pixels, channels), kernel.transpose(*taps, inputs, outputs)
+    x = jax.lax.pad(x, np.zeros((), x.dtype), [(0, 0, 0), *[(*pads, 0) for pads in padding], (0, 0, 0)])
+    height, width = (x.shape[axis + 1] - kernel.shape[axis] + 1 for axis in range(2))
+    down, across = window_strides
+    products = [
+        x[:, i : i + height : down, j : j + width : across, channel, None] * kernel[i, j, channel]
+        for i, j, channel in np.ndindex(kernel.shape[:3])
+    ]
+    y: jax.Array = reduce(jnp.add, products)
     return y.transpose(np.argsort((rows, *places, features)))
 
 

@@ -12,7 +12,7 @@ from jax.custom_batching import sequential_vmap
 from jax.extend.core import JaxprEqn, primitives
 
 from distopt.tasks.rewriting import replace_equations
-from distopt.training.plan.convolutions import CONVOLUTION, convolution
+from distopt.training.plan.convolutions import CONVOLUTION, convolution, has_few_taps, sum_taps
 
 PRODUCT = primitives.dot_general_p
 TRANSPOSED = (((1,), (1,)), ((), ()))  # the dimension numbers of x Wᵀ
@@ -28,6 +28,16 @@ def rewritten(function: Callable[..., Any], legacy: bool = False) -> Callable[..
     if jax.default_backend() != "cpu":
         return function
     return replace_equations(function, partial(_replacement, legacy=legacy))
+
+
+def rewrite_forward(function: Callable[..., Any]) -> Callable[..., Any]:
+    """Return the same for a function that takes no gradient, such as an evaluation."""
+
+    def replace_convolution(equation: JaxprEqn) -> Callable[..., Any] | None:
+        is_narrow = equation.primitive is CONVOLUTION and has_few_taps(equation)
+        return partial(sum_taps, **equation.params) if is_narrow else None
+
+    return replace_equations(function, replace_convolution) if jax.default_backend() == "cpu" else function
 
 
 def _replacement(equation: JaxprEqn, legacy: bool) -> Callable[..., Any] | None:

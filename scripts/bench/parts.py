@@ -5,7 +5,7 @@ from functools import partial
 from pathlib import Path
 from typing import NamedTuple
 
-from scripts.bench import augmented, converted, exchange, memory, readers, scan, sim, team, tuning, waiting
+from scripts.bench import augmented, cnn_run, converted, exchange, memory, readers, scan, sim, team, tuning, waiting
 from scripts.bench.networks.rounds import measure_rounds
 from scripts.bench.peers import compare, work
 from scripts.bench.tools import Measure
@@ -32,7 +32,7 @@ PARTS = {
         each(waiting.command, waiting.COMMANDS)
         | {"folders": waiting.many_folders, "first_sweep": waiting.measure_first_sweep, "nodes": waiting.two_nodes}
         | {"round_sizes": waiting.measure_round_sizes, "own_loss": waiting.measure_own_loss}
-        | {"tuning": tuning.measure_tuning},
+        | {"cnn": cnn_run.measure_run, "tuning": tuning.measure_tuning},
     ),
     "sim": Part(
         "Simulation",

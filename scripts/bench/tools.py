@@ -1,6 +1,7 @@
 """Shared parts of the benchmarks: data, runs in their own processes, and the plain loop."""
 
 import os
+import resource
 import subprocess
 import sys
 import tempfile
@@ -73,6 +74,19 @@ def elsewhere(code: str) -> float:
     if done.returncode:
         raise SystemExit(done.stderr)
     return float(done.stdout.split()[-1])
+
+
+def time_module(arguments: list[str]) -> tuple[float, str]:
+    """Return the processor seconds and the output of `python -m`, on one core and without compiled programs."""
+    command = ["taskset", "-c", str(min(os.sched_getaffinity(0))), sys.executable, "-m", *arguments]
+    variables = {**os.environ, "JAX_ENABLE_COMPILATION_CACHE": "false"}
+    start = resource.getrusage(resource.RUSAGE_CHILDREN)
+    root = Path(__file__).parents[2]
+    done = subprocess.run(command, capture_output=True, text=True, check=False, cwd=root, env=variables)
+    if done.returncode:
+        raise SystemExit(done.stderr)
+    end = resource.getrusage(resource.RUSAGE_CHILDREN)
+    return end.ru_utime + end.ru_stime - start.ru_utime - start.ru_stime, done.stdout
 
 
 def in_turns(*sides: Callable[[], Any]) -> list[tuple[Any, ...]]:

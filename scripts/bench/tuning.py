@@ -4,10 +4,7 @@ Each side is a new process on one core, without compiled programs. The loop has 
 """
 
 import json
-import os
-import resource
 import statistics
-import subprocess
 import sys
 import tempfile
 from collections.abc import Iterator
@@ -34,25 +31,12 @@ def measure_tuning(data: Path) -> Iterator[Measure]:
 
 
 def _time_both(folder: Path) -> tuple[float, float]:
-    ours, _ = _time_module(["distopt", *TUNING.split(), f"output={folder / 'tuning'}"])
+    ours, _ = tools.time_module(["distopt", *TUNING.split(), f"output={folder / 'tuning'}"])
     accuracy = describe_runs(folder)
-    plain, printed = _time_module([__name__, str(folder)])
+    plain, printed = tools.time_module([__name__, str(folder)])
     if not abs(float(printed) - accuracy) <= TOLERANCE:
         raise SystemExit(f"the sides did not do the same work: their accuracies are {accuracy} and {printed}")
     return ours, plain
-
-
-def _time_module(arguments: list[str]) -> tuple[float, str]:
-    """Return the processor seconds and the output of `python -m`."""
-    command = ["taskset", "-c", str(min(os.sched_getaffinity(0))), sys.executable, "-m", *arguments]
-    variables = {**os.environ, "JAX_ENABLE_COMPILATION_CACHE": "false"}
-    start = resource.getrusage(resource.RUSAGE_CHILDREN)
-    root = Path(__file__).parents[2]
-    done = subprocess.run(command, capture_output=True, text=True, check=False, cwd=root, env=variables)
-    if done.returncode:
-        raise SystemExit(done.stderr)
-    end = resource.getrusage(resource.RUSAGE_CHILDREN)
-    return end.ru_utime + end.ru_stime - start.ru_utime - start.ru_stime, done.stdout
 
 
 def describe_runs(folder: Path) -> float:

@@ -26,7 +26,7 @@ from distopt.trees import Chunks, fetched, tree_bytes
 FEW = 8  # batches of which one program is still compiled quickly
 CHEAP_FLOPS = 10**8  # of an evaluation up to which its calls from Python count
 CACHED = 2**19  # entries of a chunk's largest activation that stay in a core's cache
-OVERFLOWING = 2**21  # the same from which smaller chunks repay their calls
+OVERFLOWING = 2**20  # the same from which smaller chunks repay their calls
 CHUNK_SIZES = tuple(size for size in range(1, 2001) if 2000 % size == 0)  # a shorter last chunk needs another program
 
 

@@ -1,0 +1,106 @@
+"""What keeps evaluations cheap, and that it changes at most their rounding."""
+
+import jax
+import numpy as np
+import pandas as pd
+import pytest
+
+from distopt.config import compose, validate
+from distopt.tasks.task import Reduction
+from distopt.training.building import build
+from distopt.training.evaluation import evaluation_budget, splits
+from distopt.training.evaluation.evaluator import Evaluator
+from distopt.training.plan.kernels import rewrite_forward
+from distopt.training.worker.worker_programs import draw_initial_values
+from tests.launchers.checkpointed import train
+from tests.marks import repetition
+
+
+def build_experiment(overrides):
+    return build(validate(compose(f"launcher=sim {overrides}")))
+
+
+@pytest.mark.parametrize(
+    ("overrides", "size"),
+    [
+        ("model=mlp", 2000),
+        ("model=cnn", 2000),
+        ("model=cnn model.features=128", 250),  # 2¹⁹ / 2,048 = 256
+        ("model=cnn model.features=128 release='0.9'", 2000),
+        ("model=mlp model.hidden=[4096]", 125),
+        ("model=mlp model.hidden=[4096,1024]", 1000),  # as large as its 4.5 million weights
+        ("model=mlp model.hidden=[4096,4096]", 2000),
+    ],
+)
+def test_chunks_follow_the_activations(overrides, size):
+    assert splits.choose_chunk_size(build_experiment(overrides)) == size
+
+
+def test_a_loss_that_depends_on_the_batch_keeps_its_chunks():
+    experiment = build_experiment("model=mlp model.hidden=[4096]")
+    contrastive = experiment.problem.model._replace(reduction=Reduction(summed=False, separable=False))
+    assert splits.choose_chunk_size(experiment.with_problem(model=contrastive)) == 2000
+
+
+@pytest.mark.parametrize("model", ["cnn", repetition("resnet")])
+def test_evaluations_agree_with_those_of_the_former_kernels(monkeypatch, model):
+    monkeypatch.setattr(splits, "OVERFLOWING", 0)
+    monkeypatch.setattr(splits, "CACHED", 2**14)
+    former, present = (build_experiment(f"model={model} release='{release}'") for release in ("0.9", "0.10"))
+    assert former.problem.layout == present.problem.layout
+    params, state, _ = draw_initial_values(former)
+    tables = [pd.DataFrame(Evaluator(each, state)(params, update=0, time_s=0, samples=0)) for each in (former, present)]
+    pd.testing.assert_frame_equal(*tables, rtol=1e-5)
+
+
+@pytest.mark.parametrize(
+    ("layout", "strides", "padding", "options", "is_rewritten"),
+    [
+        (("NHWC", "HWIO", "NHWC"), (2, 1), "SAME", {}, True),
+        (("NCHW", "OIHW", "NCHW"), (1, 3), ((2, 0), (-1, 1)), {}, True),
+        (("NCHW", "OIHW", "NHWC"), (1, 1), "VALID", {}, True),
+        (("NHWC", "HWIO", "NHWC"), (1, 1), "SAME", {"rhs_dilation": (2, 2)}, False),
+    ],
+)
+def test_a_sum_of_taps_is_the_convolution(layout, strides, padding, options, is_rewritten):
+    sizes, rng = {"N": 2, "C": 3, "H": 7, "W": 8}, np.random.default_rng(0)
+    x = rng.standard_normal([sizes[axis] for axis in layout[0]], np.float32)
+    kernel = rng.standard_normal([{"I": 3, "O": 5, "H": 3, "W": 2}[axis] for axis in layout[1]], np.float32)
+
+    def convolve(x, kernel):
+        return jax.lax.conv_general_dilated(x, kernel, strides, padding, dimension_numbers=layout, **options)
+
+    assert ("conv_general_dilated" not in str(jax.make_jaxpr(rewrite_forward(convolve))(x, kernel))) == is_rewritten
+    np.testing.assert_allclose(jax.jit(rewrite_forward(convolve))(x, kernel), convolve(x, kernel), atol=1e-5)
+
+
+GOSSIP = ["model=logistic", "optimizer=dpsgd", "workers=4", "evaluate.every=1", "checkpoint.every=null"]
+
+
+@pytest.mark.parametrize("end", ["stop.updates=10", "stop.updates=null steps=30", "stop.updates=50 stop.loss=2.25"])
+def test_replicas_are_evaluated_at_fewer_points_and_their_mean_at_all(monkeypatch, end):
+    monkeypatch.setattr(evaluation_budget, "NEGLIGIBLE", 0)
+    bounded, whole = (pd.DataFrame(train([*GOSSIP, *end.split(), *more])[1]) for more in ([], ["evaluate.share=null"]))
+    last = whole["update"].max()
+    assert last % 4
+    is_left_out = (whole["update"] % 4 > 0) & (whole["update"] < last)
+    whole.loc[is_left_out, whole.columns.str.contains("_replica_")] = np.nan
+    pd.testing.assert_frame_equal(bounded, whole, check_exact=True)
+
+
+@pytest.mark.parametrize(
+    ("overrides", "stride"),
+    [
+        ("", 16),  # as many operations as their mean
+        ("steps=2000", 2),  # they leave room for 0.7 million of the replicas' 1.2 million forward passes
+        ("steps=4000", 1),
+        ("model.hidden=[16]", 1),
+        ("evaluate.replicas=false", 1),
+        ("release='0.9'", 1),
+    ],
+)
+def test_replicas_get_what_the_bound_leaves(overrides, stride):
+    gossip = "model=mlp model.hidden=[1024,1024] optimizer=dpsgd optimizer.window=1 workers=16 steps=40"
+    experiment = build_experiment(f"{gossip} {overrides}")
+    assert evaluation_budget.choose_replica_stride(experiment) == stride
+    assert any("evaluate.replicas" in warning for warning in evaluation_budget.warnings(experiment)) == (stride > 1)

@@ -65,8 +65,19 @@ def plan_chains(experiment: Experiment, result_bytes: int) -> ChainShape:
     updates = max(1, WINDOWS // quorum)
     steps = min(updates * quorum * rows, INDICES // max(1, experiment.budget.batch_size))
     results = min(RESULTS, RESULT_BYTES // max(1, result_bytes))
-    is_masked = quorum > 1 and corrections.ENGINE_CHOICE.is_in(experiment.spec.release)
+    is_masked = _expects_irregular_updates(experiment) and corrections.ENGINE_CHOICE.is_in(experiment.spec.release)
     return ChainShape(updates, quorum, max(steps, quorum * rows), results, is_masked)
+
+
+def _expects_irregular_updates(experiment: Experiment) -> bool:
+    """Return whether an update may lack commits, or have windows of unequal length. Masks slow a step by a seventh."""
+    budget = experiment.budget
+    if budget.quorum == 1:
+        return False
+    if budget.until is not None or budget.has_local_epochs or experiment.participation.rounds_may_shrink:
+        return True
+    ends_together = budget.quorum == budget.workers and np.ptp(budget.steps) == 0 and not budget.shared_steps
+    return budget.limited and not ends_together
 
 
 def make_chain(

@@ -182,8 +182,8 @@ def _trained(make: Any, settings: Mapping[str, Any], use: foreign.Use, sparse: b
 
     def given(make: Any) -> dict[str, Any]:
         asked = {key: value for key, value in (("kind", kind), ("sparse", sparse)) if _takes(make, key)}
-        asked |= {"release": adapter.release} if name in TRAINABLE and _takes(make, "release") else {}
-        return {"shape": shape, "classes": classes, **asked}
+        release = {"release": adapter.release} if name in CONVOLUTIONAL and _takes(make, "release") else {}
+        return {"shape": shape, "classes": classes, **asked, **release}
 
     make = make if foreign.is_factory(make, _own(settings) | given(make)) else _of_module(make, use)
     if sparse and not _takes(make, "sparse"):

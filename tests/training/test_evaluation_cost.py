@@ -77,7 +77,7 @@ def test_a_sum_of_taps_is_the_convolution(layout, strides, padding, options, is_
 GOSSIP = ["model=logistic", "optimizer=dpsgd", "workers=4", "evaluate.every=1", "checkpoint.every=null"]
 
 
-@pytest.mark.parametrize("end", ["stop.updates=10", "stop.updates=null steps=30", "stop.updates=50 stop.loss=2.25"])
+@pytest.mark.parametrize("end", ["stop.updates=10", "stop.updates=null steps=30", "stop.updates=50 stop.loss=2.2"])
 def test_replicas_are_evaluated_at_fewer_points_and_their_mean_at_all(monkeypatch, end):
     monkeypatch.setattr(evaluation_budget, "NEGLIGIBLE", 0)
     bounded, whole = (pd.DataFrame(train([*GOSSIP, *end.split(), *more])[1]) for more in ([], ["evaluate.share=null"]))

@@ -48,16 +48,15 @@ class Recorded(NamedTuple):
     def read(self) -> TurnColumns:
         """Wait until it is computed, and return the columns."""
         served = self.served
-        of_all = {"staleness": served.staleness, **served.measured, **served.positions}
-        of_applied = {"commit_norm": served.commit_norm, "distance": served.distance, **served.metrics}
-        of_all, of_applied = (
-            {name: np.asarray(leaf)[: self.turns, self.run] for name, leaf in each.items()}
-            for each in (of_all, of_applied)
-        )
+        of_all = self._fetch({"staleness": served.staleness, **served.measured, **served.positions})
+        of_applied = self._fetch({"commit_norm": served.commit_norm, "distance": served.distance, **served.metrics})
         is_center_finite = np.ones(self.turns, bool)
         if (before := of_applied.pop(FINITE, None)) is not None:  # each turn has checked the center that it found
             is_center_finite = np.append(before[1:, 0], np.asarray(self.finite)[self.run])
         return TurnColumns(of_all, of_applied, is_center_finite, self.results)
+
+    def _fetch(self, arrays: dict[str, jax.Array]) -> dict[str, np.ndarray]:
+        return {name: np.asarray(array)[: self.turns, self.run] for name, array in arrays.items()}
 
 
 def join_columns(parts: Sequence[TurnColumns]) -> TurnColumns:

@@ -173,6 +173,7 @@ NOISY = [*BOOTH, "optimizer=downpour", "local.learning_rate=0.3", "epochs=null"]
     [
         [*NOISY, *FAILING],
         [*NOISY, "stop.loss=2", "stop.hold=3"],
+        [*NOISY, "stop.loss=2", "stop.hold=1.15"],  # it ends a few evaluations after the first that meets the target
         [*NOISY, "stop.loss=0", "stop.hold=100", "stop.deadline=0.2"],
         [*NOISY, "local=sgd", "local.learning_rate=1"],  # diverges
         [*BOOTH, "optimizer=dpsgd"],

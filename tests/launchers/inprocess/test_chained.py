@@ -16,10 +16,13 @@ from distopt.launchers.inprocess.vectorized.chained import Chained
 from distopt.launchers.inprocess.vectorized.pool import Pool
 from distopt.launchers.inprocess.vectorized.programs import LocalSteps
 from distopt.launchers.saved_state import EngineKind
-from distopt.records import Watch
+from distopt.records import LOSS, Watch
 from distopt.runner.engines import preview_small_run
 from distopt.training.building import build
+from distopt.training.evaluation.stopping import StopPolicy
 from distopt.training.plan import program_cache, sizes
+from distopt.training.plan.evaluations import Goal
+from distopt.training.spec.limits import StopCriteria
 from distopt.training.worker.batches import Itinerary
 from tests.launchers.checkpointed import BOOTH, SMALL, train
 from tests.launchers.inprocess.agreement import CLOSE, FAILING, HETEROGENEOUS, SAME
@@ -173,7 +176,6 @@ NOISY = [*BOOTH, "optimizer=downpour", "local.learning_rate=0.3", "epochs=null"]
     [
         [*NOISY, *FAILING],
         [*NOISY, "stop.loss=2", "stop.hold=3"],
-        [*NOISY, "stop.loss=2", "stop.hold=1.15"],  # it ends a few evaluations after the first that meets the target
         [*NOISY, "stop.loss=0", "stop.hold=100", "stop.deadline=0.2"],
         [*NOISY, "local=sgd", "local.learning_rate=1"],  # diverges
         [*BOOTH, "optimizer=dpsgd"],
@@ -191,6 +193,11 @@ def test_running_past_evaluations_changes_no_row_and_no_order(chains, monkeypatc
     assert max(chains) == 3
     monkeypatch.setattr(Chained, "keep_result", lambda engine: False)
     np.testing.assert_equal(deferred, list_news(settings))
+
+
+def test_a_target_may_have_held_since_the_first_deferred_evaluation():
+    policy = StopPolicy(StopCriteria(hold=2), [Goal(LOSS, 0.1, "stop.loss")])
+    assert [policy.may_stop(time_s, unknown_since=3) for time_s in (5.9, 6)] == [False, True]
 
 
 def test_an_evaluation_that_may_stop_the_run_ends_the_call(chains):

@@ -31,6 +31,7 @@ from distopt.launchers.inprocess.vectorized.turns import Stretches, Turn
 from distopt.records import News, Watch
 from distopt.rules import Evaluated, Params
 from distopt.rules.windows import WhenFree
+from distopt.system import process
 from distopt.training.pipeline import numbers
 from distopt.training.pipeline.numbers import joined
 from distopt.training.plan.experiment import Experiment
@@ -364,6 +365,7 @@ class Pool:
                 compiled = Future()
                 compiled.set_result(program.jitted.lower(*arguments).compile())
                 program.compiled[sizes] = compiled  # not before: should it fail, others would wait for ever
+                process.hand_back_memory()  # the compiler's, which small arrays do not reuse
             compiled.result()
             self._watch.enter(phase)
         return compiled.result()

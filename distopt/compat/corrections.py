@@ -356,7 +356,11 @@ SINGLE_WINDOWS = Correction("0.6", lambda settings: False, "a chain computes a s
 WRAPPED_RULES = Correction("0.6", lambda settings: False, "rules that a wrapper changes are not refused")
 EAGER_DEVICE = Correction("0.6", lambda settings: False, "an eager module computes on the CPU beside a GPU")
 ENVIRONMENT = Correction("0.6", lambda settings: False, "runs do not record which settings came from the environment")
-ENGINE_CHOICE = Correction("0.10", lambda settings: False, "runs with few workers or a sweep's runs are not chained")
+ENGINE_CHOICE = Correction(
+    "0.10",
+    lambda settings: False,
+    "few workers and refused commits are not vectorized; evaluations take larger chunks and every replica",
+)
 CONSTANT_COLUMNS = Correction("0.10", lambda settings: False, "a column that varies only by rounding is standardized")
 CORRECTIONS = (
     PARAMETER_LAYOUT,

@@ -64,8 +64,10 @@ def _replicas(axes: Axes, configuration: Configuration, x: Axis) -> None:
     looks = {"": ("workers' mean", "-", 1.3), MEAN_REPLICA: ("single workers, mean", "--", 1.0)}
     looks |= {WORST_REPLICA: ("worst worker", ":", 1.0)}
     curves = {prefix: select_visible(run_curve(run, f"{prefix}{metric.name}", split, x)) for prefix in looks}
-    for prefix, (label, line, width) in looks.items():
-        axes.plot(*curves[prefix], color=shade if not prefix else "0.3", linestyle=line, linewidth=width, label=label)
+    for (prefix, (label, line, width)), marker in zip(looks.items(), "o+x", strict=True):
+        is_sparse = len(curves[prefix].x) < len(curves[""].x)  # a line between its points would seem to lag
+        look: dict[str, Any] = {"linestyle": "none", "marker": marker} if is_sparse else {"linestyle": line}
+        axes.plot(*curves[prefix], color=shade if not prefix else "0.3", linewidth=width, label=label, **look)
     unit = f" ({metric.unit})" if metric.unit else ""
     axes.set(ylabel=f"{split} {metric.name}{unit}")
 

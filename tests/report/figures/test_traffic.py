@@ -147,6 +147,14 @@ def test_a_run_that_evaluated_no_replicas_has_no_panel_for_them(tmp_path):
     assert len(consensus_figure([alone(run)]).axes) == 1
 
 
+def test_replicas_that_were_evaluated_at_few_points_are_not_joined(tmp_path):
+    evals = folders.evals().assign(**{CONSENSUS: 0.1})
+    sparse = evals["accuracy"].where(evals["update"] == evals["update"].max())
+    evals = evals.assign(mean_replica_accuracy=sparse, worst_replica_accuracy=sparse)
+    figure = consensus_figure([alone(load(folders.write(tmp_path / "run", eval_rows=evals)))])
+    assert [line.get_linestyle() for line in figure.axes[1].lines] == ["-", "None", "None"]
+
+
 def test_updates_are_what_a_run_counts(tmp_path: Path) -> None:
     rounds = written(tmp_path / "rounds", {"name": "ring"}, 4)
     meetings = written(tmp_path / "meetings", {"name": "ring"}, 4, ROUNDS | {"meetings": True})

@@ -198,7 +198,7 @@ def test_of_many_grids_sensitivity_shows_each_optimizers_best(tmp_path):
 
 def test_the_lower_bound_of_a_tunings_miss_is_no_time():
     times = {"time_to_target_s": [2.0, 10.0], "time_to_target_s_bound": [np.nan, 10.0]}
-    rows = pd.DataFrame(times).assign(metric="test loss", better="lower", target=0.1)
+    rows = pd.DataFrame(times).assign(metric="test loss", better="lower", target=0.1, time_order=[0, 1], final_order=0)
     assert read_result(rows, "time_to_target_s", [])[1]["value"].tolist() == [2, np.inf]
 
 

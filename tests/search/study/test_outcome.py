@@ -86,7 +86,7 @@ def test_a_search_is_one_pair_however_many_seeds_it_has(found):
 
 def test_one_search_is_a_screening():
     workloads = [result(name, WAN, {"agn": (10,), "adag": (2,)}) for name in "abc"]
-    assert {finding.kind for finding in rank_cluster(workloads).objections} == {"screening"}
+    assert rank_cluster(workloads).winner is None
     found = tabulate_study(workloads)
     assert found.tiers["slowdown_low"].isna().all()
     assert "screening" in map_figure(found.tiers).axes[0].get_xticklabels()[0].get_text()

@@ -111,8 +111,8 @@ class Proposer:
     def _scale_batch(self, setting: Overrides, window: str, factor: float) -> Overrides | None:
         """Move a window that multiplies the batch, together with the learning rate and the server's momentum.
 
-        The rate follows the square root of the batch. A larger batch lowers the momentum, to keep its memory in samples;
-        a smaller one does not raise it, since that is often unstable.
+        The rate follows the square root of the batch. A larger batch lowers the momentum, to keep its memory in
+        samples. A smaller one does not raise it, since that is often unstable.
         """
         if (moved := self._move(setting, window, factor)) is None:
             return None

@@ -118,7 +118,8 @@ def read_schedule(config, name, clock, durations, *settings):
 
 
 def configure(method):
-    return configured(f"{method} local=sgd epochs=16")
+    epochs = 64 if "fold" in method else 16  # a robust fold ends with the smallest shard
+    return configured(f"{method} local=sgd epochs={epochs}")
 
 
 @pytest.mark.parametrize(("method", "clock"), ROWS)

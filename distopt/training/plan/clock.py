@@ -45,6 +45,8 @@ def choose_counter(budget: Budget, unit: str, *, by_rounds: bool) -> ScheduleClo
 
         case _ if budget.is_shared:
             return ScheduleClock("steps", mean)
+        case "share" if budget.steps.max() - budget.steps.min() > budget.window:  # no common share exists
+            return ScheduleClock("worker_steps")
         case _ if budget.may_miss_rounds and has_equal_windows and not budget.has_local_epochs:
             return ScheduleClock("steps", Pacing.from_limits(budget.steps.tolist()), first_round_size=first_round_size)
         case _ if budget.may_miss_rounds:

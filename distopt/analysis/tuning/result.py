@@ -119,13 +119,16 @@ class TuningResult:
     @property
     def units(self) -> str:
         """What each number and its interval rest on, in words."""
-        told = []
+        counts: dict[int, list[int]] = {}  # of final runs, by the number of searches
         for record in self.records:
-            if counts := sorted({len(search.reported) for search in record.searches} - {0}):
-                seeds = " to ".join(map(str, dict.fromkeys((counts[0], counts[-1])))) + " seed" + "s" * (counts[-1] > 1)
-                is_repeated = record.repetitions > 1
-                told.append(f"{record.repetitions} searches with {seeds}" if is_repeated else seeds)
-        return " or ".join(dict.fromkeys(told)) or "no final runs"
+            for search in record.searches:
+                if search.reported:
+                    counts.setdefault(record.repetitions, []).append(len(search.reported))
+        told = []
+        for searches, own in counts.items():
+            seeds = " to ".join(map(str, sorted({min(own), max(own)}))) + " seed" + "s" * (max(own) > 1)
+            told.append(f"{searches} searches with {seeds}" if searches > 1 else seeds)
+        return " or ".join(told) or "no final runs"
 
     @property
     def shared(self) -> dict[str, str]:

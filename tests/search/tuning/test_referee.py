@@ -12,7 +12,7 @@ from distopt.runs.results import load_all
 from tests.marks import repetition
 
 NOISY = "launcher=sim model=quadratic model.noise=1 dataset=none workers=2 local=sgd optimizer.window=2 within=3"
-NOISY += " metric=suboptimality target=0.01 trials=4 seeds=1"
+NOISY += " steps=1000 metric=suboptimality target=0.01 trials=4 seeds=1"
 PLACEBOS = """\
 import jax
 from distopt.optimizers.parts import DELTA

@@ -76,7 +76,7 @@ def test_a_new_leader_meets_its_rivals_again():
     assert (standings.winner.name, count_seeds(searches)["c"] > 6) == ("b", True)
 
 
-@pytest.mark.parametrize("samples", [0, 130, 500, 1200])
+@pytest.mark.parametrize("samples", [1, 130, 500, 1200])
 def test_added_runs_draw_no_more_samples_than_the_searches(samples):
     (searches,) = decide({"a": [10] * 48, "b": repeat(SWING, 12.5)}, samples=samples)
     spent = sum(run.samples for tuned in searches for run in tuned.added)

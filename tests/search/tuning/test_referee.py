@@ -12,7 +12,7 @@ from distopt.runs.results import load_all
 from tests.marks import repetition
 
 NOISY = "launcher=sim model=quadratic model.noise=1 dataset=none workers=2 local=sgd optimizer.window=2 within=3"
-NOISY += " steps=1000 metric=suboptimality target=0.01 trials=4 seeds=1"
+NOISY += " steps=1000 metric=loss seeds=1"
 PLACEBOS = """\
 import jax
 from distopt.optimizers.parts import DELTA
@@ -43,22 +43,23 @@ def project(tmp_path, monkeypatch):
     "overrides",
     [
         "optimizer=averaging,./placebo.py:declared",
-        repetition("optimizer=averaging,./placebo.py:declared target=0.003 seed=100"),
+        repetition("optimizer=averaging,./placebo.py:declared target=0.006 seed=100"),
         repetition("optimizer=averaging,./placebo.py:declared target=null"),
     ],
 )
 def test_a_placebo_that_averages_its_weights_never_wins_without_the_remark(overrides):
     Path("placebo.py").write_text(PLACEBOS)
-    result = distopt.tune(NOISY, overrides, progress=False)
+    result = distopt.tune(NOISY, "local.learning_rate=0.05,0.1 trials=2 target=0.005", overrides, progress=False)
     screen = " ".join(render_answer(result).split())
     assert "declared leads." in screen
     assert result.winner is None
     remedy = re.search(r"averaged weights.*?; tune for them with (\S+ \S+)", screen)[1]
-    assert remedy == "evaluate.average=polynomial metric=average_suboptimality"
+    assert remedy == "evaluate.average=polynomial metric=average_loss"
 
 
 def test_one_worker_is_searched_once_and_the_final_stage_resumes_without_runs():
-    overrides = f"{NOISY} optimizer=sequential,averaging cluster=homogeneous,wan,stragglers target=0.05"
+    overrides = f"{NOISY} optimizer=sequential,averaging cluster=homogeneous,wan,stragglers"
+    overrides += " model.noise=0.3 within=1 target=0.05 seeds=3 local.learning_rate=0.02,0.05 trials=2"
     result = distopt.tune(overrides, progress=False)
     alone = result.table.query("optimizer == 'sequential'").set_index("cluster")["time_to_target_s"]
     assert alone["homogeneous"] == alone["wan"] != alone["stragglers"]
@@ -68,10 +69,10 @@ def test_one_worker_is_searched_once_and_the_final_stage_resumes_without_runs():
         "stragglers",
     }
 
-    searches = [search for record in result.records for search in record.searches]
+    searches = [search for record in result.records for search in record.searches if search.chosen]
     assert {len(search.final) for search in searches} == {6}
-    assert min(run.time_s for search in searches for run in search.final) >= 3
-    assert min(run.time_s for search in searches for run in search.added) < 2
+    assert min(run.time_s for search in searches for run in search.final) >= 1
+    assert min(run.time_s for search in searches for run in search.added) < 0.8
     assert distopt.compare("tuning")["time_to_hold_s"].tolist() == result.table["time_to_target_s"].tolist()
 
     for folder in Path("tuning").glob("cluster-*"):

@@ -29,7 +29,7 @@ class Selection(NamedTuple):
 
     setting: str = ""  # as tables give it
     tried: int = 1  # the settings from which it was chosen
-    keys: tuple[str, ...] = ()  # in which those of a sweep differ
+    keys: tuple[str, ...] = ()  # in which those differ
     searches: int = 0  # 0: a sweep chose it, by the very runs that it reports
     special_cases: tuple[str, ...] = ()  # the simpler methods that the contender equals at this setting
     included: tuple[str, ...] = ()  # the contenders that it equals at some setting

@@ -37,8 +37,8 @@ def question_target(
     rival = standings.find_place(find_overtaker(other, leader.name))
     if rival and rival.gap.doubt is not Doubt.SPECIAL_CASE:
         side = "easier" if (target < measure.target) == (measure.better == "higher") else "harder"
-        words = f"at the {side} target {target:g}, {rival.name} leads; {remedy.format(f'{target:g}')}"
-        yield Finding("target", None, words)
+        fact = f"the order changes: {rival.name} leads at the {side} target {target:g}"
+        yield Finding("target", None, f"{fact}; {remedy.format(f'{target:g}')}")
 
 
 def question_tuning(record: Record, runs: Mapping[Path, Run], *, hides_center: bool) -> Iterator[Finding]:

@@ -1,6 +1,6 @@
 """The command that repeats a stored run. Every best setting is printed as such a command."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
@@ -13,7 +13,7 @@ from distopt.runs.results import Run
 from distopt.system.files.untrusted import BROKEN
 
 
-def spell_command(config: Mapping[str, Any]) -> list[str]:
+def spell_command(config: Mapping[str, Any], searched: Collection[str] = ()) -> list[str]:
     """Return the words of the `distopt run` command of a configuration; none if it is damaged.
 
     Files below the working folder get relative paths.
@@ -23,14 +23,14 @@ def spell_command(config: Mapping[str, Any]) -> list[str]:
     here = f"{Path.cwd()}/"
     relative = map_texts(config, lambda text: f"./{text.removeprefix(here)}" if text.startswith(here) else text)
     try:
-        return ["distopt", "run", *spell_configuration(relative)]
+        return ["distopt", "run", *spell_configuration(relative, searched)]
     except (ConfigError, *BROKEN):
         return []
 
 
-def repeat_run(run: Run | None) -> list[str]:
+def repeat_run(run: Run | None, searched: Collection[str] = ()) -> list[str]:
     """Return the command that repeats a run, without what it took from the environment; none without a run."""
-    return spell_command(Concealer([run]).conceal_run(run).config) if run else []
+    return spell_command(Concealer([run]).conceal_run(run).config, searched) if run else []
 
 
 def repeat_median_run(scores: Sequence[Score], goal: Goal) -> list[str]:

@@ -4,7 +4,7 @@ Nothing here imports the code that a configuration names, since a report may be 
 """
 
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
 from typing import Any
 
 from omegaconf import OmegaConf
@@ -23,14 +23,20 @@ UNREPEATED = {*PLACE, environment.KEY}  # they describe one run's folder
 _PLAIN_TEXT = re.compile(r"[\w./:-]+", re.ASCII)
 
 
-def spell_configuration(config: Mapping[str, Any]) -> list[str]:
-    """Return the overrides that compose to a configuration without the user's own files, the method's first."""
+def spell_configuration(config: Mapping[str, Any], searched: Collection[str] = ()) -> list[str]:
+    """Return the overrides that compose to a configuration without the user's own files, the method's first.
+
+    The `searched` numbers are spelled out even at their defaults.
+    """
     stored = {key: value for key, value in config.items() if key not in UNREPEATED}
     choices = _find_choices(stored)
     defaults = _compose_defaults(stored, choices)
     own_places = tuple(f"{_locate_choice(key)}." for key, name in choices.items() if not _is_packaged(key, name))
     overrides = [_spell_setting(key, name) for key, name in choices.items()]
     overrides += _list_changes(stored, defaults, own_places)
+    values, spelled = flat(stored), {override.partition("=")[0].lstrip("+") for override in overrides}
+    numbers = [key for key in searched if key not in spelled and type(values.get(key)) in (int, float)]
+    overrides += [_spell_setting(key, values[key]) for key in numbers]
     return sorted(overrides, key=_order_override)
 
 

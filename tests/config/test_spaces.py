@@ -10,9 +10,12 @@ from distopt.config import choices, validate
 from distopt.config.overrides import compose_unchecked
 from distopt.config.spaces import Declared, Range, declared, space
 from distopt.errors import ConfigError
+from distopt.schema.choices import UNSEARCHED
 from distopt.schema.overrides import Overrides
 from distopt.search.tuning.contenders import build_contenders
 from distopt.settings import METHOD, flat
+
+NO_SPACES = {*Declared._fields, UNSEARCHED}
 
 CONF = Path(__file__).parents[2] / "conf"
 FILES = [path for group in METHOD for path in sorted((CONF / group).glob("*.yaml"))]
@@ -22,13 +25,15 @@ FILES = [path for group in METHOD for path in sorted((CONF / group).glob("*.yaml
 def test_every_file_declares_a_space_around_its_defaults(path: Path) -> None:
     settings = yaml.safe_load(path.read_text(encoding="utf-8"))
     assert "tune" in settings, f"{path}: add `tune:` with spaces, or `tune: {{}}` if there is nothing to tune"
-    given = {key: value for key, value in settings.pop("tune").items() if key not in Declared._fields}
-    defaults = OmegaConf.create(settings)
+    given = {key: value for key, value in settings.pop("tune").items() if key not in NO_SPACES}
+    defaults = OmegaConf.create(settings | {"workers": 8, "clients": {"share": 1}})
     for key, dimension in space(
         Overrides.parse([f"{key}={value}" for key, value in flat(given).items()]), defaults
     ).items():
         default = OmegaConf.select(defaults, key)
         assert isinstance(dimension, Range)
+        if default is None:  # it follows the workers, as its range does
+            continue
         assert dimension.low <= default <= dimension.high, key
         assert dimension.whole == isinstance(default, int), key
         assert dimension.low == {"window": 1, "momentum": 0}.get(key, dimension.low), key

@@ -58,7 +58,7 @@ def test_caveats_are_merged_ordered_and_counted(tmp_path):
     assert show(result).split("\n\n")[-2].splitlines() == [
         "Caveats (1 more in the report)",
         "  AGN on wan: it diverged.",
-        "  ADAG, and AGN on wan: the best setting lies on an edge of what was tried.",
+        "  ADAG, and AGN on wan: the best setting lies on an edge of what was tried (x, y).",
         "  DiLoCo: the budget of 100 s ends soon after the target, so the time may be too low.",
     ]
     notes = json.loads(render_best(compare_runs(gather([result])), "json", is_timed=True))["notes"]
@@ -82,15 +82,23 @@ def test_a_method_is_not_tied_with_itself(tmp_path):
 
 
 @pytest.mark.parametrize(
-    "tuned",
+    ("tuned", "verdict"),
     [
-        pytest.param([*searches("adag", 10, 10, 10), *searches("agn", 10.5, 10.6, 10.7)], id="within a tier"),
-        pytest.param([search("adag", *[10] * 6), search("agn", 9, *[20] * 5)], id="faster with one seed"),
+        pytest.param(
+            [*searches("adag", 10, 10, 10), *searches("agn", 10.5, 10.6, 10.7)],
+            "Level, within 25 %: AGN.",
+            id="within a tier",
+        ),
+        pytest.param(
+            [search("adag", *[10] * 6), search("agn", 9, *[20] * 5)],
+            "Open: AGN may be as fast.",
+            id="faster with one seed",
+        ),
     ],
 )
-def test_a_tuned_rival_may_be_level(tmp_path, tuned):
+def test_a_tuned_rival_may_be_level(tmp_path, tuned, verdict):
     result = TuningResult(tmp_path, [replace(make_record(tmp_path, "wan", {}), searches=tuned)])
-    assert "ADAG leads. Open: AGN may be as fast." in show(result)
+    assert f"ADAG leads. {verdict}" in show(result)
     assert result.winner is None
 
 

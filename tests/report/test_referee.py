@@ -20,7 +20,7 @@ def test_a_weak_rival_that_lowers_the_target_is_noticed(tmp_path):
     )
     assert read_statements(tmp_path)[0].startswith("DynSGD leads")
     assert read_caveats(tmp_path)["target"] == (
-        "At the harder target 0.85, ADAG leads; rank by it with distopt compare --target=0.85"
+        "The order changes: ADAG leads at the harder target 0.85; rank by it with distopt compare --target=0.85"
     )
     assert read_statements(tmp_path, target=0.85)[0].startswith("ADAG leads")
 
@@ -47,7 +47,7 @@ def question(folder, curves):
 def test_a_tuning_names_who_leads_at_an_easier_target(tmp_path):
     steady, early = draw_curve([0, 8, 20], [0.1, 0.9, 0.9]), draw_curve([0, 1, 14], [0.1, 0.7, 0.81])
     assert question(tmp_path, {"a": steady, "b": early}) == [
-        "at the easier target 0.45, b leads; tune for it with target=0.45"
+        "the order changes: b leads at the easier target 0.45; tune for it with target=0.45"
     ]
 
 

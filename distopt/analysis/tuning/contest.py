@@ -60,6 +60,7 @@ def _enter_contender(searches: Sequence[Tuned], goal: Goal, special: SpecialCase
     reported = [score for search in searches for score in search.reported]
     selection = Selection(
         setting=NO_SETTING if median.chosen is None else str(median.chosen),
+        keys=tuple(median.chosen or ()),
         tried=len(median.trials),
         searches=len(searches),
         special_cases=tuple(name for name, count in special.items() if 2 * count > len(searches)),

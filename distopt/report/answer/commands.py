@@ -15,7 +15,7 @@ def list_commands(ranking: Ranking, names: Names) -> Iterator[tuple[str, str]]:
     for standings in ranking.workloads:
         for place in filter(_has_chosen_setting, standings.places):
             title = ", ".join(filter(None, [name_row(place.name, [standings], names), name_workload(standings, names)]))
-            yield title, shlex.join(repeat_run(place.entry.selection.run)) or _describe_removed(place, names)
+            yield title, shlex.join(_repeat_setting(place)) or _describe_removed(place, names)
 
 
 def format_best_commands(ranking: Ranking, names: Names, width: int, room: int) -> list[str]:
@@ -37,7 +37,7 @@ def format_best_commands(ranking: Ranking, names: Names, width: int, room: int) 
 
 
 def _format_command(place: Place, names: Names, width: int) -> list[str]:
-    if command := repeat_run(place.entry.selection.run):
+    if command := _repeat_setting(place):
         return list(wrap_command(command, width))
     return wrapped(f"  {_describe_removed(place, names)}", width, "    ")
 
@@ -51,6 +51,10 @@ def wrap_command(words: Sequence[str], width: int) -> Iterator[str]:
             line = "   "
         line += f" {word}"
     yield line
+
+
+def _repeat_setting(place: Place) -> list[str]:
+    return repeat_run(place.entry.selection.run, place.entry.selection.keys)
 
 
 def _has_chosen_setting(place: Place) -> bool:

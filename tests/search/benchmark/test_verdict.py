@@ -42,7 +42,8 @@ def request_of_toy(bowl, tmp_path):
 def judge(request, *methods, baselines=BASELINES):
     rows = answer.tabulate_answer(request, baselines, [searched for method in methods for searched in method])
     findings = [*map(str, audit_rows(rows))]
-    sentences = [" ".join([*each.statements, *each.settings, *findings]) for each in list_verdicts(rows)]
+    verdicts = list_verdicts(rows)
+    sentences = [" ".join([*each.statements, *map(": ".join, each.settings), *findings]) for each in verdicts]
     return rows[~rows["baseline"]], sentences
 
 
@@ -204,7 +205,7 @@ def test_report_shows_verdict_and_tables_also_of_earlier_releases(request_of_toy
     assert of_0_7[-2] == "provisional"
     path.write_text(json.dumps([{key: row[key] for key in of_0_7} for row in rows]))
     assert command("report", tmp_path)[0] == 0
-    assert "slow links: optimizer.window=1" in (tmp_path / "report.html").read_text()
+    assert "slow links<pre>optimizer.window=1" in (tmp_path / "report.html").read_text()
     of_0_6 = [*[*rows[0]][: [*rows[0]].index("links")], "targets"]
     path.write_text(json.dumps([{key: row[key] for key in of_0_6} for row in rows]))
     assert command("report", tmp_path)[0] == 0

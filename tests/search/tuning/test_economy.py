@@ -29,7 +29,8 @@ SMALL = "launcher=sim optimizer=agn model=logistic workers=2 steps=10"
 )
 def test_savings(overrides, goal, shares_programs, evaluates_few):
     (contender,) = build_contenders(Overrides.parse(f"{SMALL} {overrides}"))
-    assert tuple(map(bool, plan_economy(contender, goal))) == (shares_programs, evaluates_few)
+    economy = plan_economy(contender, goal)
+    assert (bool(economy.engine), bool(economy.of_trials)) == (shares_programs, evaluates_few)
 
 
 def test_final_runs_evaluate_all_samples_and_trials_are_logged(tmp_path):

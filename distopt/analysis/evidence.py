@@ -229,11 +229,11 @@ def judge_differences(differences: Array, luck: float, margin: float) -> Gap:
 
 def _pair_runs(scores: Searches, leader: Searches) -> tuple[Array, Array]:
     """Return the scores of two contenders on their common seeds. A search without a setting misses with every seed."""
-    pairs = []
+    pairs: list[tuple[float, float]] = []
     for own, of_leader in zip(scores, leader, strict=False):
         has_setting = len(own) > 1 or math.isfinite(own[0])
         pairs += zip(own if has_setting else [own[0]] * len(of_leader), of_leader, strict=False)
-    values, leader_values = np.array(pairs, float).T
+    values, leader_values = np.array(pairs, np.float64).T
     return values, leader_values
 
 

@@ -51,7 +51,7 @@ def question_tuning(record: Record, runs: Mapping[Path, Run], *, hides_center: b
     """
     standings, goal = record.standings, record.goal
     median_folder = record.find_median_run(standings.places[0].name)
-    if not (standings.is_contested and standings.leaders and median_folder in runs):
+    if median_folder is None or not (standings.is_contested and standings.leaders and median_folder in runs):
         return
 
     def rank_at(target: float) -> Standings:

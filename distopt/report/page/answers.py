@@ -74,7 +74,7 @@ def list_pictures(comparison: Comparison) -> list[str]:
 
 def list_unsearched(group: Group, names: Names) -> Iterator[str]:
     """Yield for each tuned contender the hyperparameters that no trial moved, with the declared reasons."""
-    lines = {}
+    lines: dict[str, None] = {}
     for configuration in (each for each in group.configurations if each.record):
         assert configuration.record
         searches, run = configuration.record.contenders[configuration.name], configuration.runs[0]

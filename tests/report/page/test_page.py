@@ -45,7 +45,7 @@ def test_the_first_by_how_much_and_how_sure(tmp_path):
     assert by_time["statements"] == ["AGN leads. Behind: ADAG takes 2.0 times as long."], "untuned defaults do not win"
     assert by_time["table"].rows == [["ADAG", "10.00 [10.00, 10.00]"], ["AGN", "5.00 [5.00, 5.00]"]]
     assert by_time["caveats"][0].startswith("Untuned defaults (ADAG, AGN)")
-    assert (by_final["statements"], by_final["caveats"]) == (["AGN leads. ADAG ends 0.4 lower."], [])
+    assert (by_final["statements"], by_final["caveats"]) == (["AGN leads. Behind: ADAG ends 0.4 lower."], [])
 
 
 @pytest.mark.parametrize("audit", ['{"winner": null, "verdict": "no winner", "findings": []}', '{"winner": "ag'])
@@ -62,7 +62,8 @@ def test_a_window_that_only_some_ran_is_theirs(tmp_path):
         folders.write(tmp_path / f"w{window}", settings=settings, eval_rows=straight(slope))
     by_time, _ = answers(tmp_path)
     assert by_time["statements"] == ["ADAG leads. Behind: AGN takes 2.5 times as long."]
-    assert by_time["settings"] == ["ADAG: window=20"]
+    ((title, command),) = by_time["settings"]
+    assert (title, command.split()[:4]) == ("ADAG", ["distopt", "run", "optimizer=adag", "optimizer.window=20"])
 
 
 def test_settings_that_one_optimizer_ran_alone_do_not_count(tmp_path):

@@ -55,7 +55,9 @@ def test_a_speedup_is_over_a_plain_run_of_one_tuned_worker(advised, tmp_path):
     assert alone[TIME] == pytest.approx(train_until(overrides, 0.5, tmp_path), rel=0.07)
     assert row["speedup"] == pytest.approx(alone[TIME] / row[TIME])
     answer = out[out.index("Simulated time") :]
-    assert f"Distributing does not pay. One worker leads. Local SGD takes {1 / row['speedup']:.1f} times" in answer
+    assert (
+        f"Distributing does not pay. One worker leads. Behind: local SGD takes {1 / row['speedup']:.1f} times" in answer
+    )
     assert answer.index("\nOne worker ") < answer.index("\nLocal SGD ")
     commands = re.search(r"Best setting\n  distopt run (.*)\nBest distributed setting\n  distopt run (.*)", answer)
     for command, setting in zip(commands.groups(), (alone["setting"], row["setting"]), strict=True):

@@ -5,6 +5,7 @@ from functools import partial
 from itertools import product
 from statistics import geometric_mean
 
+from distopt.analysis.evidence import MISS
 from scripts.regret.curves import RATE_UNIT, Curves, snap_number
 from scripts.tools.plain_training import Hyperparameters
 
@@ -14,7 +15,6 @@ HEATS = ((1, 100), (3, 24), (8, 6), (24, 1))  # seeds, and the settings that go 
 WINDOWS = (1, 2, 4, 8, 16, 32)
 OUTER_RATES = (0.5, 1.0, 2.0, 4.0)
 MOMENTA = (0.0, 0.225, 0.45, 0.675, 0.9)
-MISS = 1.25  # times its limit, with which a run counts that misses the target
 PATIENCE = 2.0  # times the best time so far, after which the dense search prunes a run
 
 

@@ -116,7 +116,7 @@ def _fit_decoder(
     if size is None:
         usual = int(np.median(sizes.min(axis=1)))
         size = sizes[0] if (sizes == sizes[0]).all() and usual <= LARGEST else min(usual, LARGEST)
-    method = "pixels" + f", resized and cropped at the centre ({origin})" * bool((sizes != size).any())
+    method = f"pixels, resized and cropped at the centre ({origin})" if (sizes != size).any() else "pixels"
     return ImageDecoder(np.array([*np.broadcast_to(size, 2), channels], np.int64), pixel_range), method
 
 
@@ -125,7 +125,7 @@ def _decode_folders(
 ) -> list[Mapped]:
     """Return the pixels of each folder as bytes."""
     size = " × ".join(map(str, decoder.shape))
-    parts = [_decoded(folder, decoder) for folder in folders]
+    parts = [_decode_folder(folder, decoder) for folder in folders]
     for folder, pixels in zip(folders, parts, strict=True):
         notes.describe(f"{folder.root}: {len(folder.paths):,} images, read as {size} {method}")
         notes.warn(*_check_content(folder, pixels, decoder.pixel_range, source))
@@ -238,7 +238,7 @@ def _read_shapes(folder: _Folder) -> np.ndarray:
     return joined(f"shapes\0{FORM}\0{folder.content}", shapes, folder.setting)[:].view(np.int32).reshape(-1, 3)
 
 
-def _decoded(folder: _Folder, decoder: ImageDecoder) -> Mapped:
+def _decode_folder(folder: _Folder, decoder: ImageDecoder) -> Mapped:
     def parts() -> Iterator[bytes]:
         if len(folder.paths) >= ANNOUNCED:
             say(f"{folder.root}: decoding {len(folder.paths):,} images, once for this size", file=sys.stderr)

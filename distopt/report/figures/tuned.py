@@ -190,7 +190,7 @@ def _axis(tuning: TuningResult) -> str:
 
 
 def _caption(figure: Figure, tuning: TuningResult, rows: pd.DataFrame, *notes: str) -> None:
-    of_setting = " of the chosen setting" * all(record.repetitions == 1 for record in tuning.records)
-    bars = f"bars: 95 % intervals{of_setting} over " * bool(rows["low"].notna().any())
+    of_setting = " of the chosen setting" if all(record.repetitions == 1 for record in tuning.records) else ""
+    bars = f"bars: 95 % intervals{of_setting} over " if rows["low"].notna().any() else ""
     bounds = ["×: missed the target, so its time exceeds this"] * bool(rows["bound"].notna().any())
     add_caption(figure, [], " · ".join([tuning.caption, bars + tuning.units, *bounds, *notes]))

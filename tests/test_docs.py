@@ -283,6 +283,8 @@ def test_the_study_and_the_experiment_of_the_guides_are_valid(tmp_path, monkeypa
 
 
 def test_make_run_calls_the_first_command_of_the_readme():
-    planned = subprocess.run(["make", "--dry-run", "run"], cwd=ROOT, capture_output=True, text=True, check=True).stdout
+    planned = subprocess.run(
+        ["make", "--dry-run", "--no-print-directory", "run"], cwd=ROOT, capture_output=True, text=True, check=True
+    ).stdout
     assert planned.splitlines()[-1].split()[1:] == commands(README)[0]
     assert blocks(README)[0].split("\n")[:2] == ["make run", "make test"]

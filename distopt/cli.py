@@ -5,31 +5,29 @@ import gc
 import importlib
 import os
 import sys
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from contextlib import ExitStack
 
 from distopt.commands import completion
 from distopt.errors import DistoptError, out_of_memory, unwritten
 from distopt.system import garbage, model_errors, signals
-from distopt.system.terminal import printable, say
+from distopt.system.terminal import printable, say, wrapped
 
-COMMANDS = (
-    "run",
-    "tune",
-    "study",
-    "advise",
-    "benchmark",
-    "predict",
-    "compare",
-    "plot",
-    "report",
-    "export",
-    "replay",
-    "calibrate",
-    "list",
-    "doctor",
-    "completion",
-)
+SECTIONS = {
+    "train and compare": ("run", "tune", "study", "advise", "benchmark"),
+    "read results": ("compare", "plot", "report", "export", "replay"),
+    "model a cluster": ("predict", "calibrate"),
+    "look up and set up": ("list", "doctor", "completion"),
+}
+COMMANDS = tuple(name for names in SECTIONS.values() for name in names)
+EXAMPLES = """\
+Compare distributed optimizers on Ray or in simulation. For example:
+
+  distopt run optimizer=adag workers=16
+  distopt run -m launcher=sim cluster=wan optimizer=local_sgd,diloco seed=0,1,2
+  distopt tune launcher=sim optimizer=synchronous,adag target=0.95
+"""
+HELP_WIDTH = 100
 LONGEST, MOST_LINES = 1000, 30  # characters of a line, and lines, of an error
 
 
@@ -98,14 +96,15 @@ def _dispatch(arguments: list[str]) -> int:
         code: int = module.main(own.parse_intermixed_args(arguments[1:]))
         return code
     parser = argparse.ArgumentParser(
-        prog="distopt", description="Compare distributed optimizers on Ray or in simulation."
+        prog="distopt",
+        usage="%(prog)s [--version] COMMAND ...",
+        description="\n".join([EXAMPLES, *_list_commands(), "`distopt COMMAND --help` explains each."]),
+        formatter_class=argparse.RawDescriptionHelpFormatter,
     )
     parser.add_argument("--version", action="store_true", help="print the version and exit")
-    subparsers = parser.add_subparsers(metavar="COMMAND")
-    for name in COMMANDS:
-        module = importlib.import_module(f"distopt.commands.{name}")
-        if not getattr(module, "IS_HIDDEN", False):
-            subparsers.add_parser(name, help=module.HELP)
+    shown = [name for name in COMMANDS if _describe_command(name)]
+    parser.add_argument("command", nargs="?", choices=shown, metavar="COMMAND", help=argparse.SUPPRESS)
+    parser.add_argument("arguments", nargs=argparse.REMAINDER, help=argparse.SUPPRESS)
     if parser.parse_args(arguments).version:
         from importlib.metadata import version
 
@@ -113,3 +112,17 @@ def _dispatch(arguments: list[str]) -> int:
         return 0
     parser.print_help()
     return 2
+
+
+def _describe_command(name: str) -> str:
+    """Return the line of help on a command; empty if it is hidden."""
+    module = importlib.import_module(f"distopt.commands.{name}")
+    return "" if getattr(module, "IS_HIDDEN", False) else str(module.HELP)
+
+
+def _list_commands() -> Iterator[str]:
+    for section, names in SECTIONS.items():
+        yield f"{section}:"
+        for name in filter(_describe_command, names):
+            yield from wrapped(f"  {name:<12}{_describe_command(name)}", HELP_WIDTH, " " * 14)
+        yield ""

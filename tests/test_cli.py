@@ -198,3 +198,14 @@ def test_a_run_goes_on_when_nobody_reads_what_it_prints(tmp_path: Path) -> None:
         process.stdout.close()
         assert process.wait(LIMIT_S) == 0
     assert (tmp_path / "run" / "plots" / "loss_accuracy.png").is_file()
+
+
+def test_help_begins_with_examples_and_the_list_fits_100_columns(tmp_path: Path) -> None:
+    shown = distopt("--help", cwd=tmp_path).stdout
+    assert [line.split()[:2] for line in shown.splitlines()[4:7]] == [
+        ["distopt", name] for name in ("run", "run", "tune")
+    ]
+    listed = distopt("list", cwd=tmp_path).stdout
+    assert max(map(len, (shown + listed).splitlines())) <= 100
+    local_steps = listed.partition(" local steps:\n")[2].partition(" staleness-aware:\n")[0]
+    assert ("  diloco " in local_steps, "  adag " in local_steps) == (True, False)

@@ -162,19 +162,16 @@ def test_the_quickstart_ends_with_a_figure_and_a_table(tmp_path, monkeypatch, ca
     monkeypatch.chdir(tmp_path)
     printed = ""
     for words in commands(QUICKSTART):
-        redirected = ">" in words
-        assert main([*words, "processes=1"] if "-m" in words else words[:-2] if redirected else words) == 0, words
+        assert main([*words, "processes=1"] if "-m" in words else words) == 0, words
         out, err = capsys.readouterr()
         printed += err + out
-        if redirected:
-            Path(words[-1]).write_text(out, encoding="utf-8")
     shown = "".join(blocks(QUICKSTART, "text")).replace("─", "").splitlines()
     shown = [line.rpartition("may be as fast. ")[2] for line in shown]  # rounding decides which of two equals leads
     assert [line for line in shown if not is_printed(line.replace("*", ""), printed.replace("*", ""))] == []
     assert all(Path(each.file).is_file() for each in EXAMPLES.values() if each.page == "quickstart")
     assert Path("paper/convergence_time.pdf").read_bytes().startswith(b"%PDF")
-    rows = re.findall(r"^([\w ]+) & [^\d\n]*0\.\d+ \$\\pm", read(Path("paper/table.tex")), re.MULTILINE)
-    assert rows == ["Local SGD", "DiLoCo", "Synchronous SGD"]
+    rows = re.findall(r"^([\w ]+) & .*0\.\d+ \$\\pm", read(Path("results/wan/answer.tex")), re.MULTILINE)
+    assert sorted(rows) == ["DiLoCo", "Local SGD", "Synchronous SGD"]
 
 
 def test_a_model_in_a_file_is_trained_used_exported_and_trained_on(tmp_path, monkeypatch, capsys):

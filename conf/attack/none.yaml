@@ -1,2 +1,3 @@
 # none: all workers are honest
+# @title no attack
 name: none

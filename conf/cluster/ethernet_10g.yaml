@@ -1,4 +1,5 @@
 # a parameter server behind one 10 Gbit/s Ethernet port
+# @title 10 Gbit/s Ethernet
 defaults:
   - ethernet_1g
   - _self_

@@ -1,4 +1,5 @@
 # a parameter server behind one 1 Gbit/s Ethernet port
+# @title 1 Gbit/s Ethernet
 defaults:
   - homogeneous
   - _self_

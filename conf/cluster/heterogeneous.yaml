@@ -1,4 +1,5 @@
 # workers of different speeds, ideal network and server
+# @title heterogeneous cluster
 defaults:
   - homogeneous
   - _self_

@@ -1,4 +1,5 @@
 # equal workers, ideal network and server: only compute takes time
+# @title homogeneous cluster
 # This file has every setting of a cluster; the other presets change some of them and keep the rest.
 name: homogeneous
 start_s: 0.0  # seconds before the first local step

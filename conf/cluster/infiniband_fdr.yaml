@@ -1,4 +1,5 @@
 # a parameter server behind one FDR InfiniBand port, 56 Gbit/s
+# @title FDR InfiniBand
 defaults:
   - ethernet_1g
   - _self_

@@ -1,4 +1,5 @@
 # GPUs in one box joined by NVLink, the server on one of them
+# @title NVLink
 defaults:
   - homogeneous
   - _self_

@@ -1,4 +1,5 @@
 # geo-distributed regions: 10 Gbit/s inside, 100 Mbit/s between them
+# @title geo-distributed regions
 defaults:
   - homogeneous
   - _self_

@@ -1,4 +1,5 @@
 # equal workers; some windows take five times as long
+# @title stragglers
 defaults:
   - homogeneous
   - _self_

@@ -1,4 +1,5 @@
 # the cluster of Hermans (2017), fitted to its 98 published training times and its histogram of commit intervals
+# @title cluster of Hermans (2017)
 # n workers compute or queue at one server. Model and batches are the thesis's: 784-1000-2000-1000-10, 128 samples.
 # `python -m scripts.thesis.fit` finds these values; no accuracy enters the fit.
 defaults:

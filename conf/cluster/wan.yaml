@@ -1,4 +1,5 @@
 # a slow wide-area network: each worker has its own link of 100 Mbit/s and 50 ms
+# @title WAN
 defaults:
   - homogeneous
   - _self_

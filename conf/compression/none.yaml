@@ -1,2 +1,3 @@
 # no compression
+# @title uncompressed
 name: none

@@ -1,4 +1,5 @@
 # random-k sparsification with a shared seed, so that no indices are sent
+# @title random-{count} | random-k {share%} | random-k
 name: randomk
 share: 0.01  # k / d
 count: null  # k; overrides `share`

@@ -1,4 +1,5 @@
 # SparseLoCo: chunked top-k with 2-bit quantization; for diloco without momentum
+# @title SparseLoCo
 name: sparse_loco
 chunk: 4096  # numbers that share a choice
 count: 64  # of each chunk

@@ -21,6 +21,7 @@ model:
   precision: bf16
 launcher:
   exchange: allreduce
+metric: loss  # at equal tokens
 workers: 8
 batch_size: 64  # 524,288 tokens in a step of all workers
 micro_batch_size: 16

@@ -1,2 +1,3 @@
 # the mean; not robust to a single Byzantine worker
+# @title mean
 name: mean

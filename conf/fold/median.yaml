@@ -1,2 +1,3 @@
 # coordinate-wise median
+# @title median
 name: median

@@ -1,4 +1,5 @@
 # Adagrad
+# @title Adagrad
 name: adagrad
 learning_rate: 0.05
 initial_accumulator_value: 0.1  # prevents too long first steps

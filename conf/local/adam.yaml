@@ -1,4 +1,5 @@
 # Adam
+# @title Adam
 name: adam
 learning_rate: 1.0e-3  # the default of the paper and of Keras, used throughout the thesis
 b1: 0.9

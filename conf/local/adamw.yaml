@@ -1,4 +1,5 @@
 # AdamW: Adam with decoupled weight decay
+# @title AdamW
 name: adamw
 learning_rate: 1.0e-3
 b1: 0.9

@@ -1,4 +1,5 @@
 # Adam as in Keras, where eps is added before the bias correction
+# @title Keras Adam
 name: keras_adam
 learning_rate: 1.0e-3  # the default of the paper and of Keras, used throughout the thesis
 b1: 0.9

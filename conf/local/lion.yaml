@@ -1,4 +1,5 @@
 # Lion: the sign of a mix of momentum and gradient
+# @title Lion
 name: lion
 learning_rate: 1.0e-4  # 3 to 10 times lower than Adam's: every parameter moves by it in every step
 b1: 0.9

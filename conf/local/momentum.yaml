@@ -1,4 +1,5 @@
 # SGD with heavy-ball momentum
+# @title momentum SGD
 name: momentum
 learning_rate: 0.05
 momentum: 0.9

@@ -1,4 +1,5 @@
 # Muon: orthogonalized momentum for matrices, AdamW for embeddings, head and vectors
+# @title Muon
 name: muon
 learning_rate: 0.02  # of matrices
 momentum: 0.95

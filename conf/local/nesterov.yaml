@@ -1,4 +1,5 @@
 # SGD with Nesterov momentum
+# @title Nesterov SGD
 name: nesterov
 learning_rate: 0.05
 momentum: 0.9

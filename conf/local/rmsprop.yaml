@@ -1,4 +1,5 @@
 # RMSProp
+# @title RMSProp
 name: rmsprop
 learning_rate: 1.0e-3
 decay: 0.9  # PyTorch's alpha, which is 0.99 by default

@@ -1,4 +1,5 @@
 # schedule-free AdamW: the average of all points is evaluated; for optimizers that take steps at the server
+# @title schedule-free AdamW
 name: schedule_free_adamw
 learning_rate: 2.5e-3
 b1: 0.9  # share of the average in the point at which gradients are taken

@@ -1,4 +1,5 @@
 # schedule-free SGD: the average of all points is evaluated; for optimizers that take steps at the server
+# @title schedule-free SGD
 name: schedule_free_sgd
 learning_rate: 0.5
 b1: 0.9  # share of the average in the point at which gradients are taken

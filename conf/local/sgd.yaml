@@ -1,4 +1,5 @@
 # stochastic gradient descent
+# @title SGD
 name: sgd
 learning_rate: 0.1  # suits the digits and MLPs; lower it for deeper models
 on_pull: keep  # state of the optimizer after a pull: keep or reset

@@ -1,3 +1,4 @@
 # constant learning rate
+# @title constant learning rate
 name: constant
 tune: {}

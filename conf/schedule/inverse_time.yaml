@@ -1,4 +1,5 @@
 # 1/t decay: the learning rate over 1 + rate * periods so far, after an optional linear warmup
+# @title 1/t decay
 name: inverse_time
 clock: null  # steps, share, samples or updates; null: steps, or updates where the server takes the steps
 length: null  # of the whole schedule, in units of the clock; null: the budget

@@ -1,4 +1,5 @@
 # linear warmup, then constant
+# @title warmup
 name: warmup
 clock: null  # steps, share, samples or updates; null: steps, or updates where the server takes the steps
 length: null  # of the whole schedule, in units of the clock; null: the budget

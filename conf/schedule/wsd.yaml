@@ -1,4 +1,5 @@
 # warmup-stable-decay: linear warmup, constant, then linear decay
+# @title warmup-stable-decay
 name: wsd
 clock: null  # steps, share, samples or updates; null: steps, or updates where the server takes the steps
 length: null  # of the whole schedule, in units of the clock; null: the budget

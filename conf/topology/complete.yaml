@@ -1,2 +1,3 @@
 # complete graph
+# @title complete graph
 name: complete

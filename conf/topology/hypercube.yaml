@@ -1,2 +1,3 @@
 # hypercube: log2(n) neighbours; n is a power of two
+# @title hypercube
 name: hypercube

@@ -1,2 +1,3 @@
 # a random matching in each round
+# @title random matchings
 name: pairs

@@ -1,2 +1,3 @@
 # path graph
+# @title path graph
 name: path

@@ -1,2 +1,3 @@
 # ring: two neighbours
+# @title ring
 name: ring

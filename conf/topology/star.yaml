@@ -1,2 +1,3 @@
 # star: worker 0 with all others
+# @title star
 name: star

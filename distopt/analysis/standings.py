@@ -113,6 +113,7 @@ class Standings(NamedTuple):
     findings: Sequence[Finding] = ()
     conditions: Mapping[str, str] = {}  # the workload's settings, by dotted key
     title: str = ""  # what people read in place of `workload`, such as its name in a study
+    evidence: Evidence[Any] | None = None  # that has ranked the places, and compares any two
 
     @property
     def leaders(self) -> list[Place]:
@@ -177,7 +178,7 @@ def rank(contest: Contest[Scores], evidence: Evidence[Scores]) -> Standings:
             gap = gap._replace(doubt=Doubt.VARIANCE)
         is_leader = estimate.can_lead and estimate.equals(first_estimate)
         places.append(Place(entry, estimate, gap, tier, is_leader))
-    return Standings(contest.workload, contest.measure, places, contest.findings)
+    return Standings(contest.workload, contest.measure, places, contest.findings, evidence=evidence)
 
 
 def _assign_tiers(ordered: Sequence[Estimate]) -> list[int]:

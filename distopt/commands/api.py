@@ -73,6 +73,7 @@ def _train_with_warnings(config: Any) -> TrainedRun:
 @plugins.frozen()
 def sweep(parts: Sequence[Any], folder: Folder, progress: bool) -> Runs:
     """See `distopt.sweep`."""
+    from distopt.analysis.comparison.question import Question, record_question
     from distopt.runner.resources import read_resources
     from distopt.runner.sweep import NOT_STARTED
     from distopt.runner.sweep import sweep as carry_out
@@ -91,7 +92,9 @@ def sweep(parts: Sequence[Any], folder: Folder, progress: bool) -> Runs:
         raise ConfigError([*dict.fromkeys(str(end.reason) for end in ends)])
     if failed := [f"{end.label} ({end.reason})" for end in ends if end.status == "failed"]:
         warnings.warn(f"{len(failed)} of {len(ends)} runs failed: {listed(failed, 3)}", stacklevel=5)
-    return Runs(TrainedRun.of(results.load(end.folder), not end.before) for end in ends if end.folder)
+    made = Runs(TrainedRun.of(results.load(end.folder), not end.before) for end in ends if end.folder)
+    record_question(Question.from_config(runs[0].config), ["run", "-m", *given.words], made)
+    return made
 
 
 @gpus.withheld()

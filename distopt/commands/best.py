@@ -28,20 +28,21 @@ def check_options(args: argparse.Namespace) -> None:
 
 
 def choose_timed(comparison: "Comparison", args: argparse.Namespace) -> bool:
-    """Return whether the table has times: if the user asks for them, or the user or all tunings have set a target."""
+    """Return whether the table has times: if the user asks for them, or the user or all groups have set a target."""
     if args.columns:
         return bool(args.columns == TIME)
-    tunings = [group.tuning for group in comparison.groups]
-    return args.target is not None or all(tuning and tuning.goal.target is not None for tuning in tunings)
+    goals = [group.tuning.goal if group.tuning else group.question for group in comparison.groups]
+    return args.target is not None or all(goal.target is not None for goal in goals)
 
 
 def render_best(
     comparison: "Comparison", format: str, is_timed: bool | None = None, labels: Sequence[Sequence[str]] = ()
 ) -> str:
     """Return the table with its caption and notes; the caption of a CSV file is printed on stderr."""
+    from distopt.analysis.comparison.experiment import describe_group
     from distopt.analysis.comparison.samples import told
     from distopt.report import latex
-    from distopt.report.answer.caption import describe_conditions, write_caption
+    from distopt.report.answer.caption import write_caption
     from distopt.report.answer.caveats import list_caveats, list_details
     from distopt.report.answer.statements import list_statements
     from distopt.report.answer.table import format_ranking, list_headings, list_settings, tabulate_ranking
@@ -57,7 +58,7 @@ def render_best(
 
     notes = list_statements(ranking.workloads, names)
     notes += [f"setting of {line}" for line in list_settings(ranking, names)]
-    notes += [describe_conditions(group, names) for group in comparison.groups]
+    notes += [describe_group(group, names.name_in_sentence) for group in comparison.groups]
     notes += [told(group.left_out) for group in comparison.groups if group.left_out]
     notes += list_details(list_caveats(ranking.workloads, names))
     notes = list(dict.fromkeys(notes))

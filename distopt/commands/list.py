@@ -1,8 +1,10 @@
 """`distopt list`: list the available choices, with one line of explanation each."""
 
 import argparse
+from collections.abc import Iterable
 
 from distopt.commands import columns
+from distopt.schema.choices import aliases, descriptions, read_family
 from distopt.system.terminal import say, wrapped
 
 HELP = "list optimizers, models, datasets, ... with one line of explanation each"
@@ -20,6 +22,7 @@ KINDS = {
     "clusters": "cluster",
     "experiments": "experiment",
 }
+WIDTH = 100
 BESIDES = {
     "optimizers": "your own function, as optimizer=./mine.py:NAME",
     "local": "your own function, as local=./mine.py:NAME; or any other name of optax, such as adadelta or lamb",
@@ -36,28 +39,41 @@ def main(args: argparse.Namespace) -> int:
     """Print the choices."""
     import json
 
-    from distopt.schema.choices import aliases, descriptions
-
     found = {kind: dict(descriptions(group)) for kind, group in KINDS.items() if args.kind in (None, kind)}
     found.get("optimizers", {}).update(_third_party())
     if args.format == "json":
         say(json.dumps(found[args.kind] if args.kind else found, indent=2))
         return 0
+    if not args.kind:
+        say(*wrapped(f"kinds, which `distopt list KIND` shows alone: {', '.join(KINDS)}", WIDTH, "  "), sep="\n")
     for kind, entries in found.items():
         if not args.kind:
-            say(f"{kind} ({KINDS[kind]}=...)")
+            say(f"\n{kind} ({KINDS[kind]}=...)")
         width = max(map(len, entries), default=0)
-        for name, words in entries.items():
-            others = ", ".join(aliases(KINDS[kind]).get(name, ()))
-            _print_choice(name, f"{words} [also: {others}]" if others else words, width)
+        for heading, names in _group_choices(kind, entries).items():
+            if heading and names:
+                say(f" {heading}:")
+            for name in names:
+                others = ", ".join(aliases(KINDS[kind]).get(name, ()))
+                _print_choice(name, f"{entries[name]} [also: {others}]" if others else entries[name], width)
         if kind in BESIDES:
             _print_choice("FILE.py", BESIDES[kind], width)
     return 0
 
 
+def _group_choices(kind: str, names: Iterable[str]) -> dict[str, list[str]]:
+    """Return the choices by their heading: optimizers by family, and all others under none."""
+    if kind != "optimizers":
+        return {"": list(names)}
+    families: dict[str, list[str]] = {}
+    for name in sorted(descriptions("optimizer"), key=read_family):
+        families.setdefault(read_family(name), []).append(name)
+    return families | {"others": [name for name in names if name not in descriptions("optimizer")]}
+
+
 def _print_choice(name: str, description: str, name_width: int) -> None:
     line = f"  {name:<{name_width}}  {description}"
-    say(*wrapped(line, columns(None) or len(line), " " * (name_width + 4)), sep="\n")
+    say(*wrapped(line, min(columns(None) or WIDTH, WIDTH), " " * (name_width + 4)), sep="\n")
 
 
 def _third_party() -> dict[str, str]:

@@ -45,6 +45,7 @@ the settings that most runs need:
   batch_size=64             samples in one local step
   launcher=sim              simulate the workers, instead of starting processes on Ray
   cluster=wan               the simulated network and step times
+  metric=loss               what a sweep ranks by: the final value, or with target=0.5 the time to that
   seed=1                    decides initial weights, shards and batches
   output=results/first      the folder in which each run gets its own
 
@@ -210,7 +211,7 @@ def _run_several(
     answer = "\n".join(statuses)
     if folders:
         with optional("no comparison"):
-            answer = _conclude_sweep(folders, statuses)
+            answer = _conclude_sweep(folders, statuses, runs[0].config, arguments)
     say(answer, flush=True)
     if code == EXIT_CODES["interrupted"]:
         say(f"interrupted; to resume: {shlex.join(['distopt', 'run', *arguments])}", file=sys.stderr)
@@ -253,14 +254,17 @@ def _draw(run: "Run") -> None:
             plots.plot_run(run, run.folder / "plots")
 
 
-def _conclude_sweep(folders: Sequence[Path], statuses: Sequence[str]) -> str:
+def _conclude_sweep(folders: Sequence[Path], statuses: Sequence[str], config: Any, arguments: Sequence[str]) -> str:
     """Save the table of a sweep's folder, and return the answer of its own runs, which ends with their `statuses`."""
     from distopt.analysis.comparison.compare import compare_runs
+    from distopt.analysis.comparison.question import Question, record_question
     from distopt.analysis.comparison.sources import gather
+    from distopt.report.answer.paper import locate_answer, save_answer
     from distopt.report.answer.screen import render_screen
 
     sources = gather(folders)
     skipped(sources.problems, f"{len(sources.every)} compared")
+    record_question(Question.from_config(config), ["run", *arguments], sources.every)
     comparison = compare_runs(sources)
     output = Path(os.path.commonpath([folder.absolute().parent for folder in folders]))
     output = output.relative_to(Path.cwd()) if output.is_relative_to(Path.cwd()) else output
@@ -268,6 +272,8 @@ def _conclude_sweep(folders: Sequence[Path], statuses: Sequence[str]) -> str:
     closing_lines = [f"figures: distopt plot {quoted}", f"report: distopt report {quoted}", *statuses]
     with optional("the table is not saved"):
         closing_lines.insert(0, _save_folder_table(output, sources, comparison))
+        save_answer(comparison, output)
+        closing_lines.insert(1, f"for a paper: {locate_answer(output)}")
     return render_screen(comparison, closing_lines, columns(None))
 
 

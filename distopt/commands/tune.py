@@ -170,6 +170,8 @@ def _compare_finals(result: "TuningResult") -> "Comparison":
 
 
 def _list_files(result: "TuningResult") -> list[str]:
+    from distopt.report.answer.paper import locate_answer
     from distopt.report.summary import summary_files
 
-    return [f"{name}: {path}" for name, path in summary_files(result).items()]
+    table, *others = (f"{name}: {path}" for name, path in summary_files(result).items())
+    return [table, f"for a paper: {locate_answer(result.folder)}", *others]

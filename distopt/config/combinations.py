@@ -96,6 +96,10 @@ def combine(
     for each in _composed(_distribute(_expand_sweeps(parsed, folder, name), folder, name), folder, name):
         runs += _per_seed(each)
         _limit(len(runs))
+    for override in parsed:
+        if override.key_or_group in ("metric", "target") and override.is_sweep_override():
+            remedy = f"give one, and others to `distopt compare --{override.key_or_group}`"
+            raise ConfigError(f"{override.input_line}: changes no run, only their ranking; {remedy}")
     return _named(runs)
 
 

@@ -6,16 +6,21 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import NamedTuple
 
 from distopt.analysis.comparison.code_names import remove_code_folders
+from distopt.analysis.comparison.experiment import is_alone
 from distopt.analysis.comparison.grouping import Group
 from distopt.analysis.comparison.varied import find_setting, name_setting, read_varied_settings
 from distopt.analysis.names import ONE_WORKER_LABEL, resolved
 from distopt.analysis.tuning.record import Record
 from distopt.analysis.tuning.study_files import find_workload_name
 from distopt.errors import ResultsError, listed
+from distopt.report.variants import index_variants, list_plain_titles
 from distopt.runs.results import Run
 from distopt.schema.choices import read_titles
+from distopt.schema.titles import TITLED, Title
 
 _SELF_EVIDENT = re.compile(r"(?<!\S)(?:cluster|dataset|model|(?:dataset\.)?file)=(?!none\b|null\b)")
+_BREAK = "\0"
+_WORKERS = re.compile(r"(?<!\S)workers=\d+")
 _HASH = re.compile(r"@[0-9a-f]{8}$")
 
 
@@ -28,17 +33,34 @@ class Names(NamedTuple):
     files: Mapping[str, str] = {}  # settings without their hashes, where the file's name is unique
     aliases: Mapping[str, str] = {}  # the keys of packaged optimizers, by the names that a study gives them
     special_cases: Mapping[str, Mapping[str, Sequence[str]]] = {}  # that tuned contenders ran as, by label and workload
+    variants: Mapping[str, Title] = {}  # titles with settings, such as `top-k 2 %`, by the words of labels and headings
+    alone: Collection[str] = ()  # the optimizers that train on one worker, whatever `workers` is
 
     def name_contender(self, label: str, *, in_sentence: bool = False) -> str:
-        """Return `Local SGD window=4` for `averaging window=4`; within a sentence, `local SGD window=4`."""
+        """Return `Local SGD, Muon, top-k 2 %` for `averaging local=muon compression=topk`; see `name_in_sentence`."""
+        return self.name_in_sentence(label) if in_sentence else ", ".join(self._split_name(label, is_first=True))
+
+    def name_in_sentence(self, label: str, *, is_first: bool = False) -> str:
+        """Return a name without commas outside parentheses, such as `local SGD (Muon, top-k 2 %)`."""
+        subject, *variants = self._split_name(label, is_first=is_first) or [""]
+        return f"{subject} ({', '.join(variants)})" if variants else subject
+
+    def _split_name(self, label: str, *, is_first: bool) -> list[str]:
+        """Return the parts of a contender's name. Only a packaged title gets a capital letter."""
         if label == ONE_WORKER_LABEL:
-            return label if in_sentence else label.capitalize()
+            return [label.capitalize() if is_first else label]
         optimizer, _, variant = label.partition(" ")
         key = optimizer.removesuffix(",")
         title = read_titles("optimizer").get(self.aliases.get(key, key))
-        titles = {key: title if in_sentence else title[0].upper() + title[1:]} if title else {}
+        titles = {key: _capitalize(title) if is_first else title} if title else {}
         omitted = {optimizer: ""} if variant and optimizer == self.only_optimizer else {}
-        return self._replace_words(label, {**titles, **self.own_titles, **omitted})
+        if optimizer in self.alone:
+            omitted |= dict.fromkeys(_WORKERS.findall(variant), "")
+        variants = self._find_variants(label)
+        parts = self._split_text(label, {**titles, **self.own_titles, **omitted}, variants)
+        if is_first and parts and parts[0] in [title.text for title in variants.values()]:
+            parts[0] = _capitalize(parts[0])
+        return parts
 
     def name_line(self, label: str) -> str:
         """Return the name of a figure's line or row, with what really ran: `ADAG (as AGN)`."""
@@ -49,7 +71,7 @@ class Names(NamedTuple):
         workloads: dict[str, list[str]] = {}
         for workload, cases in by_workload.items():
             if cases:
-                titles = " and ".join(self.name_contender(case, in_sentence=True) for case in cases)
+                titles = " and ".join(self.name_in_sentence(case) for case in cases)
                 workloads.setdefault(titles, []).append(self.name_heading(workload))
         clauses = []
         for titles, own in workloads.items():
@@ -61,7 +83,25 @@ class Names(NamedTuple):
         values = {
             setting: _SELF_EVIDENT.sub("", self.files.get(setting, setting)) for setting in split_settings(heading)
         }
-        return self._replace_words(heading, {setting: value for setting, value in values.items() if value != setting})
+        short = {setting: value for setting, value in values.items() if value != setting}
+        return ", ".join(self._split_text(heading, short, self._find_variants(heading)))
+
+    def _find_variants(self, text: str) -> dict[str, Title]:
+        """Return the titles of the choices in a text, by their words, unless the user has a label for one of these."""
+        titles = {}
+        for words, title in {**list_plain_titles(text), **self.variants}.items():
+            names = {name for word in words.split() for name in (word, word[: word.find("=") + 1])}
+            if words in text and names.isdisjoint(self.labels):
+                titles[words] = title
+        return titles
+
+    def _split_text(self, text: str, defaults: Mapping[str, str], variants: Mapping[str, Title]) -> list[str]:
+        """Return a text with its words replaced, split around the titles of variants, which get their usual order."""
+        marked = {words: f"{_BREAK}{title.text}{_BREAK}" for words, title in variants.items()}
+        parts = self._replace_words(text, {**defaults, **marked}).split(_BREAK)
+        places = {title.text: TITLED.index(title.keys[0]) for title in variants.values()}
+        parts[1::2] = sorted(parts[1::2], key=places.__getitem__)
+        return [part.strip() for part in parts if part.strip()]
 
     def _replace_words(self, text: str, defaults: Mapping[str, str]) -> str:
         """Replace words in one pass, so that the user's text stays as it is."""
@@ -71,6 +111,10 @@ class Names(NamedTuple):
             if value and f"{key}=" in self.labels:
                 words[setting] = self.labels[f"{key}="] + value
         return relabel(text, {**words, **self.labels})
+
+
+def _capitalize(title: str) -> str:
+    return title[0].upper() + title[1:]
 
 
 def choose_names(groups: Sequence[Group], pairs: Sequence[Sequence[str]] = (), headings: Collection[str] = ()) -> Names:
@@ -84,7 +128,9 @@ def choose_names(groups: Sequence[Group], pairs: Sequence[Sequence[str]] = (), h
     for tuning in filter(None, (group.tuning for group in groups)):
         special_cases |= index_special_cases(tuning.workloads)
     labels = own_labels(pairs, groups, headings)
-    return Names(labels, read_own_titles(runs), find_only_optimizer(groups), files, aliases, special_cases)
+    alone = {label.partition(" ")[0] for label, run in runs if is_alone(run)}
+    titles, only_optimizer = read_own_titles(runs), find_only_optimizer(groups)
+    return Names(labels, titles, only_optimizer, files, aliases, special_cases, index_variants(groups), alone)
 
 
 def index_special_cases(workloads: Mapping[str, Record]) -> dict[str, dict[str, Sequence[str]]]:
@@ -162,7 +208,8 @@ def _find_words(name: str, groups: Sequence[Group]) -> list[str]:
             return [words]
     meant = [text for text in [*optimizers, *texts] if name in (names.name_contender(text), names.name_heading(text))]
     for setting in _list_settings(groups):
-        if name in (names.files.get(setting), names.name_heading(setting)):
+        untitled = _SELF_EVIDENT.sub("", names.files.get(setting, setting))
+        if name in (names.files.get(setting), untitled, names.name_heading(setting)):
             meant.append(setting)
     return meant
 
@@ -189,7 +236,11 @@ def relabel(text: str, labels: Mapping[str, str]) -> str:
 
 
 def find_only_optimizer(groups: Sequence[Group]) -> str | None:
-    """Return the optimizer that the labels of a sweep would all repeat, if there is one."""
+    """Return the optimizer that the labels of a comparison would all repeat, if there is one."""
     optimizers = {name for group in groups for name in group.optimizers}
-    is_sweep = not any(group.tuning for group in groups) and any(len(group.labels) > 1 for group in groups)
-    return optimizers.pop() if is_sweep and len(optimizers) == 1 else None
+    if any(group.tuning for group in groups):  # whose contenders begin with their optimizers
+        has_variants = len(optimizers) > 1 and all("=" in label for label in optimizers)
+        optimizers = {label.partition(" ")[0] for label in optimizers}
+    else:
+        has_variants = any(len(group.labels) > 1 for group in groups)
+    return optimizers.pop() if has_variants and len(optimizers) == 1 else None

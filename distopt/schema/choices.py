@@ -94,7 +94,19 @@ def aliases(group: str) -> Mapping[str, tuple[str, ...]]:
 @cache
 def read_titles(group: str) -> Mapping[str, str]:
     """Return what people call each packaged choice within a sentence, which its file has in a line `# @title TEXT`."""
-    return _read_directive(group, "title")
+    return {name: forms[-1] for name, forms in read_title_forms(group).items()}
+
+
+@cache
+def read_title_forms(group: str) -> Mapping[str, list[str]]:
+    """Return all forms of each title; see `distopt.schema.titles`. The last one needs no settings."""
+    return {name: line.split(" | ") for name, line in _read_directive(group, "title").items()}
+
+
+def read_family(optimizer: str) -> str:
+    """Return the family that the docstring of a packaged optimizer's module names, without importing that."""
+    source = resources.files("distopt").joinpath(f"optimizers/{optimizer}.py").read_text(encoding="utf-8")
+    return str(re.findall(r"^Family: (.+)\.$", source, re.MULTILINE)[0])
 
 
 def _read_directive(group: str, directive: str) -> dict[str, str]:

@@ -15,27 +15,42 @@ IMAGES = ("npz", *BUILTIN_IMAGES)
 class Scheme(NamedTuple):
     """A way to partition the training samples; `distopt.datasets.partition` carries it out."""
 
+    title: str  # see `distopt.schema.titles`
     description: str
     is_by_label: bool  # or by key; the shards are then non-IID
     is_uneven: bool  # the sizes of the shards depend on the samples, and not only on their number
 
 
 SCHEMES = {
-    "iid": Scheme("a random shard", is_by_label=False, is_uneven=False),
-    "label": Scheme("an equal part of the samples sorted by label, so few classes", is_by_label=True, is_uneven=False),
+    "iid": Scheme("IID", "a random shard", is_by_label=False, is_uneven=False),
+    "label": Scheme(
+        "non-IID (sorted by label)",
+        "an equal part of the samples sorted by label, so few classes",
+        is_by_label=True,
+        is_uneven=False,
+    ),
     "dirichlet": Scheme(
+        "non-IID (Dirichlet α = {alpha}) | non-IID (Dirichlet)",
         "a Dirichlet-distributed proportion of each class; a smaller `dataset.alpha` gives more skew",
         is_by_label=True,
         is_uneven=True,
     ),
     "pathological": Scheme(
+        "non-IID (pathological)",
         "two random ones of 2 n parts of the samples sorted by label, so mostly two classes, as in McMahan et al.",
         is_by_label=True,
         is_uneven=False,
     ),
-    "key": Scheme("all samples of one key; the number of keys replaces `workers`", is_by_label=True, is_uneven=True),
-    "contiguous": Scheme("a consecutive part of the text or table", is_by_label=False, is_uneven=False),
-    "shared": Scheme("all samples; for more workers than samples", is_by_label=False, is_uneven=False),
+    "key": Scheme(
+        "non-IID (by key)",
+        "all samples of one key; the number of keys replaces `workers`",
+        is_by_label=True,
+        is_uneven=True,
+    ),
+    "contiguous": Scheme(
+        "contiguous shards", "a consecutive part of the text or table", is_by_label=False, is_uneven=False
+    ),
+    "shared": Scheme("shared data", "all samples; for more workers than samples", is_by_label=False, is_uneven=False),
 }
 
 

@@ -106,7 +106,7 @@ def _list_agenda(workloads: Sequence[Workload]) -> Agenda:
 
 def build_workloads(overrides: Overrides, config_dir: str | None = None) -> list[Workload]:
     """Return a checked workload for each combination of the listed clusters and worker counts; raises ConfigError."""
-    search, shared = settings.read_settings(OUTPUT.merge(overrides))
+    search, shared = settings.read_settings(OUTPUT.merge(overrides), config_dir)
     lists = _read_lists(shared)
     workloads: dict[tuple[str, int], Workload] = {}
     for values in product(*lists.values()):

@@ -25,7 +25,7 @@ TIME = "time_to_target_s"
 @pytest.mark.figures
 def test_it_ends_with_a_table_a_figure_and_a_report_that_agree(capsys):
     write_sources(PAGE)
-    run, tune, plot, compare, _ = commands(PAGE)  # the last is tested with the benchmark
+    run, tune, plot, _ = commands(PAGE)  # the last is tested with the benchmark
     assert main(run) == 0
     shown, printed = (
         re.search(r"validation .* accuracy (\S+)", text)[1] for text in (read(PAGE), capsys.readouterr().out)
@@ -36,12 +36,11 @@ def test_it_ends_with_a_table_a_figure_and_a_report_that_agree(capsys):
     terminal, table = capsys.readouterr().out, pd.read_csv("tuning/table.csv")
     assert sorted(table["optimizer"]) == sorted(["damped", "diloco", "adag"] * 2)
     assert np.isfinite(table[TIME]).all()
-    assert main(compare) == 0
-    latex, report = capsys.readouterr().out, html.unescape(read(Path("tuning/report.html")))
+    latex, report = read(Path("tuning/answer.tex")), html.unescape(read(Path("tuning/report.html")))
     times = [with_interval(TIME, row).split()[0] for row in table.to_dict("records")]
-    assert all(cell in terminal for cell in format_medians([UNKNOWN._replace(value=time) for time in table[TIME]]))
-    for text in (latex, report):
-        assert [time for time in times if time not in text] == []
+    for cell in format_medians([UNKNOWN._replace(value=time) for time in table[TIME]]):
+        assert (cell in terminal, cell in latex) == (True, True)
+    assert [time for time in times if time not in report] == []
     lines = {line.get_label(): line for line in distopt.plot("tuning", names="scaling")["scaling"].axes[0].lines}
     for name, rows in table.groupby("optimizer"):
         np.testing.assert_allclose(lines[name].get_xydata(), rows[["workers", TIME]])

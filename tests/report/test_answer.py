@@ -57,7 +57,7 @@ def test_caveats_are_merged_ordered_and_counted(tmp_path):
     result = TuningResult(tmp_path, records)
     assert show(result).split("\n\n")[-2].splitlines() == [
         "Caveats (1 more in the report)",
-        "  AGN on wan: it diverged.",
+        "  AGN on WAN: it diverged.",
         "  ADAG, and AGN on wan: the best setting lies on an edge of what was tried (x, y).",
         "  DiLoCo: the budget of 100 s ends soon after the target, so the time may be too low.",
     ]
@@ -164,7 +164,7 @@ def test_the_title_has_the_side_of_the_target(tmp_path, capsys, metric, sign):
 def test_a_collapse_is_named(tmp_path):
     write_run(tmp_path, "agn", fold={"name": "krum"})
     write_run(tmp_path, "agn", 0.1, facts=folders.info("diverged"), fold={"name": "mean"})
-    assert read_statements(tmp_path) == ["fold=krum leads. fold=mean diverges, ending at 0.1."]
+    assert read_statements(tmp_path) == ["Krum leads. Mean diverges, ending at 0.1."]
 
 
 def test_a_collapse_with_one_seed_is_not_called_level(tmp_path):

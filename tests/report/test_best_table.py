@@ -95,9 +95,9 @@ def test_data_sets_are_columns_and_a_name_means_one_method_in_all(tmp_path, caps
     write_run(tmp_path, "agn", 0.7, compression={"name": "sign"}, dataset={"name": "mnist"})
     assert [line for line in print_best(tmp_path, capsys, "--format", "markdown").splitlines() if " | " in line] == [
         "| optimizer | digits | mnist |",
-        "| ADAG compression=none | 0.8000 | – |",
-        "| AGN compression=none | **0.9000** | – |",
-        "| AGN compression=sign | – | 0.7000 |",
+        "| ADAG, uncompressed | 0.8000 | – |",
+        "| AGN, uncompressed | **0.9000** | – |",
+        "| AGN, scaled sign | – | 0.7000 |",
     ]
 
 

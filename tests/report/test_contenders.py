@@ -68,7 +68,7 @@ def test_an_attack_is_a_workload(tmp_path):
 
 def test_all_variants_of_one_optimizer_race(ablation):
     (statement,) = read_statements(ablation)
-    assert statement.startswith("compression=topk share=0.01 leads. Behind: compression=none takes 2.0 times as long,")
+    assert statement.startswith("Top-k 1 % leads. Behind: uncompressed takes 2.0 times as long,")
 
 
 def test_variants_have_hues_and_labels_without_their_optimizer(ablation):
@@ -76,10 +76,10 @@ def test_variants_have_hues_and_labels_without_their_optimizer(ablation):
     figure = distopt.plot(ablation, names="overview", labels=labels)["overview"]
     legend = figure.legends[0]
     assert [text.get_text() for text in legend.get_texts()] == [
-        "compression=none",
+        "Uncompressed",
         "synchronous, 8 bits",
-        "compression=topk k/d=0.01",
-        "compression=topk k/d=0.1",
+        "Top-k, k/d=0.01",
+        "Top-k, k/d=0.1",
     ]
     assert figure.get_supxlabel().startswith("Synchronous SGD · ")
     plain, *others = (to_rgb(line.get_color()) for line in legend.get_lines())

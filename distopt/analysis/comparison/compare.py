@@ -12,6 +12,7 @@ import pandas as pd
 from distopt.analysis.comparison import reference as references
 from distopt.analysis.comparison.grid import compute_common_profiles, sensitivity
 from distopt.analysis.comparison.grouping import Configuration, Group, group
+from distopt.analysis.comparison.question import Question, read_question
 from distopt.analysis.comparison.ranking import rank_groups
 from distopt.analysis.comparison.rows import (
     HELD,
@@ -89,12 +90,12 @@ class Comparison(NamedTuple):
     def rank(self, is_timed: bool | None = None) -> Ranking:
         """Return who is ahead on each workload, by the time to hold the target or by the final value.
 
-        By default a tuning is ranked for its own goal, and a sweep by time if it has a target.
+        By default a tuning is ranked for its own goal, and a sweep by time unless it asks for final values.
         """
         goals = []
         for each, goal in zip(self.groups, self.goals, strict=True):
             own_target = each.tuning.goal.target if each.tuning else goal.target
-            keeps_target = pd.notna(own_target) if is_timed is None else is_timed
+            keeps_target = pd.notna(own_target) and not each.question.asks_final if is_timed is None else is_timed
             goals.append(goal if keeps_target else goal._replace(target=None))
         return rank_groups(self.groups, goals)
 
@@ -144,11 +145,14 @@ def compare_runs(
     if metric is not None:
         metric = find_column(metric, {each.name for run in found.every for each in run.metrics})
     groups = _measured([*group(found.runs), *tuned_groups(found, target, metric, split)], metric)
-    reference = references.resolved(groups, reference)
+    groups = [_ask_question(each, Question(metric, target)) for each in groups]
     chosen = [
-        (each.tuning.goal.metric, each.tuning.goal.split) if each.tuning else choose(each.runs, metric, split)
+        (each.tuning.goal.metric, each.tuning.goal.split)
+        if each.tuning
+        else choose(each.runs, each.question.metric or metric, split)
         for each in groups
     ]
+    reference = references.resolved(groups, reference)
     for guessed in dict.fromkeys(each for each, _ in chosen if each.guessed):
         warnings.warn(f"{describe_guess(guessed)}, to at least one of the runs", stacklevel=1)
     rows = [_rows(each, reference, target, *pair) for each, pair in zip(groups, chosen, strict=True)]
@@ -156,6 +160,20 @@ def compare_runs(
     table[HOLD_RATE] = table.pop(HOLD_RATE)  # after a tuning's columns, whose positions programs may rely on
     shown = table.drop(columns=[*ORDERS]).assign(**tabulate_settings(groups))
     return Comparison(shown, groups, chosen, table[[*ORDERS]])
+
+
+def _ask_question(group: Group, asked: Question) -> Group:
+    """Return a sweep with the question that it was told, as far as the user has not `asked` another."""
+    stored = Question() if group.tuning else read_question(group.runs)
+    if not stored.is_asked:
+        return group
+    known = {metric.name for metric in _metrics(group)}
+    stored_metric = find_column(stored.metric, known) if stored.metric else choose(group.runs, None, None)[0].name
+    if stored_metric not in known:  # all its runs failed before their first evaluation
+        return group
+    metric = asked.metric or stored_metric
+    target = stored.target if asked.target is None and metric == stored_metric else asked.target
+    return replace(group, question=Question(metric, target))
 
 
 def check_arguments(*given: Any) -> None:
@@ -212,6 +230,8 @@ def efficiencies(configurations: Sequence[Configuration], metric: Metric, split:
 def _rows(group: Group, reference: str | None, target: float | None, metric: Metric, split: str) -> pd.DataFrame:
     measured = {each.runs: measure(each, metric, split) for each in group.configurations}
     target = group.tuning.goal.target if group.tuning else target
+    if target is None:
+        target = group.question.target
     if target is None:
         target = default_target(list(measured.values()))
     bases = references.bases(group, reference, Goal(metric, split, target))

@@ -3,12 +3,13 @@
 from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
+from functools import partial
 from typing import Any
 from weakref import WeakKeyDictionary
 
 from distopt.analysis.comparison.contenders import CHOICES, CODE, OPTIMIZER, is_plain, name_contenders, name_rivals
-from distopt.analysis.comparison.contention import describe_sharing
 from distopt.analysis.comparison.inputs import assume_contents, contents_of, name_inputs, select_changed_reads
+from distopt.analysis.comparison.question import NO_QUESTION, Question
 from distopt.analysis.comparison.samples import LeftOut, count
 from distopt.analysis.names import short_names
 from distopt.analysis.tuning.record import Record
@@ -18,8 +19,9 @@ from distopt.errors import listed
 from distopt.runs.identity import identify, select_problem
 from distopt.runs.results import Run
 from distopt.schema import VERSION_KEYS, Affects, affects
-from distopt.schema.choices import descriptions, packaged
+from distopt.schema.choices import descriptions, packaged, read_titles
 from distopt.schema.run import DISTILLATION, RELEASE, RELEASES
+from distopt.schema.titles import list_titled_keys
 from distopt.settings import METHOD, TUNED
 
 #: how a file is parsed; runs that got equally many samples, classes and features from it have read it alike
@@ -28,8 +30,6 @@ EXECUTION = "adapter.execution"
 SIZES = ("train_samples", "classes", "parameters")
 Settled = tuple[dict[str, str], Run]
 _SETTINGS: WeakKeyDictionary[Run, dict[str, str]] = WeakKeyDictionary()  # of runs that were asked for them
-CLIENTS = {"clients.share": "client share", "clients.epochs": "local epochs"}  # named in a caption if they are set
-EVERY_CLIENT = {"share": 1.0}  # the default, which says nothing about a run
 
 
 @dataclass(frozen=True)
@@ -93,6 +93,7 @@ class Group:
     setting: Mapping[str, str] = field(default_factory=dict)
     unmeasured: tuple[LeftOut, ...] = ()  # runs of other groups, which lack the metric
     tuning: TuningResult | None = None  # of which these are the final runs
+    question: Question = NO_QUESTION  # of a sweep that was told one
 
     @property
     def runs(self) -> list[Run]:
@@ -199,40 +200,6 @@ def group(runs: Sequence[Run]) -> list[Group]:
 def split_name(runs: Sequence[Run], split: str) -> str:
     """Return a split as readers know it: runs store the test half of the held-out samples as `validation` too."""
     return "test" if split == "validation" and {run.config.get("held_out") for run in runs} == {"test"} else split
-
-
-def caption(runs: Sequence[Run], name_optimizer: Callable[[str], str] = str) -> str:
-    """Return the common settings of runs in one line: data, model, workers, window, batch size, clock and its law."""
-    every = [settings(run) for run in runs]
-    common = {k: v for k, v in every[0].items() if all(other.get(k) == v for other in every)}
-    parts = [common.get("dataset.name"), common.get("model.name")]
-    named = {"workers": "workers", "optimizer.window": "window", "batch_size": "batch size", "local.name": "inner"}
-    named |= {key: word for key, word in CLIENTS.items() if all(_is_set(run, key) for run in runs)}
-    if "clients.epochs" in named:  # which take the window's place
-        del named["optimizer.window"]
-    parts += [f"{word} {common[key]}" for key, word in named.items() if key in common]
-    parts.append(listed(describe_unequal(runs, name_optimizer), 2))
-    parts += explain_short_names(runs)
-    if common.get("clock") == "virtual":
-        parts.append(" ".join(["simulated time", *_law(common)]))
-    elif common.get("clock") == "wall":
-        parts += ["wall clock", describe_sharing(runs)]
-    seeds = sorted({run.seed for run in runs})
-    parts.append(f"{len(seeds)} seeds" if len(seeds) > 1 else f"seed {seeds[0]}")
-    return " · ".join(part for part in parts if part and part != "none")
-
-
-def _is_set(run: Run, key: str) -> bool:
-    group, name = key.split(".")
-    return (run.config.get(group) or {}).get(name) not in (None, EVERY_CLIENT.get(name))
-
-
-def _law(common: Mapping[str, str]) -> list[str]:
-    """Return the cluster's name, and the law of its step times with the coefficient of variation."""
-    law = common.get("cluster.step.law")
-    variation = {"deterministic": "0", "exponential": "1"}.get(law or "", common.get("cluster.step.cv", "?"))
-    words = [f"on cluster {common['cluster.name']}"] if "cluster.name" in common else []
-    return [*words, f"({law} step times, cv {variation})"] if law else words
 
 
 def _configurations(members: Sequence[Settled]) -> tuple[tuple[Configuration, ...], dict[str, str]]:
@@ -342,11 +309,16 @@ def _is_changed_for_some(key: str, values: Mapping[str, set[str]], every: Sequen
 
 
 def describe_unequal(runs: Sequence[Run], name_optimizer: Callable[[str], str] = str) -> list[str]:
-    """Return each setting of `find_unequal` with its values, as in `window 10 (adag), 20 (diloco)`."""
+    """Return each setting of `find_unequal` that no title gives, as in `window 10 (adag), 20 (diloco)`."""
     untuned = [run for run in runs if not run.config.get("held_out")]  # a tuning has chosen each method's own
+    every = [settings(run) for run in untuned]
+    in_titles = list_titled_keys(every)
     lines = []
-    for key, choices in find_unequal([settings(run) for run in untuned]).items():
-        spell = name_optimizer if key.startswith("optimizer.") else str
+    for key, choices in find_unequal(every).items():
+        if key in in_titles:
+            continue
+        group = key.partition(".")[0]
+        spell = name_optimizer if group == "optimizer" else partial(_title_choice, group)
         parts = [
             f"{value} ({listed(map(spell, short_names(choices[value])), 4)})"
             for value in sorted(choices, key=natural_key)
@@ -354,6 +326,10 @@ def describe_unequal(runs: Sequence[Run], name_optimizer: Callable[[str], str] =
         name = "window" if key == "optimizer.window" else key
         lines.append(f"{name} {listed(parts, 6)}")
     return lines
+
+
+def _title_choice(group: str, choice: str) -> str:
+    return read_titles(group).get(choice, choice)
 
 
 def explain_short_names(runs: Sequence[Run]) -> list[str]:

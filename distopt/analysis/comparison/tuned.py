@@ -103,7 +103,8 @@ def _rank_final_runs(standings: Standings, stored: Mapping[str, Configuration], 
         else:
             entries.append(Entry(place.name, Seeds({}, Setback.NO_RESULT), place.entry.selection))
     measure = standings.measure._replace(target=goal.target)
-    return standings._replace(measure=measure, places=rank_entries(entries, goal).places)
+    ranked = rank_entries(entries, goal)
+    return standings._replace(measure=measure, places=ranked.places, evidence=ranked.evidence)
 
 
 def tabulate_tuning(group: Group, of_runs: Mapping[str, Mapping[str, Any]], target: float) -> Iterator[dict[str, Any]]:

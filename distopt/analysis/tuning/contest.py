@@ -8,7 +8,8 @@ from distopt.analysis.contest import Contest, Entry, Measure, Selection
 from distopt.analysis.evidence import SearchedFinals, SearchedTimes, Searches
 from distopt.analysis.findings import Finding
 from distopt.analysis.goal import Goal
-from distopt.analysis.standings import Doubt, Evidence, Standings, rank
+from distopt.analysis.pairs import excuse_special_case
+from distopt.analysis.standings import Evidence, Standings, rank
 from distopt.analysis.tuning.audit import audit_evidence
 from distopt.analysis.tuning.tuned import Tuned, by_label
 
@@ -29,10 +30,7 @@ def rank_searches(
     contest = Contest(measure, entries, findings=[*findings, *audit_evidence(searches, goal)])
     standings = rank(contest, choose_evidence(goal, searches))
     leader, *rivals = standings.places
-    for i, rival in enumerate(rivals):
-        is_decided = rival.gap.doubt is not Doubt.VARIANCE
-        if leader.reduces_to(rival) or rival.reduces_to(leader) or (is_decided and rival.contains(leader)):
-            rivals[i] = rival._replace(gap=rival.gap._replace(doubt=Doubt.SPECIAL_CASE))
+    rivals = [rival._replace(gap=excuse_special_case(rival.gap, leader, rival)) for rival in rivals]
     return standings._replace(places=[leader, *rivals])
 
 

@@ -1,19 +1,15 @@
 """What a table of best settings shows: in two lines for a screen, and as the caption for a paper."""
 
 import math
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 
 from distopt.analysis.comparison.audit import read_step_seconds
-from distopt.analysis.comparison.code_names import remove_code_folders
-from distopt.analysis.comparison.grouping import Group, caption
+from distopt.analysis.comparison.experiment import describe_experiment, describe_settings
 from distopt.analysis.standings import Ranking
 from distopt.errors import listed
 from distopt.report.answer.table import FAILED
 from distopt.report.answer.wording import name_count, name_measure, name_shared_metric
 from distopt.report.labels import Names
-
-#: how the settings that all workloads share are named
-CONDITIONS = {"dataset.name": "{}", "model.name": "{}", "workers": "{} workers", "cluster.name": "{} cluster"}
 
 
 def describe_quantity(ranking: Ranking) -> str:
@@ -28,9 +24,9 @@ def describe_quantity(ranking: Ranking) -> str:
     return quantity if all(measure.is_timed for measure in measures) else f"{quantity}, or else its final value"
 
 
-def summarize_method(ranking: Ranking, names: Names) -> str:
+def summarize_method(ranking: Ranking, names: Names, notes: Sequence[str] = ()) -> str:
     """Return the line below a screen's title: the shared conditions, the statistics, and the choice of settings."""
-    parts = [", ".join(dict.fromkeys(_list_conditions(ranking, names))), _describe_statistics(ranking)]
+    parts = [_describe_conditions(ranking, names), _describe_statistics(ranking)]
     selections = [place.entry.selection for place in ranking.places]
     if trials := [selection.tried for selection in selections if selection.searches and selection.tried]:
         parts.append(f"after {name_count(trials, 'trial')}")
@@ -38,12 +34,14 @@ def summarize_method(ranking: Ranking, names: Names) -> str:
         parts.append(f"each the best of {name_count((selection.tried for selection in selections), 'setting')}")
     if any(place.entry.has_failed for place in ranking.places):
         parts.append(f"{FAILED} unstable or failed runs")
-    return "; ".join(filter(None, parts))
+    return "; ".join(filter(None, [*parts, *notes]))
 
 
 def write_caption(ranking: Ranking, names: Names, best_mark: str = "Bold") -> str:
     """Return a caption that needs no further text; it calls the best cells by `best_mark`."""
     sentences = ["; ".join(filter(None, [describe_quantity(ranking), _describe_statistics(ranking)]))]
+    if conditions := _describe_conditions(ranking, names):
+        sentences.append(f"Setup: {conditions}")
     timed = [standings for standings in ranking.workloads if standings.measure.is_timed]
     if any(place.estimate.setback for standings in timed for place in standings.places):
         sentences.append("∞ or >: the target was not held")
@@ -51,29 +49,25 @@ def write_caption(ranking: Ranking, names: Names, best_mark: str = "Bold") -> st
         sentences.append(f"A local step nominally takes {seconds} s")
     sentences += _describe_selection(ranking, names)
     if any(standings.is_contested and standings.leaders for standings in ranking.workloads):
-        sentences.append(f"{best_mark}: the best of its workload")
+        sentences.append(f"{best_mark}: the best{' of its workload' if ranking.workloads[1:] else ''}")
     if any(place.entry.has_failed for place in ranking.places):
         sentences.append(f"{FAILED}: some runs were unstable, learnt nothing or did not finish")
     return " ".join(f"{sentence}." for sentence in sentences)
-
-
-def describe_conditions(group: Group, names: Names) -> str:
-    """Return all settings that a group's runs share, for the notes of a table."""
-    return group.tuning.caption if group.tuning else caption(group.runs, names.name_contender)
 
 
 def _find_shared_conditions(ranking: Ranking) -> dict[str, str]:
     return dict(set.intersection(*(set(standings.conditions.items()) for standings in ranking.workloads)))
 
 
-def _list_conditions(ranking: Ranking, names: Names) -> Iterator[str]:
-    if names.only_optimizer:
-        yield names.name_contender(names.only_optimizer)
-    shared = _find_shared_conditions(ranking)
-    for key, template in CONDITIONS.items():
-        value = remove_code_folders(shared.get(key, "none"))
-        if value != "none":
-            yield (template.removesuffix("s") if value == "1" else template).format(value)
+def _describe_conditions(ranking: Ranking, names: Names) -> str:
+    """Return the experiment of the runs in the table; without these, as far as the workloads tell it."""
+    runs = [run for place in ranking.places for run in place.entry.runs]
+    searched = {key for place in ranking.places for key in place.entry.selection.keys}
+    if runs:
+        phrases = describe_experiment(runs, names.name_in_sentence, searched)
+    else:
+        phrases = describe_settings(dict(sorted(_find_shared_conditions(ranking).items())))
+    return ", ".join(filter(None, [names.name_contender(names.only_optimizer or ""), *phrases]))
 
 
 def _describe_statistics(ranking: Ranking) -> str:

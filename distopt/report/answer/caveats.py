@@ -36,7 +36,7 @@ def list_caveats(workloads: Sequence[Standings], names: Names) -> list[Caveat]:
     for standings in workloads:
         for finding in _select_findings(standings):
             kind = name_kind(finding)
-            words = _use_titles(finding.words, names) if KINDS[kind].names_methods else finding.words
+            words = _use_titles(finding.words, standings, names) if KINDS[kind].names_methods else finding.words
             sighting = Sighting(finding.optimizer, name_workload(standings, names))
             sightings[kind].setdefault(words, []).append(sighting)
 
@@ -66,8 +66,10 @@ def _select_findings(standings: Standings) -> Iterator[Finding]:
             yield finding
 
 
-def _use_titles(words: str, names: Names) -> str:
-    return _KEY.sub(lambda key: names.name_contender(key[0], in_sentence=True), words)
+def _use_titles(words: str, standings: Standings, names: Names) -> str:
+    labels = sorted((place.name for place in standings.places if " " in place.name), key=len, reverse=True)
+    pattern = "|".join([*(rf"(?<!\S){re.escape(label)}(?![\w=])" for label in labels), _KEY.pattern])
+    return re.sub(pattern, lambda key: names.name_in_sentence(key[0]), words)
 
 
 def _compose(words: str, sightings: Sequence[Sighting], workloads: int, names: Names) -> str:
@@ -78,7 +80,7 @@ def _compose(words: str, sightings: Sequence[Sighting], workloads: int, names: N
     by_place: dict[str, list[str]] = {}
     for i, (contender, seen_on) in enumerate(by_contender.items()):
         where = "" if len(seen_on) == workloads else f"{'on' if contender else 'On'} {join_names(list(seen_on), 3)}"
-        by_place.setdefault(where, []).append(names.name_contender(contender or "", in_sentence=i > 0))
+        by_place.setdefault(where, []).append(names.name_in_sentence(contender or "", is_first=i == 0))
     subject = join_clauses([f"{join_names(titles)} {where}".strip() for where, titles in by_place.items()])
     sentence = f"{subject}: {words}" if subject else words[:1].upper() + words[1:]
     return sentence if _FINAL_OVERRIDE.search(words) else f"{sentence}."

@@ -5,11 +5,14 @@ from collections.abc import Iterator, Sequence
 
 from distopt.analysis.contest import Measure
 from distopt.analysis.evidence import MARGIN
+from distopt.analysis.pairs import list_pairs
 from distopt.analysis.standings import Doubt, Place, Setback, Standings
 from distopt.report.answer.wording import join_clauses, join_names, name_workload
+from distopt.report.decimals import format_means, format_medians
 from distopt.report.labels import Names
 
 NAMED = 4  # contenders whose gaps a statement gives one by one
+VERDICTS = {None: "behind", Doubt.LEVEL: "level", Doubt.SPECIAL_CASE: "special case"}
 #: what is said of one contender, and of several
 SETBACKS = {
     Setback.PARTLY_DIVERGED: ("diverges with some seeds", "diverge with some seeds"),
@@ -82,7 +85,7 @@ def _describe_special_cases(standings: Standings, names: Names) -> Iterator[str]
             container, simpler = (first, place) if first.reduces_to(place) else (place, first)
             containers.setdefault(simpler.name, []).append(container.name)
     for simpler_name, labels in containers.items():
-        subject = join_names([names.name_contender(label, in_sentence=i > 0) for i, label in enumerate(labels)])
+        subject = join_names([names.name_in_sentence(label, is_first=i == 0) for i, label in enumerate(labels)])
         verb = "adds" if len(labels) == 1 else "add"
         yield f"{subject} {verb} nothing to {names.name_contender(simpler_name, in_sentence=True)}"
 
@@ -97,6 +100,15 @@ def _describe_gaps(places: Sequence[Place], measure: Measure, names: Names) -> s
     for place, gap in zip(places[1:], gaps[1:], strict=True):
         clauses.append(f"{_name_places([place], names, in_sentence=True)} {gap} {short_unit}")
     return join_clauses(clauses)
+
+
+def list_pair_verdicts(workloads: Sequence[Standings], names: Names) -> Iterator[list[str]]:
+    """Yield for each pair of rivals the workload, the better one, the other, their gap with its interval, a verdict."""
+    for standings in workloads:
+        for ahead, behind, gap in list_pairs(standings):
+            (size,) = (format_medians if standings.measure.is_timed else format_means)([gap.interval])
+            rivals = [names.name_contender(place.name) for place in (ahead, behind)]
+            yield [name_workload(standings, names), *rivals, size, VERDICTS.get(gap.doubt, "open")]
 
 
 def format_gap(place: Place, measure: Measure) -> str:
@@ -130,6 +142,6 @@ def _describe_ends(places: Sequence[Place]) -> str:
 def _name_places(places: Sequence[Place], names: Names, *, in_sentence: bool = False) -> str:
     titles = []
     for i, place in enumerate(places):
-        title = names.name_contender(place.name, in_sentence=in_sentence or i > 0)
+        title = names.name_in_sentence(place.name, is_first=i == 0 and not in_sentence)
         titles.append(title + names.name_special_cases({"": place.entry.selection.special_cases}))
     return join_names(titles)

@@ -1,6 +1,7 @@
 """The table of best settings: a row per contender, and a column per workload."""
 
 import math
+from collections.abc import Mapping, Sequence
 from typing import Any, NamedTuple
 
 import pandas as pd
@@ -14,6 +15,7 @@ from distopt.report.table import lay_out
 
 FAILED = "†"
 ABSENT = "–"
+LETTERS = "(a), (b): a row is behind the better ones with which it shares no letter"
 CORNER, SECONDS = "optimizer", "time to hold (s)"
 
 
@@ -23,6 +25,7 @@ class TextTable(NamedTuple):
     headings: list[str]
     rows: list[list[str]]
     bold: list[tuple[int, int]]  # the row and column of the leaders' cells
+    notes: Sequence[str] = ()  # that explain its columns
 
     def render(self, format: str, width: int | None = None) -> str:
         """Return it for readers. Where a terminal is too narrow, many columns become rows, or else blocks."""
@@ -53,6 +56,17 @@ def format_ranking(ranking: Ranking, names: Names) -> TextTable:
         for row, contender in zip(rows, ranking.contenders, strict=True):
             row.append(cells.get(contender, ABSENT))
     return TextTable(headings, rows, bold)
+
+
+def add_letters(table: TextTable, column: int, by_row: Mapping[int, str]) -> TextTable:
+    """Return a table whose cells in a column begin with their letters; see `assign_letters`."""
+    if not by_row:
+        return table
+    rows = [list(row) for row in table.rows]
+    width = max(len(rows[i][column]) for i in by_row)
+    for i, letters in by_row.items():
+        rows[i][column] = f"({letters}) {rows[i][column]:>{width}}"
+    return table._replace(rows=rows, notes=list(dict.fromkeys([*table.notes, LETTERS])))
 
 
 def list_headings(ranking: Ranking) -> list[str]:

@@ -6,6 +6,7 @@ import numpy as np
 import pandas as pd
 
 from distopt.analysis.comparison.compare import Comparison
+from distopt.analysis.comparison.experiment import describe_group
 from distopt.analysis.comparison.grouping import Group, explain_short_names
 from distopt.analysis.comparison.reference import join_references
 from distopt.analysis.comparison.rows import HELD
@@ -29,7 +30,12 @@ def list_table_caveats(comparison: Comparison, shown: Sequence[pd.DataFrame], na
 def explain_table(group: Group, rows: pd.DataFrame, shown: pd.DataFrame, names: Names) -> list[str]:
     """Return the heading and legend for the `shown` columns of a group's rows."""
     if tuning := group.tuning:
-        lines = [group.name, tuning.caption, *tuning.legend, *_explain_ratios(rows, shown)]
+        lines = [
+            group.name,
+            describe_group(group, names.name_in_sentence),
+            *tuning.legend,
+            *_explain_ratios(rows, shown),
+        ]
         lines += list_statements(list(rank_tuning(group, tuning.goal)), names)
     else:
         lines = _explain_sweep(group, rows, shown)

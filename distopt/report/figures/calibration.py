@@ -9,7 +9,7 @@ import pandas as pd
 from matplotlib.axes import Axes
 from matplotlib.ticker import MaxNLocator
 
-from distopt.analysis.comparison.grouping import caption
+from distopt.analysis.comparison.experiment import caption
 from distopt.analysis.names import short_name
 from distopt.metrics import convergence, staleness
 from distopt.metrics.convergence import Curve

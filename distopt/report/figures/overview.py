@@ -37,6 +37,8 @@ def draw_overview(
     """
     contenders = _select_contenders(ranking, [group for group, _ in sweeps])
     workloads = [workload for group, goal in sweeps for workload in _line_up(ranking, contenders[:MANY], group, goal)]
+    if len(sweeps) == 1:  # whose settings the caption names
+        workloads = [each._replace(title=each.title.removeprefix(sweeps[0][0].name).strip()) for each in workloads]
     notes = []
     if any(place.entry.selection.keys for place in ranking.places):
         is_timed = all(standings.measure.is_timed for standings in ranking.workloads)

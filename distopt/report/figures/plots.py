@@ -173,13 +173,13 @@ def plan_figures(
 
 def plan_first_figures(found: Comparison) -> list[Drawing]:
     """Return what draws the table of best settings: the first figure of each tuning, and the overviews."""
-    tuned = [next(iter(tuned_figures(each.tuning).values())) for each in found.groups if each.tuning]
+    tuned = [next(iter(tuned_figures(each).values())) for each in found.groups if each.tuning]
     overviews = _plan_overviews(found, cache(found.rank), "time", None)
     return [*tuned, *([overviews[""]] if "" in overviews else overviews.values())]
 
 
 def _plan_overviews(found: Comparison, rank: Callable[[], Ranking], x: Axis, metrics: Sequence[str] | None) -> Drawings:
-    """Return each sweep's overview by the end of its name; and without one that of all, if they share their axes."""
+    """Return each sweep's overview by the end of its name; without one that of all, if axes and rivals agree."""
 
     def draw(*sweeps: tuple[Group, Goal]) -> Figure | None:
         return draw_overview(rank(), sweeps, x, metrics)
@@ -188,7 +188,8 @@ def _plan_overviews(found: Comparison, rank: Callable[[], Ranking], x: Axis, met
     sweeps = {suffix: (each, goal) for suffix, each, goal in named_groups if not each.tuning}
     overviews: Drawings = {suffix: partial(draw, sweep) for suffix, sweep in sweeps.items()}
     axes = {(goal.metric.name, goal.split, each.runs[0].info["clock"]) for each, goal in sweeps.values()}
-    if len(axes) == 1 and len(sweeps) == len(found.groups):
+    has_same_rivals = len({frozenset(each.rivals) for each in found.groups}) == 1
+    if len(axes) == 1 and len(sweeps) == len(found.groups) and has_same_rivals:
         overviews[""] = partial(draw, *sweeps.values())
     return overviews
 
@@ -248,7 +249,7 @@ def _choose_shown(group: Group, goal: Goal, say: Callable[[str], object]) -> lis
 def _of_tuning(group: Group, chosen: tuple[Metric, str], x: Axis, metrics: Sequence[str] | None) -> Drawings:
     """Return the figures of a tuning's table, the convergence on each workload, and all others for the last one."""
     assert group.tuning
-    found: Drawings = {**tuned_figures(group.tuning)}
+    found: Drawings = {**tuned_figures(group)}
     others: Drawings = {}
     for name, record in group.tuning.workloads.items():
         if shown := [replace(c, label=c.name) for c in group.configurations if c.record is record]:

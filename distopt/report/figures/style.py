@@ -16,7 +16,8 @@ from matplotlib.axes import Axes
 from matplotlib.colors import to_hex, to_rgb
 from matplotlib.ticker import FuncFormatter, LogLocator, MaxNLocator, NullFormatter
 
-from distopt.analysis.comparison.grouping import Configuration, caption
+from distopt.analysis.comparison.experiment import caption, list_searched
+from distopt.analysis.comparison.grouping import Configuration
 from distopt.analysis.names import resolved, short_name
 from distopt.errors import ResultsError
 from distopt.report.figures.literal import Figure
@@ -255,8 +256,9 @@ def add_caption(figure: Figure, configurations: Sequence[Configuration], note: s
     runs = [run for configuration in configurations for run in configuration.runs]
     letters = int(figure.get_figwidth() * 18)
     lines = [""]
-    name = current().names.name_contender
-    parts = [name(current().names.only_optimizer or ""), caption(runs, name) if runs else "", note]
+    names = current().names
+    experiment = caption(runs, names.name_in_sentence, list_searched(configurations)) if runs else ""
+    parts = [names.name_contender(names.only_optimizer or ""), experiment, note]
     for part in " · ".join(filter(None, parts)).split(" · "):
         longer = f"{lines[-1]} · {part}" if lines[-1] else part
         lines[-1:] = [longer] if len(longer) <= letters else [lines[-1], part]

@@ -13,6 +13,8 @@ from matplotlib.lines import Line2D
 from matplotlib.ticker import FuncFormatter, NullFormatter
 from matplotlib.transforms import ScaledTranslation, Transform
 
+from distopt.analysis.comparison.experiment import describe_group
+from distopt.analysis.comparison.grouping import Configuration, Group
 from distopt.analysis.standings import Ranking, Standings
 from distopt.analysis.tuning.outcome import TIME
 from distopt.analysis.tuning.result import TuningResult
@@ -42,11 +44,15 @@ DODGE = 0.045  # inches between the lines of optimizers, so that equal ones stay
 ARROW = {"arrowstyle": "<-", "linewidth": 0.8, "shrinkA": 0, "shrinkB": 0}
 
 
-def tuned_figures(tuning: TuningResult) -> dict[str, Callable[[], Figure]]:
+def tuned_figures(group: Group) -> dict[str, Callable[[], Figure]]:
     """Return what draws each figure, by name: `scaling` for a cluster with several worker counts, and `tuning`."""
-    some = scalings(tuning)
-    found = {named("scaling", each.records[0].cluster if some[1:] else ""): partial(scaling_of, each) for each in some}
-    return {**found, "tuning": partial(ranking_of, tuning)}
+    assert group.tuning
+    some = scalings(group.tuning)
+    found = {
+        named("scaling", each.records[0].cluster if some[1:] else ""): partial(scaling_of, each, group.configurations)
+        for each in some
+    }
+    return {**found, "tuning": partial(ranking_of, group.tuning, group.configurations)}
 
 
 def named(figure: str, workload: str) -> str:
@@ -61,7 +67,7 @@ def scalings(tuning: TuningResult) -> list[TuningResult]:
     return [replace(tuning, records=own) for own in parts if own[1:]]
 
 
-def scaling_of(tuning: TuningResult) -> Figure:
+def scaling_of(tuning: TuningResult, configurations: Sequence[Configuration] = ()) -> Figure:
     """Draw each optimizer's time to the target and its speed-up against workers; without a target, its final value.
 
     The speed-up is over the optimizer's own time with the fewest workers, so there is none if it missed there.
@@ -91,7 +97,13 @@ def scaling_of(tuning: TuningResult) -> Figure:
         worker_axis(axes, counts)
         axes.set_xlim(counts[0] / (room := (counts[-1] / counts[0]) ** 0.07), counts[-1] * room)
     add_legend(figure, entries + linear)
-    _caption(figure, tuning, rows, *(f"{wrap(name)}: no speed-up, as its first point is missing" for name in unscaled))
+    _caption(
+        figure,
+        tuning,
+        configurations,
+        rows,
+        *(f"{wrap(name)}: no speed-up, as its first point is missing" for name in unscaled),
+    )
     return figure
 
 
@@ -126,7 +138,7 @@ def _scale(times: Axes, speedups: Axes, rows: pd.DataFrame, counts: list[int]) -
     return linear
 
 
-def ranking_of(tuning: TuningResult) -> Figure:
+def ranking_of(tuning: TuningResult, configurations: Sequence[Configuration] = ()) -> Figure:
     """Draw the table of best settings: a panel for each workload, in which each row has its interval and its cell."""
     titles = [find_workload_name(record.folder) or name for name, record in tuning.workloads.items()]
     ranking = Ranking.join([record.standings for record in tuning.records])
@@ -144,7 +156,7 @@ def ranking_of(tuning: TuningResult) -> Figure:
         axes.set(ylim=(len(labels) - 0.5, -0.5), xlabel=_axis(tuning) if i >= count - columns else "")
         axes.set_title(wrap_heading(titles[i]), loc="left")
         axes.grid(False, axis="y")
-    _caption(figure, tuning, _values(tuning), *["bold: leader"] * (len(labels) > 1))
+    _caption(figure, tuning, configurations, _values(tuning), *["bold: leader"] * (len(labels) > 1))
     return figure
 
 
@@ -189,8 +201,12 @@ def _axis(tuning: TuningResult) -> str:
     return name_axis(f"time to {goal.measure} {goal.target:.4g} (s)", "time")
 
 
-def _caption(figure: Figure, tuning: TuningResult, rows: pd.DataFrame, *notes: str) -> None:
+def _caption(
+    figure: Figure, tuning: TuningResult, configurations: Sequence[Configuration], rows: pd.DataFrame, *notes: str
+) -> None:
     of_setting = " of the chosen setting" if all(record.repetitions == 1 for record in tuning.records) else ""
     bars = f"bars: 95 % intervals{of_setting} over " if rows["low"].notna().any() else ""
     bounds = ["×: missed the target, so its time exceeds this"] * bool(rows["bound"].notna().any())
-    add_caption(figure, [], " · ".join([tuning.caption, bars + tuning.units, *bounds, *notes]))
+    drawn = tuple(each for each in configurations if any(each.record is record for record in tuning.records))
+    experiment = describe_group(Group(drawn, {}, tuning=tuning), current().names.name_in_sentence)
+    add_caption(figure, [], " · ".join([experiment, bars + tuning.units, *bounds, *notes]))

@@ -14,7 +14,7 @@ from distopt.records import ACCURACY
 from distopt.report.answer.caption import write_caption
 from distopt.report.answer.caveats import list_caveats, list_details
 from distopt.report.answer.commands import list_commands
-from distopt.report.answer.statements import list_statements
+from distopt.report.answer.statements import list_pair_verdicts, list_statements
 from distopt.report.answer.table import format_ranking
 from distopt.report.figures.plots import plan_first_figures
 from distopt.report.labels import Names, choose_names
@@ -24,7 +24,7 @@ from distopt.settings import flat, number
 
 
 def list_answers(comparison: Comparison) -> list[dict[str, Any]]:
-    """Return the answer of the screen. A sweep, which has no goal of its own, is also ranked by its final values."""
+    """Return the answer of the screen. A sweep that is ranked by time is also ranked by its final values."""
     names = choose_names(comparison.groups)
     rankings = [comparison.rank()]
     timed = [standings for standings in rankings[0].workloads if standings.measure.is_timed]
@@ -45,6 +45,7 @@ def _describe_ranking(ranking: Ranking, names: Names) -> dict[str, Any]:
         "caption": write_caption(ranking, names),
         "table": table,
         "bold": [list(cell) for cell in table.bold],
+        "pairs": list(list_pair_verdicts(ranking.workloads, names)) if len(ranking.contenders) > 2 else [],
         "settings": [list(pair) for pair in list_commands(ranking, names)],
         "caveats": list_details(list_caveats(ranking.workloads, names)),
     }

@@ -7,8 +7,9 @@ from typing import Any
 import numpy as np
 import pandas as pd
 
+from distopt.analysis.comparison.experiment import describe_group
 from distopt.analysis.comparison.grid import split_by_workload
-from distopt.analysis.comparison.grouping import Configuration, Group, caption, differing, split_name, with_names
+from distopt.analysis.comparison.grouping import Configuration, Group, differing, split_name, with_names
 from distopt.analysis.comparison.rows import HELD, HOLD_RATE
 from distopt.analysis.comparison.samples import told
 from distopt.metrics.convergence import AXES, SPLITS, Axis
@@ -104,11 +105,8 @@ def _group(
     order = [i for i, configuration in enumerate(listed) for _ in configuration.runs]
     titles = choose_names([group])
     only_optimizer = titles.name_contender(titles.only_optimizer or "")
-    about = (
-        [tuning.caption, *tuning.legend]
-        if tuning
-        else [only_optimizer, caption(group.runs, titles.name_contender), told(group.left_out)]
-    )
+    about = [only_optimizer, describe_group(group, titles.name_in_sentence)]
+    about += tuning.legend if tuning else [told(group.left_out)]
     if not tuning and (rows["seeds"] > 1).any():
         about.append(INTERVALS)
     panels = split_by_workload(listed)

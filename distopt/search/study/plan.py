@@ -50,11 +50,11 @@ class Study(NamedTuple):
 
     def settings(self, name: str) -> Settings:
         """Return what decides the number of runs on a workload."""
-        return read_settings(self.asked.workloads[name])[0]
+        return read_settings(self.asked.workloads[name], self.folder)[0]
 
     def count_contenders(self, name: str) -> int:
         """Return how many contenders a workload has if all optimizers suit it."""
-        _, shared = read_settings(self.asked.workloads[name])
+        _, shared = read_settings(self.asked.workloads[name], self.folder)
         sweeps = [request.select_sweeps(shared.merge(method)) for method in self.methods.values()]
         choices = [request.divide_request(request.normalize_request(each, self.folder)).choices for each in sweeps]
         return sum(len(request.expand_choices(each, self.folder)) for each in choices)
@@ -67,7 +67,7 @@ class Study(NamedTuple):
         """
         first_seed, asked = SEEDS * (crc32(name.encode()) % SEEDS), self.asked.workloads[name]
         overrides = Overrides({"seed": first_seed}).merge(asked, {"output": quoted(str(self.output / name))})
-        settings, shared = read_settings(overrides)
+        settings, shared = read_settings(overrides, self.folder)
         methods, labels = self.methods, self.labels
         entrants = enter_methods(shared, {entry: methods[entry] for entry in optimizers or methods}, self.folder)
         accepted = {
@@ -101,7 +101,7 @@ def plan(asked: Asked, folder: str | None = None) -> Study:
     """
     study = Study(asked, folder)
     for name, overrides in asked.workloads.items():
-        if unused := request.find_unused(read_settings(overrides)[1], list(study.methods.values()), folder):
+        if unused := request.find_unused(read_settings(overrides, folder)[1], list(study.methods.values()), folder):
             raise ConfigError(f"workloads.{name}: {unused}: none of the optimizers has this setting")
     fit: list[str] = []
     left = dict.fromkeys(asked.optimizers, "")  # those that suited no workload so far, with the reason

@@ -3,12 +3,12 @@
 from typing import Any, NamedTuple
 
 from distopt.config.overrides import base, keys, nearest, unknown
-from distopt.config.request import read_value
+from distopt.config.request import apply_request, read_value, select_sweeps
 from distopt.config.whole_numbers import convert_for_check
 from distopt.errors import ConfigError
 from distopt.runner import resources
 from distopt.runner.resources import Resources
-from distopt.schema.overrides import Overrides
+from distopt.schema.overrides import NO_OVERRIDES, Overrides
 from distopt.settings import WORD, Check, count, number, one_of, or_null, problem
 
 COORDINATE, QUASI_RANDOM, _ = SAMPLERS = ("coordinate", "quasi_random", "tpe")
@@ -115,13 +115,23 @@ def _misspelt(key: str) -> bool:
     return "." not in key and key not in known and nearest(key, known) in CHECKS
 
 
-def read_settings(overrides: Overrides) -> tuple[Settings, Overrides]:
+def _read_experiment_goal(overrides: Overrides, folder: str | None) -> Overrides:
+    """Return the metric and target that an experiment names, unless the user asks for another metric or quantity."""
+    if "experiment" not in overrides or select_sweeps(overrides.select("experiment")):
+        return NO_OVERRIDES
+    config = apply_request(overrides.select("experiment"), folder)
+    if overrides.get("metric", config.metric) != config.metric or ("target" in overrides and config.target is None):
+        return NO_OVERRIDES
+    return Overrides({key: config[key] for key in ("metric", "target") if config[key] is not None})
+
+
+def read_settings(overrides: Overrides, folder: str | None = None) -> tuple[Settings, Overrides]:
     """Return the settings of a search, and the overrides of its runs.
 
     Raises:
         ConfigError: with every setting that has a wrong value, or a name that is not quite right.
     """
-    overrides = resources.move_address(overrides)
+    overrides = _read_experiment_goal(overrides, folder).merge(resources.move_address(overrides))
     others = overrides.filter(lambda key: key not in CHECKS)
     if wrong := [key for key in others if _misspelt(key)]:
         raise ConfigError([unknown(key, key, [*CHECKS], "key") for key in wrong])

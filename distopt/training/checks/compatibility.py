@@ -255,7 +255,12 @@ def _unknown_goals(spec: RunSpec, task: Task, optimizer: DistributedOptimizer) -
     """Return a problem for each criterion that no evaluation can meet, or that lacks a target."""
     beside = *metrics_of(spec.recipe, task.metrics), *per_client.metrics_of(spec, optimizer, task.metrics)
     metrics = {metric.name: metric for metric in (*task.evaluated, *beside)}
-    stop = spec.limits.stop
+    stop, evaluation = spec.limits.stop, spec.limits.evaluation
+    compared = find_column(evaluation.compared or task.evaluated[0].name, metrics)
+    if compared not in metrics:
+        return [f"metric={compared}: no such metric, model={spec.inputs.model.name} has {', '.join(metrics)}"]
+    if compared == ACCURACY.name and (evaluation.target or 0) > 1:
+        return [f"target={evaluation.target:g}: an accuracy is at most 1, for example 0.95"]
     if not stop.targets:
         ways = "set stop.accuracy, stop.loss, or stop.metric and stop.target"
         given = {"stop.hold": stop.hold, "stop.deadline": stop.deadline}

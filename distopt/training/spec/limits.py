@@ -47,6 +47,8 @@ class EvaluationRequest(NamedTuple):
     of_replicas: bool
     of_clients: bool  # where that is possible
     requires_clients: bool  # the user has asked for them
+    compared: str | None = None  # the metric by which a sweep ranks; None: the task's first
+    target: float | None = None  # of that metric
 
 
 class Limits(NamedTuple):

@@ -257,6 +257,8 @@ def _resolve_evaluation(config: Config) -> EvaluationRequest:
     clients_are_users = config["dataset"].get("partition") == "key"
     return EvaluationRequest(
         points=evaluate["points"],
+        compared=config["metric"],
+        target=config["target"],
         every=evaluate["every"],
         first_s=None if evaluate["every"] else evaluate["start"],
         growth=evaluate["growth"],

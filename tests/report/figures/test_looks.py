@@ -66,7 +66,7 @@ def test_a_contender_has_one_colour_in_all_figures(tmp_path):
     for figure in distopt.plot(tmp_path, names=["overview", "scaling", "sensitivity", "profile"]).values():
         for handle, text in zip(figure.legends[0].legend_handles, read_legend(figure), strict=True):
             shade = handle.get_color() if isinstance(handle, Line2D) else handle.get_color()[0]
-            colors |= {(fold, to_hex(shade)) for fold in re.findall("mean|krum", text)}
+            colors |= {(fold, to_hex(shade)) for fold in re.findall("Mean|Krum", text)}
     assert len(colors) == len({shade for _, shade in colors}) == 2
 
 

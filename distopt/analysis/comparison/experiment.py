@@ -1,0 +1,212 @@
+"""The experiment that some runs share, in words: the one source of the captions of screens, figures and tables."""
+
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from functools import cache
+
+from distopt.analysis.comparison.code_names import remove_code_folders
+from distopt.analysis.comparison.contention import describe_sharing
+from distopt.analysis.comparison.grouping import (
+    EXECUTION,
+    Configuration,
+    Group,
+    describe_unequal,
+    explain_short_names,
+    flatten,
+    settings,
+)
+from distopt.analysis.names import short_names
+from distopt.errors import listed
+from distopt.runs.results import Run
+from distopt.schema import BUDGETS, GROUPS, SAMPLE_BUDGETS, SETTINGS
+from distopt.schema.choices import descriptions, list_parents, packaged, read_default_choices
+from distopt.schema.titles import PARTITION, TITLED, find_title, list_titled_keys
+
+NameOptimizer = Callable[[str], str]
+Settings = Mapping[str, str]
+WINDOW, INNER, CLUSTER = "optimizer.window", "local.name", "cluster.name"
+#: named even at their defaults, in this order
+ALWAYS = ("dataset.name", PARTITION, "model.name", "workers", CLUSTER, INNER, "batch_size", WINDOW, *BUDGETS)
+#: beginnings of the keys that a caption gives in other words, or that a run records without being told
+IMPLIED = ("clock", "optimizer.name", "launcher.name", "held_out", EXECUTION)
+#: beginnings of the keys that concern several workers only
+DISTRIBUTION = ("workers", WINDOW, PARTITION, "dataset.alpha", "budget", "cluster.network.", "cluster.server.")
+#: those that a tuning sets for its runs
+OF_SEARCH = ("stop.metric", "stop.target", "stop.hold", "stop.deadline", "evaluate.")
+
+
+def describe_experiment(
+    runs: Sequence[Run], name_optimizer: NameOptimizer = str, searched: Collection[str] = ()
+) -> list[str]:
+    """Return a phrase for each setting that runs share, that has an effect, and that is basic or not at its default.
+
+    Args:
+        runs: whose settings are read.
+        name_optimizer: returns the title of an optimizer within a sentence.
+        searched: the keys whose values were chosen, and so are results.
+    """
+    shared = _find_shared(runs)
+    in_rows = list_titled_keys(map(settings, runs)) - list_titled_keys([shared])
+    phrases = describe_settings({key: shared[key] for key in shared if key not in searched and key not in in_rows})
+    return phrases if INNER in shared else [*phrases, *_list_inner_optimizers(runs, name_optimizer)]
+
+
+def describe_settings(shared: Settings) -> list[str]:
+    """Do the same for some settings, by dotted key."""
+    phrases, titled = {}, set[str]()
+    for key in TITLED:
+        if title := find_title(key, shared):
+            phrases[key] = _spell_setting(key, title.text) if key == INNER else title.text
+            titled.update(title.keys[1:])
+    named = [key for key in ALWAYS if key in shared and (key != PARTITION or not _is_default(key, shared))]
+    changed = [key for key in shared if not (key in ALWAYS or key.startswith(IMPLIED) or _is_default(key, shared))]
+    keys = [key for key in (*named, *changed) if key not in titled and shared[key] != "none"]
+    return list(dict.fromkeys(phrases.get(key) or _spell_setting(key, shared[key]) for key in keys))
+
+
+def _spell_setting(key: str, value: str) -> str:
+    value = remove_code_folders(value)
+    if key in ("dataset.name", "model.name"):
+        return value
+    title = SETTINGS[key].title if key in SETTINGS else ""
+    if not title:
+        return f"{key.removesuffix('.name')}={value.lower() if value in ('True', 'False') else value}"
+    text = title.format(f"{int(value):,}" if value.isdigit() else value)
+    return text.replace("(s)", "" if value == "1" else "s")
+
+
+def _find_shared(runs: Sequence[Run]) -> dict[str, str]:
+    """Return the settings with one value in all the runs on which they have an effect."""
+    every = [(settings(run), _list_idle(run)) for run in runs]
+    shared = {}
+    for key in dict.fromkeys(key for own, _ in every for key in own):
+        values = {own.get(key) for own, idle in every if not key.startswith(idle)}
+        if len(values) == 1 and (value := values.pop()) is not None:
+            shared[key] = value
+    if runs and all(run.info["workers"] == 1 for run in runs):
+        shared["workers"] = "1"
+    return shared
+
+
+def is_alone(run: Run) -> bool:
+    """Return whether one worker has trained, although the configuration names several."""
+    return bool(run.info["workers"] == 1 < run.config["workers"])
+
+
+def _list_idle(run: Run) -> tuple[str, ...]:
+    """Return the beginnings of the keys whose values say nothing about a run."""
+    own = settings(run)
+    budgets = [key for key in SAMPLE_BUDGETS if key in own]
+    idle = budgets[1:]
+    if own.get("dataset.name") == "none":
+        idle += ["epochs", "batch_size"]
+    if "clients.epochs" in own:
+        idle.append(WINDOW)
+    if own.get(PARTITION) != "dirichlet":
+        idle.append("dataset.alpha")
+    if is_alone(run):
+        idle += DISTRIBUTION
+    if run.config.get("held_out"):
+        idle += OF_SEARCH
+    return tuple(idle)
+
+
+def _is_default(key: str, shared: Settings) -> bool:
+    """Return whether a setting has the value of its packaged file. One that follows from others counts as such."""
+    return any("${" in default or _is_equal(default, shared[key]) for default in _list_defaults(key, shared))
+
+
+def _list_defaults(key: str, shared: Settings) -> list[str]:
+    """Return the default of a setting. Where the choice of its group does not give one, those of all choices."""
+    group, _, name = key.partition(".")
+    if group not in GROUPS:
+        return _look_up(["config"], key)
+    if name == "name":
+        return [read_default_choices()[group]]
+    owner, _, last_name = key.rpartition(".")  # a choice within a choice, such as `compression.commits`
+    return (
+        _look_up(_locate_choice(shared.get(f"{group}.name"), [group]), name)
+        or _look_up(_locate_choice(shared.get(f"{owner}.name") if last_name != "name" else None, GROUPS), last_name)
+        or _look_up([f"{group}/{choice}" for choice in descriptions(group)], name)
+    )
+
+
+def _locate_choice(choice: str | None, groups: Iterable[str]) -> list[str]:
+    return [f"{group}/{choice}" for group in groups if choice in descriptions(group)]
+
+
+def _look_up(files: Iterable[str], key: str) -> list[str]:
+    return [defaults[key] for defaults in map(_read_defaults, files) if key in defaults]
+
+
+def _is_equal(default: str, value: str) -> bool:
+    try:
+        return float(default) == float(value)  # YAML 1.1 reads 1e9 as text
+    except ValueError:
+        return default == value or default == "auto"
+
+
+@cache
+def _read_defaults(file: str) -> Settings:
+    """Return the settings of a packaged file, with those of the files that it extends."""
+    group, _, choice = file.partition("/")
+    defaults: dict[str, str] = {}
+    for parent in list_parents(file) if choice else ():
+        defaults |= _read_defaults(f"{group}/{parent}")
+    own = packaged(file)
+    is_global = bool(choice) and "name" not in own and group in own  # as after `# @package _global_`
+    return defaults | dict(flatten(own[group] if is_global else own))
+
+
+def _list_inner_optimizers(runs: Sequence[Run], name_optimizer: NameOptimizer) -> list[str]:
+    """Return who steps with which inner optimizer, unless an optimizer has several, which its rows then name."""
+    users: dict[str, dict[str, None]] = {}
+    for run in runs:
+        users.setdefault(settings(run)[INNER], {})[run.optimizer] = None
+    if sum(map(len, users.values())) > len({run.optimizer for run in runs}):
+        return []
+    clauses = []
+    for inner, optimizers in users.items():
+        title = find_title(INNER, {INNER: inner})
+        names = listed(map(name_optimizer, short_names(list(optimizers))), 4)
+        clauses.append(f"{title.text if title else remove_code_folders(inner)} ({names})")
+    return [f"inner optimizer {' or '.join(clauses)}"] if clauses else []
+
+
+def list_searched(configurations: Iterable[Configuration]) -> set[str]:
+    """Return the keys that the tunings of some configurations have searched."""
+    searches = [search for each in configurations if each.record for search in each.record.searches]
+    return {key for search in searches for trial in search.trials for key in trial.setting}
+
+
+def caption(runs: Sequence[Run], name_optimizer: NameOptimizer = str, searched: Collection[str] = ()) -> str:
+    """Return one line with the experiment, the settings in which the optimizers differ, the clock and the seeds."""
+    parts = describe_experiment(runs, name_optimizer, searched)
+    parts.append(listed(describe_unequal(runs, name_optimizer), 2))
+    parts += explain_short_names(runs)
+    parts += _describe_clock(runs)
+    seeds = sorted({run.seed for run in runs})
+    parts.append(f"{len(seeds)} seeds" if len(seeds) > 1 else f"seed {seeds[0]}")
+    return " · ".join(filter(None, parts))
+
+
+def describe_group(group: Group, name_optimizer: NameOptimizer = str) -> str:
+    """Return the caption of a sweep or a tuning. A tuning whose runs were removed knows only its workload."""
+    if not group.tuning:
+        return caption(group.runs, name_optimizer)
+    if not group.runs:
+        return group.tuning.caption
+    parts = describe_experiment(group.runs, name_optimizer, list_searched(group.configurations))
+    parts += _describe_clock(group.runs)
+    parts.append("tuned separately for each point" if group.tuning.records[1:] else "tuned")
+    return " · ".join(filter(None, parts))
+
+
+def _describe_clock(runs: Sequence[Run]) -> list[str]:
+    shared = _find_shared(runs)
+    if shared.get("clock") == "wall":
+        return ["wall clock", describe_sharing(runs)]
+    if shared.get("clock") != "virtual":
+        return []
+    law = shared.get("cluster.step.law")
+    variation = {"deterministic": "0", "exponential": "1"}.get(law or "", shared.get("cluster.step.cv", "?"))
+    return [f"simulated time ({law} step times, cv {variation})" if law else "simulated time"]

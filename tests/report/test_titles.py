@@ -1,0 +1,158 @@
+"""Titles of variants, captions, and the table for a paper."""
+
+import json
+import re
+import shutil
+import subprocess
+
+import pytest
+from omegaconf import OmegaConf
+
+import distopt
+from distopt.analysis.comparison.experiment import describe_experiment
+from distopt.analysis.comparison.sources import gather
+from distopt.config import compose, validate
+from distopt.report.answer.paper import save_answer
+from distopt.report.answer.screen import render_screen
+from distopt.report.comparison.compare import compare_runs
+from distopt.report.labels import Names, choose_names
+from distopt.runs import results
+from distopt.schema.choices import descriptions
+from distopt.schema.dataset import SCHEMES
+from distopt.schema.titles import PARTITION, TITLED
+from scripts.tools import folders
+from tests.report.comparison.curves import read_statements, read_table, write_run
+
+
+def write_composed(folder, overrides, **options):
+    """Write a run with the whole configuration that some overrides give."""
+    config = validate(compose(f"launcher=sim optimizer=synchronous {overrides}".split()))
+    del config["name"]
+    run = write_run(folder, config["optimizer"]["name"], **options, **config)
+    if config["optimizer"]["name"] == "sequential":
+        (run / "run.json").write_text(json.dumps(folders.info(workers=1)))
+    return run
+
+
+def describe(folder, *runs):
+    return describe_experiment([results.load(write_composed(folder, overrides)) for overrides in runs])
+
+
+@pytest.mark.figures
+@pytest.mark.parametrize("key", TITLED)
+def test_no_first_figure_or_best_table_has_a_packaged_choice_as_key_and_value(tmp_path, capsys, key):
+    group = key.removesuffix(".name")
+    choices = list(SCHEMES if key == PARTITION else descriptions(group))
+    for choice in choices:
+        if key == PARTITION:
+            write_run(tmp_path, "agn", dataset={"name": "digits", "partition": choice, "alpha": 0.5})
+        else:
+            write_run(tmp_path, "agn", **{group: read_group(group, choice)})
+    table = read_table(tmp_path, capsys, "--table", "best", "--format", "markdown").partition(" - ")[0]
+    figure = next(iter(distopt.plot(tmp_path, names=None if key == PARTITION else "overview").values()))
+    texts = [text.get_text() for text in figure.findobj(lambda artist: hasattr(artist, "get_text"))]
+    assert not re.search(rf"\b{group.rpartition('.')[2]}=", " ".join([table, *texts]))
+    titles = [Names().name_heading(f"{group}={choice}") for choice in choices]
+    assert len(set(titles)) == len(choices)
+
+
+def read_group(group, choice):
+    return OmegaConf.to_container(compose([f"{group}={choice}"])[group], resolve=True)
+
+
+def test_a_row_drops_what_all_rows_share_and_gives_the_share_of_top_k(tmp_path, capsys):
+    for i, variant in enumerate(["local=muon", "local=adamw"]):
+        write_composed(tmp_path, f"optimizer=diloco {variant}", arrival_s=2 + i)
+        write_composed(
+            tmp_path, f"optimizer=diloco {variant} compression=topk compression.share=0.02", arrival_s=8 + 8 * i
+        )
+    table = read_table(tmp_path, capsys, "--table", "best", "--format", "markdown")
+    assert {"Muon, top-k 2 %", "AdamW, top-k 2 %", "Muon, uncompressed"} <= set(
+        re.findall(r"\| ([A-Z][^|]+) \|", table)
+    )
+    assert read_statements(tmp_path)[0].startswith("Muon (uncompressed) leads.")
+
+
+@pytest.mark.parametrize(
+    ("overrides", "phrases"),
+    [
+        ("dataset.partition=dirichlet dataset.alpha=0.1", ["non-IID (Dirichlet α = 0.1)"]),
+        ("compression=topk compression.count=7", ["top-7"]),
+        ("compression=both", ["top-k 1 % commits and int8 replies"]),
+        ("compression=int8 compression.error_feedback=false", ["int8", "compression.error_feedback=false"]),
+        ("cluster=wan cluster.step.seconds=0.5", ["WAN", "cluster.step.seconds=0.5"]),
+        ("local=sgd local.learning_rate=0.3", ["inner optimizer SGD", "learning rate 0.3"]),
+        ("steps=1", ["1 step per worker"]),
+        ("label_smoothing=0.1 schedule=cosine", ["cosine decay", "label_smoothing=0.1"]),
+        ("evaluate.points=3 name=mine metric=loss", []),
+    ],
+)
+def test_a_caption_adds_just_the_settings_that_differ_from_their_defaults(tmp_path, overrides, phrases):
+    plain = describe(tmp_path, "")
+    assert plain == [
+        *("digits", "mlp", "4 workers", "homogeneous cluster", "inner optimizer Adam"),
+        *("batch size 32", "window 1", "40 epochs"),
+    ]
+    assert sorted(set(describe(tmp_path, overrides)) - set(plain)) == sorted(phrases)
+
+
+@pytest.mark.parametrize("group", ["cluster", "compression", "local", "schedule", "model", "optimizer"])
+def test_no_default_of_a_packaged_choice_is_named_as_a_change(tmp_path, group):
+    for choice in descriptions(group):
+        run = results.load(write_run(tmp_path, "agn", **{group: read_group(group, choice)}))
+        assert not [
+            phrase for phrase in describe_experiment([run]) if re.match(rf"{group}\.(?!encoder=|server=)", phrase)
+        ], choice
+
+
+def test_a_caption_names_nothing_that_had_no_effect(tmp_path):
+    shared = "workers=8 dataset.partition=label steps=5"
+    alone = describe(tmp_path, f"optimizer=sequential {shared}")
+    assert "1 worker" in alone
+    assert not [phrase for phrase in alone if re.search("8|IID|window|epoch", phrase)]
+    beside = describe(tmp_path, f"optimizer=sequential {shared}", shared)
+    names = choose_names(compare_runs(gather([tmp_path])).groups)
+    assert [names.name_line(f"{name} workers=8") for name in ("sequential", "agn")] == [
+        "Sequential SGD",
+        "AGN workers=8",
+    ]
+    assert {"8 workers", "non-IID (sorted by label)", "window 1"} <= set(beside)
+
+
+def test_a_caption_says_who_steps_with_which_inner_optimizer(tmp_path):
+    assert "inner optimizer Adam (synchronous) or SGD (averaging)" in describe(
+        tmp_path, "", "optimizer=averaging local=sgd"
+    )
+    assert not [phrase for phrase in describe(tmp_path, "", "local=sgd") if "inner" in phrase]
+
+
+@pytest.mark.figures
+def test_an_unrelated_run_stays_out_of_the_first_figure(tmp_path):
+    for name in ("agn", "adag"):
+        write_run(tmp_path, name, workers=2)
+        write_run(tmp_path, name, workers=4)
+    write_run(tmp_path, "diloco", batch_size=2)
+    figure = next(iter(distopt.plot(tmp_path).values()))
+    assert {axes.get_title("left") or axes.get_title() for axes in figure.axes} - {""} == {"workers=2", "workers=4"}
+
+
+def test_the_table_of_the_screen_is_saved_with_its_caption_and_compiles(tmp_path):
+    runs = tmp_path / "runs"
+    runs.mkdir()
+    for seed in range(6):
+        for i, name in enumerate(["agn", "adag", "diloco"]):
+            data = {"name": "digits", "partition": "dirichlet", "alpha": 0.1}
+            write_run(runs, name, arrival_s=2 + 5 * i + seed / 10, seed=seed, dataset=data)
+    comparison = compare_runs(gather([runs]))
+    (tmp_path / "answer.md").write_text("my own")
+    save_answer(comparison, tmp_path)
+    assert (tmp_path / "answer.md").read_text() == "my own"
+    markdown, screen = (tmp_path / "answer.distopt.md").read_text(), render_screen(comparison, [])
+    cells = [cell.strip("* ") for line in markdown.splitlines()[-3:] for cell in line.split("|")]
+    assert all(cell in screen for cell in cells)
+    assert "Dirichlet α = 0.1" in markdown.splitlines()[0]
+    if not shutil.which("pdflatex"):
+        pytest.skip("needs pdflatex")
+    page = r"\documentclass{article}\usepackage{booktabs}\begin{document}\input{answer}\end{document}"
+    (tmp_path / "paper.tex").write_text(page)
+    subprocess.run(["pdflatex", "-halt-on-error", "paper.tex"], cwd=tmp_path, check=True, capture_output=True)

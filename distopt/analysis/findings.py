@@ -68,6 +68,7 @@ KINDS = {
     "rounds": Kind(Effect.OBJECTS, "the budget has fewer rounds than the method needs"),
     "relapse": Kind(Effect.INFORMS, "some final runs were unstable"),
     "failed": Kind(Effect.UNDERSTATES, "most trials failed or missed the target"),
+    "unsearched": Kind(Effect.INFORMS),  # of advice
     "consensus": Kind(Effect.INFORMS),  # of advice
     "scoring": Kind(Effect.INFORMS),  # of advice
     "audit": Kind(Effect.OBJECTS),  # of release 0.3, which stored no kinds

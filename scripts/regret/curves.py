@@ -4,7 +4,7 @@ import json
 import math
 from collections.abc import Iterator, Mapping
 from copy import copy
-from functools import cache
+from functools import cache, partial
 from itertools import count, tee
 from pathlib import Path
 from typing import Any, NamedTuple
@@ -17,14 +17,15 @@ from distopt.cluster import schedule
 from distopt.config import compose, validate
 from distopt.datasets.dataset import take, whole
 from distopt.launchers.workload import cluster, workload
+from distopt.optimizers.parts.averaged import POWER
 from distopt.system.files.atomic import write_atomically
 from distopt.training import building
 from scripts.tools import plain_training
-from scripts.tools.plain_training import Hyperparameters, Method, Samples
+from scripts.tools.plain_training import Hyperparameters, Method, Samples, State
 
 CLUSTERS = ("ethernet_10g", "wan")
 CLASSES = 10
-VALIDATION = 500  # samples at most
+IDEAL = "homogeneous"  # the cluster on which windows are searched one by one
 RATE_UNIT = 0.001  # a learning rate on the grid
 MOMENTUM_STEP = 0.1125
 STEPS_PER_SECOND = 200  # for which batches are drawn; workers take about 100
@@ -39,6 +40,7 @@ class Problem(NamedTuple):
     seconds: float
     lowest_rate: float  # of the dense search
     pooling: int = 1  # pixels along each side that become one feature
+    validation: int = 500  # samples at most
 
 
 PROBLEMS = {
@@ -62,39 +64,62 @@ def snap_number(value: float | str, unit: float = 1.0) -> float:
     return float(f"{unit * 2 ** (power / 2):.3g}")
 
 
+def _snap_momentum(value: float | str) -> float:
+    return min(0.96, round(MOMENTUM_STEP * round(float(value) / MOMENTUM_STEP), 4))
+
+
 def snap_to_grid(setting: Mapping[str, Any]) -> Hyperparameters:
     """Return the nearest setting of the grid, on which windows and rates are a factor of √2 apart."""
-    momentum = MOMENTUM_STEP * round(float(setting.get("optimizer.momentum", 0)) / MOMENTUM_STEP)
     rates = (
         snap_number(setting["local.learning_rate"], RATE_UNIT),
         snap_number(setting.get("optimizer.learning_rate", 1)),
     )
-    return Hyperparameters(round(snap_number(setting["optimizer.window"])), *rates, min(0.96, round(momentum, 4)))
+    momenta = _snap_momentum(setting.get("optimizer.momentum", 0)), _snap_momentum(setting.get("local.b1", 0.9))
+    return Hyperparameters(round(snap_number(setting["optimizer.window"])), *rates, *momenta)
+
+
+@partial(jax.jit, static_argnums=0)
+def _train_and_evaluate(
+    method: Method, setting: Hyperparameters, state: State, average: Any, data: tuple[Samples, Any, Samples]
+) -> tuple[State, Any, jax.Array]:
+    """Return the state after a round, the polynomial average of the center if one is kept, and their accuracy."""
+    train, batches, validation = data
+    state = plain_training.train_round(method, setting, state, train, batches)
+    if average is not None:
+        share = (POWER + 1) / (state.steps / setting.window + POWER)
+        average = jax.tree.map(lambda old, new: old + share * (new - old), average, state.center)
+    return state, average, plain_training.evaluate(average or state.center, validation)[1]
 
 
 class Curves:
-    """The validation accuracy after each round of DiLoCo, by setting and seed."""
+    """The validation accuracy after each round of a method, by setting and seed."""
 
-    def __init__(self, problem: Problem, file: Path) -> None:
-        """Load the data, and the curves that `save` has left in a file."""
+    def __init__(self, problem: Problem, file: Path, method: Method | None = None) -> None:
+        """Load the data, and the curves that `save` has left. By default, DiLoCo has the problem's inner optimizer."""
         self.problem, self._file = problem, file
         overrides = f"launcher=sim optimizer=diloco held_out=validation epochs=null stop.seconds=1 {problem.overrides}"
-        configs = {name: validate(compose([*overrides.split(), f"cluster={name}"])) for name in CLUSTERS}
+        configs = {name: validate(compose([*overrides.split(), f"cluster={name}"])) for name in (*CLUSTERS, IDEAL)}
         config = configs[CLUSTERS[0]]
         experiment = building.build(config)
         data = experiment.problem.dataset
         assert data is not None
         self._train = self._pool(whole(data.train))
-        evaluated = np.random.default_rng(0).permutation(len(data.validation[1]))[:VALIDATION]
+        evaluated = np.random.default_rng(0).permutation(len(data.validation[1]))[: problem.validation]
         self._validation = self._pool(whole(take(data.validation, np.sort(evaluated))))
         self._shards, self._batch_size = experiment.problem.shards, experiment.budget.batch_size
         self._sizes = self._train[0].shape[1], *config["model"]["hidden"], CLASSES
-        self._method = Method(is_synchronous=False, has_adam=config["local"]["name"] == "adam")
+        self._method = method or Method(is_synchronous=False, has_adam=config["local"]["name"] == "adam")
+        self._averages = config["evaluate"]["average"] == "polynomial"
         self._clusters = {name: cluster(building.build(each, data)) for name, each in configs.items()}
         size = sum(leaf.nbytes for leaf in jax.tree.leaves(plain_training.draw_weights(0, self._sizes)))
         self._load = workload(experiment)._replace(bytes_up=size, bytes_down=size)
         self._curves: dict[str, list[float]] = json.loads(file.read_bytes()) if file.exists() else {}
         self._start, self._clock = cache(self._draw_start), cache(self._start_clock)
+
+    @property
+    def workers(self) -> int:
+        """How many take part."""
+        return len(self._shards)
 
     def save(self) -> None:
         """Write the curves so far."""
@@ -107,7 +132,7 @@ class Curves:
         """Return the time to hold the target, with the evaluations and the pruning of a trial."""
         budget_s = self.problem.seconds
         due_s = first_s or budget_s / SPAN
-        since = math.inf
+        since, updates = math.inf, math.nan
         times = copy(self._clock(network, setting.window, seed))
         steps = 0  # of each worker; they stand for the samples
         for time_s, accuracy in zip(times, self._read_curve(setting, seed), strict=False):
@@ -116,11 +141,14 @@ class Curves:
                 continue
             while due_s <= time_s:
                 due_s *= GROWTH
-            since = min(since, time_s) if accuracy >= self.problem.target else math.inf
+            if accuracy < self.problem.target:
+                since = math.inf
+            elif since == math.inf:
+                since, updates = time_s, steps / setting.window
             if time_s >= min(budget_s, HOLD * since if since < math.inf else deadline):
                 break
         if since <= budget_s:
-            return Score(since, "scored", accuracy, samples=steps, time_s=time_s)
+            return Score(since, "scored", accuracy, samples=steps, time_s=time_s, updates=updates)
         return Score(math.inf, "pruned" if time_s < budget_s else "missed", accuracy, samples=steps, time_s=time_s)
 
     def _read_curve(self, setting: Hyperparameters, seed: int) -> Iterator[float]:
@@ -128,13 +156,15 @@ class Curves:
         yield from curve
         state, batches = self._start(seed)
         on_device = jax.device_put(setting)
+        average = state.center if self._averages else None
+        data = self._train, batches, self._validation
         for done in count():
-            state = plain_training.train_round(self._method, on_device, state, self._train, batches)
+            state, average, accuracy = _train_and_evaluate(self._method, on_device, state, average, data)
             if done == len(curve):
-                curve.append(round(float(plain_training.evaluate(state.center, self._validation)[1]), 4))
+                curve.append(round(float(accuracy), 4))
                 yield curve[-1]
 
-    def _draw_start(self, seed: int) -> tuple[plain_training.State, jax.Array]:
+    def _draw_start(self, seed: int) -> tuple[State, jax.Array]:
         state = plain_training.start_run(
             self._method, plain_training.draw_weights(seed, self._sizes), len(self._shards)
         )

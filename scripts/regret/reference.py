@@ -1,6 +1,7 @@
 """The best setting of a dense search, and the time of any setting on seeds that chose none."""
 
 import math
+from collections.abc import Sequence
 from functools import partial
 from itertools import product
 from statistics import geometric_mean
@@ -19,7 +20,7 @@ PATIENCE = 2.0  # times the best time so far, after which the dense search prune
 
 
 def measure_time(
-    curves: Curves, network: str, setting: Hyperparameters, seeds: range = MEASURING, deadline: float = math.inf
+    curves: Curves, network: str, setting: Hyperparameters, seeds: Sequence[int] = MEASURING, deadline: float = math.inf
 ) -> float:
     """Return the geometric mean of a setting's times to the target."""
     limit = MISS * min(deadline, curves.problem.seconds)
@@ -35,9 +36,21 @@ def find_best(curves: Curves, network: str, method: str) -> Hyperparameters:
     else:
         settings = [Hyperparameters(*values) for values in product(WINDOWS, rates[::2], OUTER_RATES, MOMENTA)]
         known = find_best(curves, network, "averaging")
-    for seeds, kept in HEATS:
+    return halve_settings(curves, network, settings, HEATS, known)
+
+
+def halve_settings(
+    curves: Curves,
+    network: str,
+    settings: Sequence[Hyperparameters],
+    heats: Sequence[tuple[int, int]],
+    known: Hyperparameters | None = None,
+) -> Hyperparameters:
+    """Return the winner of successive halving. A `known` setting runs first in every heat, to prune the others."""
+    for seeds, kept in heats:
         measure = partial(measure_time, curves, network, seeds=CHOOSING[:seeds])
-        times = {known: measure(known)}
+        first = known or settings[len(settings) // 2]
+        times = {first: measure(first)}
         for setting in settings:
             times[setting] = measure(setting, deadline=PATIENCE * min(times.values()))
         settings = sorted(times, key=times.__getitem__)[:kept]

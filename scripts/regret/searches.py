@@ -1,14 +1,14 @@
 """The searches of `distopt tune`, with their runs looked up in cached curves."""
 
 import math
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from functools import cache
 
 import numpy as np
 from rich.console import Console
 
 from distopt.analysis.goal import DEADLINE, Goal, Score
-from distopt.analysis.tuning.tuned import Tuned, ranked
+from distopt.analysis.tuning.tuned import Trial, Tuned, ranked
 from distopt.records import ACCURACY
 from distopt.schema.overrides import Overrides
 from distopt.search.tuning.contenders import build_contenders
@@ -23,13 +23,18 @@ SEEDS = 24  # from which each search draws its own, so that searches share curve
 QUIET = Console(quiet=True)
 
 
+def draw_seeds(search: int) -> list[int]:
+    """Return the seeds of a search, in the order in which it uses them."""
+    return [*map(int, np.random.default_rng(search).permutation(SEEDS))]
+
+
 class CachedScorer(Scorer):
     """Makes no run folders."""
 
-    def __init__(self, task: Task, curves: Curves, network: str) -> None:
+    def __init__(self, task: Task, select_curves: Callable[[Overrides], Curves], network: str) -> None:
         super().__init__(task, QUIET)
-        self._curves, self._network = curves, network
-        drawn = iter(np.random.default_rng(task.search).permutation(SEEDS).tolist())
+        self._select_curves, self._network = select_curves, network
+        drawn = iter(draw_seeds(task.search))
         self._replace_seed = cache(lambda _: next(drawn))
 
     def scores(self, asked: Sequence[Overrides], seeds: range, goal: Goal, part: str) -> list[tuple[Score, ...]]:
@@ -37,9 +42,16 @@ class CachedScorer(Scorer):
         del goal, part
         return [tuple(self._look_up(setting, seed) for seed in seeds) for setting in asked]
 
+    def note(self, trial: Trial, origin: str) -> None:
+        """Keep no journal."""
+
     def _look_up(self, setting: Overrides, seed: int) -> Score:
-        limits = float(setting.get(DEADLINE, math.inf)), float(setting.get("evaluate.start", 0))
-        return self._curves.score(snap_to_grid(setting), self._replace_seed(seed), self._network, *limits)
+        given = self._task.contender.overrides.merge(setting)
+        deadline = given.get(DEADLINE, "null")
+        limits = math.inf if deadline == "null" else float(deadline), float(given.get("evaluate.start", 0))
+        return self._select_curves(setting).score(
+            snap_to_grid(setting), self._replace_seed(seed), self._network, *limits
+        )
 
 
 def make_searches(curves: Curves, network: str, method: str, trials: int, searches: int) -> Iterator[Tuned]:
@@ -52,7 +64,7 @@ def make_searches(curves: Curves, network: str, method: str, trials: int, search
     settings = Settings(trials=trials, sampler=COORDINATE)
     for number in range(searches):
         task = Task(contender, settings, goal, number)
-        search = Search(task, QUIET, scorer=CachedScorer(task, curves, network))
-        search.follow(Proposer(domain, goal, search.trials).propose(settings.restarts, number), skips_journal=True)
+        search = Search(task, QUIET, scorer=CachedScorer(task, lambda _: curves, network))
+        search.follow(Proposer(domain, goal, search.trials).propose(settings.restarts, number))
         chosen = search.select() or ranked(search.trials.values(), goal)[0].setting
         yield search.tuned._replace(chosen=chosen)

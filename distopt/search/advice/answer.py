@@ -1,6 +1,7 @@
 """What was measured for a question with a target, as the data of an answer and as a tuning's record."""
 
 import shlex
+from collections.abc import Iterator
 
 import numpy as np
 import pandas as pd
@@ -17,12 +18,14 @@ from distopt.analysis.tuning.audit import audit, list_instabilities
 from distopt.analysis.tuning.outcome import TIME
 from distopt.analysis.tuning.tuned import Tuned
 from distopt.config import validate
+from distopt.errors import listed
 from distopt.launchers.step_time import assumptions, describe_spread
 from distopt.records import AVERAGE
 from distopt.runner.contents import hash_inputs
 from distopt.schema.overrides import Overrides
 from distopt.search.advice import crossover, ladder, on_ray, regime, targets
 from distopt.search.advice.measure import Measured, final_seeds
+from distopt.search.advice.one_window import select_searched
 from distopt.search.advice.plan import Plan
 from distopt.search.advice.timing import describe_servers
 from distopt.search.tuning.contenders import Contender
@@ -107,6 +110,7 @@ def _audit_search(found: Measured, standings: Standings, rows: pd.DataFrame) -> 
     told = [each for each in every if each.kind in kinds]
     for label, finalist in found.finals.items():
         told += [Finding(kind, label, words) for kind, words in list_instabilities([finalist], plan.goal)]
+    told += _list_unsearched(found)
     short_runs = regime.list_short_runs(found, rows)
     is_short_proxy = bool(short_runs and plan.experiment.config["cluster"]["proxy_for"])
     told += advice.judge_gain(standings, is_short_proxy=is_short_proxy) + short_runs
@@ -129,6 +133,15 @@ def _audit_search(found: Measured, standings: Standings, rows: pd.DataFrame) -> 
             words = f"{misses} of {len(tuned.final)} final runs miss the target"
             told.append(Finding("failed", label, words))
     return told
+
+
+def _list_unsearched(found: Measured) -> Iterator[Finding]:
+    """Yield the hyperparameters of each method that its trials have not sufficed to move."""
+    for label, rungs in found.ladders.items():
+        method, settings = found.plan.ideal[label], [trial.setting for rung in rungs for trial in rung.trials]
+        values = {key: {each.get(key) for each in settings} - {None} for key in select_searched(method, method.space)}
+        if keys := [key for key in values if len(values[key]) == 1]:
+            yield Finding("unsearched", label, f"{listed(keys)} stayed at the default; more trials would search that")
 
 
 def audit_scoring(found: Measured) -> list[Finding]:

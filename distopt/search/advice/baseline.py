@@ -76,7 +76,7 @@ def measure_baseline(
     budget = _count_budget(plan, ladders)
     window = max(1, int(lead.updates * lead.window) // RESOLUTION if lead else budget // UNGUIDED)
     window = min(window, max(1, budget // RESOLUTION))
-    contender = build_contender(method, lead, budget)
+    contender = build_contender(method, lead, budget).with_worker_momentum()
     require_runnable(plan.build(validate(contender.config(plan.goal.stop))))
     if lead and (rate := OmegaConf.select(method.config(lead.setting), RATE)) is not None:
         lead = lead._replace(setting=lead.setting.merge({RATE: rate}))  # also if the user has fixed it
@@ -115,7 +115,7 @@ def build_contender(method: Contender, lead: Rung | None, steps: int) -> Contend
     chosen = overrides.select("local") or any(key.startswith("local.") for key in method.given)
     overrides = _remove_distribution(overrides.without(RATE), method.folder)
     if lead and chosen:
-        inherited = lead.setting.select("local").without(*method.at_server)  # which suit the batch of all workers
+        inherited = lead.setting.select("local").without(*method.momenta)  # which suit the batch of all workers
         overrides = overrides.merge({"local": overrides.get("local", lead.inner)}, inherited)
     budget = {"steps": steps, "tokens": None, "stop.updates": None}
     overrides = overrides.without(RATE).merge(budget, {"workers": 1, "local.on_pull": "keep"})

@@ -31,8 +31,9 @@ CHECKS: Mapping[str, Check] = {
     "clusters": _LINES,
     "other_clusters": or_null(NAMED._replace(words=_LINES.words)),
     "server_momentum": or_null(FLAG),
+    "worker_momentum": or_null(FLAG),
 }
-OPTIONAL = ("settings", "other_clusters", "server_momentum")
+OPTIONAL = ("settings", "other_clusters", "server_momentum", "worker_momentum")
 #: what a workload cannot set, and the key of the file that does
 ELSEWHERE = {"cluster": "clusters", "optimizer": "optimizers", "trials": "trials", "searches": "searches"}
 
@@ -51,6 +52,7 @@ class Benchmark(NamedTuple):
     clusters: Mapping[str, Overrides]
     default_clusters: tuple[str, ...]  # those that are shown without `cluster=`
     server_momentum: bool = False  # whether the inner optimizer's momentum is searched where the server runs it
+    worker_momentum: bool = False  # and where the workers do
 
     @property
     def name(self) -> str:
@@ -69,6 +71,7 @@ class Benchmark(NamedTuple):
             "windows": [*self.windows],
             "trials": self.trials,
             "server_momentum": self.server_momentum,
+            "worker_momentum": self.worker_momentum,
             "ratios": [*self.ratios],
             "clusters": {name: sorted(overrides.to_args()) for name, overrides in self.clusters.items()},
         }
@@ -113,6 +116,7 @@ def _parse_benchmark(path: Path, given: Mapping[str, Any]) -> Benchmark:
         clusters,
         tuple(given["clusters"]),
         bool(given.get("server_momentum")),
+        bool(given.get("worker_momentum")),
     )
 
 

@@ -3,6 +3,7 @@
 import re
 from collections.abc import Collection, Mapping
 from math import ceil
+from types import MappingProxyType
 from typing import Any, NamedTuple
 
 from omegaconf import DictConfig, OmegaConf
@@ -39,6 +40,9 @@ class Contender(NamedTuple):
     min_rounds: int = 1
     given: frozenset[str] = frozenset()  # the keys whose space the user gave
     at_server: frozenset[str] = frozenset()  # the keys that are searched because its server runs the inner optimizer
+    at_workers: Space = MappingProxyType(
+        {}
+    )  # the same spaces where workers run it; only `with_worker_momentum` searches them
 
     def config(self, *more: Mapping[str, Any]) -> DictConfig:
         """Return the configuration of a run with more overrides."""
@@ -47,6 +51,16 @@ class Contender(NamedTuple):
     def add_overrides(self, *more: Mapping[str, Any]) -> "Contender":
         """Return the contender whose runs all have more overrides."""
         return self._replace(overrides=self.overrides.merge(*more))
+
+    def with_worker_momentum(self) -> "Contender":
+        """Return the contender whose space has the momentum of the inner optimizer also if workers run that."""
+        variants = tuple(variant.with_worker_momentum() for variant in self.variants)
+        return self._replace(space={**self.at_workers, **self.space}, variants=variants)
+
+    @property
+    def momenta(self) -> frozenset[str]:
+        """The keys of the momentum of each inner optimizer, unless the user has given its value or space."""
+        return self.at_server.union(self.at_workers, *(variant.momenta for variant in self.variants))
 
     def without_server_spaces(self) -> "Contender":
         """Return the contender as releases up to 0.8 searched it: with the default momentum at its server."""
@@ -193,9 +207,8 @@ def _build_contender(label: str, overrides: Overrides, folder: str | None) -> Co
     fixed = choices.merge(values)
     config, declaration = request.apply_request(fixed, folder), declared(choices, folder)
     plain = validate(config)
-    at_server = declaration.at_server.filter(lambda key: key not in overrides)
-    if not runs_local_at_server(plain["optimizer"], plain["workers"]):
-        at_server = NO_OVERRIDES
+    momenta = declaration.at_server.filter(lambda key: key not in overrides)
+    at_server = momenta if runs_local_at_server(plain["optimizer"], plain["workers"]) else NO_OVERRIDES
     searched = declaration.spaces.merge(at_server, spaces).filter(lambda key: key not in values)
     contender = Contender(
         label or short_name(config.optimizer.name),
@@ -206,6 +219,7 @@ def _build_contender(label: str, overrides: Overrides, folder: str | None) -> Co
         min_rounds=declaration.min_rounds,
         given=frozenset(spaces),
         at_server=frozenset(at_server),
+        at_workers=space(momenta.subtract(at_server), config),
     )
     for relation in declaration.includes:
         request.check_request(choices.merge(relation.set), folder)

@@ -3,7 +3,7 @@
 No proposal depends on the number of trials that are left, so a search with more trials continues one with fewer.
 """
 
-from collections.abc import Generator, Iterable, Iterator, Mapping
+from collections.abc import Collection, Generator, Iterable, Iterator, Mapping
 from math import isclose
 from typing import NamedTuple
 
@@ -15,6 +15,7 @@ from distopt.search.tuning.edges import list_edges
 from distopt.search.tuning.refine import FIRST, LAST, RATE, find_span, neighbour, refine
 from distopt.search.tuning.starts import STRIDE, WINDOW, Domain, find_nearest
 
+START = "start"  # the origin of the settings that a short search tries in any case
 SAMPLED = 4  # quasi-random trials
 RESCUES = 4  # further strides down from a learning rate at which every run diverges
 ROUNDING = 0.01  # share by which two numbers of three digits may differ and count as one
@@ -64,6 +65,50 @@ class Proposer:
 
         yield from self._descend(self._best, LAST)
 
+    def propose_nearby(self, stride: float, momenta: Collection[str]) -> Iterator[Proposal]:
+        """Yield the settings of a short search, whose starts are within some strides of a good learning rate.
+
+        Args:
+            stride: the factor between the learning rates of a bracket.
+            momenta: the keys of the inner optimizer's momentum.
+        """
+        starts, bracketed = [], []
+        for start in self._domain.starts:
+            starts.append((yield from self._try(start, START)))
+        for start in starts:
+            start = yield from self._drop_momentum(start, momenta)
+            bracketed.append((yield from self._bracket_rate(start, stride)))
+        yield from self._search_lines(min(bracketed, key=self._cost))
+        yield from self._search_lines(self._best)
+
+    def _drop_momentum(self, start: Overrides, momenta: Collection[str]) -> Stage:
+        """Try the defaults of the method's own settings with the least momentum of the inner optimizer.
+
+        Two momenta in a row are unstable, so a search that moves one at a time removes the server's, and stays there.
+        """
+        space = self._domain.select_space(start)
+        least = {key: space[key].ends[0] for key in space if key in momenta}
+        defaults = next(each for each in self._domain.defaults if each.get("local") == start.get("local"))
+        own = defaults.select("optimizer").without(WINDOW)
+        if not (least and own and self._domain.accepts(moved := start.merge(own, least))):
+            return start
+        if all(float(start[key]) == float(value) for key, value in least.items()):
+            return start
+        return min(start, (yield from self._try(moved, "momentum")), key=self._cost)
+
+    def _search_lines(self, start: Overrides) -> Stage:
+        """Move one setting at a time by factors of two. Unlike `_descend`, this leaves no linear range."""
+        visited, space = [start], self._domain.select_space(start)
+        linear = {key: span for key, span in space.items() if isinstance(span, Range) and not span.log}
+
+        def accepts(setting: Overrides) -> bool:
+            is_inside = all(0 <= span.locate(float(setting[key])) <= 1 for key, span in linear.items())
+            return is_inside and self._domain.accepts(setting)
+
+        for setting in refine(lambda: min(visited, key=self._cost), space, accepts, FIRST, with_pairs=False):
+            visited.append((yield from self._try(setting, "refined")))
+        return min(visited, key=self._cost)
+
     def _locate_starts(self, pilot: Overrides, start: Overrides) -> Generator[Proposal, None, list[Overrides]]:
         """Search learning rate and window of the pilot; return its best setting, and a start with these two values."""
         best = yield from self._bracket_rate(pilot)
@@ -71,17 +116,17 @@ class Proposer:
         moved = start.merge(best.select(RATE, WINDOW))
         return [best, moved if self._domain.accepts(moved) else start]
 
-    def _bracket_rate(self, start: Overrides) -> Stage:
+    def _bracket_rate(self, start: Overrides, stride: float = STRIDE) -> Stage:
         """Move the learning rate in long strides, until a higher and a lower one are worse."""
         start = yield from self._try(start, "bracket")
-        best = yield from self._follow_rate(start, STRIDE, "bracket")
+        best = yield from self._follow_rate(start, stride, "bracket")
         if best != start:
             return best
         for _ in range(RESCUES):
             has_diverged = all(score.ending == "failed" for score in self._trials[best].scores)
             if has_diverged and (lower := self._move(best, RATE, 1 / STRIDE)):
                 best = yield from self._try(lower, "bracket")
-        return (yield from self._follow_rate(best, 1 / STRIDE, "bracket"))
+        return (yield from self._follow_rate(best, 1 / stride, "bracket"))
 
     def _cross_ranges(self, best: Overrides) -> Stage:
         """Move each other number towards the far end of its range, the one that is farthest from it first."""

@@ -21,6 +21,7 @@ def refine(
     first: float = FIRST,
     *,
     whole_lists: bool = True,
+    with_pairs: bool = True,
 ) -> Iterator[Overrides]:
     """Yield points to try, until the step has become too small.
 
@@ -34,13 +35,14 @@ def refine(
         finest: the smallest factor of a step.
         first: the largest.
         whole_lists: before it ends, also try the listed numbers that are no neighbours.
+        with_pairs: also move numbers together with the learning rate.
     """
     factor = first
     while factor >= finest:
         before = best()
         single, pairs, jumps = _moves(space, factor, valid)
         is_last = factor**0.5 < finest
-        for moves in (single, pairs, jumps if whole_lists and is_last else []):
+        for moves in (single, pairs if with_pairs else [], jumps if whole_lists and is_last else []):
             for move in moves:
                 while (point := move(start := best())) is not None:
                     yield point

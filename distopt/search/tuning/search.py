@@ -1,19 +1,16 @@
 """Runs what one search proposes: its trials, the choice of a setting, and the runs that report it."""
 
-from collections.abc import Callable, Iterable, Sequence
-from functools import cache
+from collections.abc import Iterable, Sequence
 
 import numpy as np
 from rich.console import Console
 
 from distopt.analysis.goal import SPAN, WHOLE_BUDGET, Goal, Score
 from distopt.analysis.tuning.tuned import SEARCHES, Trial, Tuned, ranked
-from distopt.config.spaces import Space
 from distopt.runner.executor.interface import Interrupted
 from distopt.schema.overrides import NO_OVERRIDES, Overrides
 from distopt.search.tuning.edges import list_edges
 from distopt.search.tuning.proposals import Proposal
-from distopt.search.tuning.refine import FIRST, RATE, refine
 from distopt.search.tuning.scoring import Scorer, Task
 from distopt.search.tuning.settings import COORDINATE, FINALISTS
 from distopt.search.tuning.starts import build_domain
@@ -22,13 +19,6 @@ __all__ = ["Interrupted", "Search", "Task"]
 
 SLACK = 1.25  # a trial is pruned at this multiple of the best one's time, so that runners-up are still measured
 SELECTION = SEARCHES // 2  # offset of the seeds that select
-
-
-def _is_close(one: Overrides, other: Overrides, tolerance: float) -> bool:
-    """Return whether two settings differ only in the learning rate, and by less than a share of it."""
-    if not (tolerance and RATE in one and RATE in other) or one.without(RATE) != other.without(RATE):
-        return False
-    return bool(np.isclose(float(one[RATE]), float(other[RATE]), rtol=tolerance, atol=0))
 
 
 class Search:
@@ -50,7 +40,6 @@ class Search:
         self._default = found.default if found else ()
         self._seed = task.contender.config().seed + SEARCHES * task.search
         self._scorer = scorer or Scorer(task, console)
-        self._accepts = cache(task.contender.accepts)
 
     @property
     def tuned(self) -> Tuned:
@@ -73,38 +62,6 @@ class Search:
         """Run some settings within other limits and for another goal; they become no trials of the search."""
         made = self._spend([setting.merge(limits) for setting in asked], self._seeds(0, self._settings.seeds), goal)
         return [*map(Trial, asked, made)]
-
-    def search_lines(
-        self,
-        start: Overrides,
-        space: Space,
-        finest: float,
-        first: float,
-        is_spent: Callable[[int], bool],
-        tolerance: float = 0.0,
-    ) -> Trial:
-        """Search along each coordinate of a space, and return the best trial on the way; see `refine`.
-
-        Args:
-            start: the setting of a trial.
-            space: the settings to move.
-            finest: the smallest factor of a step.
-            first: the largest.
-            is_spent: whether to stop, given the number of settings on the way so far.
-            tolerance: an earlier trial serves for a setting whose learning rate differs by less than this share.
-        """
-        visited = {start: self.trials[start]}
-
-        def find_best() -> Overrides:
-            return ranked(visited.values(), self._goal)[0].setting
-
-        for point in refine(find_best, space, self._accepts, finest, first):
-            if is_spent(len(visited)):
-                break
-            setting = next((tried for tried in self.trials if _is_close(tried, point, tolerance)), point)
-            self.attempt([setting], "refined" if first == FIRST else "bracket")
-            visited[setting] = self.trials[setting]
-        return visited[find_best()]
 
     def attempt(self, asked: Sequence[Overrides], origin: str, *, skips_journal: bool = False) -> None:
         """Make the trials of those settings that have none yet."""

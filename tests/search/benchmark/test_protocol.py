@@ -7,8 +7,9 @@ from distopt.analysis.benchmark.searches import RETIMED, Attempt, LearningCurve,
 from distopt.analysis.goal import Score
 from distopt.analysis.tuning.tuned import Trial
 from distopt.schema.overrides import Overrides
-from distopt.search.advice import baseline, ladder
+from distopt.search.advice import baseline
 from distopt.search.advice.ladder import Rung
+from distopt.search.advice.one_window import select_searched
 from distopt.search.benchmark import conditions, protocol
 from distopt.search.benchmark.definition import read_benchmark
 from scripts.tools import folders
@@ -22,7 +23,7 @@ def search(bowl, tmp_path, monkeypatch):
     def run(optimizer, updates, baselines=()):
         calls = []
 
-        def climb(task, window, known, bounds, console):
+        def climb(task, window, known, bounds, *_):
             calls.append((window, task, known, bounds))
             score = Score(1.0, "scored", updates=updates[window]) if window in updates else Score(1.0, "pruned")
             return Rung(window, (Trial(Overrides(), (score,)),), Overrides(), (score,) if window in updates else (), 0)
@@ -75,7 +76,7 @@ def test_a_search_starts_from_one_worker_and_its_special_case(search):
     assert [(relation.other, str(setting)) for relation, setting in known.simpler] == [
         ("averaging", "local.learning_rate=0.0625")
     ]
-    searched = protocol.ladder.select_searched(task.contender, task.contender.space)
+    searched = select_searched(task.contender, task.contender.space)
     assert {*searched} == {"local.learning_rate", "optimizer.learning_rate", "optimizer.momentum"}
     assert (bounds.trials, bounds.ratio) == (4, 30)
 
@@ -94,7 +95,7 @@ def test_the_file_says_whether_the_momentum_at_the_server_is_searched(bowl, tmp_
     bowl.write_text(bowl.read_text().replace("local=sgd", "local=adam") + "server_momentum: true\n" * is_searched)
     method, output = Overrides({"optimizer": "synchronous"}), Overrides({"output": str(tmp_path)})
     entry = protocol.enter_method(read_benchmark(bowl), "bowl", method, output)
-    assert ("local.b1" in ladder.select_searched(entry.contender, entry.contender.space)) == is_searched
+    assert ("local.b1" in select_searched(entry.contender, entry.contender.space)) == is_searched
     assert not entry.notes
     lead = Rung(1, (), Overrides({"local.b1": 0.1}), (), 0, inner="adam")
     (advised,) = entry.plan.ideal.values()

@@ -1,30 +1,26 @@
 """Tasks from models of a framework: `linen`, `nnx`, `equinox`, and `plain` functions, each a module with one helper.
 
 A helper says how a model of its framework is initialized and called. What is measured is here, the same for all.
+A user's module without a helper is called through its `frameworks.Framework`.
 """
 
 import inspect
 from collections.abc import Callable, Mapping
-from contextlib import suppress
 from functools import partial
 from typing import Any
 
 import jax
 import jax.numpy as jnp
 
-from distopt.adapters import reductions
-from distopt.adapters.losses import Loss
 from distopt.records import LOSS, Kind, Metric
 from distopt.rules import Params
 from distopt.tasks import Batch, Key, ModelState, Outputs, Sums, Task, classes, labels, numbers, tokens
-from distopt.tasks.own_loss import own_task
 
 Call = Callable[[Params, ModelState, jax.Array, Key], tuple[Outputs, ModelState]]
 """Maps parameters, model state, inputs of a batch and a key to outputs and the new model state, as `Task.forward`."""
 Each = Callable[[Outputs, Batch], jax.Array]
 """Maps outputs and a batch to one value per sample, shape (batch,), or per position."""
 HASTY = {"xla_backend_optimization_level": 0}  # compiles ten times as fast, for a program that runs once
-AT_ONCE = 256  # samples that are evaluated together where nothing tells the size of the activations
 
 
 def make_task(
@@ -32,7 +28,7 @@ def make_task(
     call: Call,
     shape: tuple[int, ...],
     kind: Kind,
-    loss: Each | Loss | None,
+    loss: Each | None,
     metrics: Mapping[Metric, Each] | None,
     statistics: Callable[[Params, ModelState, jax.Array], ModelState] | None = None,
 ) -> Task:
@@ -46,15 +42,12 @@ def make_task(
         shape: of one example, for a text (T,).
         kind: of the data; it decides what is minimized and measured.
         loss: what is minimized instead, its mean over all samples; then `metrics` are all that is measured besides.
-            With a `Loss`, `call` gets all fields of a batch, and returns what that does.
         metrics: means over all samples, the first one decides comparisons.
         statistics: the model state with the statistics of normalisation of one batch, from x.
 
     Raises:
         ValueError: metrics without a loss.
     """
-    if isinstance(loss, Loss):
-        return _with_loss(init, call, statistics, kind, loss)
 
     def forward(params: Params, state: ModelState, batch: Batch, key: Key) -> tuple[Outputs, ModelState]:
         outputs, after = call(params, state, _inputs(batch, kind), key)
@@ -75,31 +68,6 @@ def make_task(
     if metrics:
         raise ValueError("metrics are given together with a loss; without one the kind of the data decides")
     return task
-
-
-def _with_loss(init: Any, call: Call, statistics: Any, kind: Kind, loss: Loss) -> Task:
-    """Make the task of a JAX module with the user's loss, which is evaluated to learn how it reduces a batch."""
-
-    def evaluated(values: tuple[Params, ModelState], fields: Any) -> Any:
-        return call(*values, fields, None)[0]
-
-    def traced() -> Any:
-        like = jax.eval_shape(lambda: init(jax.random.key(0)))
-        return jax.make_jaxpr(partial(evaluated))(like, loss.example.batch)
-
-    random, structure = "random_bits" in str(loss.fitted(traced, pytorch=False)), loss.example.structure
-    with jax.default_matmul_precision("highest"):
-        options = HASTY if jax.default_backend() == "cpu" else None
-        values = jax.jit(init, compiler_options=options)(jax.random.key(0))
-        evaluate = partial(jax.jit(evaluated, compiler_options=options), values)
-        terms = reductions.terms(evaluate, loss.example, loss.names, random, loss.release)
-    if len(terms) > 1:  # training may lack some metrics
-        with suppress(Exception):  # which the shape check explains
-            jax.eval_shape(call, *values, loss.example.batch, jax.random.key(0))
-    warnings, notes = reductions.described(terms, structure)
-    task = own_task(init, call, statistics, kind, structure, terms)
-    task = task._replace(at_once=AT_ONCE, evaluation_only=tuple(loss.evaluation_only or ()))
-    return task.noting(*sorted(loss.warnings), *warnings, **loss.notes, **notes)
 
 
 def averages(after: Callable[[Any], Any], like: Any) -> Any:

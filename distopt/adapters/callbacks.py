@@ -14,17 +14,18 @@ from distopt.system import model_errors
 from distopt.tasks import Key, ModelState
 from distopt.tasks.converted import Converted, Inputs, Mode, Placement
 from distopt.tasks.own_loss import fixed_key
+from distopt.tasks.torch_modules import EagerModule
 
 
-class EagerModule:
+class EagerFunctions:
     """A module as pure functions. Its random numbers follow from the key; in evaluation, from the batch."""
 
-    def __init__(self, converted: Converted, threads: int) -> None:
+    def __init__(self, converted: Converted, module: EagerModule, threads: int) -> None:
         assert converted.load is not None, "`origin.task_of` builds the module in every process"
         self._load = partial(converted.load, converted.frozen, threads)
         self._executor = self._on_cpu = self._load()
-        self._description = converted.description
-        self.running = converted.description["running"]
+        self._module = module
+        self.running = module.running_statistics
 
         def run_forward(*inputs: Any) -> Any:
             outputs, state, ticket = self._forward("train", *inputs, keep=True)
@@ -57,10 +58,10 @@ class EagerModule:
 
     def _select_trained(self, arrays: Params) -> Params:
         """Leave out the frozen weights, which the module holds itself."""
-        return {name: arrays[name] for name in self._description["params"]}
+        return {name: arrays[name] for name in self._module.arrays.params}
 
     def _derive_seed(self, x: Any) -> jax.Array:
-        if not self._description["draws"]:
+        if not self._module.is_random_in_eval:
             return jnp.zeros(2, jnp.uint32)
         return jax.random.bits(fixed_key(jax.tree.leaves(x)), (2,))
 
@@ -68,8 +69,8 @@ class EagerModule:
         self, mode: Mode, params: Params, state: ModelState, x: Any, seed: jax.Array, *, keep: bool = False
     ) -> Any:
         """Return outputs, state and the ticket of the autograd graph; see `Executor.forward`."""
-        shape = self._description["outputs"]
-        if "terms" not in self._description:
+        shape = self._module.output_shape
+        if self._module.loss is None:
             shape = [*x.shape[: len(shape) - 1], shape[-1]]
         results = (
             jax.ShapeDtypeStruct(shape, jnp.float32),

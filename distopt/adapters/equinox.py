@@ -9,7 +9,9 @@ import jax
 import jax.numpy as jnp
 
 from distopt.adapters import Each, accepted, averages, flags, keys, make_task
-from distopt.adapters.losses import Loss, NoLossError
+from distopt.adapters.frameworks import BuildModule
+from distopt.adapters.jax_modules import JaxFramework, ModuleFunctions
+from distopt.adapters.losses import NoLossError, UserLoss
 from distopt.records import Kind, Metric
 from distopt.rules import Params
 from distopt.tasks import Key, ModelState, Task
@@ -25,7 +27,7 @@ def equinox_task(
     shape: tuple[int, ...],
     kind: Kind = "classes",
     *,
-    loss: Each | Loss | None = None,
+    loss: Each | None = None,
     metrics: Mapping[Metric, Each] | None = None,
 ) -> Task:
     """Make a task from a function that builds an Equinox module, which is called with one example.
@@ -41,6 +43,19 @@ def equinox_task(
         loss: a loss to minimize instead of the kind's default.
         metrics: further metrics to measure beside `loss`.
     """
+    init, call, statistics = _make_functions(make)
+    return make_task(init, call, shape, kind, loss, metrics, statistics)
+
+
+class Equinox(JaxFramework):
+    """Equinox."""
+
+    def make_functions(self, build: BuildModule, shape: tuple[int, ...], dtype: str) -> ModuleFunctions:
+        """See `JaxFramework`."""
+        return _make_functions(build)
+
+
+def _make_functions(make: Callable[[jax.Array], Any]) -> ModuleFunctions:
     build = eqx.nn.make_with_state(make)
     model, state = build(jax.random.key(0))
     trained, fixed = eqx.partition(model, eqx.is_inexact_array)
@@ -48,24 +63,19 @@ def equinox_task(
     norms = [node for node in jax.tree.leaves(model, is_leaf=_is_norm) if _is_norm(node)]
     running = {index.marker for norm in norms for index in (norm.ema_state_index, norm.batch_state_index) if index}
     counting = [norm for norm in norms if norm.batch_counter]
-    if markers and isinstance(loss, Loss) and not accepted(loss.function or model, state=None):
-        raise NoLossError(f"it has an eqx.nn.State, which its loss does not take; {STATEFUL_LOSS}")
 
-    def init(key: jax.Array) -> tuple[Params, ModelState]:
+    def init(key: jax.Array, loss: UserLoss | None = None) -> tuple[Params, ModelState]:
         model, state = build(key)
         return _named(eqx.filter(model, eqx.is_inexact_array)), _kept(state)
 
-    def run(params: Params, state: ModelState, x: Any, key: Key, mode: Callable[[Any], Any]) -> tuple[Any, Any]:
+    def run(
+        params: Params, state: ModelState, x: Any, key: Key, mode: Callable[[Any], Any], loss: Any
+    ) -> tuple[Any, Any]:
         """Call the module, in a mode, with every example of a batch."""
         model = mode(eqx.combine(jax.tree.unflatten(structure, [params[name] for name in names]), fixed))
         values = eqx.nn.State.tree_unflatten(markers, [state[marker] for marker in markers])
-        if isinstance(loss, Loss):
-            offered = flags(key is not None) | keys(fixed_key(x) if key is None else key) | {"state": values}
-            returned = loss.call(model, x, jnp, partial(_over_samples, model, len(x[0])), **offered)
-            rest, after = _split_state(returned.value)
-            if markers and after is None:
-                raise NoLossError(f"its loss does not return the new eqx.nn.State; {STATEFUL_LOSS}")
-            return loss.stack(returned._replace(value=rest), jnp), state if after is None else _kept(after)
+        if loss:
+            return _call_loss(loss, model, values, x, key)
         each = None if key is None else jax.random.split(key, len(jax.tree.leaves(x)[0]))
 
         def one(x: jax.Array, state: Any, key: Key) -> tuple[Any, Any]:
@@ -76,24 +86,39 @@ def equinox_task(
         outputs, after = over(x, values, each)
         return outputs, _kept(after)
 
-    def call(params: Params, state: ModelState, x: jax.Array, key: Key) -> tuple[Any, ModelState]:
+    def call(
+        params: Params, state: ModelState, x: Any, key: Key, loss: UserLoss | None = None
+    ) -> tuple[Any, ModelState]:
         if key is None:  # with a count of 0 Equinox takes averages as they are
             state = state | {norm.batch_counter.marker: jnp.zeros((), int) for norm in counting}
-        outputs, after = run(params, state, x, key, lambda model: eqx.nn.inference_mode(model, key is None))
+        outputs, after = run(params, state, x, key, lambda model: eqx.nn.inference_mode(model, key is None), loss)
         for norm in counting:  # without a share of their initial values: of such averages workers can take the mean
             marker, count = norm.batch_state_index.marker, after[norm.batch_counter.marker]
             share = 1 - norm.momentum ** jnp.maximum(count, 1)
             after[marker] = jax.tree.map(lambda a, b, share=share: a + (b - a) / share, state[marker], after[marker])
         return outputs, after
 
-    def statistics(params: Params, state: ModelState, x: jax.Array) -> ModelState:
+    def statistics(params: Params, state: ModelState, x: jax.Array, loss: UserLoss | None = None) -> ModelState:
         def after(start: Any) -> Any:
-            changed = run(params, state | start, x, None, _normalizing)[1]
+            changed = run(params, state | start, x, None, _normalizing, loss)[1]
             return {marker: changed[marker] for marker in start}
 
         return state | averages(after, {marker: state[marker] for marker in running})
 
-    return make_task(init, call, shape, kind, loss, metrics, statistics if running else None)
+    return ModuleFunctions(init, call, statistics if running else None)
+
+
+def _call_loss(loss: UserLoss, model: Any, state: eqx.nn.State, x: Any, key: Key) -> tuple[Any, ModelState]:
+    """Return the outputs of the user's loss for a batch, and the new state."""
+    before = _kept(state)
+    if before and not accepted(loss.function or model, state=None):
+        raise NoLossError(f"it has an eqx.nn.State, which its loss does not take; {STATEFUL_LOSS}")
+    offered = flags(key is not None) | keys(fixed_key(x) if key is None else key) | {"state": state}
+    returned = loss.call(model, x, jnp, partial(_over_samples, model, len(x[0])), **offered)
+    value, after = _split_state(returned.value)
+    if before and after is None:
+        raise NoLossError(f"its loss does not return the new eqx.nn.State; {STATEFUL_LOSS}")
+    return loss.stack(returned._replace(value=value), jnp), before if after is None else _kept(after)
 
 
 def _over_samples(model: Any, size: int, /, *fields: Any, **named: Any) -> Any:

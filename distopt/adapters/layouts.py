@@ -3,14 +3,9 @@
 `channels` is the setting `adapter.channels` throughout.
 """
 
-from collections.abc import Callable
-from typing import Any, TypeVar
+from collections.abc import Callable, Mapping, Sequence
+from typing import Any
 
-from distopt import plugins
-from distopt.plugins.process_group import refuse_process_group
-from distopt.system.files.untrusted import reason
-
-Fitted = TypeVar("Fitted")
 SAME, FLAT, LEADING, TRAILING = "x", "x.reshape(len(x), -1)", "x[:, None]", "x[..., None]"
 TO_FIRST, TO_LAST = "np.moveaxis(x, -1, 1)", "np.moveaxis(x, 1, -1)"
 #: by the NumPy expression that users are shown, the function of a batch and its library (`jax.numpy` or `torch`)
@@ -66,48 +61,29 @@ def doubts(shape: tuple[int, ...], channels: str | None, convolved: int | None) 
     ]
 
 
-def chosen(
-    attempt: Callable[[str], tuple[Fitted, int | None]], names: list[str], shape: tuple[int, ...], channels: str | None
-) -> tuple[Fitted, str, list[str]]:
-    """Return a model in the first layout that it can take, that layout, and warnings.
-
-    Layers that infer their sizes accept an image's width as its channels, so such a layout is the last resort.
-
-    Args:
-        attempt: returns the model in a layout, and the input channels of its first 2-D convolution; may raise anything.
-        names: of the layouts.
-        shape: of one sample.
-        channels: see above.
-
-    Raises:
-        ValueError: what went wrong in the first few.
-    """
-    problems, doubtful = dict[str, str](), []
-    for name in dict.fromkeys(names):
-        try:
-            model, convolved = attempt(name)
-        except Exception as error:  # code of others may fail in any way
-            refuse_process_group(error)
-            problems.setdefault(reason(error) + plugins.line_of(error), name)
-            continue
-        warnings = doubts(shape, channels, convolved)
-        if not warnings or channels is None or channel_axis(shape, channels) is None:
-            return model, name, warnings
-        doubtful.append((model, name, warnings))
-    if doubtful:
-        return doubtful[0]
-    raise ValueError("; ".join(f"given {name}: {problem}" for problem, name in [*problems.items()][:SHOWN]))
-
-
-class UnsuitedError(ValueError):
-    """A module does not map samples to one output per class."""
-
-
-def unsuited(shape: tuple[int, ...], classes: int, kind: str, tried: Exception) -> ValueError:
-    """Return the error for a module that takes no layout."""
-    remedy = "set the sizes of its first and last layer, as with model.NAME=VALUE"
-    remedy += ", or dataset.kind=labels for a single output" * (kind == "classes" and classes == 2)
-    remedy = "check its vocabulary and dataset.context" if kind == "tokens" else remedy
-    return UnsuitedError(
-        f"it does not map samples to {classes} outputs each (x holds samples of {shape}; {tried}); {remedy}"
+def misreads_channels(shape: tuple[int, ...], channels: str | None, convolved: int | None) -> bool:
+    """Return whether a convolution clearly takes another axis for the channels, as layers that infer their sizes do."""
+    return (
+        channels is not None and channel_axis(shape, channels) is not None and bool(doubts(shape, channels, convolved))
     )
+
+
+def require_outputs(shape: tuple[int, ...], batch_shape: Sequence[int], classes: int, kind: str) -> None:
+    """Raise ValueError unless outputs have a logit for each class and sample, or for each position of a text."""
+    rows = batch_shape if kind == "tokens" else batch_shape[:1]
+    if shape != (*rows, classes):
+        raise ValueError(f"outputs {shape} instead of {(*rows, classes)}")
+
+
+def explain_misfit(shape: tuple[int, ...], classes: int, kind: str, problems: Mapping[str, str]) -> str:
+    """Return the error message for a module that takes no layout, given what went wrong in each."""
+    first_layouts: dict[str, str] = {}
+    for layout, problem in problems.items():
+        first_layouts.setdefault(problem, layout)
+    tried = [f"given {layout}: {problem}" for problem, layout in first_layouts.items()]
+    outputs = "1 or 2" if kind == "classes" and classes == 2 else classes
+    remedy = "set the sizes of its first and last layer, as with model.NAME=VALUE"
+    if kind == "tokens":
+        remedy = "check its vocabulary and dataset.context"
+    causes = "; ".join(tried[:SHOWN])
+    return f"it does not map samples to {outputs} outputs each (x holds samples of {shape}; {causes}); {remedy}"

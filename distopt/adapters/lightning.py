@@ -1,5 +1,6 @@
 """The steps of a Lightning module as a loss, and warnings of all else that only Lightning's `Trainer` would do."""
 
+import copy
 import dis
 import inspect
 import re
@@ -36,8 +37,8 @@ class ReturnedKind(Enum):
 class Steps:
     """A loss that calls `training_step`, and in evaluation `validation_step` if it `validates`. Logs are metrics.
 
-    What only `training_step` gives is evaluated with that step. Until `replace_loss`, this includes the loss, and that
-    of `validation_step` is the metric `VALIDATION_LOSS`.
+    What only `training_step` gives is evaluated with that step. Without `with_validation_loss` this includes the
+    loss, and that of `validation_step` is the metric `VALIDATION_LOSS`.
     """
 
     __name__ = "training_step"
@@ -69,9 +70,11 @@ class Steps:
             self._needs_both = any(_is_number(trained[name]) for name in trained.keys() - validated.keys())
         return trained | validated
 
-    def replace_loss(self) -> None:
-        """Let evaluations report the loss of `validation_step` as the loss."""
-        self._loss_name = LOSS.name
+    def with_validation_loss(self) -> "Steps":
+        """Return a copy whose evaluations report the loss of `validation_step` as the loss."""
+        steps = copy.copy(self)
+        steps._loss_name = LOSS.name
+        return steps
 
 
 def _call_step(module: Any, step: str, batch: Any) -> tuple[dict[str, Any], Any]:

@@ -9,7 +9,9 @@ import jax.numpy as jnp
 from flax.traverse_util import flatten_dict, unflatten_dict
 
 from distopt.adapters import Each, accepted, averages, flags, keys, make_task
-from distopt.adapters.losses import Loss
+from distopt.adapters.frameworks import BuildModule
+from distopt.adapters.jax_modules import JaxFramework, ModuleFunctions
+from distopt.adapters.losses import UserLoss
 from distopt.records import Kind, Metric
 from distopt.rules import Params
 from distopt.tasks import Key, ModelState, Task
@@ -26,7 +28,7 @@ def linen_task(
     shape: tuple[int, ...],
     kind: Kind = "classes",
     *,
-    loss: Each | Loss | None = None,
+    loss: Each | None = None,
     metrics: Mapping[Metric, Each] | None = None,
     dtype: str = "float32",
 ) -> Task:
@@ -45,29 +47,42 @@ def linen_task(
         metrics: further metrics to measure beside `loss`.
         dtype: the type of the examples, unless they are tokens.
     """
-    own = loss if isinstance(loss, Loss) else None
+    init, call, statistics = _make_functions(module, shape, kind, dtype)
+    return make_task(init, call, shape, kind, loss, metrics, statistics)
 
-    def mode(train: Mode) -> dict[str, Any]:
-        if own:
-            return {"method": lambda bound, x: own(bound, x, jnp, **flags(train), **keys(bound.make_rng()))}
+
+class Linen(JaxFramework):
+    """Flax linen."""
+
+    def make_functions(self, build: BuildModule, shape: tuple[int, ...], dtype: str) -> ModuleFunctions:
+        """See `JaxFramework`."""
+        return _make_functions(build(None), shape, self.request.kind, dtype)
+
+
+def _make_functions(module: nn.Module, shape: tuple[int, ...], kind: Kind, dtype: str) -> ModuleFunctions:
+    def mode(train: Mode, loss: UserLoss | None) -> dict[str, Any]:
+        if loss:
+            return {"method": lambda bound, x: loss(bound, x, jnp, **flags(train), **keys(bound.make_rng()))}
         return accepted(type(module).__call__, **flags(train))
 
-    def init(key: jax.Array) -> tuple[Params, ModelState]:
+    def init(key: jax.Array, loss: UserLoss | None = None) -> tuple[Params, ModelState]:
         example: Any = jnp.zeros((1, *shape), jnp.int32 if kind == "tokens" else dtype)
-        example = tuple(map(jnp.asarray, own.example.batch)) if own else example
-        variables = dict(module.init(key, example, **mode(False)))
+        example = tuple(map(jnp.asarray, loss.example.batch)) if loss else example
+        variables = dict(module.init(key, example, **mode(False, loss)))
         return variables.pop("params"), variables
 
-    def call(params: Params, state: ModelState, x: Any, key: Key) -> tuple[Any, ModelState]:
+    def call(
+        params: Params, state: ModelState, x: Any, key: Key, loss: UserLoss | None = None
+    ) -> tuple[Any, ModelState]:
         variables, train = {"params": params, **state}, key is not None
         rngs = {"dropout": key} if train else None
-        if own:  # a stream without a key of its own derives from `params`
+        if loss:  # a stream without a key of its own derives from `params`
             rngs = {"params": fixed_key(x) if key is None else key}
         if train and state:
-            return module.apply(variables, x, **mode(True), rngs=rngs, mutable=list(state))
-        return module.apply(variables, x, **mode(train), rngs=rngs), state
+            return module.apply(variables, x, **mode(True, loss), rngs=rngs, mutable=list(state))
+        return module.apply(variables, x, **mode(train, loss), rngs=rngs), state
 
-    def statistics(params: Params, state: ModelState, x: jax.Array) -> ModelState:
+    def statistics(params: Params, state: ModelState, x: jax.Array, loss: UserLoss | None = None) -> ModelState:
         if STATISTICS not in state:
             return state
 
@@ -76,11 +91,11 @@ def linen_task(
 
         def after(start: Any) -> Any:
             variables = {"params": params, **state, STATISTICS: unflatten_dict(stored | start)}
-            rngs = {"params" if own else "dropout": jax.random.key(0)}  # for modules that drop in this mode too
-            called = module.apply(variables, x, **mode("statistics"), rngs=rngs, mutable=list(state))
+            rngs = {"params" if loss else "dropout": jax.random.key(0)}  # for modules that drop in this mode too
+            called = module.apply(variables, x, **mode("statistics", loss), rngs=rngs, mutable=list(state))
             changed = flatten_dict(called[1][STATISTICS])
             return {path: changed[path] for path in start}
 
         return {**state, STATISTICS: unflatten_dict(stored | averages(after, running))}
 
-    return make_task(init, call, shape, kind, loss, metrics, statistics)
+    return ModuleFunctions(init, call, statistics)

@@ -6,10 +6,8 @@ The same code serves PyTorch and JAX; `xp` is `torch` or `jax.numpy`.
 import inspect
 import math
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass, field
-from functools import cached_property
-from itertools import product
-from typing import Any, NamedTuple, TypeVar
+from dataclasses import dataclass, field, replace
+from typing import Any, NamedTuple
 
 import jax
 
@@ -17,15 +15,12 @@ from distopt import plugins
 from distopt.adapters import binding, collated, layouts
 from distopt.compat import corrections
 from distopt.errors import listed
-from distopt.plugins.process_group import refuse_process_group
 from distopt.records import ACCURACY, COLUMNS, LOSS, RECORDED
-from distopt.schema.run import RELEASE
 from distopt.system.files.untrusted import reason
 from distopt.tasks.fields import Example, Structure
 from distopt.tasks.metric_names import assign_columns, simplify_name
-from distopt.tasks.own_loss import WEIGHT, Items
+from distopt.tasks.terms import WEIGHT, Items
 
-Made = TypeVar("Made")
 RESERVED = (RECORDED | {*COLUMNS["evals"], "center_norm"}) - {LOSS.name}  # columns that a run records itself
 ALWAYS = f'return the same metrics in every evaluation, no others in training, and "{WEIGHT}" in both or in neither'
 
@@ -43,36 +38,42 @@ class Returned(NamedTuple):
 
     value: Any
     fields: Sequence[Any]  # of its batch
-    counts: list[Any]  # of `Loss.counted`
+    counts: list[Any]  # of `UserLoss.counted`
     is_training: bool
 
 
-@dataclass(eq=False)
-class Loss:
-    """A function of module and batch, or without one the module itself. The first call notes what it returns."""
+@dataclass
+class LossLog:
+    """What the calls of a loss have shown. The first call is an evaluation, which names all metrics."""
+
+    names: dict[str, bool] = field(default_factory=dict)  # of the outputs, and whether each is a whole number
+    evaluation_only: list[str] | None = None  # the metrics that the first call in training lacks
+    notes: dict[str, str] = field(default_factory=dict)
+    warnings: set[str] = field(default_factory=set)
+
+
+@dataclass(frozen=True, eq=False)
+class UserLoss:
+    """A function of module and batch, or without one the module itself, and the form in which it gets a batch."""
 
     function: Callable[..., Any] | None
     example: Example
+    structure: Structure  # of the batch that the user's code gets
     classes: int
-    channels: str | None
+    release: str  # of the run
     layout: str = layouts.SAME  # of the first field
-    names: dict[str, bool] = field(default_factory=dict)  # of the outputs, and whether each is a whole number
-    notes: dict[str, str] = field(default_factory=dict)
-    warnings: set[str] = field(default_factory=set)
-    release: str = RELEASE  # of the run
-    plain_batch: bool = False  # whether it needs plain tuples and dicts, as a loss that was written for 0.4 may
-    evaluation_only: list[str] | None = None  # the metrics that its first call in training lacks
-    counted: list[Items] = field(default_factory=list)  # in a batch of a `collate_fn`; their numbers end the outputs
+    counted: tuple[Items, ...] = ()  # in a batch of a `collate_fn`; their numbers end the outputs
+    log: LossLog = field(default_factory=LossLog)
 
     @property
     def code(self) -> list[Any]:
         """The user's objects that a call runs, besides the module."""
         return [self.function, *(self.example.collate.code if self.example.collate else ())]
 
-    @cached_property
-    def structure(self) -> Structure:
-        """The fields that the user's code gets."""
-        return collated.expand_example(self.example).structure if self.example.collate else self.example.structure
+    def bind_format(self, layout: str | None, has_plain_batch: bool) -> "UserLoss":
+        """Return the loss for batches in one form, with a log of its own."""
+        structure = self.structure._replace(containers=()) if has_plain_batch else self.structure
+        return replace(self, structure=structure, layout=layout or layouts.SAME, log=LossLog())
 
     def __call__(self, module: Any, arrays: Sequence[Any], xp: Any, through: Any = None, **offered: Any) -> Any:
         """Return the outputs for a batch; see `call`."""
@@ -88,44 +89,51 @@ class Loss:
             through: calls the module with a batch, if that takes single samples.
             offered: further arguments, such as `key` and `train`, for code that has parameters of these names.
         """
-        structure = self.structure._replace(containers=()) if self.plain_batch else self.structure
         if self.example.collate:
             batch = collated.make_batch(self.example, arrays[0])
-            arrays = collated.pick_fields(batch, structure)
+            arrays = collated.pick_fields(batch, self.structure)
         else:
             first = layouts.LAYOUTS[self.layout](arrays[0], xp)
-            batch = structure.nested([first.contiguous() if hasattr(first, "contiguous") else first, *arrays[1:]])
+            batch = self.structure.nested([first.contiguous() if hasattr(first, "contiguous") else first, *arrays[1:]])
         counts = [_number(items.number(None, arrays), xp, trained=False) for items in self.counted]
         if self.function:
             names = [*inspect.signature(self.function).parameters][2:]
             returned = self.function(module, batch, **{name: offered[name] for name in names if name in offered})
-            self.notes["loss"] = f"{getattr(self.function, '__name__', 'loss')}(model, batch)"
+            self.log.notes["loss"] = f"{getattr(self.function, '__name__', 'loss')}(model, batch)"
         else:
-            way = binding.bound(type(module), structure, offered)
-            more = {it.name: offered[it.name] for it in binding.parameters(type(module)) if it.name in offered}
-            returned = way.call(through or module, batch, **more)
-            self.notes["loss"] = str(way)
-            if unused := [it.name for it in structure.fields if it.path and not way.passes(it.path[0])]:
-                self.notes["unused fields"] = listed(unused)
-            labelled = any(it.path and way.passes(it.path[0]) for it in structure.fields[1:])
-            if not labelled and isinstance(returned, tuple) and any(map(_is_scalar, returned)):
-                told = "gets no labels, and the scalar among its outputs is taken for the whole loss"
-                self.warnings.add(f"{way} {told}; if it is only one term, {binding.FUNCTION}")
+            returned = self._call_module(module, through or module, batch, offered)
         return Returned(returned, arrays, counts, bool(offered["train"] if offered else module.training))
 
+    def _call_module(self, module: Any, call: Any, batch: Any, offered: Mapping[str, Any]) -> Any:
+        bound = binding.bound(type(module), self.structure, offered)
+        names = [parameter.name for parameter in binding.parameters(type(module))]
+        returned = bound.call(call, batch, **{name: offered[name] for name in names if name in offered})
+        self.log.notes["loss"] = str(bound)
+        fields = self.structure.fields
+        if unused := [each.name for each in fields if each.path and not bound.passes(each.path[0])]:
+            self.log.notes["unused fields"] = listed(unused)
+        gets_labels = any(each.path and bound.passes(each.path[0]) for each in fields[1:])
+        if not gets_labels and isinstance(returned, tuple) and any(map(_is_scalar, returned)):
+            doubt = "gets no labels, and the scalar among its outputs is taken for the whole loss"
+            self.log.warnings.add(f"{bound} {doubt}; if it is only one term, {binding.FUNCTION}")
+        return returned
+
     def stack(self, returned: Returned, xp: Any) -> Any:
-        """Return the outputs of a call. The first call is an evaluation, which names all metrics."""
-        found = {} if self.function else self._accuracy(returned.value, returned.fields, xp)
-        found |= self._named(returned.value)
-        order = sorted(found, key=lambda name: (name != LOSS.name, name == WEIGHT))
-        self.names = self.names or {name: "int" in str(getattr(found[name], "dtype", "")) for name in order}
-        optional = [name for name in self.names if name not in (*found, WEIGHT)] if returned.is_training else []
-        if odd := {*found, *optional} ^ self.names.keys():
+        """Return the outputs of a call as a vector."""
+        log = self.log
+        values = {} if self.function else self._accuracy(returned.value, returned.fields, xp)
+        values |= self._named(returned.value)
+        if not log.names:
+            order = sorted(values, key=lambda name: (name != LOSS.name, name == WEIGHT))
+            log.names = {name: "int" in str(getattr(values[name], "dtype", "")) for name in order}
+        optional = [name for name in log.names if name not in (*values, WEIGHT)] if returned.is_training else []
+        if odd := {*values, *optional} ^ log.names.keys():
             raise NoLossError(f"it returns {listed(sorted(odd))} in only some calls; {ALWAYS}")
-        if returned.is_training and self.evaluation_only is None:
-            self.evaluation_only = optional
-        found |= {name: 0.0 if name in (self.evaluation_only or ()) else math.nan for name in optional}  # 0 is unused
-        numbers = [_number(found[name], xp, trained=name == LOSS.name) for name in self.names]
+        if returned.is_training and log.evaluation_only is None:
+            log.evaluation_only = optional
+        for name in optional:
+            values[name] = 0.0 if name in (log.evaluation_only or ()) else math.nan  # 0 is unused
+        numbers = [_number(values[name], xp, trained=name == LOSS.name) for name in log.names]
         return xp.stack(numbers + returned.counts)
 
     def _named(self, returned: Any) -> dict[str, Any]:
@@ -137,7 +145,7 @@ class Loss:
         named |= named.pop("metrics") if isinstance(named.get("metrics"), Mapping) else {}
         bare = [part for part in parts if _is_scalar(part)]
         loss = bare[0] if bare else named.get(LOSS.name, returned)
-        called = self.notes["loss"]
+        called = self.log.notes["loss"]
         if isinstance(loss, int | float):
             raise NoLossError(f"{called} returns a Python number, which has no gradient; leave out .item()")
         if not _is_scalar(loss):
@@ -147,10 +155,12 @@ class Loss:
             raise NoLossError(f"for {size} samples {called} returns {_told(loss)}, which is no scalar loss; {way}")
         if len(bare) > 1:
             way = f'name them, as in {{"loss": ..., "{WEIGHT}": ..., "accuracy": ...}}'
-            self.warnings.add(f"{called} returns {len(bare)} numbers, and only the first is used, as the loss; {way}")
+            self.log.warnings.add(
+                f"{called} returns {len(bare)} numbers, and only the first is used, as the loss; {way}"
+            )
         arrays = [str(key) for key, value in named.items() if getattr(value, "ndim", 0) and not _is_scalar(value)]
         if odd := [key for key in arrays if key == WEIGHT or (self.function and key != "logits")]:
-            self.warnings.add(
+            self.log.warnings.add(
                 f"{called}: {listed(odd)} is no scalar, and is not used; reduce it with .mean() or .sum()"
             )
         scalars = {str(key): value for key, value in named.items() if _is_scalar(value)}
@@ -159,7 +169,7 @@ class Loss:
         else:
             columns = {name: simplify_name(name) for name in scalars}
         if renamed := [f"{name} as {column}" for name, column in columns.items() if name != column]:
-            self.notes["columns"] = ", ".join(renamed)
+            self.log.notes["columns"] = ", ".join(renamed)
         found = {columns[name]: value for name, value in scalars.items()}
         if taken := sorted(RESERVED & found.keys()):
             raise NoLossError(f"{called} returns the metric {listed(taken)}, a column that every run has; rename it")
@@ -175,44 +185,19 @@ class Loss:
             return {}
         return {ACCURACY.name: xp.mean((rows[0].argmax(-1) == labels[0]) * 1.0)}
 
-    def fitted(self, attempt: Callable[[], Made], *, pytorch: bool) -> Made:
-        """Return what a first call makes, in the first layout that works; a user's own samples have only one.
-
-        Raises:
-            ValueError: with the cause and remedy.
-        """
-        structure, errors = self.structure, list[Exception]()
-        fixed = structure.unchanged or structure.fields[0].dtype != "float32"
-        names = (
-            [layouts.SAME] if fixed else layouts.candidates(structure.fields[0].shape, self.channels, pytorch=pytorch)
-        )
-        plain_batches = (False, True) if structure.containers else (False,)
-        for self.plain_batch, self.layout in product(plain_batches, dict.fromkeys(names)):
-            try:
-                made = attempt()
-            except (NoLossError, UnbuiltError):
-                raise
-            except Exception as error:  # code of others may fail in any way
-                refuse_process_group(error)
-                errors.append(error)
-                continue
-            self.notes |= {} if fixed else {"input": self.layout}
-            if self.plain_batch:
-                self.notes["batch"] = "plain tuples and dicts, as it fails with a DataLoader's containers"
-            return made
-        first, has = errors[0], listed(map(str, structure.fields))
-        if type(first) is LookupError:
-            raise ValueError(str(first))
-        if isinstance(first, KeyError):
-            told = f"the loss asks for the field {first}{plugins.line_of(first)}, and sample 0 has only {has}"
-            raise ValueError(f"{told}; add or rename that field")
-        way = (
-            "make the loss, the model's sizes and the samples agree"
-            if self.function
-            else f"fix it, or {binding.FUNCTION}"
-        )
-        told = f"{type(first).__name__}: {reason(first)}{plugins.line_of(first)}"
-        raise ValueError(f"it fails on a batch of samples with {has} ({told}); {way}")
+    def explain_error(self, error: Exception) -> str:
+        """Return the cause and remedy of an error in the user's code."""
+        fields = listed(map(str, self.structure.fields))
+        if type(error) is LookupError:
+            return str(error)
+        if isinstance(error, KeyError):
+            cause = f"the loss asks for the field {error}{plugins.line_of(error)}, and sample 0 has only {fields}"
+            return f"{cause}; add or rename that field"
+        remedy = f"fix it, or {binding.FUNCTION}"
+        if self.function:
+            remedy = "make the loss, the model's sizes and the samples agree"
+        cause = f"{type(error).__name__}: {reason(error)}{plugins.line_of(error)}"
+        return f"it fails on a batch of samples with {fields} ({cause}); {remedy}"
 
 
 def classify(module: Any, batch: Any) -> Any:
@@ -221,6 +206,8 @@ def classify(module: Any, batch: Any) -> Any:
 
     x, y = batch
     logits = module(x)
+    if logits[0].numel() == 1:
+        raise NoLossError(f"it has one output, which with a collate_fn needs a loss of your own; {binding.FUNCTION}")
     return {LOSS.name: cross_entropy(logits, y), ACCURACY.name: (logits.argmax(1) == y).float().mean()}
 
 

@@ -9,7 +9,9 @@ import jax.numpy as jnp
 from flax import nnx
 
 from distopt.adapters import Each, averages, flags, keys, make_task
-from distopt.adapters.losses import Loss
+from distopt.adapters.frameworks import BuildModule
+from distopt.adapters.jax_modules import JaxFramework, ModuleFunctions
+from distopt.adapters.losses import UserLoss
 from distopt.records import Kind, Metric
 from distopt.rules import Params
 from distopt.tasks import Key, ModelState, Task
@@ -22,7 +24,7 @@ def nnx_task(
     shape: tuple[int, ...],
     kind: Kind = "classes",
     *,
-    loss: Each | Loss | None = None,
+    loss: Each | None = None,
     metrics: Mapping[Metric, Each] | None = None,
 ) -> Task:
     """Make a task from a function that builds an nnx module, which is called as `module(x)`.
@@ -37,6 +39,19 @@ def nnx_task(
         loss: a loss to minimize instead of the kind's default.
         metrics: further metrics to measure beside `loss`.
     """
+    init, call, statistics = _make_functions(make)
+    return make_task(init, call, shape, kind, loss, metrics, statistics)
+
+
+class Nnx(JaxFramework):
+    """Flax NNX."""
+
+    def make_functions(self, build: BuildModule, shape: tuple[int, ...], dtype: str) -> ModuleFunctions:
+        """See `JaxFramework`."""
+        return _make_functions(lambda rngs: nnx.clone(build(rngs)))
+
+
+def _make_functions(make: Callable[[nnx.Rngs], nnx.Module]) -> ModuleFunctions:
     module = nnx.eval_shape(lambda: make(nnx.Rngs(0)))
     graph, *abstract, streams, _ = _split(module)
 
@@ -47,16 +62,18 @@ def nnx_task(
             nnx.replace_by_pure_dict(part, values)
         return nnx.merge(graph, *parts, _begin(streams, jax.random.key(0) if key is None else key))
 
-    def init(key: jax.Array) -> tuple[Params, ModelState]:
+    def init(key: jax.Array, loss: UserLoss | None = None) -> tuple[Params, ModelState]:
         return _values(make(nnx.Rngs(key)))
 
-    def call(params: Params, state: ModelState, x: Any, key: Key) -> tuple[Any, ModelState]:
-        drawing = fixed_key(x) if key is None and isinstance(loss, Loss) else key
+    def call(
+        params: Params, state: ModelState, x: Any, key: Key, loss: UserLoss | None = None
+    ) -> tuple[Any, ModelState]:
+        drawing = fixed_key(x) if key is None and loss else key
         module = build(params, state, drawing)
         module.eval() if key is None else module.train()
         return _called(module, x, drawing, loss, train=key is not None), _values(module)[1]
 
-    def statistics(params: Params, state: ModelState, x: jax.Array) -> ModelState:
+    def statistics(params: Params, state: ModelState, x: jax.Array, loss: UserLoss | None = None) -> ModelState:
         def after(start: Any) -> Any:
             module = build(params, state | {"averages": start}, None)
             module.set_attributes(deterministic=True, use_running_average=False, raise_if_not_found=False)
@@ -66,13 +83,13 @@ def nnx_task(
         return state | {"averages": averages(after, state["averages"])}
 
     averaged = jax.tree.leaves(abstract[1])
-    return make_task(init, call, shape, kind, loss, metrics, statistics if averaged else None)
+    return ModuleFunctions(init, call, statistics if averaged else None)
 
 
-def _called(module: nnx.Module, x: Any, key: Key, loss: Any, *, train: bool) -> Any:
+def _called(module: nnx.Module, x: Any, key: Key, loss: UserLoss | None, *, train: bool) -> Any:
     """Call a module with its mode if it asks for it, and with random streams if it cannot do without."""
     offered = flags(train) | {"rngs": nnx.Rngs(jax.random.key(0) if key is None else key)}
-    if isinstance(loss, Loss):
+    if loss:
         return loss(module, x, jnp, **offered, **keys(offered["rngs"]()))
     parameters = inspect.signature(module).parameters.values()
     needed = [each.name for each in parameters if each.name != "rngs" or each.default is each.empty]

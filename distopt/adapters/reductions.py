@@ -8,7 +8,7 @@ from distopt.adapters import collated
 from distopt.compat import corrections
 from distopt.schema.run import RELEASE
 from distopt.tasks.fields import EXAMPLES, IGNORED, Example, Structure
-from distopt.tasks.own_loss import WEIGHT, Items, Term
+from distopt.tasks.terms import WEIGHT, Items, Term
 
 HALVES = [np.arange(EXAMPLES) // size % 2 == 0 for size in (1, 2, 4)]  # three ways to halve a batch
 TOLERANCE, TIE = 2e-5, 5e-7  # relative errors: that rounding explains, and by which a less usual reduction must win

@@ -349,6 +349,9 @@ INHERITED_CELLS = Correction(
     _reads_later_file,
     "a later file does not take its decimal sign, column types, encoding or image size from the first",
 )
+PROBED_CLASSES = Correction(
+    "0.10", _has_own_model, "a loss of your own is probed without the rare classes, so their weights may go unnoticed"
+)
 #: these change at most the rounding of sound runs, so they are not among the `CORRECTIONS` that warn and set rows apart
 SHORT_RUNS = Correction("0.6", lambda settings: False, "short simulations are vectorized")
 UNBATCHED_CHAINS = Correction("0.6", lambda settings: False, "short windows of large replicas are computed one by one")
@@ -393,6 +396,7 @@ CORRECTIONS = (
     STEP_DURATIONS,
     LOOP_GRADIENTS,
     INHERITED_CELLS,
+    PROBED_CLASSES,
 )
 
 

@@ -44,6 +44,7 @@ MOVES = (
 )
 NEW_PATHS = {f"{old}.{name}": f"{new}.{name}" for old, new, names in MOVES for name in names.split()}
 NEW_PATHS["distopt.adapters.cpu"] = "distopt.system.gpus"
+NEW_PATHS["distopt.models.adapter"] = "distopt.adapters.settings"
 NEW_PATHS["distopt.cluster.absences"] = "distopt.datasets.absences"
 NEW_PATHS["distopt.report.page.race"] = "distopt.analysis.standings"
 NEW_PATHS["distopt.report.page.tuned"] = "distopt.report.page.answers"

@@ -9,7 +9,7 @@ from distopt.datasets.encoding import Encoding
 from distopt.datasets.mapped import Rows, chunks, select
 from distopt.errors import DataError
 from distopt.records import Kind
-from distopt.tasks.fields import DENSE, EXAMPLES, Example, Structure, of_batch
+from distopt.tasks.fields import Structure
 
 SEPARATOR = 0  # the token between two documents
 Samples = tuple[Any, ...]
@@ -71,22 +71,6 @@ class Dataset(NamedTuple):
     def sparse(self) -> bool:
         """Whether features are pairs (index, value)."""
         return isinstance(self.train[0], tuple)
-
-    def example(self) -> Example | None:
-        """Return some training samples for a user's model; None if they are no dense arrays.
-
-        The extreme values of integer fields are among them: PyTorch refuses an index out of range, JAX does not.
-        """
-        if self.sparse or self.kind not in DENSE:
-            return None
-        structure = self.structure or Structure.usual(self.shape, self.classes, self.kind)
-        pairs = zip(self.train, structure.fields, strict=False) if self.structure else ()
-        integers = [array for array, it in pairs if isinstance(array, np.ndarray) and array.size and "int" in it.dtype]
-        extremes = [int(find(array)) // array[0].size for find in (np.argmax, np.argmin) for array in integers]
-        others = np.random.default_rng(0).choice(self.size, min(self.size, EXAMPLES), replace=False).tolist()
-        rows = np.resize([*dict.fromkeys(extremes + others)], EXAMPLES)
-        batch = of_batch([leaf[rows] for leaf in self.train], self.kind)
-        return Example.of(structure, batch[: len(structure.fields)], self.collate)
 
 
 def leaves(samples: Samples) -> list[Any]:

@@ -137,7 +137,8 @@ class _MultiLabels(Targets):
             if is_invalid.any():
                 column = f"column {columns[int(is_invalid.any(axis=0).argmax())]} " if len(columns) > 1 else ""
                 cause = f"{column}has {_word(y[is_invalid][0])}"
-                raise DataError(f"{self._setting}: {cause}, and dataset.kind=labels needs columns of 0 and 1")
+                remedy = "; for one column of names set dataset.kind=classes" if y.shape[1] == 1 else ""
+                raise DataError(f"{self._setting}: {cause}, and dataset.kind=labels needs columns of 0 and 1{remedy}")
             self.parts.append(y.astype(np.int8))
         widths = {y.shape[1] for y in self.parts}
         if len(widths) > 1 or not all(widths):

@@ -12,11 +12,10 @@ import jax
 
 from distopt import plugins
 from distopt.adapters import layouts
+from distopt.adapters.frameworks import BuildModule, ModelRequest
 from distopt.adapters.losses import UnbuiltError
 from distopt.errors import listed
-from distopt.models.adapter import Adapter
 from distopt.plugins.process_group import refuse_process_group
-from distopt.records import Kind
 from distopt.system.files.untrusted import reason
 from distopt.system.torch_devices import keep_on_cpu
 
@@ -53,13 +52,14 @@ class Namespace(dict[str, Any]):
 class Builder(NamedTuple):
     """A user's constructor with its arguments."""
 
-    build: Callable[[Any], Any]  # takes a key, an nnx `Rngs` or None
+    build: BuildModule
     inferred: str  # in words, the arguments that the data have set
     suggest_unset: Callable[[Exception], str]  # see `_suggest_unset`
 
 
-def offered(shape: tuple[int, ...], classes: int, kind: Kind, adapter: Adapter) -> dict[str, Any]:
+def offered(request: ModelRequest) -> dict[str, Any]:
     """Return what the data say, by the names of the arguments that may ask for it."""
+    shape, classes, kind, adapter = request.shape, request.classes, request.kind, request.adapter
     if kind == "arrays":
         return dict.fromkeys(CLASSES * (classes > 1), classes)
     sizes = dict.fromkeys(CONTEXT, shape[0]) if kind == "tokens" else dict.fromkeys(INPUTS, math.prod(shape))

@@ -1,16 +1,17 @@
-"""Models that return probabilities. Losses, ensembles and predictions take logits, so the last activation is inverted.
+"""Models that return probabilities, or one output for two classes. Losses and predictions take a logit per class.
 
-It is found by tracing, which computes nothing and gives the same answer in every process.
+The last activation is found by tracing, which computes nothing and gives the same answer in every process.
 """
 
 from collections.abc import Callable, Sequence
 from functools import partial
-from typing import Any
+from typing import Any, NamedTuple
 
 import jax
 import jax.numpy as jnp
 
-from distopt.records import Kind
+from distopt.adapters.frameworks import ModelRequest
+from distopt.errors import ConfigError
 from distopt.rules import Params
 from distopt.tasks import Batch, Key, ModelState, Task, classes, labels, numbers, tokens
 
@@ -21,6 +22,7 @@ LOSSES: dict[Callable[..., Any], str] = {
     numbers.measure: "squared error of the standardized target",
     tokens.measure: "cross-entropy of the next token",
 }
+POSITIVE_CLASS = "positive class"  # the note of a model with one output for two classes
 FLOOR = 1e-30  # of a probability, so that its logarithm has a finite gradient
 INVERSES: dict[str, Callable[[jax.Array], jax.Array]] = {
     "softmax": lambda p: jnp.log(jnp.maximum(p, FLOOR)),
@@ -33,54 +35,80 @@ REARRANGING |= {"dynamic_slice", "gather", "slice"}
 RESULTS: dict[tuple[str, ...], str] = {("reduce_sum", "exp"): "sum", ("div", "exp", "sum"): "softmax"}
 
 
-def as_logits(task: Task, setting: str, shape: tuple[int, ...], kind: Kind, sparse: bool = False) -> Task:
-    """Return a task whose outputs are logits, given `adapter.outputs`; one with a loss of its own stays as it is."""
+class OutputTrace(NamedTuple):
+    """What a model returns in one mode."""
+
+    shape: Sequence[int] = ()  # empty if it is unknown
+    activation: str = ""  # `softmax` or `sigmoid` if that is its last operation
+
+
+def as_logits(task: Task, name: str, request: ModelRequest) -> Task:
+    """Return a task with a logit for each class, given `adapter.outputs`; one with its own loss stays as it is."""
     if task.measure not in LOSSES:
         return task
-    task, x = task.noting(loss=LOSSES[task.measure]), _inputs(shape, kind, sparse)
-    ends = {training: _ending(task, x, training) if setting == "auto" else "" for training in (False, True)}
+    task = task.noting(loss=LOSSES[task.measure])
+    in_eval, in_training = _trace_outputs(task, request, training=False), _trace_outputs(task, request, training=True)
+    activations = {False: in_eval.activation, True: in_training.activation}  # by whether it trains
+    if request.adapter.outputs != "auto":
+        is_bounded = request.adapter.outputs == "probabilities" and task.measure is not numbers.measure
+        activations = dict.fromkeys(activations, "softmax" if is_bounded else "")
     if task.measure is numbers.measure:
-        bounded = f"the model ends in a {ends[False]}, and cannot reach targets standardized to mean 0; remove it"
-        return task.noting(*[f"dataset.kind=numbers: {bounded}"] * bool(ends[False]))
-    if setting == "probabilities":
-        ends = dict.fromkeys(ends, "softmax")
-    if not any(ends.values()):
-        return task.noting(outputs="logits")
+        bounded = f"the model ends in a {activations[False]}, and cannot reach targets standardized to mean 0"
+        return task.noting(f"dataset.kind=numbers: {bounded}; remove it") if activations[False] else task
+
+    task = task.noting(outputs="probabilities" if activations[False] else "logits")
+    has_single_output = request.is_binary and bool(in_eval.shape) and tuple(in_eval.shape[1:]) in ((), (1,))
+    if has_single_output:
+        if in_training.activation == "softmax":
+            raise ConfigError(f"model={name}: its one output ends in a softmax; use a sigmoid, or return the logit")
+        task = task.noting(loss=LOSSES[labels.measure], **{POSITIVE_CLASS: "1"})
+    elif not any(activations.values()):
+        return task
 
     def forward(params: Params, state: ModelState, batch: Batch, key: Key) -> tuple[jax.Array, ModelState]:
         outputs, state = task.forward(params, state, batch, key)
-        if end := ends[key is not None]:
-            outputs = INVERSES["sigmoid" if task.measure is labels.measure else end](outputs.astype(jnp.float32))
+        activation = activations[key is not None]
+        if has_single_output:
+            return _expand_single_output(outputs, is_probability=bool(activation)), state
+        if activation:
+            outputs = INVERSES["sigmoid" if task.measure is labels.measure else activation](outputs.astype(jnp.float32))
         return outputs, state
 
-    writes = task.show and kind == "tokens"
-    found = task._replace(forward=forward, show=partial(tokens.write, forward, shape[0]) if writes else task.show)
-    return found.noting(outputs="probabilities" if ends[False] else "logits")
+    show = partial(tokens.write, forward, request.shape[0]) if task.show and request.kind == "tokens" else task.show
+    return task._replace(forward=forward, show=show)
 
 
-def _inputs(shape: tuple[int, ...], kind: Kind, sparse: bool) -> Any:
+def _expand_single_output(outputs: jax.Array, *, is_probability: bool) -> jax.Array:
+    """Return two logits whose cross-entropy is the binary cross-entropy of one output, that of class 1."""
+    positive = outputs.reshape(-1).astype(jnp.float32)
+    if is_probability:
+        return INVERSES["softmax"](jnp.stack([1 - positive, positive], axis=-1))
+    return jnp.stack([jnp.zeros_like(positive), positive], axis=-1)
+
+
+def _describe_inputs(request: ModelRequest) -> Any:
     """Return the shape of the first part of a batch."""
-    if sparse:
+    if request.sparse:
         return jax.ShapeDtypeStruct((2, 1), jnp.int32), jax.ShapeDtypeStruct((2, 1), jnp.float32)
-    if kind == "tokens":
-        return jax.ShapeDtypeStruct((2, shape[0] + 1), jnp.int32)
-    return jax.ShapeDtypeStruct((2, *shape), jnp.float32)
+    if request.kind == "tokens":
+        return jax.ShapeDtypeStruct((2, request.shape[0] + 1), jnp.int32)
+    return jax.ShapeDtypeStruct((2, *request.shape), jnp.float32)
 
 
-def _ending(task: Task, x: Any, training: bool) -> str:
-    """Return `softmax` or `sigmoid` if that is a model's last operation in a mode, else nothing."""
-    if task.eager:
-        return str(task.eager["activations"][training])
+def _trace_outputs(task: Task, request: ModelRequest, *, training: bool) -> OutputTrace:
+    if eager := task.eager:
+        return OutputTrace(eager.output_shape, eager.train_activation if training else eager.eval_activation)
 
     def outputs(frozen: Any, params: Params, state: ModelState, x: Any) -> Any:
         return task.holding(frozen).forward(params, state, (x, None), jax.random.key(0) if training else None)[0]
 
+    frozen = dict(task.converted.frozen) if task.converted else {}
     try:
-        jaxpr = jax.make_jaxpr(outputs)(dict(task.converted.frozen) if task.converted else {}, *task.initial, x).jaxpr
-        (found,) = _origins(jaxpr, [""] * len(jaxpr.invars))
+        traced = jax.make_jaxpr(outputs)(frozen, *task.initial, _describe_inputs(request))
+        (origin,) = _origins(traced.jaxpr, [""] * len(traced.jaxpr.invars))
     except Exception:  # `training.checks.shape_check` reports a model that cannot be traced with a real batch
-        return ""
-    return found if found in INVERSES else ""
+        return OutputTrace()
+    return OutputTrace(traced.out_avals[0].shape, origin if origin in INVERSES else "")
 
 
 def _origins(jaxpr: Any, given: Sequence[str]) -> list[str]:

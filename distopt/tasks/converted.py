@@ -13,8 +13,8 @@ import jax
 import jax.numpy as jnp
 import numpy as np
 
-from distopt.records import Kind
 from distopt.system.files import digest
+from distopt.tasks.torch_modules import EagerModule, ExportedModule
 
 Arrays = Mapping[str, np.ndarray]
 ALIGNMENT = 64  # bytes; on a CPU, JAX uses an array that is aligned so without a copy
@@ -50,26 +50,7 @@ class Converted:
     """What a module computes and holds. Arrays go by their names in PyTorch.
 
     Attributes:
-        description: plain JSON.
-            `train`, `eval`: the graph of each mode, see `distopt.adapters.aten`.
-            `params`, `state`: shape and dtype of each trained parameter, and of each buffer that training changes.
-            `rounded`: the frozen parameters, which mixed precision holds in bfloat16; buffers keep their type.
-            `names`: the array that each key of the module's `state_dict` is; tied weights share one.
-            `fresh`: arrays that a pretrained model lacks, such as a new head; they start at random.
-            `largest`: numbers of the largest activation of one sample.
-            `shape`, `classes`, `kind`: of the data.
-            `dtype`: in which the module gets its samples, if that is not theirs.
-            `structure`, `terms`: of the batch and of the outputs, if it computes its own loss.
-            `evaluation_only`: those of its metrics that training does not measure.
-            `differences`: from eager PyTorch, as the check found them. `single`: a warning for batches of one sample.
-            `limit`: None, or the batch size from which the graphs do not hold, and that difference in words.
-            `notes`, `warnings`: those of its task, if it has any.
-            `execution`: `eager` if it has no graphs. Then `differences` are what eager execution cannot keep, and:
-            `obstacle`: why it is not converted, unless that was asked for. `outputs`: their shape for the example.
-            `layout`: the fields of each `Parameter`. `running`: the state that holds running statistics.
-            `learnt`: the other state that trial steps have changed, if evaluation reads it.
-            `flops`: of one sample, in evaluation and in a training step. `draws`: whether evaluation is random.
-            `activations`: `softmax` or `sigmoid` if that is its last operation, in evaluation and in training.
+        module: describes it.
         frozen: frozen parameters, other buffers and constants.
         initial: from a seed to the initial parameters and state. It stays in the process that converted.
         loaded: checksums of the arrays that do not depend on the seed, of a user's module. These stay there too.
@@ -78,7 +59,7 @@ class Converted:
             stays there too, and raises ValueError if the module fails its check on that device.
     """
 
-    description: Mapping[str, Any]
+    module: ExportedModule | EagerModule
     frozen: Arrays
     initial: Callable[[int], Arrays] | None = None
     loaded: Mapping[str, int] = field(default_factory=dict)
@@ -86,28 +67,24 @@ class Converted:
     load: Callable[..., Any] | None = None
 
     def __reduce__(self) -> tuple[Any, ...]:
-        return Converted, (self.description, self.frozen)
-
-    @property
-    def kind(self) -> Kind:
-        """The kind of the data."""
-        kind: Kind = self.description["kind"]
-        return kind
+        return Converted, (self.module, self.frozen)
 
     @property
     def is_eager(self) -> bool:
         """Whether PyTorch runs the module, and not JAX its graphs."""
-        return self.description.get("execution") == "eager"
+        return isinstance(self.module, EagerModule)
 
     @property
     def limit(self) -> int:
         """The smallest batch size for which the graphs do not hold."""
-        return int((self.description.get("limit") or [sys.maxsize])[0])
+        return self.module.batch_limit.size if self.module.batch_limit else sys.maxsize
 
     def differences(self, batch_size: int) -> list[str]:
-        """Return how the graphs differ from PyTorch with batches of a size."""
-        told = self.description
-        return [*(told.get("differences") or (told["limit"][1:] if batch_size >= self.limit else ()))]
+        """Return how the module trains unlike in PyTorch with batches of a size."""
+        limit = self.module.batch_limit
+        if limit and batch_size >= limit.size and not self.module.differences:
+            return [limit.cause]
+        return list(self.module.differences)
 
     @cached_property
     def on_device(self) -> dict[str, jax.Array]:
@@ -131,13 +108,15 @@ class Converted:
 
     def noting(self, *warnings: str, **notes: str) -> "Converted":
         """Return the same with more warnings and notes for its task."""
-        told = self.description
-        more = {"notes": told.get("notes", {}) | notes, "warnings": [*told.get("warnings", ()), *warnings]}
-        return replace(self, description={**told, **more})
+        return self.replace_fields(notes={**self.module.notes, **notes}, warnings=[*self.module.warnings, *warnings])
+
+    def replace_fields(self, **fields: Any) -> "Converted":
+        """Return the same with other fields of `module`."""
+        return replace(self, module=replace(self.module, **fields))
 
     def rounded(self) -> "Converted":
         """Return the same with frozen parameters in bfloat16."""
-        names = [name for name in self.description["rounded"] if self.frozen[name].dtype != jnp.bfloat16]
+        names = [name for name in self.module.arrays.frozen_params if self.frozen[name].dtype != jnp.bfloat16]
         changed = {name: aligned(self.frozen[name], jnp.bfloat16) for name in names}
         return replace(self, frozen={**self.frozen, **changed}) if names else self
 

@@ -17,6 +17,7 @@ from distopt.rules import Params
 from distopt.rules.layout import Role
 from distopt.system import gpus
 from distopt.tasks.converted import Converted, Placement
+from distopt.tasks.torch_modules import EagerModule
 
 ModelState = Any
 Batch = Any
@@ -115,9 +116,10 @@ class Task(NamedTuple):
         return self._replace(notes=(*(dict(self.notes) | notes).items(),), warnings=(*self.warnings, *warnings))
 
     @property
-    def eager(self) -> Mapping[str, Any] | None:
+    def eager(self) -> EagerModule | None:
         """Return the description of a PyTorch module that runs eagerly; None for any other model."""
-        return self.converted.description if self.converted and self.converted.is_eager else None
+        module = self.converted and self.converted.module
+        return module if isinstance(module, EagerModule) else None
 
     @property
     def frozen(self) -> Mapping[str, Any]:

@@ -8,8 +8,10 @@ import jax
 import numpy as np
 
 from distopt import plugins
+from distopt.compat.corrections import read_release
 from distopt.datasets import Dataset, encoding
 from distopt.datasets.encoding import Encoding
+from distopt.datasets.examples import choose_example
 from distopt.datasets.spec import FILE_KEYS
 from distopt.errors import ConfigError, DataError, ResultsError
 from distopt.records import Kind
@@ -154,7 +156,8 @@ class Saved:
             except ConfigError:
                 if self.run.info.get("execution") != "eager":
                     raise
-        example = self._data.example()  # an eager module may refuse made-up samples, or need their collate_fn
+        # An eager module may refuse made-up samples, or need their collate_fn.
+        example = choose_example(self._data, read_release(self.config))
         with plugins.frozen(code.copies(self.run.folder, {"model": settings})):
             return origin.task_of(config, (*self._sizes, example))
 

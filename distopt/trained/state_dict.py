@@ -76,4 +76,5 @@ def _convert_again(saved: Saved) -> tuple[Outline, Arrays]:
     task, is_rounded = saved.task, saved.run.config["model"].get("precision") == "bf16"
     converted = (saved.built(precision="float32") if is_rounded else task).converted
     assert converted is not None
-    return Outline(converted.description["names"], converted.description["state"], None), converted.frozen
+    index = converted.module.arrays
+    return Outline(dict(index.state_dict), dict(index.state), None), converted.frozen

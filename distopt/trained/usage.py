@@ -13,6 +13,7 @@ from distopt.datasets.tabular.delimited import list_pandas_arguments
 from distopt.datasets.transforms.pictures import ImageDecoder
 from distopt.datasets.transforms.stored import export_transforms
 from distopt.datasets.transforms.targets import export_decoding
+from distopt.models.outputs import POSITIVE_CLASS
 from distopt.trained.saved import Saved
 from distopt.training.plan import state_dict
 from distopt.training.plan.preprocessing import METADATA as PREPROCESSING
@@ -55,7 +56,10 @@ def _usage(saved: Saved) -> list[str]:
         built = f", built with {notes['arguments']}" if "arguments" in notes else ""
         lines += [f"y = model(x.astype(np.{notes.get('dtype', 'float32')}))  # in evaluation mode{built}"]
     are_probabilities = notes.get("outputs") == "probabilities"
-    return [*lines, export_decoding(saved.kind, saved.encoding, are_probabilities=are_probabilities)]
+    decoding = export_decoding(
+        saved.kind, saved.encoding, are_probabilities=are_probabilities, has_single_output=POSITIVE_CLASS in notes
+    )
+    return [*lines, decoding]
 
 
 def _describe_samples(saved: Saved) -> str:

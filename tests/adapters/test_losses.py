@@ -117,7 +117,7 @@ def test_micro_batches_give_the_gradient_of_the_users_loss(loss):
 
 
 def test_a_metric_is_a_target_and_counts_each_label_once(tmp_path, monkeypatch):
-    monkeypatch.setattr("distopt.adapters.AT_ONCE", 2)
+    monkeypatch.setattr("distopt.adapters.jax_modules.AT_ONCE", 2)
     more = "stop.metric=mae", "stop.target=0.5", "local.learning_rate=0.05", "batch_size=1", "steps=800"
     run = distopt.run(settings("of_nnx", "masked", *more, f"output={tmp_path}"))
     error = np.abs(X @ run.params["kernel"] + run.params["bias"] - 2 * X)[MASK]

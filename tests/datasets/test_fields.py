@@ -12,6 +12,7 @@ from distopt import datasets
 from distopt.compat.settings import completed
 from distopt.config import compose, validate
 from distopt.datasets.dataset import in_memory, whole
+from distopt.datasets.examples import choose_example
 from distopt.datasets.objects import scan
 from distopt.errors import ConfigError, DataError
 from distopt.training.building import build
@@ -69,7 +70,7 @@ def test_types_axes_and_nesting_stay():
     views = [np.ones((3, 2, 4), np.uint8), np.ones(2)]
     samples = [{"views": views, "ids": [i, 7], "on": np.array([True]), "text": "a"} for i in range(5)]
     data = loaded({"test": samples[:1], "train": samples, "validation": samples[:2]})
-    batch = data.structure.nested(data.example().batch)
+    batch = data.structure.nested(choose_example(data).batch)
     assert (data.kind, data.size, len(data.validation[0]), [*batch]) == ("arrays", 5, 2, ["views", "ids", "on"])
     arrays = *batch["views"], batch["ids"], batch["on"]
     assert [(a.dtype, a.shape[1:]) for a in arrays] == [("u1", (3, 2, 4)), ("f4", (2,)), ("i8", (2,)), ("?", (1,))]

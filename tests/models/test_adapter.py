@@ -13,10 +13,10 @@ from flax import nnx
 from distopt import models
 from distopt.adapters import layouts
 from distopt.adapters.plain import plain_task
+from distopt.adapters.settings import Adapter
 from distopt.compat.settings import completed
 from distopt.config import compose, validate
 from distopt.errors import ConfigError
-from distopt.models.adapter import Adapter
 from distopt.training.building import build
 from distopt.training.checks import probes
 

@@ -4,7 +4,18 @@ import json
 
 from distopt.adapters.aten.evaluation import Point, Program
 from distopt.adapters.pytorch import eager, export
+from distopt.adapters.pytorch.batch_sizes import LARGEST
+from distopt.adapters.pytorch.conversion import convert_module
 from distopt.adapters.pytorch.modules import Wrapped, held, to_numpy
+from distopt.tasks.torch_modules import DataSignature
+
+
+def convert(make, shape, classes, kind, strict=True):
+    """Return the conversion of a module that takes samples as they are; `strict` raises what differs from PyTorch."""
+    converted = convert_module(make, DataSignature(shape, classes, kind), lambda module, x: module(x))
+    if strict and (differences := converted.differences(LARGEST)):
+        raise ValueError(differences[0])
+    return converted
 
 
 def results(module, x, mode="train"):

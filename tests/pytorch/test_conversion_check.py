@@ -11,12 +11,13 @@ from torch import nn
 
 import distopt
 from distopt.adapters import aten
-from distopt.adapters.pytorch import convert, export, side_effects
+from distopt.adapters.pytorch import export, side_effects
 from distopt.adapters.pytorch.modules import Wrapped
 from distopt.config import compose, validate
 from distopt.errors import ConfigError
 from distopt.training.building import build
 from distopt.training.checks.warnings import warnings_of
+from tests.pytorch.conversions import convert
 
 CALLS = []
 
@@ -166,7 +167,7 @@ def test_an_operator_that_fails_only_at_zero_is_found(monkeypatch):
 
 def test_harmless_habits_pass_and_the_check_leaves_the_weights_alone():
     converted = convert(lambda: Harmless(None), (5,), 5, "classes")
-    assert converted.description["differences"] == []
+    assert converted.module.differences == []
     torch.manual_seed(0)
     for name, tensor in Harmless(None).state_dict().items():
         np.testing.assert_array_equal({**converted.frozen, **converted.initial(0)}[name], tensor)

@@ -7,7 +7,8 @@ import threading
 
 import torch
 
-from distopt.adapters.pytorch import convert, progress
+from distopt.adapters.pytorch import progress
+from tests.pytorch.conversions import convert
 
 
 class Terminal(io.StringIO):

@@ -106,7 +106,8 @@ def test_running_statistics_are_those_of_the_batch_without_dropout():
 def test_a_fused_layer_shows_its_products():
     projections, attention, head = 3 * (2 * 6 + 2 * 2 + 2 * 4 + 4 * 2), 2 * 3 * 3 * 2, 6 * 3
     flops = 2 * (projections + attention + head)
-    assert build_experiment("Attending", EAGER).problem.model.eager["flops"] == [flops, 3 * flops]
+    module = build_experiment("Attending", EAGER).problem.model.eager
+    assert (module.eval_flops, module.train_flops) == (flops, 3 * flops)
 
 
 def make_inputs(experiment, seed, size=8):

@@ -2,7 +2,6 @@
 
 import json
 import pickle
-from dataclasses import replace
 
 import jax
 import numpy as np
@@ -148,7 +147,7 @@ def test_a_worker_builds_the_module_with_the_drivers_frozen_weights(tmp_path):
             first.config,
             first.problem.dataset,
             first.problem.weights,
-            replace(received, description=received.description | {"params": {}}),
+            received.replace_fields(arrays=received.module.arrays._replace(params={})),
         )
 
 

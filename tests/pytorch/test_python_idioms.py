@@ -19,13 +19,14 @@ from torch.utils.data import default_collate
 import distopt
 from distopt import datasets
 from distopt.adapters.graphs import graph_task
-from distopt.adapters.pytorch import compute_checksums, convert
+from distopt.adapters.pytorch import compute_checksums
 from distopt.adapters.pytorch.aliases import Aliases
 from distopt.config import compose, validate
 from distopt.errors import ConfigError
 from distopt.tasks.fields import Structure
 from distopt.training.building import build
 from distopt.training.pipeline import statistics
+from tests.pytorch.conversions import convert
 
 
 class Pair(NamedTuple):
@@ -108,7 +109,7 @@ def test_the_check_finds_a_lost_gradient_although_ids_are_floats(monkeypatch):
 @pytest.mark.parametrize(("release", "trains"), [("0.4", False), ("0.5", True)])
 def test_a_loss_for_plain_tuples_works_and_a_stored_run_keeps_its_graph(release, trains):
     overrides = [*list_overrides("Lookup", "tuple_loss"), f"release={release}", "conversion_check=warn"]
-    graph = build(validate(compose(overrides))).problem.model.converted.description["train"]
+    graph = build(validate(compose(overrides))).problem.model.converted.module.train_graph
     assert ("table" in graph["inputs"].values()) == trains
 
 
@@ -121,7 +122,7 @@ def test_an_unregistered_parameter_warns():
         def forward(self, x):
             return super().forward(x) * self.gains[0]
 
-    (warning,) = convert(Unregistered, (3,), 2, "classes").description["warnings"]
+    (warning,) = convert(Unregistered, (3,), 2, "classes").module.warnings
     assert "shape (2,) require a gradient, but do not train" in warning
 
 

@@ -16,8 +16,9 @@ from torch import nn
 from torch.nn.functional import binary_cross_entropy, cross_entropy, nll_loss
 
 import distopt
+from distopt import models
 from distopt.adapters import layouts
-from distopt.adapters.pytorch.modules import laid_out
+from distopt.adapters.settings import Adapter
 from distopt.config import compose, validate
 from distopt.training.building import build
 from distopt.training.checks import probes
@@ -142,8 +143,10 @@ def test_a_language_model_of_bytes():
         (lambda: nn.Sequential(nn.LazyConv2d(2, 3), nn.Flatten(), nn.LazyLinear(4)), "auto", layouts.TO_FIRST),
     ],
 )
-def test_last_channels_are_moved_if_they_are_known_or_convolved(make, channels, layout):
-    assert laid_out(make, torch.ones(4, 8, 8, 3), 4, "classes", None, channels)[1:] == (layout, [])
+def test_last_channels_are_moved_if_they_are_known_or_convolved(make, channels, layout, monkeypatch):
+    monkeypatch.setitem(globals(), "constructor", lambda: make())
+    task = models.build({"name": f"{__name__}:constructor"}, (8, 8, 3), 4, adapter=Adapter(channels, execution="eager"))
+    assert (dict(task.notes)["input"], task.warnings) == (layout, ())
 
 
 LIGHTNING = """

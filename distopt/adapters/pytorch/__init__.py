@@ -1,300 +1,170 @@
-"""Converts a PyTorch module with `torch.export` and checks the result, or runs it eagerly; needs the extra `torch`."""
+"""PyTorch as a `Framework`: a module is exported with `torch.export`, or runs eagerly; needs the extra `torch`."""
 
-import json
 import zlib
-from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from collections.abc import Callable
+from contextlib import nullcontext
 from dataclasses import replace
 from functools import partial
-from typing import Any, NamedTuple
+from typing import Any, cast
 
-import jax
 import numpy as np
 import torch
 
-from distopt.adapters import aten, lightning, reductions
-from distopt.adapters.losses import Loss
-from distopt.adapters.pytorch import check, device_check, eager, export, side_effects
-from distopt.adapters.pytorch.batch_sizes import LARGEST
-from distopt.adapters.pytorch.executor import Executor
-from distopt.adapters.pytorch.fallback import Trial
-from distopt.adapters.pytorch.float16 import Float16Watch
-from distopt.adapters.pytorch.modules import Call, Wrapped, example, held, laid_out, to_numpy
-from distopt.adapters.pytorch.progress import report_progress
-from distopt.adapters.pytorch.variables import list_variables
-from distopt.compat import corrections
+from distopt.adapters import layouts, lightning, reductions
+from distopt.adapters.frameworks import BuildModule, CallConvention, Framework, Probe
+from distopt.adapters.losses import LossLog, UserLoss
+from distopt.adapters.pytorch import eager, modules, side_effects
+from distopt.adapters.pytorch.conversion import ModuleSource, prepare_module
+from distopt.adapters.pytorch.modules import Wrapped
 from distopt.errors import listed
-from distopt.plugins.process_group import refuse_process_group
-from distopt.records import Kind
-from distopt.schema.run import RELEASE
 from distopt.system import randomness
-from distopt.system.files.untrusted import reason
-from distopt.tasks.converted import Arrays, ConversionError, Converted, Inputs, Mode, Placement
-from distopt.tasks.own_loss import Items
-
-CHECKED = 4  # samples of the check; of a text, one block
+from distopt.tasks.converted import Converted
+from distopt.tasks.terms import Items, Term
+from distopt.tasks.torch_modules import DataSignature, LossSignature
 
 
-class Source(NamedTuple):
-    """How to build a module, and a batch that it takes."""
+class PyTorch(Framework):
+    """Probes a module by one evaluation, and leaves the slow export to `Probe.adapt`."""
 
-    make: Callable[[], Any]
-    call: Call
-    beside: tuple[Any, ...]  # the user's code that `call` runs
-    x: Any
-    release: str
+    has_channels_first = True
 
-    def build(self, seed: int = 0) -> Wrapped:
-        """Return a new module."""
-        with _seeded(seed, self.release):
-            return Wrapped(self.make(), self.call, *self.beside, release=self.release).materialized(self.x)
+    def probe_outputs(self, build: BuildModule, convention: CallConvention) -> Probe:
+        """See `Framework`."""
+        request, dtype = self.request, convention.setup.dtype
+        channels = request.adapter.channels
+        data = DataSignature(request.shape, request.classes, request.kind)
+        if request.example and dtype != "float32":
+            data = data._replace(dtype=dtype)
+            x = torch.tensor(request.example.batch[0][: modules.CHECKED].astype(dtype))
+        else:
+            x = modules.make_example(data)
+        call = partial(_call_in_layout, convention.layout or layouts.SAME, channels is not None)
+        source = ModuleSource(partial(build, None), call, x, request.adapter.release)
+        with source.seed_generators():
+            wrapped = source.construct()
+            outputs = modules.trace_outputs(wrapped, x)
+        has_single_output = request.is_binary and outputs.shape == (len(x), 1)
+        if not has_single_output:
+            layouts.require_outputs(outputs.shape, x.shape, request.classes, request.kind)
 
-    def draw_initial(self, first: Arrays, seed: int) -> Arrays:
-        """Return the arrays of a seed, given those of seed 0."""
-        if seed == 0:
-            return first
-        variables = list_variables(self.build(seed).module)
-        return {name: variables[name].read().astype(array.dtype, copy=False) for name, array in first.items()}
+        def adapt() -> Converted:
+            converted = prepare_module(source, wrapped, data, request.adapter.execution).converted
+            converted = converted.noting(*modules.list_module_warnings(wrapped.module, outputs.auxiliary_loss))
+            converted = converted.noting(*layouts.doubts(request.shape, channels, outputs.convolved))
+            instead = "only forward is called, dataset.kind chooses the loss, and local the optimizer"
+            return _inspect_module(converted, source, wrapped, None, instead)
 
+        return Probe(adapt, layouts.misreads_channels(request.shape, channels, outputs.convolved), has_single_output)
 
-def convert(
-    make: Callable[[], Any],
-    shape: tuple[int, ...],
-    classes: int,
-    kind: Kind,
-    tokens: int = 0,
-    call: Call | None = None,
-    channels: str | None = "auto",
-    strict: bool = True,
-    integers: np.ndarray | None = None,
-    release: str = RELEASE,
-    execution: str = "converted",
-) -> Converted:
-    """Return the conversion of what `make` returns; a run's seed is that of the global generators when it is called.
+    def probe_loss(self, build: BuildModule, convention: CallConvention, loss: UserLoss) -> Probe:
+        """See `Framework`."""
+        return Probe(partial(self._adapt_loss, loss, *_evaluate_loss(partial(build, None), loss)))
 
-    Parameters that do not require a gradient, or never get one, are frozen. They and all constant buffers are those
-    of seed 0 in every run.
+    def _adapt_loss(self, loss: UserLoss, source: ModuleSource, wrapped: Wrapped, value: float) -> Converted:
+        request, example = self.request, loss.example
+        if lightning.VALIDATION_LOSS in loss.log.names and (validating := _use_validation_loss(loss, wrapped)):
+            loss = validating
+            source, wrapped, value = _evaluate_loss(source.make, loss)
+        if example.content and not np.isfinite(value):
+            size = len(example.batch[0])
+            raise ValueError(f"its loss is {value} on {size} training samples; check their labels, and its weights")
 
-    Args:
-        make: builds the module.
-        shape: of one sample.
-        classes: outputs of a sample, or of a position of a text.
-        kind: of the data.
-        tokens: the size of the vocabulary, if a classifier's samples are tokens.
-        call: how it is called; None: with the samples alone, in the first layout that it can take.
-        strict: refuse a module that fails the check; otherwise the description lists its `differences`.
-        channels: the setting `adapter.channels`.
-        integers: some samples, if the module gets them in their type and not as floats.
-        release: of the run.
-        execution: the setting `adapter.execution`.
-
-    Raises:
-        ValueError: with the cause and remedy, if it does not suit the data, cannot be converted, or fails the check.
-    """
-    x = example(shape, 1 if kind == "tokens" else CHECKED, classes if kind == "tokens" else tokens)
-    x = x if integers is None else torch.tensor(integers[:CHECKED])
-    with _seeded(0, release):
-        wrapped, layout, warnings = laid_out(make, x, classes, kind, call, channels, release)
-    told = {"shape": [*shape], "classes": classes, "kind": kind}
-    told |= {} if integers is None else {"dtype": integers.dtype.name}
-    converted, _ = _prepare(Source(make, wrapped.call, (), x, release), wrapped, told, execution)
-    if strict and (differences := converted.differences(LARGEST)):
-        raise ValueError(differences[0])
-    converted = converted.noting(*_warn_of_sync_batch_norm(wrapped.module), *warnings)
-    return converted if call else converted.noting(input=layout)
+        data = DataSignature(request.shape, request.classes, request.kind)
+        obstacle = "its batches come from a collate_fn" if example.collate else None
+        converted, evaluate, is_random = prepare_module(source, wrapped, data, request.adapter.execution, obstacle)
+        terms = reductions.terms(evaluate, example, loss.log.names, is_random, loss.release)
+        warnings, notes = reductions.described(terms, loss.structure)
+        if wrapped.eval_layers:
+            notes["kept in eval mode"] = listed(wrapped.eval_layers, 4)
+        if example.collate:
+            converted, terms = _count_items_in_loss(converted, source, loss, terms)
+        signature = LossSignature(example.structure, terms, tuple(loss.log.evaluation_only or ()))
+        warnings = [*sorted(loss.log.warnings), *warnings, *modules.list_module_warnings(wrapped.module)]
+        converted = converted.replace_fields(loss=signature).noting(*warnings, **loss.log.notes, **notes)
+        instead = "local chooses the optimizer, and no Trainer runs"
+        return _inspect_module(converted, source, wrapped, loss.function, instead)
 
 
-def with_loss(
-    make: Callable[[], Any], shape: tuple[int, ...], classes: int, kind: Kind, loss: Loss, execution: str = "converted"
-) -> Converted:
-    """Return the conversion of a module together with the user's loss; see `convert`."""
-    given = loss.example
-    x = tuple(map(torch.tensor, given.batch))
-    plain = Source(make, partial(loss, xp=torch), tuple(loss.code), x, loss.release)
+def _call_in_layout(layout: str, contiguous: bool, module: Any, x: torch.Tensor) -> Any:
+    """Call a module. `view` needs a contiguous batch, as a DataLoader gives."""
+    x = layouts.LAYOUTS[layout](x, torch)
+    return module(x.contiguous() if contiguous else x)
 
-    def evaluate_source(source: Source) -> tuple[Source, Wrapped, float]:
+
+def _call_loss(module: Any, fields: Any, *, loss: UserLoss, needs_autograd: bool) -> Any:
+    with torch.enable_grad() if needs_autograd else nullcontext():
+        return loss(module, fields, torch)
+
+
+def _evaluate_loss(
+    make: Callable[[], Any], loss: UserLoss, needs_autograd: bool = False
+) -> tuple[ModuleSource, Wrapped, float]:
+    """Return a module with its source, and its loss on the example; may raise anything."""
+    x = tuple(map(torch.tensor, loss.example.batch))
+    call = partial(_call_loss, loss=loss, needs_autograd=needs_autograd)
+    source = ModuleSource(make, call, x, loss.release, tuple(loss.code))
+    try:
         wrapped = source.build()
-        with _seeded(0, loss.release), torch.no_grad():
-            return source, wrapped, float(wrapped.eval()(tuple(map(torch.clone, x)))[0].detach())
-
-    def attempt() -> tuple[Source, Wrapped, float]:
-        try:
-            return evaluate_source(plain)
-        except RuntimeError as error:  # a loss with a gradient in it needs autograd in evaluation too
-            if "require grad" not in str(error):
-                raise
-        return evaluate_source(plain._replace(call=torch.enable_grad()(plain.call)))
-
-    source, wrapped, value = loss.fitted(attempt, pytorch=True)
-    if isinstance(loss.function, lightning.Steps) and lightning.VALIDATION_LOSS in loss.names:
-        _choose_evaluated_loss(loss, loss.function, wrapped)
-        source, wrapped, value = loss.fitted(attempt, pytorch=True)
-    if given.content and not np.isfinite(value):
-        raise ValueError(f"its loss is {value} on {len(x[0])} training samples; check their labels, and its weights")
-    sizes = {"shape": [*shape], "classes": classes, "kind": kind}
-    obstacle = "its batches come from a collate_fn" if given.collate else None
-    converted, evaluate = _prepare(source, wrapped, sizes, execution, obstacle)
-    told = dict(converted.description)
-    draws = told["draws"] if converted.is_eager else aten.draws(told["eval"])
-    terms = reductions.terms(evaluate, given, loss.names, draws, loss.release)
-    warnings, notes = reductions.described(terms, loss.structure)
-    warnings = [*warnings, *_warn_of_sync_batch_norm(wrapped.module)]
-    if wrapped.eval_layers:
-        notes["kept in eval mode"] = listed(wrapped.eval_layers, 4)
-    if given.collate:  # only the loss sees the fields, so it counts their items and returns the numbers
-        loss.counted = [*dict.fromkeys(term.items for term in terms if term.items.field is not None)]
-        returned = {items: Items(returned=len(loss.names) + i) for i, items in enumerate(loss.counted)}
-        terms = [term._replace(items=returned.get(term.items, term.items)) for term in terms]
-        told["outputs"] = [len(loss.names) + len(loss.counted), 1]
-    told |= {"structure": json.dumps(given.structure), "terms": terms, "evaluation_only": loss.evaluation_only or []}
-    return replace(converted, description=told).noting(*sorted(loss.warnings), *warnings, **loss.notes, **notes)
+        with source.seed_generators(), torch.no_grad():
+            outputs = wrapped.eval()(tuple(map(torch.clone, x)))
+    except RuntimeError as error:  # a loss with a gradient in it needs autograd in evaluation too
+        if needs_autograd or "require grad" not in str(error):
+            raise
+        return _evaluate_loss(make, loss, needs_autograd=True)
+    return source, wrapped, float(outputs[0].detach())
 
 
-def _warn_of_sync_batch_norm(module: torch.nn.Module) -> list[str]:
-    """Return a warning if a module has layers that would synchronize their statistics under DDP."""
-    names = [name for name, layer in module.named_modules() if isinstance(layer, torch.nn.SyncBatchNorm)]
-    if not names:
-        return []
-    return [
-        f"{type(module).__name__}: SyncBatchNorm ({listed(names, 3)}) is not synchronized, so each worker normalizes "
-        "with its own batch, unlike under DDP; use BatchNorm to accept that, or GroupNorm, which needs no batch"
-    ]
-
-
-def _choose_evaluated_loss(loss: Loss, steps: lightning.Steps, wrapped: Wrapped) -> None:
-    """Let `validation_step` give the loss if it reduces a batch as `training_step` does, as both share one term."""
-    terms = reductions.terms(partial(eager.outputs, wrapped, training=False), loss.example, loss.names, False)
+def _use_validation_loss(loss: UserLoss, wrapped: Wrapped) -> UserLoss | None:
+    """Return the loss that evaluates with `validation_step`, if that reduces a batch as `training_step` does."""
+    if not isinstance(loss.function, lightning.Steps):
+        return None
+    terms = reductions.terms(partial(eager.outputs, wrapped, training=False), loss.example, loss.log.names, False)
     validated = next(term for term in terms if term.name == lightning.VALIDATION_LOSS)
-    if validated._replace(name=terms[0].name) == terms[0]:
-        steps.replace_loss()
-        loss.names = {}
-    else:
-        loss.warnings.add(
-            "validation_step reduces a batch in another way than training_step, so its loss is the metric "
-            f"{validated.name}, and the column loss is that of training_step"
-        )
+    if validated._replace(name=terms[0].name) == terms[0]:  # both losses share one term
+        return replace(loss, function=loss.function.with_validation_loss(), log=LossLog())
+    loss.log.warnings.add(
+        "validation_step reduces a batch in another way than training_step, so its loss is the metric "
+        f"{validated.name}, and the column loss is that of training_step"
+    )
+    return None
+
+
+def _count_items_in_loss(
+    converted: Converted, source: ModuleSource, loss: UserLoss, terms: list[Term]
+) -> tuple[Converted, list[Term]]:
+    """Let a loss return the numbers of items after its metrics, as it alone sees the fields of a `collate_fn`."""
+    assert converted.load is not None
+    counted = tuple(dict.fromkeys(term.items for term in terms if term.items.field is not None))
+    places = {items: Items(returned=len(loss.log.names) + i) for i, items in enumerate(counted)}
+    counting = source._replace(call=partial(cast(Any, source.call), loss=replace(loss, counted=counted)))
+    converted = replace(converted, load=partial(converted.load, source=counting))
+    converted = converted.replace_fields(output_shape=(len(loss.log.names) + len(counted), 1))
+    return converted, [term._replace(items=places.get(term.items, term.items)) for term in terms]
+
+
+def _inspect_module(converted: Converted, source: ModuleSource, wrapped: Wrapped, loss: Any, instead: str) -> Converted:
+    """Add the arrays that a module loads, a warning unless the seed decides the rest, and those of unused hooks."""
+    module_type = type(wrapped.module)
+    first, second, of_other_seed = (compute_checksums(source.make, seed) for seed in (0, 0, 1))
+    loaded = {key: checksum for key, checksum in first.items() if of_other_seed.get(key) == checksum}
+    converted = replace(converted, loaded=loaded, rebuild=partial(compute_checksums, source.make))
+    if first != second:
+        converted = converted.noting(f"{module_type.__name__}: {randomness.UNSEEDED}")
+    return converted.noting(*lightning.list_warnings(module_type, loss, instead))
 
 
 def compute_checksums(make: Callable[[], Any], seed: int = 0) -> dict[str, int]:
     """Build a module with a seed, and return a checksum of each array that it holds, also as a plain attribute."""
     with randomness.seed_globals(seed):
         module = make()
-    attributes = {
-        f"{path}.{name}": value for path, layer in module.named_modules() for name, value in vars(layer).items()
-    }
+    values = modules.held(module)
+    for path, layer in module.named_modules():
+        for name, value in vars(layer).items():
+            values[f"{path}.{name}"] = value
     checksums = {}
-    for name, value in (held(module) | attributes).items():
+    for name, value in values.items():
         if isinstance(value, torch.Tensor) and not torch.nn.parameter.is_lazy(value):
             checksums[name] = side_effects.checksum(value)
         elif isinstance(value, np.ndarray) and not value.dtype.hasobject:
             checksums[name] = zlib.crc32(value.tobytes())
     return checksums
-
-
-def _prepare(
-    source: Source,
-    wrapped: Wrapped,
-    told: dict[str, Any],
-    execution: str,
-    obstacle: str | None = None,
-) -> tuple[Converted, Callable[[Any], np.ndarray]]:
-    """Return a module's graphs, or else what runs it eagerly, and a function that evaluates it on a batch.
-
-    Args:
-        source: of the module.
-        wrapped: the module with seed 0.
-        told: begins its description.
-        execution: the setting `adapter.execution`.
-        obstacle: to a conversion, if one is known.
-    """
-    if name := next((name for name, each in wrapped.module.named_parameters() if each.is_complex()), None):
-        raise ValueError(f"its parameter {name} is complex; store it as real pairs, and use torch.view_as_complex")
-    if execution != "eager" and not obstacle:
-        try:
-            with report_progress(wrapped.module, "running it in PyTorch"), Float16Watch() as watch:
-                checked = check.Check(wrapped, source.x, source.build)
-            if not (obstacle := checked.side_effect if execution == "auto" else None):
-                converted = _converted(source, wrapped, checked, told)
-                converted = converted.noting(*(f"{type(wrapped.module).__name__}: {text}" for text in watch.warnings))
-                if execution == "converted" or not converted.description["differences"]:
-                    return converted, partial(eager.outputs, wrapped, training=False)
-                (obstacle,) = converted.description["differences"]
-        except ValueError as error:
-            obstacle = str(error)
-        except Exception as error:  # the exporter and the operators may fail in any way
-            refuse_process_group(error)
-            obstacle = f"its conversion fails with {type(error).__name__}: {reason(error)}"
-    if execution == "converted":
-        raise ConversionError(str(obstacle))
-    trial = Trial(source.build, source.x)
-    first = {name: trial.arrays[name] for name in (*trial.trained, *trial.state)}
-    frozen = {name: array for name, array in trial.arrays.items() if name not in first}
-    description = trial.facts | _described(wrapped, trial.arrays, trial.trained, trial.state) | told
-    description |= {"execution": "eager", "obstacle": obstacle if execution == "auto" else None}
-    state, name = trial.state, type(wrapped.module).__name__
-
-    params, initial_state = ({name: first[name] for name in names} for names in (trial.trained, state))
-    initial = Inputs(params, initial_state, jax.tree.map(to_numpy, source.x), np.zeros(2, np.uint32))
-    modes: list[Mode] = ["train", "eval", "statistics"] if description["running"] else ["train", "eval"]
-
-    known_warnings = trial.warnings
-
-    def load(frozen: Arrays, threads: int, placement: Placement | None = None) -> Executor:
-        executor = Executor(source.build(), source.x, state, frozen, threads)
-        if placement:
-            on_device = device_check.move_checked(executor, placement, initial, modes)
-            executor.warnings = [warning for warning in on_device if warning not in known_warnings]
-        return executor
-
-    converted = Converted(description, frozen, partial(source.draw_initial, first), load=load)
-    return converted.noting(*(f"{name}: {warning}" for warning in trial.warnings)), trial.evaluate
-
-
-def _converted(source: Source, wrapped: Wrapped, checked: check.Check, told: dict[str, Any]) -> Converted:
-    """Export and check a module; see `_prepare`."""
-    weights = {name: to_numpy(tensor) for name, tensor in held(wrapped.module).items()}
-    if not (trained := checked.trained):
-        raise ValueError("no parameter gets a gradient; unfreeze some")
-    two = jax.tree.map(lambda each: torch.cat([each, each])[:2], source.x)
-    exported = {}
-    for mode in check.MODES:
-        with report_progress(wrapped.module, f"exporting its graph in {mode} mode"):
-            exported[mode] = export.exported(wrapped, two, training=mode == "train", release=source.release)
-    graphs = {mode: each.graph for mode, each in exported.items()}
-    arrays = weights | exported["eval"].constants | exported["train"].constants
-    with report_progress(wrapped.module, "checking its graphs against PyTorch"):
-        findings = checked.findings(exported, arrays)
-    state = [*graphs["train"]["mutations"]]
-    frozen = {name: array for name, array in arrays.items() if name not in (*trained, *state)}
-    description = graphs | findings | _described(wrapped, weights, trained, state)
-    description |= {"largest": exported["eval"].largest, **told}
-    first = {name: weights[name] for name in (*trained, *state)}
-    converted = Converted(description, frozen, partial(source.draw_initial, first))
-    if untrained := exported["train"].untrained:
-        return converted.noting(
-            f"{type(wrapped.module).__name__}: tensors of shape {listed(untrained)} require a gradient, but do not "
-            "train; register parameters as attributes, in nn.ParameterList or in nn.ModuleList"
-        )
-    return converted
-
-
-def _described(wrapped: Wrapped, weights: Arrays, trained: list[str], state: list[str]) -> dict[str, Any]:
-    """Return what `Converted.description` says of a module's arrays."""
-    own = {id(tensor): name for name, tensor in held(wrapped.module).items() if name in weights}
-    saved = wrapped.module.state_dict(keep_vars=True)
-    parameters = [name for name, _ in wrapped.module.named_parameters() if weights[name].dtype == np.float32]
-    return {
-        "params": {name: [weights[name].shape, weights[name].dtype.name] for name in trained},
-        "state": {name: [weights[name].shape, weights[name].dtype.name] for name in state},
-        "rounded": [name for name in parameters if name not in (*trained, *state)],
-        "names": {key: own[id(tensor)] for key, tensor in saved.items() if id(tensor) in own},
-        "fresh": [],
-    }
-
-
-@contextmanager
-def _seeded(seed: int, release: str) -> Iterator[None]:
-    seeds_all = corrections.OWN_MODELS.is_in(release)
-    with randomness.seed_globals(seed) if seeds_all else torch.random.fork_rng(devices=[]):
-        torch.manual_seed(seed)  # also of GPUs
-        yield

@@ -19,6 +19,7 @@ from distopt.adapters.pytorch import eager, lines, side_effects
 from distopt.adapters.pytorch.export import Exported
 from distopt.adapters.pytorch.modules import Wrapped, to_numpy
 from distopt.tasks.converted import Arrays
+from distopt.tasks.torch_modules import BatchLimit
 
 TOLERANCE = 1e-3  # relative L2 error of the outputs, and of a buffer
 GRADIENTS = 1e-2  # the same of a parameter's gradient; rounding may move an activation across the kink of a ReLU
@@ -74,24 +75,35 @@ class Check:
             self._references[mode] = reference = eager.reference(self._wrapped, point, training=mode == "train")
             if side_effects.hash_state(self._wrapped) != before:
                 self._suspect_modes.add(mode)
-            if not (isinstance(point.x, tuple) or np.isfinite(reference.result.outputs).all()):  # see `with_loss`
+            if not (isinstance(point.x, tuple) or np.isfinite(reference.result.outputs).all()):  # a loss has its check
                 raise ValueError(f"its outputs in {mode} mode are not finite")
 
-    def findings(self, exported: Mapping[str, Exported], arrays: Arrays) -> dict[str, Any]:
-        """Return `differences`, only the first as others mostly follow from it, `limit` and `single`."""
-        limit = min((limit for each in exported.values() for limit in (*each.branches, *each.chunks)), default=None)
+    def find_differences(self, exported: Mapping[str, Exported], arrays: Arrays, limit: BatchLimit | None) -> list[str]:
+        """Return how the graphs differ from PyTorch: only the first way, as others mostly follow from it."""
         if self.side_effect:
-            difference: str | None = self.side_effect
-        elif limit and limit.size <= len(jax.tree.leaves(self._x)[0]):
-            difference = limit.cause
-        else:
-            differences = (text for mode in MODES for text in self._compare(exported[mode].graph, arrays, mode))
-            difference = next(differences, None)
-        return {
-            "differences": [difference] if difference else [],
-            "single": _single(self._wrapped, self._x),
-            "limit": limit and [limit.size, limit.cause],
-        }
+            return [self.side_effect]
+        if limit and limit.size <= len(jax.tree.leaves(self._x)[0]):
+            return [limit.cause]
+        for mode in MODES:
+            for difference in self._compare(exported[mode].graph, arrays, mode):
+                return [difference]
+        return []
+
+    def warn_of_single_samples(self) -> str | None:
+        """Return a warning if training treats a batch of one sample specially; an export assumes at least two."""
+        if len(jax.tree.leaves(self._x)[0]) == 1:  # the graphs were checked at this size
+            return None
+        try:
+            batches = [jax.tree.map(itemgetter([0] * size), self._x) for size in (1, 2)]
+            one, two = (eager.outputs(self._wrapped, batch, training=True)[:1] for batch in batches)
+        except ValueError as error:
+            return f"with a batch of one sample in PyTorch, {error}; use larger batches"
+        factors = (1, 2) if isinstance(self._x, tuple) else (1,)  # a loss may be a sum
+        if any(_distance(factor * one, two) <= GRADIENTS * _norm(two) for factor in factors):
+            return None
+        return (
+            "it treats a batch of one sample specially, which a conversion may not follow; set adapter.execution=eager"
+        )
 
     def _compare(self, graph: Mapping[str, Any], arrays: Arrays, mode: str) -> Iterator[str]:
         """Yield what differs with opened gates, and what is not finite with the initial weights at zeros."""
@@ -170,21 +182,6 @@ def measure_errors(
 def measure_gradient_distance(first: Result, second: Result) -> float:
     """Return the L2 distance between all gradients of two results."""
     return math.hypot(*(_distance(first.gradients[name], array) for name, array in second.gradients.items()))
-
-
-def _single(wrapped: Wrapped, x: Any) -> str | None:
-    """Return a warning if training treats a batch of one sample specially; an export assumes at least two."""
-    if len(jax.tree.leaves(x)[0]) == 1:  # the graphs were checked at this size
-        return None
-    try:
-        batches = [jax.tree.map(itemgetter([0] * size), x) for size in (1, 2)]
-        one, two = (eager.outputs(wrapped, batch, training=True)[:1] for batch in batches)
-    except ValueError as error:
-        return f"with a batch of one sample in PyTorch, {error}; use larger batches"
-    factors = (1, 2) if isinstance(x, tuple) else (1,)  # a loss may be a sum
-    if any(_distance(factor * one, two) <= GRADIENTS * _norm(two) for factor in factors):
-        return None
-    return "it treats a batch of one sample specially, which a conversion may not follow; set adapter.execution=eager"
 
 
 def _tensors(result: Result) -> Tensors:

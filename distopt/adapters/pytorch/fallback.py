@@ -5,8 +5,7 @@ A trial cannot reach every branch. So all parameters that require a gradient tra
 
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
-from dataclasses import astuple
-from typing import Any
+from typing import Any, NamedTuple
 
 import jax
 import numpy as np
@@ -26,6 +25,7 @@ from distopt.system import randomness
 from distopt.system.files.untrusted import reason
 from distopt.system.torch_devices import keep_on_cpu
 from distopt.tasks.converted import Arrays, Inputs
+from distopt.tasks.torch_modules import ArrayIndex, DataSignature, EagerModule
 
 SMALL = 2**16  # entries up to which a buffer is state, although no trial has changed it
 SEEDS = np.arange(6, dtype=np.uint32).reshape(3, 2)  # of the training steps of a trial
@@ -34,6 +34,15 @@ UNSEEDED = (
     "two equal steps give different outputs, so runs cannot be repeated or replayed: it draws from a generator that no "
     "seed reaches, or keeps state outside the module, which workers then share"
 )
+
+
+class _ForwardPass(NamedTuple):
+    """What a call in one mode has shown."""
+
+    survey: Survey
+    output_shape: tuple[int, ...]
+    activation: str  # see `Survey.find_activation`
+    is_random: bool
 
 
 class Trial:
@@ -47,7 +56,6 @@ class Trial:
         arrays: the initial parameters, buffers and state.
         trained: the names of the parameters that train.
         state: the names of the buffers, frozen parameters and attributes that each worker has for itself.
-        facts: entries of `Converted.description`.
         warnings: of the model.
     """
 
@@ -66,24 +74,46 @@ class Trial:
         with Float16Watch() as watch:
             self._outputs = [self._call(*step) for step in zip(self._batches, SEEDS, strict=True)]
         self.warnings: list[str] = watch.warnings
-        if not (isinstance(x, tuple) or np.isfinite(self._outputs[0]).all()):  # `with_loss` checks a loss
+        if not (isinstance(x, tuple) or np.isfinite(self._outputs[0]).all()):  # a loss is checked apart
             raise ValueError("its outputs in train mode are not finite; check its initial weights")
-        surveys, self.facts = self._survey()
-        written = surveys[0].written | surveys[1].written
+        self._eval_pass = self._survey(training=False)
+        self._train_pass = self._survey(training=True)
+        written = self._eval_pass.survey.written | self._train_pass.survey.written
         changed = [name for name in self.arrays if name in written or self._has_changed(name)]
         for name in [name for name in changed if name in self.trained][:1]:
             self.warnings.append(
                 f"its forward pass changes the parameter {name}{written.get(name, '')}; unlike in PyTorch, the change "
                 "lasts for that step only"
             )
-        self.facts["differences"] = self._choose_state([name for name in changed if name not in self.trained])
-        self.facts["running"] = [name for name in self.state if name in surveys[1].running or self._is_statistic(name)]
-        learnt = [name for name in self.state if name in changed and name not in self.facts["running"]]
-        self.facts["learnt"] = learnt if self._affects_evaluation(learnt) else []
+        self._differences = self._choose_state([name for name in changed if name not in self.trained])
+        self._statistics = [name for name in self.state if self._is_statistic(name)]
+        learnt = [name for name in self.state if name in changed and name not in self._statistics]
+        self._learnt = learnt if self._affects_evaluation(learnt) else []
         with self._running(SEEDS[0], training=True), _without_fused_kernels():
-            self.facts["layout"] = [astuple(parameter) for parameter in sketch_layout(wrapped, x).parameters]
+            self._layout = sketch_layout(wrapped, x)
         kept = {*self.trained, *self.state}
         self.arrays = {name: a for name, a in self.arrays.items() if name in kept or not variables[name].is_attribute}
+
+    def describe_module(self, data: DataSignature, arrays: ArrayIndex, obstacle: str | None) -> EagerModule:
+        """Return what the trial has shown."""
+        batch_size = len(jax.tree.leaves(self._x)[0])
+        in_eval, in_training = self._eval_pass, self._train_pass
+        return EagerModule(
+            data=data,
+            arrays=arrays,
+            activation_size=max(1, in_eval.survey.largest // batch_size),
+            differences=self._differences,
+            obstacle=obstacle,
+            output_shape=in_training.output_shape,
+            layout=self._layout.parameters,
+            running_statistics=self._statistics,
+            learnt_state=self._learnt,
+            eval_flops=in_eval.survey.forward_flops // batch_size,
+            train_flops=(in_training.survey.forward_flops + in_training.survey.backward_flops) // batch_size,
+            is_random_in_eval=in_eval.is_random,
+            eval_activation=in_eval.activation,
+            train_activation=in_training.activation,
+        )
 
     def evaluate(self, batch: Any) -> np.ndarray:
         """Return the outputs for a batch in evaluation mode, always with the same random numbers."""
@@ -106,34 +136,23 @@ class Trial:
         with self._running(seed, training=training):
             return to_numpy(self._wrapped(jax.tree.map(torch.tensor, batch)).detach())
 
-    def _survey(self) -> tuple[list[Survey], dict[str, Any]]:
-        """Watch a forward pass in evaluation and one in training mode, and try the backward pass."""
-        surveys, activations, draws = [], [], []
-        for training in (False, True):
-            survey, batch = Survey(self._wrapped.module), jax.tree.map(torch.clone, self._x)
-            with self._running(SEEDS[0], training=training), _without_fused_kernels():
-                before = [generator.state() for generator in self._generators]
-                with survey:
-                    self._wrapped.train(not training).train(training)  # which may merge weights
-                    outputs = self._wrapped(batch)
-                draws.append(before != [generator.state() for generator in self._generators])
-                if training and outputs.requires_grad:
-                    with keep_on_cpu():
-                        outputs.sum().backward()
-            surveys.append(survey)
-            activations.append(survey.find_activation(outputs))
-        if not outputs.requires_grad:
+    def _survey(self, *, training: bool) -> _ForwardPass:
+        """Watch a forward pass, and in training mode try the backward pass."""
+        survey = Survey(self._wrapped.module)
+        batch = jax.tree.map(torch.clone, self._x)
+        with self._running(SEEDS[0], training=training), _without_fused_kernels():
+            before = [generator.state() for generator in self._generators]
+            with survey:
+                self._wrapped.train(not training).train(training)  # which may merge weights
+                outputs = self._wrapped(batch)
+            is_random = before != [generator.state() for generator in self._generators]
+            if training and outputs.requires_grad:
+                with keep_on_cpu():
+                    outputs.sum().backward()
+                self._wrapped.zero_grad()
+        if training and not outputs.requires_grad:
             raise ValueError("no parameter gets a gradient; unfreeze some")
-        self._wrapped.zero_grad()
-        samples, in_training = len(jax.tree.leaves(self._x)[0]), surveys[1]
-        flops = surveys[0].forward_flops, in_training.forward_flops + in_training.backward_flops
-        return surveys, {
-            "outputs": list(outputs.shape),
-            "activations": activations,
-            "draws": draws[0],
-            "largest": max(1, surveys[0].largest // samples),
-            "flops": [count // samples for count in flops],
-        }
+        return _ForwardPass(survey, tuple(outputs.shape), survey.find_activation(outputs), is_random)
 
     def _has_changed(self, name: str) -> bool:
         variable = self._variables[name]
@@ -141,6 +160,8 @@ class Trial:
 
     def _is_statistic(self, name: str) -> bool:
         """Return whether a buffer holds running statistics, also of a layer that no trial has reached."""
+        if name in self._train_pass.survey.running:
+            return True
         path, _, key = name.rpartition(".")
         layer = self._wrapped.module.get_submodule(path)
         return isinstance(layer, torch.nn.modules.batchnorm._NormBase) and key in ("running_mean", "running_var")
@@ -201,7 +222,7 @@ class Trial:
 
     def _affects_evaluation(self, names: list[str]) -> bool:
         """Return whether evaluation reads some state that training has changed."""
-        if not names or self.facts["differences"] or UNSEEDED in self.warnings:
+        if not names or self._differences or UNSEEDED in self.warnings:
             return False
         initial = self._last._replace(state={**self._last.state, **{name: self.arrays[name] for name in names}})
         return not _are_close(*(self._executor.forward("eval", inputs)[0] for inputs in (initial, self._last)))

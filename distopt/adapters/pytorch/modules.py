@@ -2,24 +2,25 @@
 
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import AbstractContextManager, ExitStack, contextmanager, nullcontext
-from functools import partial
-from typing import Any
+from typing import Any, NamedTuple
 
 import jax
 import numpy as np
 import torch
 
-from distopt.adapters import binding, layouts
+from distopt.adapters import binding
 from distopt.compat import corrections
-from distopt.records import PADDING, Kind
+from distopt.errors import listed
+from distopt.records import PADDING
 from distopt.schema.run import RELEASE
-from distopt.system import randomness
 from distopt.system.torch_devices import keep_on_cpu
 from distopt.system.torch_redirection import DeviceRedirection
 from distopt.tasks.converted import aligned
+from distopt.tasks.torch_modules import DataSignature
 
 Call = Callable[[Any, Any], Any]
 """Calls a module with a batch: a tensor, or a tuple of its fields."""
+CHECKED = 4  # samples of the check; of a text, one block
 NARROW = {torch.int64: torch.int32, **dict.fromkeys((torch.float64, torch.float16, torch.bfloat16), torch.float32)}
 
 
@@ -64,55 +65,41 @@ class Wrapped(torch.nn.Module):
         return self
 
 
-def laid_out(
-    make: Callable[[], Any],
-    x: torch.Tensor,
-    classes: int,
-    kind: Kind,
-    call: Call | None,
-    channels: str | None,
-    release: str = RELEASE,
-) -> tuple[Wrapped, str, list[str]]:
-    """Return a module in a layout with one output per class, as `layouts.chosen`; raises ValueError without any."""
-    wanted, shape = (*(x.shape if kind == "tokens" else x.shape[:1]), classes), tuple(x.shape[1:])
-    *others, of_torch = randomness.list_globals()
-    generators = [*others, of_torch] if corrections.OWN_MODELS.is_in(release) else [of_torch]
-    states = [generator.get() for generator in generators]
-    unused = [make()]  # an error of the constructor is none of a layout
+class OutputTrace(NamedTuple):
+    """What a module without a loss of its own does with a batch."""
 
-    losses: list[str] = []
+    shape: tuple[int, ...]  # of its outputs
+    convolved: int | None  # the input channels of its first 2-D convolution
+    auxiliary_loss: str | None  # the key of a scalar beside its logits
 
-    def attempt(layout: str) -> tuple[Wrapped, int | None]:
-        if not unused:  # anew, as a failed call may have fixed the sizes of lazy layers
-            for generator, state in zip(generators, states, strict=True):
-                generator.set(state)
-            unused.append(make())
-        wrapped = Wrapped(unused.pop(), call or partial(_in_layout, layout, channels is not None), release=release)
-        with torch.no_grad(), _convolved(wrapped) as seen, _collect_losses(wrapped.module, losses):
-            found = tuple(wrapped.materialized(x).eval()(x.clone()).shape)
-        if found != wanted:
-            raise ValueError(f"outputs {found} instead of {wanted}")
-        return wrapped, next(iter(seen), None)
 
-    names = layouts.candidates(shape, channels, pytorch=True) if x.is_floating_point() else [layouts.SAME]
-    try:
-        wrapped, layout, warnings = layouts.chosen(attempt, names, shape, channels)
-    except ValueError as error:
-        raise layouts.unsuited(shape, classes, kind, error) from None
-    if call:  # it has chosen the layout
-        warnings = []
-    if losses:
-        remedy = binding.FUNCTION
-        if call:
-            remedy = f"name the model's class or a function that loads it, and {remedy}"
-        dropped = f"its output {losses[0]} is not added to distopt's loss; to train with an auxiliary loss, {remedy}"
-        warnings = [*warnings, f"{type(wrapped.module).__name__}: {dropped}"]
-    return wrapped, layout, warnings
+def trace_outputs(wrapped: Wrapped, x: torch.Tensor) -> OutputTrace:
+    """Evaluate a module, which sizes its lazy layers; may raise anything."""
+    with torch.no_grad(), _convolved(wrapped) as channels, _collect_losses(wrapped.module) as losses:
+        outputs = wrapped.materialized(x).eval()(x.clone())
+    return OutputTrace(tuple(outputs.shape), next(iter(channels), None), next(iter(losses), None))
+
+
+def list_module_warnings(module: torch.nn.Module, auxiliary_loss: str | None = None, remedy: str = "") -> list[str]:
+    """Return warnings of layers that would synchronize their statistics under DDP, and of a loss that is dropped."""
+    warnings = []
+    if names := [name for name, layer in module.named_modules() if isinstance(layer, torch.nn.SyncBatchNorm)]:
+        warnings.append(
+            f"SyncBatchNorm ({listed(names, 3)}) is not synchronized, so each worker normalizes with its own batch, "
+            "unlike under DDP; use BatchNorm to accept that, or GroupNorm, which needs no batch"
+        )
+    if auxiliary_loss:
+        warnings.append(
+            f"its output {auxiliary_loss} is not added to distopt's loss; to train with an auxiliary loss, "
+            f"{remedy}{binding.FUNCTION}"
+        )
+    return [f"{type(module).__name__}: {warning}" for warning in warnings]
 
 
 @contextmanager
-def _collect_losses(module: torch.nn.Module, names: list[str]) -> Iterator[None]:
-    """Add the keys of the scalars that a module returns beside its logits, such as a router's load-balancing loss."""
+def _collect_losses(module: torch.nn.Module) -> Iterator[list[str]]:
+    """Collect the keys of the scalars that a module returns beside its logits, such as a router's balancing loss."""
+    names: list[str] = []
 
     def note_scalars(_module: Any, _inputs: Any, outputs: Any) -> None:
         outputs = dict(enumerate(outputs)) if isinstance(outputs, tuple | list) else outputs
@@ -121,13 +108,7 @@ def _collect_losses(module: torch.nn.Module, names: list[str]) -> Iterator[None]
                 names.append(f"[{key!r}]")
 
     with nullcontext() if isinstance(module, torch.jit.ScriptModule) else module.register_forward_hook(note_scalars):
-        yield
-
-
-def _in_layout(layout: str, contiguous: bool, module: Any, x: torch.Tensor) -> Any:
-    """Call a module. `view` needs a contiguous batch, as a DataLoader gives."""
-    x = layouts.LAYOUTS[layout](x, torch)
-    return module(x.contiguous() if contiguous else x)
+        yield names
 
 
 @contextmanager
@@ -141,13 +122,15 @@ def _convolved(module: torch.nn.Module) -> Iterator[list[int]]:
         yield seen
 
 
-def example(shape: tuple[int, ...], size: int, vocabulary: int) -> torch.Tensor:
+def make_example(data: DataSignature, vocabulary: int = 0) -> torch.Tensor:
     """Return a fixed random batch: of tokens if there is a vocabulary, and then all but the first row padded."""
-    rng, full = np.random.default_rng(0), (size, *shape)
+    rng = np.random.default_rng(0)
+    if data.kind == "tokens":
+        return torch.from_numpy(rng.integers(data.classes, size=(1, *data.shape)))
     if not vocabulary:
-        return torch.from_numpy(rng.random(full, np.float32))
-    tokens = rng.integers(vocabulary, size=full)
-    tokens[1:, (shape[0] + 1) // 2 :] = PADDING
+        return torch.from_numpy(rng.random((CHECKED, *data.shape), np.float32))
+    tokens = rng.integers(vocabulary, size=(CHECKED, *data.shape))
+    tokens[1:, (data.shape[0] + 1) // 2 :] = PADDING
     return torch.from_numpy(tokens)
 
 

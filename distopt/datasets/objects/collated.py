@@ -10,6 +10,7 @@ from typing import Any
 import numpy as np
 
 from distopt.datasets.dataset import Dataset
+from distopt.datasets.examples import UNKNOWN, draw_rows
 from distopt.datasets.held_out import Split
 from distopt.datasets.notes import Notes
 from distopt.datasets.objects import unchanged
@@ -23,13 +24,15 @@ from distopt.errors import DataError
 from distopt.system.files import digest
 from distopt.tasks.fields import Field
 
+SCANNED = 256  # samples whose target is read, if it is no whole number
 NUMBER = Field("sample", (0,), "int64", ())  # among the samples of all sources, in their order
 
 
 class Collate:
     """Makes the user's batch of some samples."""
 
-    def __init__(self, sources: Sequence[Source], *, fresh: bool) -> None:
+    def __init__(self, sources: Sequence[Source], classes: np.ndarray | None, *, fresh: bool) -> None:
+        self.classes = classes  # of the first source's samples, for `choose_example`
         self._sources, self._fresh = sources, fresh
         self._signature = _hash_samples(sources, floats=False)
         self._verified = True
@@ -82,7 +85,8 @@ def read(spec: ObjectSpec, sources: Sequence[Source], notes: Notes) -> RawSample
     raw = unchanged.collect_fields(spec, sources, parts, Roles([NUMBER], [], label, key, [NUMBER]), notes)
     columns = [array for part in parts for array in part.names.values()]
     content = digest.of_arrays([np.array([_hash_samples(sources, floats=True)]), *columns])
-    collate = Collate(sources, fresh=spec.options.augmentation == "fresh")
+    classes = _number_classes(sources[0], fields, parts[0].names.get(label) if label else None)
+    collate = Collate(sources, classes, fresh=spec.options.augmentation == "fresh")
 
     def assemble(split: Split) -> Dataset:
         data = raw.assemble(split)._replace(content=content, collate=collate)
@@ -93,9 +97,29 @@ def read(spec: ObjectSpec, sources: Sequence[Source], notes: Notes) -> RawSample
 
 def _find_label(fields: Sequence[Field]) -> Field | None:
     """Return a single whole number that is named as a label, or else ends a tuple."""
+    return next((field for field in _list_targets(fields) if "int" in field.dtype), None)
+
+
+def _list_targets(fields: Sequence[Field]) -> list[Field]:
     last = [fields[-1]] if len(fields) > 1 and isinstance(fields[-1].path[0], int) else []
     candidates = [field for field in fields if field.is_target] or last
-    return next((field for field in candidates if not field.shape and "int" in field.dtype), None)
+    return [field for field in candidates if not field.shape and field.dtype != "object"]
+
+
+def _number_classes(source: Source, fields: Sequence[Field], labels: np.ndarray | None) -> np.ndarray | None:
+    """Return a number for each sample's class. Without `labels`, a target of another type is read from some samples."""
+    if labels is not None:
+        return np.unique(labels, return_inverse=True)[1]
+    if not (targets := _list_targets(fields)):
+        return None
+    rows = draw_rows(source.size, SCANNED)
+    try:
+        values = Collator(source.where, targets[0], is_name=True).stacked(rows, source.drawn(rows))
+    except DataError:  # the collate_fn may take what no array holds
+        return None
+    classes = np.full(source.size, UNKNOWN)
+    classes[rows] = np.unique(values, return_inverse=True)[1]
+    return classes
 
 
 def _read_names(source: Source, fields: Sequence[Field]) -> dict[Field, np.ndarray]:

@@ -50,10 +50,12 @@ def decode_outputs(outputs: np.ndarray, kind: str, encoding: Encoding) -> np.nda
     return outputs.argmax(axis=-1) if encoding.classes is None else encoding.classes[outputs.argmax(axis=-1)]
 
 
-def export_decoding(kind: str, encoding: Encoding, *, are_probabilities: bool) -> str:
+def export_decoding(kind: str, encoding: Encoding, *, are_probabilities: bool, has_single_output: bool = False) -> str:
     """Return `decode_outputs` as a line of Python; see `Transform.export`."""
     if encoding.target is not None:
         return 'y = p["target"][0] + p["target"][1] * y.reshape(-1)'
+    threshold = 0.5 if are_probabilities else 0
     if kind == "labels":
-        return f"y = y > {0.5 if are_probabilities else 0}"
-    return "y = y.argmax(-1)" if encoding.classes is None else 'y = np.array(p["classes"])[y.argmax(-1)]'
+        return f"y = y > {threshold}"
+    index = f"(y.reshape(-1) > {threshold}).astype(int)" if has_single_output else "y.argmax(-1)"
+    return f"y = {index}" if encoding.classes is None else f'y = np.array(p["classes"])[{index}]'

@@ -2,7 +2,7 @@
 
 import json
 import zlib
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
@@ -11,8 +11,8 @@ from weakref import WeakValueDictionary
 
 import numpy as np
 
+from distopt.adapters.settings import DEFAULT, Adapter
 from distopt.errors import ConfigError
-from distopt.models.adapter import DEFAULT, Adapter
 from distopt.models.hf import jobs
 from distopt.models.hf.layout import RESULT
 from distopt.records import Kind
@@ -21,6 +21,7 @@ from distopt.settings import TEXT, Check, flat, list_of, number, one_of, or_null
 from distopt.system.files import hub, memory
 from distopt.system.files.untrusted import BROKEN, in_words, reason
 from distopt.tasks.converted import Arrays, ConversionError, Converted, aligned
+from distopt.tasks.torch_modules import parse_module
 
 NAMES = or_null(list_of(TEXT, "a list of names", least=1))
 CHECKS: Mapping[str, Check] = {
@@ -78,18 +79,19 @@ def converted(
         return _prepare_eager(source, shape, classes, kind, None)
     job = {"shape": shape, "classes": classes, "kind": kind}
     folder = jobs.cached("convert", source, job, before=lambda: _require_memory(pinned))
-    told = _result(folder)
-    if obstacle := told.get("obstacle"):
+    result = _result(folder)
+    if obstacle := result.get("obstacle"):
         if execution == "converted":
             raise ConfigError(f"model.id={settings['id']}: {ConversionError(obstacle)}")
         return _prepare_eager(source, shape, classes, kind, obstacle)
-    files = {name: folder / file for name, file in told.pop("files").items()}
-    started = [*told["params"], *told["state"]]
+    module = parse_module(result["module"])
+    files = {name: folder / file for name, file in result["files"].items()}
+    started = [*module.arrays.params, *module.arrays.state]
 
     def initial(seed: int) -> Arrays:
-        return _redraw_fresh({name: _array(files[name], name) for name in started}, told["fresh"], seed)
+        return _redraw_fresh({name: _array(files[name], name) for name in started}, module.arrays.fresh, seed)
 
-    return Converted(told, {name: _array(file, name) for name, file in files.items() if name not in started}, initial)
+    return Converted(module, {name: _array(file, name) for name, file in files.items() if name not in started}, initial)
 
 
 def _prepare_eager(
@@ -98,12 +100,12 @@ def _prepare_eager(
     hub.require_extra()
     from distopt.models.hf import eager
 
-    module, first = eager.prepare(source, shape, classes, kind)
-    initial = partial(_redraw_fresh, first, module.description["fresh"])
-    return replace(module, description={**module.description, "obstacle": obstacle}, initial=initial)
+    prepared, first = eager.prepare(source, shape, classes, kind)
+    initial = partial(_redraw_fresh, first, prepared.module.arrays.fresh)
+    return replace(prepared, initial=initial).replace_fields(obstacle=obstacle)
 
 
-def _redraw_fresh(arrays: Arrays, fresh: list[str], seed: int) -> Arrays:
+def _redraw_fresh(arrays: Arrays, fresh: Sequence[str], seed: int) -> Arrays:
     return {name: _redrawn(array, name, seed) if name in fresh else array for name, array in arrays.items()}
 
 

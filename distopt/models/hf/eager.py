@@ -1,6 +1,5 @@
 """A Hugging Face model that runs eagerly. Nothing is cached: every process that computes loads it with transformers."""
 
-import json
 import warnings
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
@@ -8,12 +7,13 @@ from typing import Any
 
 import transformers
 
-from distopt.adapters.pytorch import convert
+from distopt.adapters.pytorch.conversion import convert_module
 from distopt.adapters.pytorch.executor import Executor
 from distopt.errors import ConfigError
 from distopt.models.hf import loading
 from distopt.records import Kind
 from distopt.tasks.converted import Arrays, Converted, Inputs, Mode, Placement
+from distopt.tasks.torch_modules import DataSignature
 
 
 class _Renamed:
@@ -45,19 +45,19 @@ def prepare(settings: Mapping[str, Any], shape: tuple[int, ...], classes: int, k
     try:
         config = loading.config(settings)
         tokens, call = loading.vocabulary(config), loading.call(config, kind)
-        module = convert(load_module, shape, classes, kind, tokens, call, strict=False, execution="eager")
+        converted = convert_module(load_module, DataSignature(shape, classes, kind), call, tokens, "eager")
     except ValueError as error:
         raise ConfigError(f"model.id={settings['id']}: {error}") from None
-    assert module.initial is not None
-    first = module.initial(0)
-    names = {loading.plain(name): name for name in (*module.frozen, *first)}
+    assert converted.initial is not None
+    first = converted.initial(0)
+    names = {loading.plain(name): name for name in (*converted.frozen, *first)}
 
     def load(frozen: Arrays, threads: int, placement: Placement | None = None) -> _Renamed:
-        assert module.load is not None
-        return _Renamed(module.load(_rename(frozen, names), threads, placement), names)
+        assert converted.load is not None
+        return _Renamed(converted.load(_rename(frozen, names), threads, placement), names)
 
-    description = json.loads(loading.plain(json.dumps(module.description))) | {"fresh": fresh}
-    return Converted(description, _make_plain(module.frozen), load=load), _make_plain(first)
+    record = loading.rename_arrays(converted.module, fresh)
+    return Converted(record, _make_plain(converted.frozen), load=load), _make_plain(first)
 
 
 def _rename(arrays: Arrays, names: Mapping[str, str]) -> Arrays:

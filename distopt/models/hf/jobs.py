@@ -17,7 +17,7 @@ from distopt.models.hf.job_process import JobProcess
 from distopt.models.hf.layout import PROBLEM
 from distopt.system.files import folders, hub
 
-CODE = ("models/hf", "adapters/pytorch", "adapters/aten")  # that a cached result depends on
+CODE = ("models/hf/*.py", "adapters/**/*.py", "tasks/torch_modules.py")  # that a cached result depends on
 _waiting: list[JobProcess] = []
 
 
@@ -92,5 +92,5 @@ def _close_waiting() -> None:
 @cache
 def _code() -> list[str]:
     package = Path(__file__).parents[2]
-    sources = b"".join(path.read_bytes() for part in CODE for path in sorted((package / part).glob("*.py")))
+    sources = b"".join(path.read_bytes() for pattern in CODE for path in sorted(package.glob(pattern)))
     return [hashlib.sha256(sources).hexdigest(), *map(version, ("torch", "transformers", "peft"))]

@@ -11,7 +11,7 @@ import numpy as np
 import transformers
 from safetensors.numpy import save_file
 
-from distopt.adapters.pytorch import convert as convert_module
+from distopt.adapters.pytorch.conversion import convert_module
 from distopt.errors import ConfigError
 from distopt.models.hf import loading
 from distopt.models.hf.describing import describe
@@ -22,6 +22,7 @@ from distopt.system.files import digest
 from distopt.system.files.untrusted import reason
 from distopt.system.terminal import say
 from distopt.tasks.converted import ConversionError
+from distopt.tasks.torch_modules import DataSignature, dump_module
 
 Settings = Mapping[str, Any]
 
@@ -48,21 +49,21 @@ def convert(settings: Settings, folder: Path, shape: list[int], classes: int, ki
     loaded = loading.model(settings, classes, kind)
     tokens, call = loading.vocabulary(loaded.module.config), loading.call(loaded.module.config, kind)
     try:
-        found = convert_module(lambda: loaded.module, tuple(shape), classes, kind, tokens, call, strict=False)
+        found = convert_module(lambda: loaded.module, DataSignature(tuple(shape), classes, kind), call, tokens)
     except ConversionError as error:
         (folder / RESULT).write_text(json.dumps({"obstacle": error.obstacle}), encoding="utf-8")
         return
     assert found.initial is not None
     arrays = {loading.plain(name): array for name, array in {**found.frozen, **found.initial(0)}.items()}
-    told = json.loads(loading.plain(json.dumps(found.description))) | {"fresh": loaded.fresh}
-    saved = sorted({*told["names"].values()} - {*loaded.fresh})
+    module = loading.rename_arrays(found.module, loaded.fresh)
+    saved = sorted({*module.arrays.state_dict.values()} - {*loaded.fresh})
     content = digest.of_arrays([np.array(saved), *(arrays[name].ravel() for name in saved)])
     shared = f"weights-{content[:24]}.safetensors"
     if not (folder.parent / shared).exists():
         _save({name: arrays[name] for name in saved}, folder / WEIGHTS).rename(folder.parent / shared)
     _save({name: array for name, array in arrays.items() if name not in saved}, folder / OWN)
-    told["files"] = dict.fromkeys(arrays, OWN) | dict.fromkeys(saved, f"../{shared}")
-    (folder / RESULT).write_text(json.dumps(told), encoding="utf-8")
+    files = dict.fromkeys(arrays, OWN) | dict.fromkeys(saved, f"../{shared}")
+    (folder / RESULT).write_text(json.dumps({"module": dump_module(module), "files": files}), encoding="utf-8")
 
 
 def _save(arrays: dict[str, np.ndarray], file: Path) -> Path:

@@ -3,6 +3,7 @@
 import re
 from collections.abc import Callable, Mapping
 from contextlib import suppress
+from dataclasses import replace
 from fnmatch import fnmatchcase
 from pathlib import Path
 from typing import Any, NamedTuple
@@ -15,6 +16,7 @@ from distopt.errors import ConfigError, listed
 from distopt.records import PADDING, Kind
 from distopt.system.files import hub
 from distopt.system.files.untrusted import read_mapping, reason
+from distopt.tasks.torch_modules import EagerModule, ExportedModule, TorchModule, dump_module, parse_module
 
 Settings = Mapping[str, Any]
 SINGLE, INDEX = "model.safetensors", "model.safetensors.index.json"
@@ -44,6 +46,12 @@ class Loaded(NamedTuple):
 def plain(text: str) -> str:
     """Return names without the parts that peft inserts, so that a pretrained weight has one name."""
     return text.replace(".base_layer.", ".").replace(".default.", ".")
+
+
+def rename_arrays(module: TorchModule, fresh: list[str]) -> ExportedModule | EagerModule:
+    """Return a module's record with `plain` names throughout, and with the arrays that its checkpoint lacks."""
+    renamed = parse_module(plain(dump_module(module)))
+    return replace(renamed, arrays=renamed.arrays._replace(fresh=fresh))
 
 
 def config(settings: Settings) -> Any:

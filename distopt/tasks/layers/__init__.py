@@ -27,12 +27,11 @@ def trace_layout(task: Task, batch: Batch, sparse: bool = False) -> Layout:
         batch: arrays, or their shapes.
         sparse: the batch holds sparse features.
     """
+    if task.eager:
+        return Layout(tuple(task.eager.layout))
     frozen = {}
     if converted := task.converted:  # a frozen head still makes the layers before it hidden ones
-        if converted.is_eager:
-            rows = converted.description["layout"]
-            return Layout(tuple(Parameter(name, role, *map(tuple, axes)) for name, role, *axes in rows))
-        arrays = {name: converted.frozen[name] for name in converted.description["rounded"]}
+        arrays = {name: converted.frozen[name] for name in converted.module.arrays.frozen_params}
         frozen = {name: jax.ShapeDtypeStruct(array.shape, array.dtype) for name, array in arrays.items()}
 
     def forward(params: Params, frozen: Params, state: ModelState, batch: Batch) -> Any:

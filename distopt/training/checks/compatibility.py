@@ -144,7 +144,7 @@ def _not_eager(spec: RunSpec, task: Task) -> list[str]:
     defaults |= {"launcher.devices_per_worker": 1, "launcher.devices": 1}
     settings = flat(spec.config)
     chosen_by = "adapter.execution" if settings["adapter.execution"] == "eager" else "adapter.device"
-    cause = task.eager["obstacle"] or f"{chosen_by}={settings[chosen_by]}"
+    cause = task.eager.obstacle or f"{chosen_by}={settings[chosen_by]}"
     return [
         f"{key}={settings[key]}: needs a converted module, and this one runs eagerly ({cause}); set {key}={default}"
         for key, default in defaults.items()

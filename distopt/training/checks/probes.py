@@ -11,7 +11,8 @@ import numpy as np
 
 from distopt import models, plugins
 from distopt.adapters import HASTY, layouts
-from distopt.models.adapter import DEFAULT, Adapter
+from distopt.adapters.settings import DEFAULT, Adapter
+from distopt.models.outputs import POSITIVE_CLASS
 from distopt.system.files import memory
 from distopt.system.files.untrusted import BROKEN, reason
 from distopt.tasks import Batch, Task
@@ -39,8 +40,11 @@ UNNORMALIZED = "its outputs are no probabilities of its classes; return logits, 
 
 def told(experiment: Experiment) -> list[str]:
     """Return a line with what was inferred about the model, if anything was."""
-    notes = "; ".join(f"{name}: {words}" for name, words in sorted(experiment.problem.model.notes))
-    return [f"{experiment.spec.inputs.model.label}: {notes}"] if notes else []
+    notes, data = dict(experiment.problem.model.notes), experiment.problem.dataset
+    if POSITIVE_CLASS in notes and data is not None and data.encoding.classes is not None:
+        notes[POSITIVE_CLASS] = str(data.encoding.classes[1])
+    line = "; ".join(f"{name}: {words}" for name, words in sorted(notes.items()))
+    return [f"{experiment.spec.inputs.model.label}: {line}"] if notes else []
 
 
 def warnings(experiment: Experiment) -> list[str]:

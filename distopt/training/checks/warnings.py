@@ -7,6 +7,7 @@ from distopt.compat import corrections
 from distopt.optimizers.parts.federated import unweighable
 from distopt.optimizers.robust import attackers
 from distopt.rules import Rounds
+from distopt.tasks.torch_modules import ExportedModule
 from distopt.training.checks.absent_clients import warn_of_client_starts
 from distopt.training.checks.assumptions import warn_of_flat_fragments
 from distopt.training.checks.properties import sends_codes
@@ -181,7 +182,8 @@ def _converted(inputs: Inputs, problem: Problem) -> list[str]:
     size = inputs.pass_size
     if not (converted := problem.model.converted):
         return []
-    single = converted.description.get("single") if size == 1 else None
+    module = converted.module
+    single = module.single_sample_warning if size == 1 and isinstance(module, ExportedModule) else None
     return [f"model={inputs.model.name}: {each}" for each in (*converted.differences(size), single) if each]
 
 

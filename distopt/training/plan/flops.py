@@ -32,7 +32,7 @@ def step_flops(experiment: Experiment) -> int:
     without matrix products has 0.
     """
     if eager := experiment.problem.model.eager:
-        return int(experiment.budget.batch_size * eager["flops"][1])
+        return experiment.budget.batch_size * eager.train_flops
     name = f"flops of {_batch(experiment)}"
     return int(
         shared(experiment, name, lambda: (operations(_gradient(experiment).jaxpr.jaxpr),), on=experiment.problem.model)[
@@ -45,7 +45,7 @@ def forward_flops(experiment: Experiment) -> int:
     """Return the operations of evaluating one sample; 0 if the model cannot be traced, which `shape_check` tells."""
     task = experiment.problem.model
     if task.eager:
-        return int(task.eager["flops"][0])
+        return task.eager.eval_flops
 
     def count() -> tuple[int]:
         try:

@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import Any, TypeVar
 
 from distopt import datasets
+from distopt.adapters.settings import Adapter
 from distopt.compat import corrections
 from distopt.datasets import Dataset
 from distopt.datasets.copies import note_origin
@@ -20,7 +21,6 @@ from distopt.datasets.settings import require_valid
 from distopt.datasets.spec import FILE_KEYS, DataSpec, resolve_data
 from distopt.errors import ConfigError
 from distopt.models import hf
-from distopt.models.adapter import Adapter
 from distopt.settings import flat
 from distopt.system.files import digest
 from distopt.system.files.untrusted import BROKEN, reason

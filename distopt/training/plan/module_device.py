@@ -4,8 +4,8 @@ import sys
 from collections.abc import Mapping
 from typing import Any, NamedTuple
 
+from distopt.adapters.settings import Adapter
 from distopt.errors import ConfigError
-from distopt.models.adapter import Adapter
 from distopt.system import gpus
 from distopt.system.files.untrusted import reason
 from distopt.tasks import Task

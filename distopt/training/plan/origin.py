@@ -10,10 +10,11 @@ from typing import Any
 import numpy as np
 
 from distopt import models, plugins
+from distopt.adapters.settings import Adapter
 from distopt.compat import corrections
 from distopt.datasets import Dataset
+from distopt.datasets.examples import choose_example
 from distopt.errors import ConfigError
-from distopt.models.adapter import Adapter
 from distopt.runs.identity import FROZEN
 from distopt.system import randomness
 from distopt.system.files import digest
@@ -32,7 +33,8 @@ def sizes_of(config: Mapping[str, Any], data: Dataset | None, converted: Convert
     if data is None:
         return None, None
     builds = (converted is None or converted.is_eager) and models.is_foreign(config["model"]["name"])
-    return data.shape, data.classes, data.kind, data.sparse, data.example() if builds else None
+    example = choose_example(data, Adapter.of(config).release) if builds else None
+    return data.shape, data.classes, data.kind, data.sparse, example
 
 
 def task_of(config: Mapping[str, Any], sizes: tuple[Any, ...], converted: Converted | None = None) -> Task:
@@ -67,13 +69,18 @@ def pin_execution(config: Mapping[str, Any], execution: str | None) -> Mapping[s
 def _load_eager(config: Mapping[str, Any], sizes: tuple[Any, ...], received: Converted) -> Converted:
     """Return an eager module that another process has described, with this process's code; raises ConfigError."""
     local = build_task(pin_execution(config, "eager"), sizes, once).converted
-    keys = ("params", "state", "terms")
-    if local is None or any(local.description.get(key) != received.description.get(key) for key in keys):
+    if local is None or _extract_interface(local) != _extract_interface(received):
         raise ConfigError(
             f"model={config['model']['name']}: a worker builds another module than the driver; give every node the "
             "same files and packages"
         )
     return replace(received, load=local.load)
+
+
+def _extract_interface(converted: Converted) -> tuple[Any, ...]:
+    """Return what the programs of a run rely on in a module."""
+    module = converted.module
+    return module.arrays.params, module.arrays.state, module.loss and module.loss.terms
 
 
 def build_task(config: Mapping[str, Any], sizes: tuple[Any, ...], build: Build) -> Task:
@@ -119,7 +126,7 @@ def initial(config: Mapping[str, Any], task: Task) -> Weights | None:
         arrays = weights.read(file := weights.file_of(source))
         if converted and own:
             _require_frozen(file, converted)
-            optional = [name for name in own if name.startswith(STATE) or name in converted.description["fresh"]]
+            optional = [name for name in own if name.startswith(STATE) or name in converted.module.arrays.fresh]
             trained = {name: a for name, a in _named(converted, arrays).items() if name not in converted.frozen}
             arrays = {name: own[name] for name in optional} | trained
         return weights.fitted(arrays, task)
@@ -137,10 +144,10 @@ def same_frozen(recorded: Mapping[str, str] | None, task: Task) -> bool:
 
 def _named(converted: Converted, arrays: Weights) -> dict[str, np.ndarray]:
     """Return the arrays of a `state_dict` under the names of `model.npz`."""
-    told = converted.description
-    names = {_strip_wrappers(key): name for key, name in told["names"].items()} | dict(told["names"])
+    index = converted.module.arrays
+    names = {_strip_wrappers(key): name for key, name in index.state_dict.items()} | dict(index.state_dict)
     own = {names.get(key) or names.get(_strip_wrappers(key), key): array for key, array in arrays.items()}
-    return {STATE * (name in told["state"]) + name: array for name, array in own.items()}
+    return {STATE * (name in index.state) + name: array for name, array in own.items()}
 
 
 def _strip_wrappers(key: str) -> str:

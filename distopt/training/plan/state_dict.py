@@ -25,12 +25,12 @@ def describe_state_dict(converted: Converted, model: Mapping[str, Any]) -> Outli
 
     That of a Hugging Face model leaves out the frozen arrays: an export loads them from the pretrained model anyway.
     """
-    description = converted.description
-    names = dict(description["names"])
+    index = converted.module.arrays
+    names = dict(index.state_dict)
     frozen = {name: converted.frozen[name] for name in names.values() if name in converted.frozen}
     if model["name"] == "hf" or not frozen:
-        return Outline({key: name for key, name in names.items() if name not in frozen}, description["state"], None)
-    return Outline(names, description["state"], hash_frozen(frozen, model))
+        return Outline({key: name for key, name in names.items() if name not in frozen}, dict(index.state), None)
+    return Outline(names, dict(index.state), hash_frozen(frozen, model))
 
 
 def hash_frozen(arrays: Arrays, model: Mapping[str, Any]) -> str:

@@ -1,0 +1,136 @@
+"""What Linen, NNX and Equinox share as a `Framework`: their modules become pure functions, which are traced."""
+
+from abc import abstractmethod
+from collections.abc import Callable
+from contextlib import suppress
+from functools import partial
+from typing import Any, NamedTuple
+
+import jax
+import jax.numpy as jnp
+
+from distopt.adapters import HASTY, layouts, make_task, reductions
+from distopt.adapters.frameworks import BuildModule, CallConvention, Framework, ModelRequest, ModuleSetup, Probe
+from distopt.adapters.jaxprs import walk_equations
+from distopt.adapters.losses import UnbuiltError, UserLoss
+from distopt.tasks import Batch, Task
+from distopt.tasks.own_loss import own_task
+
+PROBED = 3  # samples of the batch that a layout is traced with
+AT_ONCE = 256  # samples that are evaluated together where nothing tells the size of the activations
+
+
+class ModuleFunctions(NamedTuple):
+    """The arguments of `make_task`. Given a `UserLoss` as `loss`, they take all fields of a batch and call that."""
+
+    init: Callable[..., Any]
+    call: Callable[..., Any]
+    statistics: Callable[..., Any] | None
+
+
+class JaxFramework(Framework):
+    """Probes modules by tracing, which computes nothing."""
+
+    has_channels_first = False
+
+    def __init__(self, request: ModelRequest) -> None:
+        self.request = request
+        self._functions: dict[ModuleSetup, ModuleFunctions] = {}  # with a loss, all layouts share one module
+
+    @abstractmethod
+    def make_functions(self, build: BuildModule, shape: tuple[int, ...], dtype: str) -> ModuleFunctions:
+        """Construct a module for samples of a shape and type."""
+
+    def probe_outputs(self, build: BuildModule, convention: CallConvention) -> Probe:
+        """See `Framework`."""
+        request, layout = self.request, convention.layout
+        dtype = jax.dtypes.canonicalize_dtype(convention.setup.dtype).name
+
+        def make_module_task(shape: tuple[int, ...]) -> Task:
+            init, call, statistics = self.make_functions(build, shape, dtype)
+            return make_task(init, call, shape, request.kind, None, None, statistics)._replace(from_module=True)
+
+        if layout is None:  # of a text; the shape check traces it
+            return Probe(partial(make_module_task, request.shape))
+        x = jax.ShapeDtypeStruct((PROBED, *request.shape), jnp.float32)
+        shape = jax.eval_shape(lambda x: layouts.LAYOUTS[layout](x, jnp), x).shape[1:]
+        try:
+            task = with_layout(make_module_task(shape), layout, dtype)
+            trace = jax.make_jaxpr(
+                lambda params, state, x: task.forward(params, state, (x,), None)[0], return_shape=True
+            )
+            traced, outputs = trace(*task.initial, x)
+        except UnbuiltError as error:  # which would end the search, but other arguments may still work
+            raise ValueError(str(error)) from error
+        output_shape = getattr(outputs, "shape", type(outputs).__name__)
+        has_single_output = request.is_binary and output_shape == (PROBED, 1)
+        if output_shape != (PROBED, request.classes) and not has_single_output:
+            raise ValueError(f"outputs {output_shape} for {PROBED} samples")
+        convolution = request.shape, request.adapter.channels, _find_convolved_channels(traced.jaxpr)
+        adapt = partial(task.noting, *layouts.doubts(*convolution))
+        return Probe(adapt, layouts.misreads_channels(*convolution), has_single_output)
+
+    def probe_loss(self, build: BuildModule, convention: CallConvention, loss: UserLoss) -> Probe:
+        """See `Framework`."""
+        if convention.setup not in self._functions:
+            self._functions[convention.setup] = self.make_functions(build, self.request.shape, "float32")
+        unbound = self._functions[convention.setup]
+        init, call = partial(unbound.init, loss=loss), partial(unbound.call, loss=loss)
+        statistics = partial(unbound.statistics, loss=loss) if unbound.statistics else None
+
+        def evaluate(values: tuple[Any, Any], fields: Any) -> Any:
+            return call(*values, fields, None)[0]
+
+        shapes = jax.eval_shape(lambda: init(jax.random.key(0)))
+        is_random = "random_bits" in str(jax.make_jaxpr(partial(evaluate))(shapes, loss.example.batch))
+
+        def adapt() -> Task:
+            with jax.default_matmul_precision("highest"):
+                options = HASTY if jax.default_backend() == "cpu" else None
+                values = jax.jit(init, compiler_options=options)(jax.random.key(0))
+                program = partial(jax.jit(evaluate, compiler_options=options), values)
+                terms = reductions.terms(program, loss.example, loss.log.names, is_random, loss.release)
+            if len(terms) > 1:  # training may lack some metrics
+                with suppress(Exception):  # which the shape check explains
+                    jax.eval_shape(call, *values, loss.example.batch, jax.random.key(0))
+            warnings, notes = reductions.described(terms, loss.example.structure)
+            task = own_task(init, call, statistics, self.request.kind, loss.example.structure, terms)
+            task = task._replace(at_once=AT_ONCE, evaluation_only=tuple(loss.log.evaluation_only or ()))
+            return task._replace(from_module=True).noting(
+                *sorted(loss.log.warnings), *warnings, **loss.log.notes, **notes
+            )
+
+        return Probe(adapt)
+
+
+def with_layout(task: Task, layout: str, dtype: str = "float32") -> Task:
+    """Return a task whose model gets its samples in one of `layouts.LAYOUTS`, and perhaps as integers."""
+    takes_floats = dtype == "float32"
+
+    def arrange_batch(batch: Batch) -> Batch:
+        return layouts.LAYOUTS[layout](batch[0] if takes_floats else batch[0].astype(dtype), jnp), *batch[1:]
+
+    def forward(params: Any, state: Any, batch: Batch, key: Any) -> tuple[Any, Any]:
+        outputs, state = task.forward(params, state, arrange_batch(batch), key)
+        return outputs[:, None] if getattr(outputs, "ndim", None) == 1 else outputs, state  # one number per sample
+
+    refresh = task.refresh
+    return task.noting(input=layout)._replace(
+        forward=forward,
+        refresh=refresh and (lambda params, state, batch: refresh(params, state, arrange_batch(batch))),
+        rounded=task.rounded if takes_floats else (),
+    )
+
+
+def _find_convolved_channels(jaxpr: Any) -> int | None:
+    """Return the input channels of the first 2-D convolution; raises ValueError if any convolution mixes samples."""
+    channels = []
+    for equation in walk_equations(jaxpr):  # Flax takes a batch without channels for one image
+        if equation.primitive.name == "conv_general_dilated":
+            batch_axis, channel_axis, *spatial_axes = equation.params["dimension_numbers"].lhs_spec
+            input_shape = equation.invars[0].aval.shape
+            if input_shape[batch_axis] % PROBED:
+                raise ValueError("a convolution runs across samples")
+            if len(spatial_axes) == 2:
+                channels.append(input_shape[channel_axis])
+    return next(iter(channels), None)

@@ -1,0 +1,212 @@
+"""From a PyTorch module that takes a batch to its exported and checked graphs, or else to what runs it eagerly."""
+
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from functools import partial
+from typing import Any, NamedTuple
+
+import jax
+import numpy as np
+import torch
+
+from distopt import plugins
+from distopt.adapters import aten, layouts
+from distopt.adapters.pytorch import check, device_check, eager, export, modules
+from distopt.adapters.pytorch.executor import Executor
+from distopt.adapters.pytorch.fallback import Trial
+from distopt.adapters.pytorch.float16 import Float16Watch
+from distopt.adapters.pytorch.modules import Call, Wrapped, held, to_numpy
+from distopt.adapters.pytorch.progress import report_progress
+from distopt.adapters.pytorch.variables import list_variables
+from distopt.compat import corrections
+from distopt.errors import listed
+from distopt.plugins.process_group import refuse_process_group
+from distopt.schema.run import RELEASE
+from distopt.system import randomness
+from distopt.system.files.untrusted import reason
+from distopt.tasks.converted import Arrays, ConversionError, Converted, Inputs, Mode, Placement
+from distopt.tasks.torch_modules import ArrayIndex, ArraySpec, BatchLimit, DataSignature, ExportedModule
+
+
+class ModuleSource(NamedTuple):
+    """How to build a module, and a batch that it takes.
+
+    Parameters that do not require a gradient, or never get one, are frozen. They and all constant buffers are those
+    of seed 0 in every run.
+    """
+
+    make: Callable[[], Any]
+    call: Call
+    x: Any
+    release: str = RELEASE
+    user_code: tuple[Any, ...] = ()  # that `call` runs besides the module
+
+    @contextmanager
+    def seed_generators(self, seed: int = 0) -> Iterator[None]:
+        """Seed the global generators for a block."""
+        seeds_all = corrections.OWN_MODELS.is_in(self.release)
+        with randomness.seed_globals(seed) if seeds_all else torch.random.fork_rng(devices=[]):
+            torch.manual_seed(seed)  # also of GPUs
+            yield
+
+    def construct(self) -> Wrapped:
+        """Return a new module that has not been called, drawn from the generators as they are."""
+        return Wrapped(self.make(), self.call, *self.user_code, release=self.release)
+
+    def build(self, seed: int = 0) -> Wrapped:
+        """Return a new module with all its parameters."""
+        with self.seed_generators(seed):
+            return self.construct().materialized(self.x)
+
+    def draw_initial(self, first: Arrays, seed: int) -> Arrays:
+        """Return the arrays of a seed, given those of seed 0."""
+        if seed == 0:
+            return first
+        variables = list_variables(self.build(seed).module)
+        return {name: variables[name].read().astype(array.dtype, copy=False) for name, array in first.items()}
+
+
+class PreparedModule(NamedTuple):
+    """A module that is ready to train, and its evaluation in PyTorch."""
+
+    converted: Converted
+    evaluate: Callable[[Any], np.ndarray]  # of a batch
+    is_random_in_eval: bool
+
+
+def convert_module(
+    make: Callable[[], Any], data: DataSignature, call: Call, vocabulary: int = 0, execution: str = "converted"
+) -> Converted:
+    """Prepare a module whose `call` is known; `vocabulary` is that of a classifier of tokens. Raises ValueError."""
+    source = ModuleSource(make, call, modules.make_example(data, vocabulary))
+    with source.seed_generators():
+        wrapped = source.construct()
+        try:
+            outputs = modules.trace_outputs(wrapped, source.x)
+            layouts.require_outputs(outputs.shape, source.x.shape, data.classes, data.kind)
+        except Exception as error:  # code of others may fail in any way
+            problems = {layouts.SAME: reason(error) + plugins.line_of(error)}
+            raise ValueError(layouts.explain_misfit(data.shape, data.classes, data.kind, problems)) from None
+    converted = prepare_module(source, wrapped, data, execution).converted
+    remedy = "name the model's class or a function that loads it, and "
+    return converted.noting(*modules.list_module_warnings(wrapped.module, outputs.auxiliary_loss, remedy))
+
+
+def prepare_module(
+    source: ModuleSource, wrapped: Wrapped, data: DataSignature, execution: str, obstacle: str | None = None
+) -> PreparedModule:
+    """Export a module, or else prepare its eager execution; raises ValueError.
+
+    Args:
+        source: of the module.
+        wrapped: the module with seed 0.
+        data: that it is trained on.
+        execution: the setting `adapter.execution`.
+        obstacle: to an export, if one is known.
+    """
+    for name, parameter in wrapped.module.named_parameters():
+        if parameter.is_complex():
+            raise ValueError(f"its parameter {name} is complex; store it as real pairs, and use torch.view_as_complex")
+    if execution != "eager" and not obstacle:
+        try:
+            return _prepare_graphs(source, wrapped, data, is_exact=execution == "auto")
+        except ValueError as error:
+            obstacle = str(error)
+        except Exception as error:  # the exporter and the operators may fail in any way
+            refuse_process_group(error)
+            obstacle = f"its conversion fails with {type(error).__name__}: {reason(error)}"
+    if execution == "converted":
+        raise ConversionError(str(obstacle))
+    return _prepare_eager(source, wrapped, data, obstacle if execution == "auto" else None)
+
+
+def _prepare_graphs(source: ModuleSource, wrapped: Wrapped, data: DataSignature, *, is_exact: bool) -> PreparedModule:
+    """Export and check a module. Raises ValueError with the obstacle, which with `is_exact` is any difference."""
+    with report_progress(wrapped.module, "running it in PyTorch"), Float16Watch() as watch:
+        checked = check.Check(wrapped, source.x, source.build)
+    if is_exact and checked.side_effect:
+        raise ValueError(checked.side_effect)
+    if not checked.trained:
+        raise ValueError("no parameter gets a gradient; unfreeze some")
+
+    weights = {name: to_numpy(tensor) for name, tensor in held(wrapped.module).items()}
+    two_samples = jax.tree.map(lambda field: torch.cat([field, field])[:2], source.x)
+    exported = {}
+    for mode in check.MODES:
+        with report_progress(wrapped.module, f"exporting its graph in {mode} mode"):
+            exported[mode] = export.exported(wrapped, two_samples, training=mode == "train", release=source.release)
+    in_eval, in_training = exported["eval"], exported["train"]
+    arrays = weights | in_eval.constants | in_training.constants
+    limit = min(in_eval.branches + in_eval.chunks + in_training.branches + in_training.chunks, default=None)
+    batch_limit = BatchLimit(limit.size, limit.cause) if limit else None
+
+    with report_progress(wrapped.module, "checking its graphs against PyTorch"):
+        module = ExportedModule(
+            data=data,
+            arrays=_index_arrays(wrapped, weights, checked.trained, list(in_training.graph["mutations"])),
+            activation_size=in_eval.largest,
+            differences=checked.find_differences(exported, arrays, batch_limit),
+            batch_limit=batch_limit,
+            train_graph=in_training.graph,
+            eval_graph=in_eval.graph,
+            single_sample_warning=checked.warn_of_single_samples(),
+        )
+    if is_exact and module.differences:
+        raise ValueError(module.differences[0])
+    warnings = list(watch.warnings)
+    if in_training.untrained:
+        remedy = "register parameters as attributes, in nn.ParameterList or in nn.ModuleList"
+        shapes = listed(in_training.untrained)
+        warnings.insert(0, f"tensors of shape {shapes} require a gradient, but do not train; {remedy}")
+    initial, frozen = _split_frozen(arrays, module.arrays)
+    converted = _add_warnings(Converted(module, frozen, partial(source.draw_initial, initial)), wrapped, warnings)
+    return PreparedModule(converted, partial(eager.outputs, wrapped, training=False), aten.draws(in_eval.graph))
+
+
+def _prepare_eager(source: ModuleSource, wrapped: Wrapped, data: DataSignature, obstacle: str | None) -> PreparedModule:
+    trial = Trial(source.build, source.x)
+    module = trial.describe_module(data, _index_arrays(wrapped, trial.arrays, trial.trained, trial.state), obstacle)
+    initial, frozen = _split_frozen(trial.arrays, module.arrays)
+    params = {name: initial[name] for name in trial.trained}
+    state = {name: initial[name] for name in trial.state}
+    inputs = Inputs(params, state, jax.tree.map(to_numpy, source.x), np.zeros(2, np.uint32))
+    modes: list[Mode] = ["train", "eval", "statistics"] if module.running_statistics else ["train", "eval"]
+    known_warnings = trial.warnings  # `load` must not keep the trial's modules alive
+
+    def load(frozen: Arrays, threads: int, placement: Placement | None = None, source: Any = source) -> Executor:
+        """See `Converted.load`; `source` may call the same module in another way."""
+        executor = Executor(source.build(), source.x, list(state), frozen, threads)
+        if placement:
+            device_warnings = device_check.move_checked(executor, placement, inputs, modes)
+            executor.warnings = [warning for warning in device_warnings if warning not in known_warnings]
+        return executor
+
+    converted = Converted(module, frozen, partial(source.draw_initial, initial), load=load)
+    return PreparedModule(_add_warnings(converted, wrapped, known_warnings), trial.evaluate, module.is_random_in_eval)
+
+
+def _add_warnings(converted: Converted, wrapped: Wrapped, warnings: list[str]) -> Converted:
+    return converted.noting(*(f"{type(wrapped.module).__name__}: {warning}" for warning in warnings))
+
+
+def _split_frozen(arrays: Arrays, index: ArrayIndex) -> tuple[Arrays, Arrays]:
+    """Return the arrays that training changes, and the others."""
+    changing = {name: arrays[name] for name in (*index.params, *index.state)}
+    return changing, {name: array for name, array in arrays.items() if name not in changing}
+
+
+def _index_arrays(wrapped: Wrapped, arrays: Arrays, trained: list[str], state: list[str]) -> ArrayIndex:
+    names_by_id = {id(tensor): name for name, tensor in held(wrapped.module).items() if name in arrays}
+    state_dict = {}
+    for key, tensor in wrapped.module.state_dict(keep_vars=True).items():
+        if id(tensor) in names_by_id:
+            state_dict[key] = names_by_id[id(tensor)]
+    frozen_params = []
+    for name, _ in wrapped.module.named_parameters():
+        if arrays[name].dtype == np.float32 and name not in trained and name not in state:
+            frozen_params.append(name)
+
+    def describe_arrays(names: list[str]) -> dict[str, ArraySpec]:
+        return {name: ArraySpec(arrays[name].shape, arrays[name].dtype.name) for name in names}
+
+    return ArrayIndex(describe_arrays(trained), describe_arrays(state), frozen_params, state_dict)

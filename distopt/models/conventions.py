@@ -1,0 +1,127 @@
+"""The ways to call a user's module, in the order in which they are probed.
+
+On a user's own samples the author's defaults, types and loss come first. Other data were not made for the module.
+"""
+
+import inspect
+from contextlib import suppress
+from typing import Any
+
+from distopt.adapters import binding, collated, flags, layouts, lightning
+from distopt.adapters.frameworks import PYTORCH, CallConvention, ModelRequest, ModuleSetup
+from distopt.adapters.losses import UserLoss, classify
+from distopt.compat import corrections
+from distopt.models import arguments
+from distopt.models.foreign import UserModule
+from distopt.tasks.fields import Example, Structure
+
+SUPPLIED = (*flags(True), *arguments.RANDOM, "rng", "state")  # arguments of a JAX module that are no fields
+REPLACED_WITH_LOSS = (*arguments.VOCABULARY, *arguments.CONTEXT, "num_labels")  # defaults that the data's sizes replace
+
+
+def list_conventions(module: UserModule, request: ModelRequest, has_channels_first: bool) -> list[CallConvention]:
+    """Return each setup with each form of the batch."""
+    conventions = []
+    for setup in _list_setups(module, request):
+        has_containers = setup.loss is not None and bool(setup.loss.structure.containers)
+        for has_plain_batch in (False, True) if has_containers else (False,):
+            for layout in _list_layouts(setup, request, has_channels_first):
+                conventions.append(CallConvention(setup, layout, has_plain_batch))
+    return conventions
+
+
+def has_validation_step(module: UserModule, request: ModelRequest) -> bool:
+    """Return whether a module is to be trained with its `training_step`, and evaluated with its `validation_step`."""
+    if module.framework != PYTORCH or request.loss_function:
+        return False
+    has_steps = all(lightning.defines(module.module_type, step) for step in lightning.PREFIXES)
+    return has_steps and corrections.OWN_EVALUATION.is_in(request.adapter.release)
+
+
+def _list_layouts(setup: ModuleSetup, request: ModelRequest, has_channels_first: bool) -> list[str | None]:
+    shape = request.shape
+    if setup.loss:
+        first_field = setup.loss.structure.fields[0]
+        if setup.loss.structure.unchanged or first_field.dtype != "float32":
+            return [None]
+        shape = first_field.shape
+    elif has_channels_first and (request.kind == "tokens" or "float" not in setup.dtype):
+        return [layouts.SAME]
+    elif request.kind == "tokens":
+        return [None]
+    return [*dict.fromkeys(layouts.candidates(shape, request.adapter.channels, pytorch=has_channels_first))]
+
+
+def _list_setups(module: UserModule, request: ModelRequest) -> list[ModuleSetup]:
+    example, module_type, release = request.example, module.module_type, request.adapter.release
+    if example is None:
+        return [ModuleSetup(module.data_sizes)]
+    structure = collated.expand_example(example).structure if example.collate else example.structure
+
+    def set_up_loss(function: Any) -> ModuleSetup:
+        return ModuleSetup(REPLACED_WITH_LOSS, loss=UserLoss(function, example, structure, request.classes, release))
+
+    if request.loss_function:
+        return [set_up_loss(request.loss_function)]
+    training_step = lightning.Steps(validates=False) if hasattr(module_type, "training_step") else None
+    with_own_loss = set_up_loss(training_step)
+    if has_validation_step(module, request):
+        return [set_up_loss(lightning.Steps(validates=True, release=release)), with_own_loss]
+    if lightning.defines(module_type, "training_step") and corrections.OWN_MODELS.is_in(release):
+        return [with_own_loss]
+    if request.kind == "arrays":
+        is_classifier = example.collate and _is_classification(module_type, structure)
+        return [set_up_loss(classify) if is_classifier else with_own_loss]
+
+    with_logits = _list_logit_setups(module, request, example)
+    has_own_loss = structure.unchanged and (training_step or _gets_labels(module_type, structure))
+    if has_own_loss or _requires_labels(module_type):
+        return [with_own_loss, *with_logits]
+    return [*with_logits, with_own_loss]
+
+
+def _list_logit_setups(module: UserModule, request: ModelRequest, example: Example) -> list[ModuleSetup]:
+    """Return the setups in which a module returns logits, and gets distopt's loss."""
+    dtypes = _list_dtypes(request, example)
+    setups = []
+    if example.structure.unchanged:
+        setups += [ModuleSetup((), dtype=dtype) for dtype in dtypes]
+    setups += [ModuleSetup(module.data_sizes, dtype=dtype) for dtype in dtypes]
+    passes_keywords_on = not inspect.isclass(module.constructor) and arguments.takes_all(module.constructor)
+    if passes_keywords_on and "num_classes" not in module.settings:
+        setups += [ModuleSetup(module.data_sizes, {"num_classes": request.classes}, dtype) for dtype in dtypes]
+    return setups
+
+
+def _list_dtypes(request: ModelRequest, example: Example) -> list[str]:
+    """Return the types in which a module may get its samples; an embedding needs whole numbers as integers."""
+    x = example.batch[0]
+    if example.structure.unchanged:
+        return [*dict.fromkeys([x.dtype.name, "float32"])]
+    if request.kind == "tokens":
+        return ["float32"]
+    if x.dtype.kind != "f":
+        return ["float32", x.dtype.name]
+    return ["float32"] if (x % 1).any() else ["float32", "int64"]
+
+
+def _gets_labels(module_type: type, structure: Structure) -> bool:
+    try:
+        return binding.bound(module_type, structure, SUPPLIED).passes(structure.fields[1].path[0])
+    except LookupError:
+        return True  # the probe of its loss tells which field it lacks
+
+
+def _requires_labels(module_type: type) -> bool:
+    parameters = binding.parameters(module_type)[1:]
+    return any(each.default is each.empty and each.name in binding.ARGUMENTS for each in parameters)
+
+
+def _is_classification(module_type: type, structure: Structure) -> bool:
+    """Return whether a batch is a pair of inputs and classes, and a module does not take the classes."""
+    if [field.path for field in structure.fields] != [(0,), (1,)]:
+        return False
+    labels = structure.fields[1]
+    with suppress(LookupError):
+        return labels.dtype == "int64" and not labels.shape and not binding.bound(module_type, structure, ()).passes(1)
+    return False

@@ -1,0 +1,84 @@
+"""The last stage of `build`: gives a task what follows from the data and the precision."""
+
+from collections.abc import Mapping
+from typing import Any
+
+from distopt import plugins
+from distopt.adapters.frameworks import ModelRequest
+from distopt.adapters.settings import DEFAULT, Adapter
+from distopt.compat.corrections import GRADIENT_SUMS, LOOP_GRADIENTS
+from distopt.errors import ConfigError
+from distopt.models import outputs
+from distopt.models.foreign import NEEDS_PYTORCH
+from distopt.models.registry import WORDS, is_foreign, names_loss
+from distopt.records import Kind
+from distopt.tasks import Task, labels, precision, tokens
+from distopt.tasks.converted import Converted
+from distopt.tasks.torch_modules import EagerModule
+
+
+def finish_task(model: Any, settings: Mapping[str, Any], request: ModelRequest) -> Task:
+    """Return the task of what a factory or a framework has made; raises ConfigError."""
+    name, adapter = settings["name"], request.adapter
+    if isinstance(model, Converted) and isinstance(model.module, EagerModule):
+        obstacle = adapter.obstacle or model.module.obstacle
+        return of_converted(_announce_eager(model, obstacle, name, adapter.threads), settings, adapter)
+    if request.is_collated:
+        raise ConfigError(f"model={name}: {NEEDS_PYTORCH}")
+    if isinstance(model, Converted):
+        return of_converted(model.rounded() if settings.get("precision") == "bf16" else model, settings, adapter)
+    if not isinstance(model, Task):
+        remedy = "make one with `distopt.adapters.linen.linen_task`, or see `docs/extending.md` for other frameworks"
+        raise ConfigError(f"model={name}: the factory returns {type(model)}, no Task; {remedy}")
+    return _complete_task(model, settings, request)
+
+
+def of_converted(converted: Converted, settings: Mapping[str, Any], adapter: Adapter = DEFAULT) -> Task:
+    """Build the model of a conversion that `build` made, perhaps in another process; graphs need no torch."""
+    from distopt.adapters.graphs import graph_task
+
+    data = converted.module.data
+    request = ModelRequest(data.shape, data.classes, data.kind, adapter=adapter)
+    return _complete_task(graph_task(converted, adapter.threads), settings, request)
+
+
+def _announce_eager(converted: Converted, obstacle: str | None, name: str, threads: int) -> Converted:
+    """Return an eager module with a note, and with a warning unless that was asked for."""
+    converted = converted.noting(execution="eager")
+    if not obstacle:
+        return converted
+    return converted.replace_fields(obstacle=obstacle).noting(
+        f"model={plugins.short(name)}: {obstacle}. So it runs eagerly in PyTorch, and its steps are slower; on a "
+        f"CPU it has adapter.threads={threads}. adapter.execution=eager skips the attempt to convert it"
+    )
+
+
+def _complete_task(task: Task, settings: Mapping[str, Any], request: ModelRequest) -> Task:
+    shape, classes, release = request.shape, request.classes, request.adapter.release
+    if names_loss(settings) and task.reduction is None:
+        cause = "needs a Flax, Equinox or PyTorch module on dense samples, and no task"
+        raise ConfigError(f"model.loss={settings['loss']}: {cause}; leave it out")
+    if shape and is_foreign(settings["name"]):
+        task = outputs.as_logits(task, settings["name"], request)
+    if task.measure is labels.measure and classes:
+        task = task._replace(arrays=labels.arrays(classes))
+    if settings.get("precision", "float32") != "float32":
+        task = _mix_precision(task, settings, request.kind)
+        task = task._replace(widens_sums=GRADIENT_SUMS.is_in(release), widens_loops=LOOP_GRADIENTS.is_in(release))
+    if request.kind == "tokens" and shape and classes:
+        return tokens.bounded(tokens.told(task, classes), shape[0], classes)
+    return task
+
+
+def _mix_precision(task: Task, settings: Mapping[str, Any], kind: Kind) -> Task:
+    """Return a task that computes in bfloat16; raises ConfigError if rounding would spoil what it is for."""
+    why = None
+    if task.minimum is not None or not (kind in precision.KINDS or task.reduction):
+        why = f"{WORDS[kind] if task.minimum is None else 'analytic functions'} need more than 8 significant bits"
+    elif task.optimum is not None:
+        why = "model.optimum=true measures how far away the optimum is, which rounding moves"
+    elif settings.get("norm") == "whitening":
+        why = "model.norm=whitening inverts covariances, which needs more than 8 significant bits"
+    if why:
+        raise ConfigError(f"model.precision={settings['precision']}: {why}; set model.precision=float32")
+    return precision.mixed(task)

@@ -1,0 +1,207 @@
+"""The third stage of `build`: probes the ways to call a user's module, and adapts it to the best one that works."""
+
+import math
+import sys
+from collections.abc import Mapping, Sequence
+from functools import cache
+from pkgutil import resolve_name
+from typing import NamedTuple
+
+import numpy as np
+
+from distopt import plugins
+from distopt.adapters import binding, layouts, lightning
+from distopt.adapters.frameworks import PYTORCH, CallConvention, Framework, ModelRequest, Probe
+from distopt.adapters.losses import NoLossError, UnbuiltError
+from distopt.models.arguments import Builder
+from distopt.models.conventions import has_validation_step, list_conventions
+from distopt.models.foreign import NEEDS_PYTORCH, UserModule, guard_model_code
+from distopt.plugins.process_group import ProcessGroupError, explaining_process_group
+from distopt.system.files.untrusted import reason
+from distopt.system.torch_version import describe_outdated_torch
+from distopt.tasks import Task
+from distopt.tasks.converted import Converted
+
+
+class ProbeFailure(NamedTuple):
+    """Why a convention does not work. It holds no exception, whose frames would keep a module alive."""
+
+    convention: CallConvention
+    builder: Builder
+    error_type: type[Exception]
+    message: str
+    ends_setup: bool  # no other form of the batch can help
+    is_final: bool  # another setup would train what the user did not mean
+
+
+class ProbeResult(NamedTuple):
+    """An adapted module, and how it was found."""
+
+    model: Task | Converted
+    convention: CallConvention
+    builder: Builder
+    failures: list[ProbeFailure]
+
+
+def adapt_module(name: str, module: UserModule, request: ModelRequest) -> Task | Converted:
+    """Return the task of a JAX module, or the conversion of PyTorch's; raises ConfigError."""
+    with guard_model_code(name):
+        if module.framework != PYTORCH and request.is_collated:
+            raise ValueError(NEEDS_PYTORCH)
+        if module.framework == PYTORCH and (problem := describe_outdated_torch()):
+            raise ValueError(f"it {problem}")
+        if module.framework == PYTORCH and request.adapter.execution != "eager" and not request.is_collated:
+            print(f"converting {module.module_type.__name__} with torch.export", file=sys.stderr, flush=True)
+        framework: Framework = resolve_name(module.framework)(request)
+        conventions = list_conventions(module, request, framework.has_channels_first)
+        result = probe_conventions(framework, module, conventions)
+        return result.model.noting(*_list_warnings(result, module, request), **_describe_convention(result))
+
+
+def probe_conventions(framework: Framework, module: UserModule, conventions: Sequence[CallConvention]) -> ProbeResult:
+    """Probe the best convention that is left, until that is one which has worked; then adapt the module to it.
+
+    Raises:
+        ValueError: the most telling error, if none works.
+    """
+    setups = [*dict.fromkeys(convention.setup for convention in conventions)]
+    bind_arguments = cache(module.bind_arguments)
+    pending = list(conventions)
+    probes: dict[CallConvention, Probe] = {}
+    failures: list[ProbeFailure] = []
+
+    def rank_convention(convention: CallConvention) -> tuple[bool, int, bool]:
+        """One output for two classes is the last resort of all, and misread channels are that of their setup."""
+        if probe := probes.get(convention):
+            return probe.has_single_output, setups.index(convention.setup), probe.misreads_channels
+        return False, setups.index(convention.setup), False
+
+    while pending:
+        convention = min(pending, key=rank_convention)
+        builder = bind_arguments(convention.setup)
+        try:
+            with explaining_process_group():
+                if convention in probes:
+                    return ProbeResult(probes[convention].adapt(), convention, builder, failures)
+                probes[convention] = _probe_convention(framework, builder, convention)
+        except Exception as error:  # code of others may fail in any way
+            if convention in probes and not isinstance(error, ValueError | TypeError | ProcessGroupError):
+                raise
+            failure = _record_failure(error, convention, builder, convention in probes, convention.setup is setups[0])
+            failures.append(failure)
+            pending = _select_remaining(pending, failure, probes)
+    raise ValueError(_choose_message(failures, framework.request))
+
+
+def _probe_convention(framework: Framework, builder: Builder, convention: CallConvention) -> Probe:
+    if convention.setup.loss is None:
+        return framework.probe_outputs(builder.build, convention)
+    loss = convention.setup.loss.bind_format(convention.layout, convention.has_plain_batch)
+    return framework.probe_loss(builder.build, convention, loss)
+
+
+def _record_failure(
+    error: Exception, convention: CallConvention, builder: Builder, has_worked: bool, is_first_setup: bool
+) -> ProbeFailure:
+    """Return what an error of a probe means, or with `has_worked` an error of the adaptation after it."""
+    setup = convention.setup
+    ends_setup = has_worked or isinstance(error, UnbuiltError | NoLossError | ProcessGroupError)
+    if setup.loss:
+        message = str(error) if ends_setup else setup.loss.explain_error(error)
+        is_final = has_worked and not isinstance(setup.loss.function, lightning.Steps)  # later setups call fewer steps
+    else:
+        message = str(error) if ends_setup else reason(error) + plugins.line_of(error)
+        is_final = ends_setup and not setup.extra_settings
+    is_final |= is_first_setup and isinstance(error, UnbuiltError)
+    return ProbeFailure(convention, builder, type(error), message, ends_setup, is_final)
+
+
+def _select_remaining(
+    pending: Sequence[CallConvention], failure: ProbeFailure, probes: Mapping[CallConvention, Probe]
+) -> list[CallConvention]:
+    """Return the conventions that a failure has not ruled out."""
+    failed = failure.convention
+    if failure.is_final and failed in probes:
+        return []
+    if failure.is_final:  # a constructor may refuse two outputs, after it has worked with one
+        return [convention for convention in pending if convention in probes]
+    if failure.ends_setup:
+        return [convention for convention in pending if convention.setup is not failed.setup]
+    return [convention for convention in pending if convention is not failed]
+
+
+def _choose_message(failures: Sequence[ProbeFailure], request: ModelRequest) -> str:
+    """Return the final error if there is one, and else that of the likeliest setup, with what else might help."""
+    if failures[-1].is_final:
+        return _explain_first_setup(failures[-1:], request)
+    message = _explain_first_setup(failures, request)
+    if issubclass(failures[0].error_type, ProcessGroupError):
+        return message
+    return message + _suggest_alternatives(message, request)
+
+
+def _explain_first_setup(failures: Sequence[ProbeFailure], request: ModelRequest) -> str:
+    setup = failures[0].convention.setup
+    of_setup = [failure for failure in failures if failure.convention.setup is setup]
+    last = of_setup[-1]
+    if last.ends_setup:
+        message = last.message
+    elif setup.loss:
+        message = of_setup[0].message
+    else:
+        problems = {str(failure.convention.layout): failure.message for failure in of_setup}
+        message = layouts.explain_misfit(request.shape, request.classes, request.kind, problems)
+    inferred = f" (it was built with {last.builder.inferred})" if last.builder.inferred else ""
+    if issubclass(last.error_type, UnbuiltError):  # which has its remedy
+        return message + inferred
+    return message + inferred + last.builder.suggest_unset(ValueError(message))
+
+
+def _suggest_alternatives(message: str, request: ModelRequest) -> str:
+    example = request.example
+    if example is None or request.loss_function or example.collate:
+        return ""
+    if request.kind == "arrays":
+        targets = [(field.dtype, math.prod(field.shape)) for field in example.structure.fields[1:]]
+        if targets != [("float32", 1)]:
+            return ""
+        if np.isin(example.batch[1], (0, 1)).all():
+            return ". For binary classification without a loss of your own set dataset.kind=classes"
+        return ". For regression without a loss of your own set dataset.kind=numbers"
+    if binding.FUNCTION in message:
+        return ""
+    if example.structure.unchanged:
+        return f". Otherwise set dataset.classes if it has more outputs than the labels use, or {binding.FUNCTION}"
+    return f". Otherwise {binding.FUNCTION}"
+
+
+def _describe_convention(result: ProbeResult) -> dict[str, str]:
+    """Return the notes that say what was inferred."""
+    convention, setup = result.convention, result.convention.setup
+    notes = {}
+    if convention.layout:
+        notes["input"] = convention.layout
+    if convention.has_plain_batch:
+        notes["batch"] = "plain tuples and dicts, as it fails with a DataLoader's containers"
+    if setup.dtype != "float32":
+        notes["dtype"] = setup.dtype
+    if setup.loss and isinstance(setup.loss.function, lightning.Steps) and setup.loss.function.validates:
+        notes["evaluation"] = "validation_step"
+    if result.builder.inferred:
+        notes["arguments"] = result.builder.inferred
+    return notes
+
+
+def _list_warnings(result: ProbeResult, module: UserModule, request: ModelRequest) -> list[str]:
+    """Return a warning if a module's `validation_step` is not used, or its argument for labels."""
+    setup, name = result.convention.setup, module.module_type.__name__
+    if has_validation_step(module, request) and result.failures and result.failures[0].convention.setup is not setup:
+        problem = _explain_first_setup(result.failures, request)
+        return [f"{name}: evaluations use training_step; with validation_step {problem}"]
+    if setup.loss or module.module_type.__module__.startswith("transformers."):  # whose loss is the same as distopt's
+        return []
+    for parameter in binding.parameters(module.module_type)[1:]:
+        if parameter.name in binding.ARGUMENTS:
+            effect = f"so the run minimizes distopt's loss; to use its own, {binding.FUNCTION}"
+            return [f"{name}: is called without its argument {parameter.name}, {effect}"]
+    return []

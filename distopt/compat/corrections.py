@@ -349,8 +349,10 @@ INHERITED_CELLS = Correction(
     _reads_later_file,
     "a later file does not take its decimal sign, column types, encoding or image size from the first",
 )
-PROBED_CLASSES = Correction(
-    "0.10", _has_own_model, "a loss of your own is probed without the rare classes, so their weights may go unnoticed"
+OWN_CLASSIFIERS = Correction(
+    "0.10",
+    _has_own_model,
+    "the probe of a loss may miss rare classes and their weights, and a module that ends in squeeze() runs eagerly",
 )
 #: these change at most the rounding of sound runs, so they are not among the `CORRECTIONS` that warn and set rows apart
 SHORT_RUNS = Correction("0.6", lambda settings: False, "short simulations are vectorized")
@@ -396,7 +398,7 @@ CORRECTIONS = (
     STEP_DURATIONS,
     LOOP_GRADIENTS,
     INHERITED_CELLS,
-    PROBED_CLASSES,
+    OWN_CLASSIFIERS,
 )
 
 

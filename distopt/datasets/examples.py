@@ -4,7 +4,7 @@ from itertools import zip_longest
 
 import numpy as np
 
-from distopt.compat.corrections import PROBED_CLASSES
+from distopt.compat.corrections import OWN_CLASSIFIERS
 from distopt.datasets.dataset import Dataset
 from distopt.schema.run import RELEASE
 from distopt.tasks.fields import DENSE, EXAMPLES, Example, Structure, of_batch
@@ -18,7 +18,7 @@ def choose_example(data: Dataset, release: str = RELEASE) -> Example | None:
     if data.sparse or data.kind not in DENSE:
         return None
     structure = data.structure or Structure.usual(data.shape, data.classes, data.kind)
-    classes = _number_classes(data, structure) if PROBED_CLASSES.is_in(release) else None
+    classes = _number_classes(data, structure) if OWN_CLASSIFIERS.is_in(release) else None
     class_rows = [] if classes is None else _draw_by_class(classes)
     candidates = [*class_rows[:2], *_find_extreme_rows(data), *class_rows[2:], *draw_rows(data.size, EXAMPLES)]
     rows = np.resize([*dict.fromkeys(candidates)], EXAMPLES)

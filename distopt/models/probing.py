@@ -133,23 +133,23 @@ def _select_remaining(
 def _choose_message(failures: Sequence[ProbeFailure], request: ModelRequest) -> str:
     """Return the final error if there is one, and else that of the likeliest setup, with what else might help."""
     if failures[-1].is_final:
-        return _explain_first_setup(failures[-1:], request)
-    message = _explain_first_setup(failures, request)
-    if issubclass(failures[0].error_type, ProcessGroupError):
+        return _explain_setup(failures[-1:], request)
+    of_first_setup = [failure for failure in failures if failure.convention.setup is failures[0].convention.setup]
+    message = _explain_setup(of_first_setup, request)
+    if issubclass(of_first_setup[-1].error_type, ProcessGroupError):
         return message
     return message + _suggest_alternatives(message, request)
 
 
-def _explain_first_setup(failures: Sequence[ProbeFailure], request: ModelRequest) -> str:
-    setup = failures[0].convention.setup
-    of_setup = [failure for failure in failures if failure.convention.setup is setup]
-    last = of_setup[-1]
+def _explain_setup(failures: Sequence[ProbeFailure], request: ModelRequest) -> str:
+    """Return one message for the failures of a setup."""
+    last = failures[-1]
     if last.ends_setup:
         message = last.message
-    elif setup.loss:
-        message = of_setup[0].message
+    elif last.convention.setup.loss:
+        message = failures[0].message
     else:
-        problems = {str(failure.convention.layout): failure.message for failure in of_setup}
+        problems = {str(failure.convention.layout): failure.message for failure in failures}
         message = layouts.explain_misfit(request.shape, request.classes, request.kind, problems)
     inferred = f" (it was built with {last.builder.inferred})" if last.builder.inferred else ""
     if issubclass(last.error_type, UnbuiltError):  # which has its remedy
@@ -195,8 +195,9 @@ def _describe_convention(result: ProbeResult) -> dict[str, str]:
 def _list_warnings(result: ProbeResult, module: UserModule, request: ModelRequest) -> list[str]:
     """Return a warning if a module's `validation_step` is not used, or its argument for labels."""
     setup, name = result.convention.setup, module.module_type.__name__
-    if has_validation_step(module, request) and result.failures and result.failures[0].convention.setup is not setup:
-        problem = _explain_first_setup(result.failures, request)
+    of_other_setup = [failure for failure in result.failures if failure.convention.setup is not setup]
+    if of_other_setup and has_validation_step(module, request):
+        problem = _explain_setup(of_other_setup, request)
         return [f"{name}: evaluations use training_step; with validation_step {problem}"]
     if setup.loss or module.module_type.__module__.startswith("transformers."):  # whose loss is the same as distopt's
         return []

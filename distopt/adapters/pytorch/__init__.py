@@ -35,7 +35,7 @@ class PyTorch(Framework):
         data = DataSignature(request.shape, request.classes, request.kind)
         if request.example and dtype != "float32":
             data = data._replace(dtype=dtype)
-            x = torch.tensor(request.example.batch[0][: modules.CHECKED].astype(dtype))
+            x = modules.choose_checked(request.example.batch[0].astype(dtype))
         else:
             x = modules.make_example(data)
         call = partial(_call_in_layout, convention.layout or layouts.SAME, channels is not None)

@@ -32,6 +32,7 @@ class Wrapped(torch.nn.Module):
         super().__init__()
         self.module, self.call, self.beside = module.float().cpu(), call, beside
         self.device = torch.device("cpu")  # on which it computes
+        self._restores_batch_axis = corrections.OWN_CLASSIFIERS.is_in(release)
         #: the layers of a Lightning module that its constructor has put in evaluation mode, which its Trainer respects
         self.eval_layers: list[str] = []
         if hasattr(module, "training_step") and corrections.LIGHTNING_SEMANTICS.is_in(release):
@@ -55,6 +56,8 @@ class Wrapped(torch.nn.Module):
         if isinstance(found, Mapping):
             found = found["logits"] if "logits" in found else next(iter(found.values()))
         outputs: torch.Tensor = found[0] if isinstance(found, tuple | list) else found
+        if self._restores_batch_axis and (outputs.ndim == 1 or (outputs.ndim == 0 and len(x) == 1)):
+            return outputs.reshape(-1, 1)  # `squeeze()` removes the axis of a batch of one too, also in a graph
         return outputs[:, None] if outputs.ndim == 1 else outputs
 
     def materialized(self, x: Any) -> "Wrapped":
@@ -132,6 +135,13 @@ def make_example(data: DataSignature, vocabulary: int = 0) -> torch.Tensor:
     tokens = rng.integers(vocabulary, size=(CHECKED, *data.shape))
     tokens[1:, (data.shape[0] + 1) // 2 :] = PADDING
     return torch.from_numpy(tokens)
+
+
+def choose_checked(samples: np.ndarray) -> torch.Tensor:
+    """Return a batch of some integer samples with the extreme values among them, which an embedding may refuse."""
+    extremes = [int(index) // samples[0].size for index in (samples.argmax(), samples.argmin())]
+    rows = [*dict.fromkeys([*extremes, *range(CHECKED)])]
+    return torch.tensor(samples[sorted(rows[:CHECKED])])
 
 
 def held(module: Any) -> dict[str, torch.Tensor]:

@@ -12,7 +12,7 @@ from distopt.training.plan import origin
 from distopt.training.plan.loading import loaded
 
 SIZE = 400
-POSITIVE = np.isin(np.arange(SIZE), np.random.default_rng(3).choice(SIZE, 12, replace=False))
+POSITIVE = np.isin(np.arange(SIZE), np.random.default_rng(7).choice(SIZE, 12, replace=False))
 X = np.stack([POSITIVE, np.random.default_rng(0).random(SIZE)], axis=1).astype(np.float32)  # shows the class
 TARGETS = {
     "integer": lambda positive: int(positive),

@@ -5,7 +5,7 @@ import signal
 import sys
 import threading
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from types import FrameType
 
@@ -42,6 +42,16 @@ def as_keyboard_interrupt() -> Iterator[None]:
     """Treat every stop signal like Ctrl-C, so that locks are released and child processes are waited for."""
     with _handled(lambda number: signal.default_int_handler(number, None)):
         yield
+
+
+@contextmanager
+def blocked(numbers: Iterable[signal.Signals]) -> Iterator[None]:
+    """Hold signals back in this thread during a block. The processes that it starts meanwhile inherit that."""
+    mask = signal.pthread_sigmask(signal.SIG_BLOCK, numbers)
+    try:
+        yield
+    finally:
+        signal.pthread_sigmask(signal.SIG_SETMASK, mask)
 
 
 @contextmanager

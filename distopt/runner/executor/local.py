@@ -18,7 +18,7 @@ from distopt.runner.executor.scheduler import Lost
 from distopt.runs.provenance import cores
 from distopt.system import gpus, process
 from distopt.system.files.bundle import Bundle
-from distopt.system.signals import as_keyboard_interrupt
+from distopt.system.signals import as_keyboard_interrupt, blocked
 from distopt.training.plan.loading import reusing
 
 _AT_WORK = threading.Lock()  # while a child has a task
@@ -58,7 +58,7 @@ class Child:
     def make(self, jobs: Sequence[Job]) -> Made:
         """Make runs together; raises Lost."""
         try:
-            with self._submitting:
+            with self._submitting, blocked([signal.SIGINT]):  # a new child would print a traceback of its imports
                 if self._stopped:
                     return Made([None] * len(jobs), signalled=True)
                 if (code := plugins.held()) != self._code:
@@ -83,6 +83,7 @@ class Child:
 
 def _set_up(variables: Mapping[str, str]) -> None:
     signal.signal(signal.SIGINT, signal.SIG_IGN)  # while it has no task, its parent decides
+    signal.pthread_sigmask(signal.SIG_UNBLOCK, [signal.SIGINT])
     process.set_up(variables)
     _FOR_LIFE.enter_context(reusing(contents))
     threading.Thread(target=_end_with_parent, daemon=True).start()
@@ -100,8 +101,8 @@ def _end_with_parent() -> None:
 
 def work(jobs: Sequence[Job]) -> Made:
     """Make runs together in a child, which minds stop signals meanwhile."""
-    signal.signal(signal.SIGINT, signal.default_int_handler)
     try:
+        signal.signal(signal.SIGINT, signal.default_int_handler)
         with _AT_WORK, as_keyboard_interrupt():
             return attempt(jobs, Console(quiet=True))
     except KeyboardInterrupt:  # before the first run began

@@ -5,8 +5,10 @@ parts the cluster does not start at all, rather than start unprotected.
 """
 
 import os
+import re
 import secrets
-import signal
+import subprocess
+import sys
 import tempfile
 import warnings
 from collections.abc import Callable, Iterator, Sequence
@@ -20,7 +22,8 @@ import psutil
 from distopt.errors import DistoptError
 from distopt.launchers.ray.hosts import session
 from distopt.system.files import memory as system_memory
-from distopt.system.signals import STOP_SIGNALS
+from distopt.system.signals import STOP_SIGNALS, blocked
+from distopt.system.terminal import say
 
 SOCKET = "/ray/session_2026-01-01_00-00-00_000000_4194304/sockets/plasma_store.1"
 LONGEST_SOCKET = 107  # bytes of the name of a Unix socket
@@ -28,6 +31,7 @@ FORCED = {"RAY_AUTH_MODE": "token", "RAY_ENABLE_WINDOWS_OR_OSX_CLUSTER": "0"}  #
 #: Ray would start workers in advance, some of which no actor ever uses.
 DEFAULTS = {"RAY_worker_niceness": "0", "RAY_enable_worker_prestart": "0", "RAY_prestart_worker_first_driver": "0"}
 DEFAULTS |= {"NCCL_SOCKET_IFNAME": "lo"}  # NCCL would prefer any other interface
+STARTS = 3  # that may time out: Ray waits only 30 seconds for its node
 
 _free_at_start: list[int] = []  # bytes, while a cluster runs
 
@@ -64,11 +68,7 @@ def started(cpus: int, memory: int | None = None, log: bool = False, gpus: Seque
     skips_gpus = list(gpus) != [str(index) for index in range(len(gpus))]  # Ray would take the first ones
     forced = FORCED | ({"CUDA_VISIBLE_DEVICES": ",".join(gpus)} if skips_gpus else {})
     with session.configured({"RAY_AUTH_TOKEN": secrets.token_hex(32), **DEFAULTS}, forced) as ray:
-        try:
-            _start(ray, options)
-        except Exception as error:  # a node that does not come up in time raises a plain Exception
-            words = (str(error).strip() or type(error).__name__).splitlines()[0]
-            raise DistoptError(f"launcher: Ray does not start ({words}); launcher=sim needs no Ray") from None
+        _start_patiently(ray, options)
         _free_at_start.append(free_bytes)
         try:
             yield ray
@@ -87,7 +87,23 @@ def read_free_memory() -> int:
     return _free_at_start[0] if running() else system_memory.free()
 
 
-def _start(ray: Any, options: dict[str, Any]) -> None:
+def _start_patiently(ray: Any, options: dict[str, Any]) -> None:
+    """Start Ray, and try again if it times out; raises DistoptError."""
+    for attempt in range(1, STARTS + 1):
+        daemons = _Daemons(ray._private.services)
+        try:
+            _start(ray, options, daemons)
+            return
+        except Exception as error:  # a node that does not come up in time raises a plain Exception
+            daemons.kill()
+            ray.shutdown()
+            words = (str(error).strip() or type(error).__name__).splitlines()[0]
+            if attempt == STARTS or not re.search("timed? ?out", f"{type(error).__name__} {words}", re.IGNORECASE):
+                raise DistoptError(f"launcher: Ray does not start ({words}); launcher=sim needs no Ray") from None
+        say(f"warning: Ray starts slowly, as on a busy machine; attempt {attempt + 1} of {STARTS}", file=sys.stderr)
+
+
+def _start(ray: Any, options: dict[str, Any], daemons: "_Daemons") -> None:
     """Start Ray without its API server and its detection of TPUs: both query cloud metadata services.
 
     Without the dashboard the API server only collects usage statistics, and it queries before it reads their switch.
@@ -99,26 +115,46 @@ def _start(ray: Any, options: dict[str, Any]) -> None:
         nullcontext() if options["log_to_driver"] else patch.object(node, "start_log_monitor"),
         patch("ray._private.node.Node.start_api_server"),
         patch("ray._private.ray_constants.ENABLE_RAY_CLUSTER", False),
-        patch.object(services, "start_ray_process", partial(_shielded, services.start_ray_process)),
+        patch.object(services, "start_ray_process", daemons.start),
+        patch("os.setpgrp"),  # see `_Daemons`
     ):
         session.init(ray, address="local", include_dashboard=False, resources={"TPU": 0}, **options)
 
 
-def _shielded(spawn: Callable[..., Any], command: list[str], process_type: str, **options: Any) -> Any:
-    """Start a daemon of Ray with the stop signals blocked; its workers inherit the mask.
+class _Daemons:
+    """Starts Ray's daemons with the stop signals blocked; its workers inherit the mask.
 
     `timeout`, a closed terminal and Slurm signal every process of a job, and the driver still needs the actors to save
-    the model. The daemons die with the driver in any case.
+    the model. The daemons die with the driver in any case. On macOS a *reaper* ensures that by killing its process
+    group. Ray would make the driver lead that group, which takes it out of the reach of Ctrl-C under `make`; here the
+    reaper leads it.
     """
-    if process_type == "reaper":  # it ensures that on macOS, and depends on its own SIGTERM
-        return spawn(command, process_type, **options)
-    mask = signal.pthread_sigmask(signal.SIG_BLOCK, STOP_SIGNALS)
-    try:
-        daemon = spawn(command, process_type, **options)
-    finally:
-        signal.pthread_sigmask(signal.SIG_SETMASK, mask)
-    daemon.process.terminate = partial(_kill_tree, daemon.process.pid)  # `ray.shutdown` would wait for SIGTERM in vain
-    return daemon
+
+    def __init__(self, services: Any) -> None:
+        self._services = services
+        self._spawn: Callable[..., Any] = services.start_ray_process
+        self._processes: list[subprocess.Popen[bytes]] = []
+        self._group: int | None = None  # the reaper's
+
+    def start(self, command: list[str], process_type: str, **options: Any) -> Any:
+        """Do as Ray's `start_ray_process`."""
+        is_reaper = process_type == "reaper"  # which depends on its own SIGTERM
+        open_in_group = partial(self._services.ConsolePopen, process_group=0 if is_reaper else self._group)
+        with blocked(() if is_reaper else STOP_SIGNALS), patch.object(self._services, "ConsolePopen", open_in_group):
+            daemon = self._spawn(command, process_type, **options)
+        self._processes.append(daemon.process)
+        if is_reaper:
+            self._group = daemon.process.pid
+        else:
+            daemon.process.terminate = partial(_kill_tree, daemon.process.pid)  # `ray.shutdown` would wait in vain
+        return daemon
+
+    def kill(self) -> None:
+        """End the daemons of a start that has failed, which Ray has forgotten."""
+        for process in self._processes:
+            if process.poll() is None:
+                _kill_tree(process.pid)
+            process.wait()
 
 
 def _kill_tree(pid: int) -> None:

@@ -2,8 +2,9 @@
 
 import os
 import time
+from collections import Counter
 from collections.abc import Callable, Iterator
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, contextmanager, suppress
 from contextvars import ContextVar
 from dataclasses import dataclass
 from pathlib import Path
@@ -15,6 +16,7 @@ from rich.live import Live
 from rich.text import Text
 
 from distopt.errors import unwritten
+from distopt.system.files.untrusted import BROKEN, regular
 from distopt.system.terminal import printable
 
 TRIALS_LOG = "trials.log"
@@ -56,6 +58,10 @@ class ProgressLine(ExitStack):
         self._started_at = self._printed_at = self._counted_at = clock()
         self._first_units, self._timed_units, self._timed_s = 0, 0, 0.0
         self._expected_end: float | None = None
+        self._earlier_lines: Counter[str] = Counter()  # of the log, as far as this command has not come to them again
+        if log:
+            with suppress(*BROKEN):
+                self._earlier_lines.update(regular(log).read_text("utf-8", "replace").splitlines())
 
     def __enter__(self) -> Self:
         """Start showing."""
@@ -119,6 +125,13 @@ class ProgressLine(ExitStack):
         except OSError as error:
             self._print(f"warning: no log: {unwritten(error)}", "yellow")
             self._log = None
+
+    def continue_log(self, line: str) -> None:
+        """Append a line to the log, unless the command that this one resumes has written it."""
+        if self._earlier_lines[printable(line)] > 0:
+            self._earlier_lines[printable(line)] -= 1
+        else:
+            self.write_log(line)
 
     def describe(self) -> str:
         """Return the count, and the time left if that is known."""

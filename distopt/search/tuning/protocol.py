@@ -105,7 +105,7 @@ def tune(
         if settings.derived:
             goal = _derived(first, settings, goal, executor, console)
         goal = _timed(first, settings, goal, executor)
-        current_progress().write_log(f"tuning for the {goal.words}")
+        current_progress().continue_log(f"tuning for the {goal.words}")
         tasks = _tasks(contenders, settings, goal)
         explored = executor.map(explore, [(task,) for task in tasks])
         return Tuning(goal, _concluded(contenders, tasks, explored, [None] * len(tasks), executor))

@@ -138,7 +138,7 @@ class Scorer:
             unscored = next(each for each in scores if each.ending != "scored")
             told = "unstable" if unscored.unstable and unscored.ending == "missed" else unscored.ending
         which = f" (search {search + 1})" if settings.searches > 1 else ""
-        current_progress().write_log(f"{contender.label}{which}, {what}: {setting}: {told}")
+        current_progress().continue_log(f"{contender.label}{which}, {what}: {setting}: {told}")
 
     def _print(self, line: str, style: str) -> None:
         self._console.print(line, style=style, markup=False, soft_wrap=True, highlight=False)

@@ -4,6 +4,7 @@ Every process of a group must enter each of its programs, in the same order. If 
 until JAX ends them, some seconds after `silence`; so whoever starts processes must be ready to lose all of a group.
 """
 
+import math
 import os
 import socket
 from collections.abc import Callable
@@ -12,6 +13,7 @@ from typing import Any
 
 import jax
 import numpy as np
+from jax._src.config import persistent_cache_min_compile_time_secs
 from jax.sharding import AxisType, Mesh, NamedSharding, PartitionSpec
 
 from distopt.launchers.ray.transport import sockets
@@ -45,11 +47,17 @@ def start_service(address: str, size: int, timeout: int, silence: int) -> object
     return _jax.get_distributed_runtime_service(address, size, heartbeat_timeout=silence, shutdown_timeout=timeout)
 
 
-def join_processes(address: str, rank: int, size: int, timeout: int, silence: int, is_served: bool = False) -> None:
-    """Start JAX's distributed runtime; see `Group` for the arguments."""
+def join_processes(
+    address: str, rank: int, size: int, timeout: int, silence: int, is_served: bool = False, uses_cache: bool = False
+) -> None:
+    """Start JAX's distributed runtime; see `Group` for the arguments.
+
+    On GPUs the processes of a program autotune it together, so all would wait for one that finds it in its own
+    compilation cache. Whoever `uses_cache` must keep such programs out of it.
+    """
     jax.config.update("jax_enable_preemption_service", False)  # it would keep the process when it is told to end
-    # On GPUs the processes autotune together, so all would wait for one that finds the program in its own cache.
-    jax.config.update("jax_enable_compilation_cache", False)
+    if not uses_cache:
+        jax.config.update("jax_enable_compilation_cache", False)
     bypass_proxy(address)
     jax.distributed.initialize(
         *(address, size, rank),
@@ -89,7 +97,7 @@ class Group:
     def __init__(
         self, address: str, rank: int, size: int, timeout: int = 60, silence: int = 30, is_served: bool = False
     ) -> None:
-        join_processes(address, rank, size, timeout, silence, is_served)
+        join_processes(address, rank, size, timeout, silence, is_served, uses_cache=True)
         first = {device.process_index: device for device in reversed(jax.devices())}
         self.size = size
         self.mesh = Mesh(np.array([first[process] for process in range(size)]), AXIS, axis_types=(AxisType.Auto,))
@@ -111,7 +119,12 @@ class Group:
             return jax.make_array_from_single_device_arrays(x.shape, sharding, [x])
 
         together = jax.jit(jax.shard_map(function, mesh=self.mesh, in_specs=every, out_specs=every, check_vma=False))
-        return lambda tree: jax.tree.map(lambda x: x.addressable_data(0), together(jax.tree.map(enter, tree)))
+
+        def run_uncached(tree: Any) -> Any:
+            with persistent_cache_min_compile_time_secs(math.inf):  # see `join_processes`
+                return jax.tree.map(lambda x: x.addressable_data(0), together(jax.tree.map(enter, tree)))
+
+        return run_uncached
 
 
 def _own_address(other: str) -> str:

@@ -12,5 +12,5 @@ def list_regressions(jaxlib: str | None, xla_flags: str) -> list[str]:
     return [
         f"jaxlib {jaxlib} has a regression on NVIDIA GPUs: float32 scatter-adds, such as an embedding's gradient, are "
         f"reportedly hundreds of times slower where indices repeat; set XLA_FLAGS={NATIVE_ATOMICS} on every node, or "
-        "install jax 0.11.1 or later, which needs Python 3.12"
+        "install jax 0.12.0.1 or later, which needs Python 3.12"
     ]

@@ -31,7 +31,7 @@ def main(args: argparse.Namespace) -> int:
 
     from distopt.cluster import predict
     from distopt.config import compose, recorded, validate
-    from distopt.launchers import footprint, step_time
+    from distopt.launchers import disk, footprint, step_time
     from distopt.launchers.workload import cluster as cluster_of
     from distopt.launchers.workload import workload
     from distopt.models.pipeline import bubble
@@ -73,6 +73,8 @@ def main(args: argparse.Namespace) -> int:
         found |= {f"memory_{who}": size for who, size in needed.totals.items()}
         found["memory_sim"] = footprint.simulated(experiment, data, activations)
         found |= {"memory": needed.parts} if args.memory else {}
+    space = disk.estimate(experiment, found["updates"])
+    found |= {f"disk_{place}": sum(parts.values()) for place, parts in space._asdict().items()}
     if args.arrays:
         found |= devices.describe_placement(experiment)
     say(json.dumps(found) if args.format == "json" else "\n".join(_table(found)))

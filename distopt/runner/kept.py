@@ -2,7 +2,7 @@
 
 import math
 from collections.abc import Mapping
-from contextlib import ExitStack
+from contextlib import ExitStack, suppress
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -14,11 +14,12 @@ from distopt import config as configuration
 from distopt import plugins
 from distopt.datasets import encoding
 from distopt.datasets.absences import read_absences
-from distopt.launchers import forecast
+from distopt.errors import unwritten
+from distopt.launchers import disk, forecast
 from distopt.launchers.workload import pulls_apart
 from distopt.optimizers import read_own_title
 from distopt.optimizers.robust import attackers
-from distopt.records import CLIENTS, FINISHED, SHOWN, News, Outcome
+from distopt.records import CLIENTS, FINISHED, SHOWN, Checkpoint, News, Outcome
 from distopt.runner.client_table import client_table
 from distopt.runner.contents import hash_built
 from distopt.runner.extension import copy_beginning, count_margin, find_last_stable_clock
@@ -59,6 +60,8 @@ class ActiveRun:
         self._console, self._said = console, said
         self._cut = cut
         self.outcome: Outcome | None = None  # once the launcher has reported it
+        self.write_error: OSError | None = None  # of a table, for which training must stop
+        self._skips_checkpoints = False  # whether the last one could not be written
         self._margin, self._nears_end = count_margin(experiment.budget), not checkpoints.wanted(experiment.config)
         self._last_stable_clock = math.inf if self._nears_end else find_last_stable_clock(experiment)
         self._small_rounds = SmallRounds(experiment)
@@ -81,7 +84,11 @@ class ActiveRun:
         self._info["warnings"].append(warning)
         if warning not in self._said:
             self._said.add(warning)
-            self._console.print(f"warning: {warning}", style="yellow", markup=False, soft_wrap=True, highlight=False)
+            self._print(f"warning: {warning}", "yellow")
+
+    def _print(self, line: str, style: str | None = None) -> None:
+        with suppress(OSError):  # the output may be a file on a full disk
+            self._console.print(line, style=style, markup=False, soft_wrap=True, highlight=False)
 
     def open(self, locks: ExitStack) -> None:
         """Make the folder, or open the one of the run to resume; it stays locked until `locks` closes at most."""
@@ -100,7 +107,7 @@ class ActiveRun:
         for problem in cut.problems if cut else ():
             self.warn(problem)
         self._keep_code(folder)
-        self._recorder = Recorder(folder, self._info, lock, cut and cut.start)
+        self._recorder = Recorder(folder, self._info, lock, cut and cut.start, disk.count_model_bytes(self.experiment))
         if cut and (cut.start or not cut.is_extended):
             self._undo(cut.reason, **cut.change)
         if (data := self.experiment.problem.dataset) and data.encoding.storable:
@@ -119,23 +126,38 @@ class ActiveRun:
         lost = self._recorder.undo(reason, **notes)
         self._tracking.undo(lost["update"])
         words = "resumes after update {update}; {lost_updates} later updates ({lost_commits} commits) are undone"
-        told = f"{f'{reason}: ' if reason else ''}{words.format(**lost)}"
-        self._console.print(told, soft_wrap=True, markup=False, highlight=False)
+        self._print(f"{f'{reason}: ' if reason else ''}{words.format(**lost)}")
 
     def write(self, news: News) -> None:
-        """Record news."""
+        """Record news. A table that cannot grow sets `write_error`."""
         for warning in (*news.warnings, *self._small_rounds.read_commits(news.commits)):
             self.warn(warning)
         self._schedule.read_commits(news.commits)
         self._note_progress(news)
-        self._recorder.write(news)
+        try:
+            self._recorder.write(news)
+        except OSError as error:
+            self.write_error = self.write_error or error
+        if news.checkpoint:
+            self._write_checkpoint(news.checkpoint)
         if news.undone:
             self._undo(news.undone)
         self._tracking.log(news)
         self.outcome = news.outcome or self.outcome
 
+    def _write_checkpoint(self, checkpoint: Checkpoint) -> None:
+        """Write a checkpoint, or warn of the first one in a row that fails."""
+        try:
+            self._recorder.write_checkpoint(checkpoint, is_spared=not self._nears_end)
+        except OSError as error:
+            if not self._skips_checkpoints:
+                self.warn(checkpoints.describe_failure(unwritten(error)))
+            self._skips_checkpoints = True
+        else:
+            self._skips_checkpoints = False
+
     def _note_progress(self, news: News) -> None:
-        """Keep the last checkpoint before a worker's last window or decay, from which a longer run can continue."""
+        """Note a worker's last window or decay: a longer run can continue from the last checkpoint before these."""
         budget, window = self.experiment.budget.own_limits.steps, self.experiment.budget.window
         uncut_updates = self.experiment.budget.uncut_steps / (len(budget) * window)
         self._nears_end = self._nears_end or any(
@@ -144,8 +166,6 @@ class ActiveRun:
             or (row.get("clock") or 0) > self._last_stable_clock
             for row in news.commits
         )
-        if news.checkpoint and not self._nears_end:
-            self._recorder.spared = news.checkpoint.update
 
     def finish(self, outcome: Outcome, seconds: Mapping[str, float]) -> "Run":
         """Close everything and return the results."""

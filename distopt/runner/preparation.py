@@ -10,6 +10,7 @@ from rich.console import Console
 
 from distopt import config as configuration
 from distopt.config.recorded import adopt_stored_run
+from distopt.launchers import disk
 from distopt.launchers.forecast import fit_schedule
 from distopt.launchers.interface import is_virtual, load_launcher
 from distopt.runner.resume import Cut, extend, pick_up, require_same_inputs
@@ -100,7 +101,8 @@ def check(experiments: Sequence[Experiment]) -> list[list[str]]:
     if not is_virtual(first.config):
         module_device.check_for_workers(first.config, model)
     run_warnings = [warnings_of(experiment) + launcher.check(experiment) for experiment in experiments]
+    disk_warnings = disk.check(first)
     with model.choose_backend():
         model_warnings = probes.warnings(first)  # last, as it computes
     gpu_warnings = module_device.warn_of_idle_gpu(first.config, model)
-    return [model_warnings + contract_warnings + warnings + gpu_warnings for warnings in run_warnings]
+    return [model_warnings + contract_warnings + warnings + disk_warnings + gpu_warnings for warnings in run_warnings]

@@ -56,6 +56,11 @@ def wanted(config: Mapping[str, Any]) -> bool:
     return any(value is not None for value in config["checkpoint"].values())
 
 
+def describe_failure(problem: str) -> str:
+    """Return the warning about a checkpoint that could not be taken."""
+    return f"a checkpoint is skipped, and earlier ones are kept: {problem}"
+
+
 def pack(tree: Any) -> dict[str, np.ndarray]:
     """Return the leaves of a tree on the host, by their paths; leaves that are one array stay one array."""
     seen: dict[int, np.ndarray] = {}
@@ -115,7 +120,12 @@ def write(folder: Path, checkpoint: Checkpoint, spared: int | None = None) -> No
         "arrays": digest,
     }
     told = {"format": formats.VERSIONS["checkpoint"], "content": content, "checksum": _checksum(content)}
-    write_atomically(path.with_suffix(".json"), json.dumps(told).encode())
+    try:
+        write_atomically(path.with_suffix(".json"), json.dumps(told).encode())
+    except OSError:
+        if not path.with_suffix(".json").exists():  # nobody would ever remove the arrays
+            path.unlink()
+        raise
     for old in _paths(folder)[KEPT:]:
         if int(old.stem) != spared:
             _remove(old)

@@ -3,12 +3,14 @@
 import os
 import time
 from collections.abc import Sequence
+from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
 import pyarrow as pa
 import pyarrow.parquet as pq
 
+from distopt.system.files.atomic import write_atomically
 from distopt.system.files.untrusted import BROKEN, need, regular
 
 SMALL = 10_000  # rows of a table that fits anyway: to ask how much memory is free takes longer than reading it
@@ -16,30 +18,36 @@ FLUSH_S = 0.5  # a record batch per row would cost more than the row
 
 
 class Stream:
-    """A table that grows: an Arrow stream while the run goes on, Parquet once it is closed."""
+    """A table that grows: an Arrow stream while the run goes on, Parquet once it is closed.
+
+    Rows that cannot be written stay in memory, and the next flush tries them again.
+    """
 
     def __init__(self, path: Path, first_columns: list[str]) -> None:
         self.count = 0  # rows so far, those in memory included
         self._path = path
         self._first = first_columns
-        self._writer: pa.ipc.RecordBatchStreamWriter | None = None
-        self._file: Any = None
         self._schema: pa.Schema | None = None
+        self._size = 0  # bytes of the file that hold complete batches
         self._rows: list[dict[str, Any]] = []
         self._flushed = time.monotonic()
 
     def append(self, rows: Sequence[dict[str, Any]]) -> None:
-        """Append rows; they reach the file with the first call that is `FLUSH_S` seconds after the last flush."""
+        """Append rows in memory."""
         self._rows += rows
         self.count += len(rows)
+
+    def flush_if_due(self) -> None:
+        """Write the rows in memory, if the last flush was `FLUSH_S` seconds ago."""
         if self._rows and time.monotonic() - self._flushed >= FLUSH_S:
             self._flush()
 
     def sync(self) -> None:
         """Write all rows to the disk."""
         self._flush()
-        if self._file:
-            os.fsync(self._file.fileno())
+        if self._size:
+            with self._path.open("ab") as file:
+                os.fsync(file.fileno())
 
     def cut(self, count: int) -> pa.Table | None:
         """Remove all rows but the first `count`, also those of an earlier process; new rows follow these.
@@ -48,54 +56,43 @@ class Stream:
             The removed rows; None if there never was a row.
         """
         self._flush()
-        if self._file:
-            self._file.close()
-        self._writer = None
         table = read_table(self._path)
         self.count = 0 if table is None else min(count, table.num_rows)
         if table is not None and self.count:
-            partial = self._path.with_suffix(".arrow.partial")
-            self._open(partial, table.schema)
-            self._write(table[: self.count])
-            os.fsync(self._file.fileno())
-            partial.replace(self._path)
+            content = _serialize(table.schema, *table[: self.count].to_batches())
+            write_atomically(self._path, content)
+            self._schema = table.schema
+            self._size = len(content)
         else:
             self._path.unlink(missing_ok=True)
+            self._size = 0
         self._path.with_suffix(".parquet").unlink(missing_ok=True)
         return None if table is None else table[self.count :]
 
     def _flush(self) -> None:
-        rows, self._rows = self._rows, []
         self._flushed = time.monotonic()
-        if not rows:
+        if not self._rows:
             return
-        if self._writer is None:  # the first rows decide the columns
-            names = [*self._first, *sorted(name for name in rows[0] if name not in self._first)]
-            self._open(self._path, pa.schema([(name, _kind(rows[0][name])) for name in names]))
-        self._write(pa.Table.from_pylist(rows, schema=self._schema))
-
-    def _open(self, path: Path, schema: pa.Schema) -> None:
-        self._schema, self._file = schema, path.open("wb")
-        self._writer = pa.ipc.new_stream(self._file, schema)
-
-    def _write(self, table: pa.Table) -> None:
-        assert self._writer is not None
+        if not self._size:  # the first rows decide the columns
+            first = self._rows[0]
+            names = [*self._first, *sorted(name for name in first if name not in self._first)]
+            self._schema = pa.schema([(name, _kind(first[name])) for name in names])
+        batch = pa.RecordBatch.from_pylist(self._rows, schema=self._schema)
+        content = _serialize(batch) if self._size else _serialize(self._schema, batch)
         try:
-            self._writer.write_table(table)
-            self._file.flush()
+            with self._path.open("ab" if self._size else "wb") as file:
+                file.write(content)
         except OSError as error:
+            with suppress(FileNotFoundError):
+                os.truncate(self._path, self._size)  # half a batch would hide all later ones
             raise OSError(error.errno, error.strerror, str(self._path)) from None
+        self._size += len(content)
+        self._rows = []
 
     def close(self) -> None:
         """Turn the stream into a Parquet file; without a single row there is no file."""
-        try:
-            self._flush()
-            if self._writer:
-                self._writer.close()
-        finally:
-            if self._file:
-                self._file.close()
-        if self._writer is None:
+        self._flush()
+        if not self._size:
             return
         partial = self._path.with_suffix(".parquet.partial")
         try:
@@ -108,6 +105,11 @@ class Stream:
         finally:
             partial.unlink(missing_ok=True)
         self._path.unlink()
+
+
+def _serialize(*messages: pa.Schema | pa.RecordBatch) -> bytes:
+    """Return a part of an Arrow stream, which begins with its schema."""
+    return b"".join(message.serialize() for message in messages)
 
 
 def read_table(path: Path) -> pa.Table | None:

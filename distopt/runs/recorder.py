@@ -23,7 +23,7 @@ from distopt.errors import ResultsError, listed, unwritten
 from distopt.records import ANSWERED, COLUMNS, FINISHED, RESTARTS, Checkpoint, News, Outcome
 from distopt.runs import checkpoints, trust
 from distopt.runs.growing_table import Stream
-from distopt.system.files import formats
+from distopt.system.files import formats, scratch
 from distopt.system.files.atomic import replacing, write_atomically
 from distopt.system.files.lock import Lock
 from distopt.system.files.untrusted import BROKEN, read_mapping
@@ -113,7 +113,12 @@ class Recorder:
     """Writes one run's folder as news arrive."""
 
     def __init__(
-        self, folder: Path, info: Mapping[str, Any], lock: Lock | None = None, start: Checkpoint | None = None
+        self,
+        folder: Path,
+        info: Mapping[str, Any],
+        lock: Lock | None = None,
+        start: Checkpoint | None = None,
+        model_bytes: int = 0,
     ) -> None:
         """Open a folder.
 
@@ -122,33 +127,54 @@ class Recorder:
             info: for `run.json`.
             lock: on the folder, if this process holds it already.
             start: the checkpoint that a run resumes from.
+            model_bytes: are reserved too, so that neither checkpoints nor other programs take the model's room.
         """
         self.folder = folder
-        self.spared = start.update if start else None  # a checkpoint that stays beside the last ones
+        self._spared = start.update if start else None  # a checkpoint that stays beside the last ones
         self._last = start and start._replace(arrays={})
         self.info = {"started": datetime.now(UTC).isoformat(), **info, **BEGUN}
         self._saved: Mapping[str, Any] | None = None
         self._lock = lock or Lock(folder)
         self._streams = {name: Stream(folder / f"{name}.arrow", list(first)) for name, first in COLUMNS.items()}
         self._reserve = folder / RESERVE
+        if self._reserve.is_symlink():  # in a foreign folder it could point to any of the user's files
+            self._reserve.unlink()
         if not self._reserve.exists():
             self._reserve.write_bytes(os.urandom(RESERVED))
         self._write_info()
+        try:
+            with self._reserve.open("r+b") as file:
+                scratch.reserve(file.fileno(), RESERVED, model_bytes, folder)
+        except OSError:
+            self._release_model_room()
 
     def write(self, news: News) -> None:
-        """Append rows to the tables, and keep a checkpoint; complete batches survive a crash."""
+        """Save the center, and append rows to the tables; complete batches survive a crash.
+
+        Raises:
+            OSError: a table cannot grow. Its rows are kept, and `finish` tries again with the reserved space.
+        """
+        with suppress(OSError):  # `finish` tries again, and reports it
+            self._save(news.center)
         self._streams["commits"].append(news.commits)
         self._streams["evals"].append(news.evals)
         self._streams["events"].append(news.events)
-        if news.checkpoint:
-            for stream in self._streams.values():
-                stream.sync()
-            rows = {name: stream.count for name, stream in self._streams.items()}
-            run = checkpoints.identity(self.info)
-            checkpoints.write(self.folder, news.checkpoint._replace(rows=rows, run=run), self.spared)
-            self._last = news.checkpoint._replace(rows=rows, arrays={})
-        with suppress(OSError):  # `finish` tries again with the reserved space, and reports it
-            self._save(news.center)
+        for stream in self._streams.values():
+            stream.flush_if_due()
+
+    def write_checkpoint(self, checkpoint: Checkpoint, *, is_spared: bool = False) -> None:
+        """Keep a checkpoint that follows all rows so far. If it `is_spared`, it stays beside the last ones.
+
+        Raises:
+            OSError: the earlier ones stay. `undo` returns to this one all the same, since the launcher has it.
+        """
+        rows = {name: stream.count for name, stream in self._streams.items()}
+        self._last = checkpoint._replace(rows=rows, arrays={})
+        for stream in self._streams.values():
+            stream.sync()
+        spared = checkpoint.update if is_spared else self._spared
+        checkpoints.write(self.folder, checkpoint._replace(rows=rows, run=checkpoints.identity(self.info)), spared)
+        self._spared = spared
 
     def undo(self, reason: str | None = None, **notes: Any) -> dict[str, Any]:
         """Remove what was recorded after the last checkpoint, or everything without one; return its `resumed` entry.
@@ -200,7 +226,7 @@ class Recorder:
         self.info |= {"status": outcome.status, "reason": outcome.reason, **outcome.details}
         self.info |= {f"{phase}_s": value for phase, value in seconds.items()}
         self.info["total_s"] = sum(seconds.values())
-        for write in (*(stream.close for stream in self._streams.values()), lambda: self._save(outcome.center)):
+        for write in (lambda: self._save(outcome.center), *(stream.close for stream in self._streams.values())):
             try:
                 write()
             except OSError as error:
@@ -243,9 +269,14 @@ class Recorder:
     def _save(self, center: Mapping[str, Any] | None) -> None:
         if center is None or center is self._saved:
             return
+        self._release_model_room()
         with replacing(self.folder / "model.npz") as file:
             np.savez(file, **center)
         self._saved = center
+
+    def _release_model_room(self) -> None:
+        with suppress(OSError):
+            os.truncate(self._reserve, RESERVED)
 
     def _write_info(self) -> None:
         write_atomically(self.folder / "run.json", _json(self.info))

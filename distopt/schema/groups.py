@@ -81,6 +81,7 @@ SETTINGS = {
     "launcher.log_to_driver": Setting(NOTHING, FLAG),
     "launcher.timeout": Setting(NOTHING, POSITIVE),
     "launcher.on_server_loss": Setting(NOTHING, one_of("fail", "restore"), by_choice={"ray": "restore"}),
+    "launcher.on_stall": Setting(NOTHING, one_of("warn", "lose"), absent="warn", by_choice={"ray": "warn"}),
     "launcher.on_worker_loss": Setting(
         RESULTS,
         one_of("fail", "continue", "replace"),

@@ -9,6 +9,9 @@ from typing import TextIO
 # Control characters, line separators, overrides of the writing direction, and bytes of a file name that are no UTF-8.
 _CONTROL = re.compile(r"[\x00-\x1f\x7f-\x9f\u2028-\u202e\u2066-\u2069\ud800-\udfff\ufffe\uffff]")
 
+#: warnings of this process about the present run on Ray, which reach the user through the driver
+run_warnings: set[str] = set()
+
 
 def printable(text: str, keep: str = "") -> str:
     """Return a text whose control characters, but for those to `keep`, are written as Python escapes them."""

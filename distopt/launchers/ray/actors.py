@@ -82,6 +82,10 @@ class ActorPool:
         nodes = self._read_bundle_nodes()
         return [[nodes[bundle] for bundle in team] for team in self._assign_bundles()]
 
+    def list_nodes(self) -> list[str]:
+        """Return the node of each worker actor's resources; it is no living one while Ray looks for another."""
+        return [node for team in self.list_team_nodes() for node in team]
+
     def _read_bundle_nodes(self) -> Sequence[str]:
         from ray.util import placement_group_table
 

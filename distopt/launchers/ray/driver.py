@@ -3,21 +3,23 @@
 import math
 import time
 from collections import Counter
-from collections.abc import Callable, Generator
+from collections.abc import Callable, Generator, Iterable
 from contextlib import suppress
 
 from distopt.launchers.ray.evaluation import Evaluation
 from distopt.launchers.ray.hosts.liveness import ActorTeam, Failure
 from distopt.launchers.ray.hosts.recovery import wait_for_room
+from distopt.launchers.ray.hosts.stalls import FACTOR
 from distopt.launchers.ray.protocol import Report, SenderId
 from distopt.launchers.ray.remote import Pending, wait_for_all
-from distopt.launchers.ray.startup import RunningActors, plan_checkpoints, takes_checkpoints
+from distopt.launchers.ray.startup import RunningActors
 from distopt.launchers.ray.transport import sockets
 from distopt.launchers.ray.transport.link import POLL_S, Lost, start_thread
 from distopt.launchers.saved_state import LoopState
 from distopt.records import FINISHED, Checkpoint, Interrupted, News, Outcome, Row, Watch
-from distopt.runs.checkpoints import Due
+from distopt.runs import checkpoints
 from distopt.runs.stops import DONE, SIGNALLED, Cause, Stop
+from distopt.system.files.scratch import NoRoom
 from distopt.training.pipeline.statistics import collect_saved_arrays
 
 SETTLE_S = 10.0  # after a failure, for workers to stop by themselves
@@ -50,25 +52,21 @@ class Driver:
         self._mode = running.actors.mode
         self._endpoints = running.endpoints
         self._monitor = running.monitor
-        self._warnings: set[str] = set()  # about connections, that were passed on
+        self._warnings: set[str] = set()  # of all processes, that were passed on
         self._teams = list(running.actors.teams)  # that are not lost
         self._watch = watch
         self._interrupted = interrupted
         self._may_restart = may_restart
         self._faults = experiment.spec.execution.faults
         self._evaluation = Evaluation(self._mode, running.actors.evaluator, running.actors.pool.create_evaluator)
-        self._checkpoint_due = Due(plan_checkpoints(experiment), self._checkpointed_update)
+        self._checkpointed_update = self.checkpoint.update if self.checkpoint else 0  # or that of a skipped one
+        self._checkpoint_due = checkpoints.Due(experiment.spec.limits.checkpoints, self._checkpointed_update)
         self._checkpointed_snapshots = 0  # that precede the last checkpoint
         self._replacements: Counter[int] = Counter()  # of each worker since its last commit
         self._servers_stop: Stop | None = None
         self._failure: Stop | None = None  # the first loss of a worker that training cannot survive
         self._kill_workers_at = math.inf
         self._uploads: list[Pending[None]] = []  # of the workers that are to be killed
-        self._replaces_by_restart = self._faults.replaces_workers and self._mode.restarts
-
-    @property
-    def _checkpointed_update(self) -> int:
-        return self.checkpoint.update if self.checkpoint else 0
 
     @property
     def _defers_evaluations(self) -> bool:
@@ -93,7 +91,7 @@ class Driver:
             yield News(center=center)
             details = self._describe_actors()
             stop = self._check_saved_update(stop, updates[-1])
-            yield from self._evaluate_rest()
+            yield from self._evaluate_rest(stop)
             self._fetch_warnings()
         except Lost as error:
             if stop.cause is not Cause.FAILURE and self._are_servers_alive():
@@ -108,6 +106,7 @@ class Driver:
         """Collect records until every worker has stopped, or all are to restart; return why training ended."""
         try:
             while self._monitor.is_anyone_training:
+                self._monitor.is_ending = bool(self._failure or self._servers_stop) or self._interrupted()
                 if stop := self._handle_losses():
                     return stop
                 self._forward_interrupt()
@@ -123,7 +122,7 @@ class Driver:
     def _forward_interrupt(self) -> None:
         if not self._interrupted():
             return
-        if takes_checkpoints(self._experiment) and not self._failure:
+        if self._experiment.spec.limits.takes_checkpoints and not self._failure:
             self._mode.first_server.request_checkpoint(then=SIGNALLED)
         else:
             self._mode.first_server.request_stop(SIGNALLED)
@@ -143,24 +142,41 @@ class Driver:
         while True:
             report = self._mode.fetch_report(self._checkpointed_update)
             self._servers_stop = report.stop
+            sockets.warnings.update(report.warnings)
+            self._note_checkpoint(report.skipped_update)
             for row in report.commits:
                 del self._replacements[row["worker"]]
             # Evaluations before a checkpoint belong to it: a resumed run no longer has their snapshots.
             snapshots = report.snapshots if report.checkpoint or not self._defers_evaluations else 0
-            evals = self._evaluation.catch_up(snapshots, self._interrupted, wait=report.checkpoint is not None)
+            evals = self._evaluation.catch_up(snapshots, self._must_not_wait, wait=report.checkpoint is not None)
             news = News(report.commits, evals, events=report.events, warnings=self._take_new_warnings())
             if report.checkpoint is None:
                 yield news
                 return
             yield news._replace(checkpoint=self._download_checkpoint(report.checkpoint, report))
 
-    def _download_checkpoint(self, checkpoint: Checkpoint, report: Report) -> Checkpoint:
-        """Return a reported checkpoint with its arrays, and with what the driver adds to it."""
-        arrays = self._mode.first_server.fetch_checkpoint_arrays()
+    def _must_not_wait(self) -> bool:
+        """Return whether to stop waiting for an evaluation, which may share its GPU with a stalled worker."""
+        return self._interrupted() or self._failure is not None or self._monitor.has_stall()
+
+    def _note_checkpoint(self, update: int) -> None:
+        """Count the time to the next checkpoint from one that was taken or skipped."""
+        if update > self._checkpointed_update:
+            self._checkpointed_update = update
+            self._checkpoint_due.taken(update)
+
+    def _download_checkpoint(self, checkpoint: Checkpoint, report: Report) -> Checkpoint | None:
+        """Return a reported checkpoint with its arrays, and with what the driver adds to it; None without room."""
+        try:
+            arrays = self._mode.first_server.fetch_checkpoint_arrays()
+        except NoRoom as error:
+            sockets.warnings.add(checkpoints.describe_failure(str(error)))
+            return None
+        finally:
+            self._note_checkpoint(checkpoint.update)
         numbers = {**checkpoint.numbers, "speeds": list(self._experiment.budget.speeds)}
         self.checkpoint = self._read_loop_state().add_to(checkpoint._replace(arrays=arrays, numbers=numbers))
         self._checkpointed_snapshots = report.snapshots
-        self._checkpoint_due.taken(checkpoint.update)
         return self.checkpoint
 
     def _read_loop_state(self) -> LoopState:
@@ -169,13 +185,9 @@ class Driver:
     def _handle_losses(self) -> Stop | None:
         """Wait a moment for lost workers, and deal with them; return a stop if all actors are to restart."""
         for team, failure in self._monitor.collect_failures(POLL_S):
-            problem = self._apply_loss_policy(team, failure)
-            if problem is None:
+            stop = self._apply_loss_policy(team, failure)
+            if stop is None:
                 continue
-            stop = Stop(Cause.FAILURE, problem)
-            if self._replaces_by_restart and not (failure.is_own_error or self._failure or self._interrupted()):
-                self._mode.ping_servers()  # its host may have had one
-                stop = self._prepare_restart(stop)
             if self.must_restart:
                 return stop
             self._failure = self._failure or stop
@@ -186,51 +198,66 @@ class Driver:
         return None
 
     def _end_stuck_workers(self) -> None:
-        """Kill the workers that wait for a lost one, once they have uploaded their latest center."""
+        """Kill the workers that wait for a lost one, once they have uploaded their latest center or no longer try."""
         self._uploads = self._uploads or [team.actors[0].upload_snapshots.submit() for team in self._teams]
-        if wait_for_all(self._uploads, 0):
-            self._monitor.kill_all()
+        idle_s = time.monotonic() - max(self._kill_workers_at, self._monitor.sent_at)
+        if wait_for_all(self._uploads, 0) or idle_s > self._faults.timeout_s:
+            for team in self._monitor.kill_all():
+                self._teams.remove(team)
 
     def _handle_server_loss(self, error: Lost, is_worth_restoring: bool = True) -> Stop:
         """Apply `launcher.on_server_loss`, and return the stop of these actors."""
         self._has_lost_server = True
-        stop = Stop(Cause.FAILURE, f"the parameter server failed: {error}")
-        if is_worth_restoring and self._faults.restores_servers and (self.checkpoint or self._replaces_by_restart):
-            return self._prepare_restart(stop)
-        return stop
+        problem = f"the parameter server failed: {error}"
+        if not (is_worth_restoring and self._faults.restores_servers):
+            return Stop(Cause.FAILURE, problem)
+        if self.checkpoint or self._faults.restarts_all:
+            return self._prepare_restart(problem)
+        return Stop(Cause.FAILURE, f"{problem}; a run survives that once it has a checkpoint, see checkpoint.seconds")
 
-    def _prepare_restart(self, stop: Stop) -> Stop:
-        """Set `must_restart` once the cluster has room, and return the stop. Meanwhile the survivors stay."""
-        if not self._may_restart(self.checkpoint):
-            return stop
-        self.must_restart = wait_for_room(self._experiment, self._actors.pool.layout, self._interrupted)
-        if self.must_restart or self._interrupted():
-            return stop
-        waited = f"the cluster had no room for a restart within launcher.timeout={self._faults.timeout_s:g} seconds"
-        return stop._replace(reason=f"{stop.reason}; {waited}")
-
-    def _apply_loss_policy(self, team: ActorTeam, failure: Failure) -> str | None:
-        """Apply `launcher.on_worker_loss` to a lost team; return why these actors cannot continue, or None."""
+    def _apply_loss_policy(self, team: ActorTeam, failure: Failure) -> Stop | None:
+        """Apply `launcher.on_worker_loss` to a lost team; return the stop if these actors cannot continue."""
         self._teams.remove(team)
         leaves_work = self._mode.lose_workers(team.workers, team.incarnation, failure.reason)
         if not (failure.is_own_error or leaves_work):
             return None
         problem = f"{team.name} failed: {failure.reason}"
-        if failure.is_own_error or not self._faults.survives_worker_loss or self._mode.restarts:
-            return problem
+        if failure.is_own_error or self._failure or not self._faults.survives_worker_loss:
+            return Stop(Cause.FAILURE, problem)
+        if self._faults.restarts_all:
+            self._mode.ping_servers()  # its host may have had one
+            return self._prepare_restart(problem)
         if self._faults.replaces_workers:
             return self._replace_team(team, failure)
-        return None if self._monitor.is_anyone_training else f"no worker is left: {problem}"
+        return None if self._monitor.is_anyone_training else Stop(Cause.FAILURE, f"no worker is left: {problem}")
 
-    def _replace_team(self, lost: ActorTeam, failure: Failure) -> str | None:
-        """Host the workers of a lost team in new actors; return why the run cannot continue, or None."""
+    def _prepare_restart(self, problem: str) -> Stop:
+        """Set `must_restart` once the cluster has room, and return the stop. Meanwhile the survivors stay."""
+        if self._interrupted() or not self._may_restart(self.checkpoint):
+            return Stop(Cause.FAILURE, problem)
+        lack = self._wait_for_room(problem, "a restart")
+        self.must_restart = lack is None
+        return lack or Stop(Cause.FAILURE, problem)
+
+    def _wait_for_room(self, problem: str, purpose: str, kept: Callable[[], Iterable[str]] = tuple) -> Stop | None:
+        """Wait once for a host in place of a lost one; return the stop if none comes. See `wait_for_room`."""
+        if wait_for_room(self._experiment, self._actors.pool.layout, self._interrupted, kept):
+            return None
+        waited = f"the cluster had no room for {purpose} within launcher.timeout={self._faults.timeout_s:g} seconds"
+        return Stop(Cause.FAILURE, problem if self._interrupted() else f"{problem}; {waited}")
+
+    def _replace_team(self, lost: ActorTeam, failure: Failure) -> Stop | None:
+        """Host the workers of a lost team in new actors; return the stop if that cannot be done."""
         earlier = min(self._replacements[worker] for worker in lost.workers)
         if earlier >= REPLACEMENTS:
-            return f"{lost.name} failed {earlier + 1} times in a row: {failure.reason}"
+            return Stop(Cause.FAILURE, f"{lost.name} failed {earlier + 1} times in a row: {failure.reason}")
+        pool = self._actors.pool
+        if stop := self._wait_for_room(f"{lost.name} failed: {failure.reason}", "a replacement", pool.list_nodes):
+            return stop
         for worker in lost.workers:
             self._replacements[worker] = earlier + 1
         sender = SenderId(lost.incarnation + 1, self._actors.epoch)
-        team = self._actors.pool.create_team(lost.workers, self._actors.client, self._mode.servers, sender)
+        team = pool.create_team(lost.workers, self._actors.client, self._mode.servers, sender)
         self._teams.append(team)
         speeds = self._experiment.budget.speeds
         self._monitor.start_team(team, lambda actor: actor.train_as_replacement.submit(self._endpoints, speeds))
@@ -245,12 +272,14 @@ class Driver:
             return Stop(Cause.FAILURE, problem)
         return stop if stop.cause is Cause.DIVERGENCE else stop._replace(reason=f"{stop.reason}; {problem}")
 
-    def _evaluate_rest(self) -> Generator[News, None, None]:
-        """Evaluate the snapshots that are left.
+    def _evaluate_rest(self, stop: Stop) -> Generator[News, None, None]:
+        """Evaluate the snapshots that are left. After a failure an actor's device may be stuck, so each has a deadline.
 
         Raises:
             Lost: no actor can evaluate, or a server is lost meanwhile.
         """
+        if stop.cause is Cause.FAILURE:
+            self._evaluation.limit_s = FACTOR * self._faults.timeout_s
         leaders = [team.actors[0] for team in self._teams]
         for news in self._evaluation.finish(leaders, use_gpus=self._actors.pool.layout.gpus > 0):
             yield news

@@ -1,5 +1,6 @@
 """Evaluations of the center on Ray actors, seen from the driver: during training if wanted, the rest after it."""
 
+import math
 import time
 from collections.abc import Callable, Generator, Sequence
 from contextlib import suppress
@@ -45,6 +46,7 @@ class Evaluation:
         self.policy = StopPolicy(experiment.spec.limits.stop, experiment.evaluation.goals)
         self.evaluated_snapshots = 0
         self.last_update = -1  # that was evaluated
+        self.limit_s = math.inf  # after which an evaluation counts as lost
         self._mode = mode
         self._create_evaluator = create_evaluator
         self._timeout_s = experiment.spec.execution.faults.timeout_s
@@ -140,7 +142,8 @@ class Evaluation:
         return rows
 
     def _wait_for_rows(self, job: EvaluationJob, interrupted: Interrupted = lambda: False) -> list[Row]:
-        return wait_while_alive(job.rows, [job.actor, *self._mode.servers], self._timeout_s, interrupted)
+        actors = [job.actor, *self._mode.servers]
+        return wait_while_alive(job.rows, actors, self._timeout_s, interrupted, self.limit_s)
 
     def _replace_evaluator(self, lost: EvaluatorApi, error: Lost) -> None:
         """Make another evaluator; end training if more than `ATTEMPTS` were lost in a row."""

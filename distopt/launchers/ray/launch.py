@@ -21,7 +21,7 @@ from distopt.launchers.ray.hosts import local_cluster, nodes, session
 from distopt.launchers.ray.hosts.calls import Stopped
 from distopt.launchers.ray.hosts.idle import Idle
 from distopt.launchers.ray.hosts.layout import layout
-from distopt.launchers.ray.memory import count_device_bytes, memory, require_scratch
+from distopt.launchers.ray.memory import count_device_bytes, memory
 from distopt.launchers.ray.object_store import choose_store_bytes
 from distopt.launchers.ray.startup import start_actors
 from distopt.launchers.saved_state import LoopState
@@ -96,7 +96,6 @@ def check(experiment: Experiment) -> list[str]:
     else:
         capacity.require(experiment, memory(experiment).node, min(experiment.workers, cores()))
         words += check_actors(experiment, cores()) if not gpu_count else []
-    require_scratch(experiment)
     return _warn_of_contention(experiment, gpu_count) + words
 
 
@@ -105,7 +104,6 @@ def _require_room_for_server(experiment: Experiment) -> None:
     servers = experiment.spec.execution.servers
     if experiment.mode in ("server", "shards"):  # the others keep their arrays near the workers
         capacity.require(experiment, memory(experiment, servers).totals["server"], steps=0)
-    require_scratch(experiment, servers)
 
 
 def _list_gpus(experiment: Experiment) -> tuple[str, ...]:

@@ -3,21 +3,16 @@
 `docs/reference/simulation.md` explains the parts.
 """
 
-import shutil
 from math import ceil
 from typing import Any, NamedTuple
 
 import jax
 
-from distopt.errors import ConfigError
 from distopt.launchers.ray.control import local_state
-from distopt.launchers.ray.control.snapshots import SNAPSHOT_MEMORY
 from distopt.launchers.ray.hosts.layout import count_team
 from distopt.launchers.ray.modes.gossip.peers import MessageBuffers
 from distopt.launchers.ray.transport.shared_memory import Wire, room, spills
 from distopt.rules.synchrony import Synchrony
-from distopt.system.files import scratch
-from distopt.system.files.untrusted import in_words
 from distopt.training.checks.capacity import client_bytes
 from distopt.training.checks.properties import gathers
 from distopt.training.plan.experiment import Experiment
@@ -88,25 +83,6 @@ def count_device_bytes(experiment: Experiment, hosted: int, replicas: int | None
 def count_snapshot_bytes(experiment: Experiment) -> int:
     """Return the size of what one evaluation reads."""
     return tree_bytes(shapes(experiment).params) * (experiment.workers if experiment.method.peering else 1)
-
-
-def require_scratch(experiment: Experiment, nodes: int = 1) -> None:
-    """Raise ConfigError if this machine's part of the snapshots, which some nodes divide, cannot fit on its disk."""
-    if (
-        experiment.spec.limits.takes_checkpoints
-        or experiment.evaluation.goals
-        or not experiment.budget.expected_updates
-    ):
-        return  # they are evaluated meanwhile, or their number is unknown
-    points = experiment.budget.expected_updates // experiment.evaluation.every + 1
-    each = count_snapshot_bytes(experiment) // nodes
-    if points * each > SNAPSHOT_MEMORY + (free := shutil.disk_usage(scratch.folder()).free):
-        request = experiment.spec.limits.evaluation
-        key = "every" if request.every else "points"
-        raise ConfigError(
-            f"evaluate.{key}={request.every or request.points}: {points:,} snapshots need {in_words(points * each)} "
-            f"until they are evaluated, and {scratch.folder()} has {in_words(free)}; evaluate less often, or set TMPDIR"
-        )
 
 
 def _server(experiment: Experiment, layout: Shapes, slots: int) -> dict[str, int]:

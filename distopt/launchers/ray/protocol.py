@@ -59,7 +59,7 @@ class ServerSetup(NamedTuple):
     state_shapes: StateShapes
     step_limits: Sequence[int]  # the most local steps of each worker
     stop_policy: StopPolicy  # with the limits that this server checks
-    last_round_sizes: Sequence[int] = ()  # see `Budget.list_last_round_sizes`
+    last_round_sizes: Sequence[int] = ()  # of the smaller rounds that it compiles before training
     epoch: int = 0
     rank: int = 0  # among the run's servers
     own_workers: Sequence[int] | None = None  # that commit to this server; None: all
@@ -125,6 +125,8 @@ class Report(NamedTuple):
     snapshots: int  # in all
     stop: Stop | None  # once training has ended
     checkpoint: Checkpoint | None = None  # of the state after exactly these rows, without its arrays
+    skipped_update: int = 0  # of the last checkpoint that failed
+    warnings: Sequence[str] = ()  # of the server's process so far
 
 
 class Snapshot(NamedTuple):

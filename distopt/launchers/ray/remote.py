@@ -22,6 +22,7 @@ import time
 from collections.abc import Callable, Coroutine, Iterable, Sequence
 from typing import TYPE_CHECKING, Any, Concatenate, Generic, NamedTuple, ParamSpec, Self, TypeVar, overload
 
+from distopt.launchers.ray.hosts.stalls import Stall
 from distopt.launchers.ray.transport import sockets
 from distopt.launchers.ray.transport.link import Cargo, Link, Reference, Request
 
@@ -186,12 +187,14 @@ class Handle:
 
 
 class Location(NamedTuple):
-    """Where an actor runs."""
+    """Where an actor runs, and how it fares."""
 
     node: str  # Ray's ID
     pid: int
     host: str = ""  # the address of its node
-    warnings: Sequence[str] = ()  # about its connections so far
+    warnings: Sequence[str] = ()  # of its process so far
+    sent_bytes: int = 0  # on streams
+    stalls: Sequence[Stall] = ()  # of its workers
 
 
 class ActorApi(Handle):
@@ -233,7 +236,7 @@ class Service:
         import ray
 
         node = ray.get_runtime_context().get_node_id()
-        return Location(node, os.getpid(), ray.util.get_node_ip_address(), sorted(sockets.warnings))
+        return Location(node, os.getpid(), ray.util.get_node_ip_address(), sorted(sockets.warnings), sockets.sent_bytes)
 
     @serves(ActorApi.open_port)
     def open_port(self) -> "Port | None":

@@ -4,7 +4,7 @@ Every stage raises DistoptError if an actor fails or does not answer in time, an
 """
 
 import time
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, closing, suppress
 from types import ModuleType
@@ -24,6 +24,7 @@ from distopt.launchers.ray.hosts.layout import Layout, layout, nvidia_gpus, unli
 from distopt.launchers.ray.hosts.liveness import ActorTeam, WorkerMonitor
 from distopt.launchers.ray.hosts.nodes import lacking_cuda, require_same_versions
 from distopt.launchers.ray.hosts.placement import Placement, require_room
+from distopt.launchers.ray.hosts.recovery import plan_recovery
 from distopt.launchers.ray.modes import MODES
 from distopt.launchers.ray.modes.shards.colocation import colocate_server
 from distopt.launchers.ray.protocol import (
@@ -41,7 +42,6 @@ from distopt.launchers.ray.transport.channel import Endpoint
 from distopt.launchers.ray.transport.link import Lost
 from distopt.records import Interrupted, Watch
 from distopt.rules.windows import plan_of
-from distopt.runs.checkpoints import wanted
 from distopt.system import preload
 from distopt.training.evaluation.stopping import StopPolicy
 from distopt.training.plan.cadence import Cadence
@@ -49,7 +49,10 @@ from distopt.training.plan.experiment import Experiment
 from distopt.training.plan.module_device import select_framework
 from distopt.training.plan.shapes import shapes
 
-CHECKPOINT_S = 60.0  # between checkpoints where replacing a worker needs them, and none are asked for
+RESTART_TRAFFIC = (
+    "launcher.on_worker_loss=replace: all-reduce, shards and servers on the workers' hosts recover from checkpoints, "
+    "and training pauses while the states are sent for these; checkpoint.seconds sets how often"
+)
 
 
 class PlacedActors(NamedTuple):
@@ -109,19 +112,6 @@ def start_actors(
     return start_training(placed, compiled, endpoints, waiter)
 
 
-def plan_checkpoints(experiment: Experiment) -> Mapping[str, float | None]:
-    """Return the group `checkpoint`, with a default where a worker is replaced by restarting all actors."""
-    replaces = experiment.spec.execution.faults.replaces_workers
-    if replaces and MODES[experiment.mode].restarts and not experiment.spec.limits.takes_checkpoints:
-        return {"every": None, "seconds": CHECKPOINT_S}
-    return experiment.spec.limits.checkpoints
-
-
-def takes_checkpoints(experiment: Experiment) -> bool:
-    """Return whether a run takes checkpoints, asked for or not."""
-    return wanted({"checkpoint": plan_checkpoints(experiment)})
-
-
 def place_actors(
     ray: ModuleType, idle: Idle, experiment: Experiment, epoch: int, waiter: StartupWaiter, resources: ExitStack
 ) -> PlacedActors:
@@ -138,12 +128,14 @@ def place_actors(
     )
     experiment, server_warnings = colocate_server(experiment, nodes)
     warnings += server_warnings
-    pool.change_experiment(experiment)
     mode_class = MODES[experiment.mode]
-    specs = mode_class.plan_servers(experiment, make_server_setup(experiment, epoch), nodes)
+    specs = mode_class.plan_servers(experiment, make_server_setup(experiment, epoch, planned), nodes)
 
     other_worker_nodes = {node for own in team_nodes for node in own} - {nodes.driver}
     other_server_nodes = {spec.node for spec in specs} - {nodes.driver}
+    asks_for_checkpoints = experiment.spec.limits.takes_checkpoints
+    experiment = plan_recovery(experiment, mode_class.restarts or bool(other_server_nodes & other_worker_nodes))
+    pool.change_experiment(experiment)
     require_same_versions(ray, other_worker_nodes | other_server_nodes, waiter.resolve)
     if packages := list_packages(experiment):
         require_same_versions(ray, other_worker_nodes, waiter.resolve, more=packages)
@@ -153,19 +145,25 @@ def place_actors(
     client = mode_class.choose_client(experiment, nodes)
     teams = [pool.create_team(workers, client, servers, sender) for workers in planned.hosted]
     evaluator = None
-    if experiment.evaluation.goals or takes_checkpoints(experiment):
+    if experiment.evaluation.goals or experiment.spec.limits.takes_checkpoints:
         evaluator = teams[0].actors[0] if planned.evaluates_on_worker else pool.create_evaluator()
         warnings += warn_of_shared_gpu(experiment, planned)
     waiter.resolve(pool.end_reuse())
     placement = _check_placement(experiment, nodes.driver, servers, teams, waiter)
     if placement.spans_nodes:
         warnings += mode_class.list_extra_traffic(experiment)
+        if experiment.spec.limits.takes_checkpoints and not asks_for_checkpoints:
+            warnings.append(RESTART_TRAFFIC)
     return PlacedActors(pool, mode_class(experiment, servers), client, teams, evaluator, placement, epoch, warnings)
 
 
-def make_server_setup(experiment: Experiment, epoch: int) -> ServerSetup:
-    """Return the setup of a run's only server."""
+def make_server_setup(experiment: Experiment, epoch: int, planned: Layout | None = None) -> ServerSetup:
+    """Return the setup of a run's only server. It also compiles the rounds after the loss of one `planned` actor."""
     budget = experiment.budget
+    round_sizes = budget.list_last_round_sizes()
+    if planned and experiment.spec.execution.faults.continues_without_workers:
+        survivors = {experiment.workers - len(workers) for workers in planned.hosted}
+        round_sizes = [*round_sizes, *(count for count in survivors if 0 < count < budget.quorum)]
     assert experiment.source is not None, "actors build their rules from the configuration"
     return ServerSetup(
         spec=experiment.spec,
@@ -174,7 +172,7 @@ def make_server_setup(experiment: Experiment, epoch: int) -> ServerSetup:
         state_shapes=local_state.layout(experiment),
         step_limits=budget.own_limits.steps.tolist(),
         stop_policy=StopPolicy(experiment.spec.limits.stop, shared_steps=budget.shared_steps),
-        last_round_sizes=budget.list_last_round_sizes(),
+        last_round_sizes=round_sizes,
         epoch=epoch,
     )
 
@@ -202,12 +200,13 @@ def _check_placement(
     """Wait until all actors answer, and return their nodes; raises DistoptError if these break a promise."""
     pings = [server.ping.submit() for server in servers]
     locations = waiter.gather(pings, "the server to start on the driver's node")
-    for server, location in zip(servers, locations, strict=True):
-        server.link.host = None if location.node == driver_node else location.host
-    server_nodes = [location.node for location in locations]
     preload.now()
-    pings = [actor.ping.submit() for team in teams for actor in team.actors]
-    worker_nodes = [location.node for location in waiter.gather(pings)]
+    workers = [actor for team in teams for actor in team.actors]
+    locations += waiter.gather([actor.ping.submit() for actor in workers])
+    for actor, location in zip([*servers, *workers], locations, strict=True):
+        actor.link.host = None if location.node == driver_node else location.host
+    server_nodes = [location.node for location in locations[: len(servers)]]
+    worker_nodes = [location.node for location in locations[len(servers) :]]
     strategy = experiment.spec.execution.actors.placement
     placement = Placement(strategy, driver_node, server_nodes[0], worker_nodes, server_nodes[1:])
     placement.check(is_colocated=experiment.mode == "shards" and experiment.spec.execution.colocates_servers)
@@ -304,7 +303,8 @@ def start_training(
         return max(0.0, start_at - time.monotonic() - latency_s[actor])
 
     waiter.gather([server.start_clock.submit(find_delay_s(server)) for server in servers])
-    monitor = WorkerMonitor(placed.placement.driver, experiment.spec.execution.faults.timeout_s)
+    faults = experiment.spec.execution.faults
+    monitor = WorkerMonitor(placed.placement.driver, faults.timeout_s, faults.loses_stalled_workers)
     for team in placed.teams:
         monitor.start_team(team, lambda actor: actor.train.submit(find_delay_s(actor)))
     return RunningActors(experiment, placed, endpoints, monitor, placed.warnings + compiled.warnings)

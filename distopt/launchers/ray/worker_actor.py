@@ -6,6 +6,7 @@ Whatever compiles or computes runs in another thread. That may take minutes, in 
 import asyncio
 import os
 import threading
+import time
 from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
@@ -18,7 +19,7 @@ from distopt.datasets.copies import localize_samples
 from distopt.launchers.ray.control.client import Client, ClientParts
 from distopt.launchers.ray.memory import count_device_bytes
 from distopt.launchers.ray.protocol import DeviceReport, EvaluatorApi, ServerApi, Snapshot, WorkerApi, WorkerSetup
-from distopt.launchers.ray.remote import Result, Service, serves
+from distopt.launchers.ray.remote import Location, Result, Service, serves
 from distopt.launchers.ray.team.members import Leader, make_team
 from distopt.launchers.ray.transport.channel import Endpoint
 from distopt.launchers.ray.transport.link import Actor, Link, start_thread
@@ -123,10 +124,12 @@ class WorkerService(EvaluatorService):
 
     def _compile_programs(self) -> WorkerLoop:
         model = self._loading.result()
+        began = time.monotonic()
         model.replica.warm_up()
+        compile_s = time.monotonic() - began
         parts = ClientParts(self._setup, model.experiment, model.replica, self._team)
         make_client = self._preparing.result()
-        loop = WorkerLoop(parts, make_client(parts))
+        loop = WorkerLoop(parts, make_client(parts), compile_s)
         self.add_part(loop.client)
         process.hand_back_memory()
         return loop
@@ -135,6 +138,10 @@ class WorkerService(EvaluatorService):
     def _loop(self) -> WorkerLoop:
         """The compiled workers; raises TimeoutError in a replacement that is still compiling."""
         return self._compiling.result(timeout=0)
+
+    def locate(self) -> Location:
+        """Return where this actor runs, with the stalls of its workers."""
+        return super().locate()._replace(stalls=self._loop.list_stalls() if self._training else ())
 
     @serves(WorkerApi.compile)
     async def compile(self) -> DeviceReport:

@@ -3,12 +3,14 @@
 import threading
 import time
 from collections.abc import Sequence
+from functools import partial
 
 import jax
 import jax.numpy as jnp
 import numpy as np
 
 from distopt.launchers.ray.control.client import Client, ClientParts, Ended, PendingReply
+from distopt.launchers.ray.hosts.stalls import Stall, StallTimer
 from distopt.launchers.ray.protocol import NO_COMMIT, Assignment, StepRange
 from distopt.launchers.ray.team.members import DECISIONS
 from distopt.rules.windows import WhenFree
@@ -26,7 +28,7 @@ TIMED_WINDOWS = 5  # by which a worker's speed is measured
 class WorkerLoop:
     """Each hosted worker calls it from a thread of its own. JAX releases the interpreter lock while it computes."""
 
-    def __init__(self, parts: ClientParts, client: Client) -> None:
+    def __init__(self, parts: ClientParts, client: Client, compile_s: float = 0.0) -> None:
         self.client = client
         self._experiment = parts.experiment
         self._replica = parts.replica
@@ -35,6 +37,8 @@ class WorkerLoop:
         self._rule = parts.experiment.method.optimizer.worker
         self._traffic = traffic(shapes(parts.experiment), parts.experiment.method.optimizer.synchrony)
         self._has_failed = threading.Event()
+        timeout_s = parts.setup.spec.execution.faults.timeout_s
+        self._timers = {worker: StallTimer(worker, timeout_s, compile_s) for worker in parts.setup.workers}
         #: of the workers that do not train right now; in a variable, an old state would stay alive during a window
         self.idle_states: dict[int, WorkerState] = {}
         if self._sender.is_restarted:
@@ -51,6 +55,10 @@ class WorkerLoop:
     def set_speeds(self, speeds: Sequence[float]) -> None:
         """Set the workers' relative speeds, by which some optimizers size their windows."""
         self._experiment = self._experiment.with_budget(speeds=speeds)
+
+    def list_stalls(self) -> list[Stall]:
+        """Return the windows and collectives under way that take far too long."""
+        return [stall for timer in (*self._timers.values(), *self.client.timers) if (stall := timer.find_stall())]
 
     def time_step(self, worker: int) -> float:
         """Take a window several times, adopt nothing, and return the median seconds of a step."""
@@ -119,8 +127,9 @@ class WorkerLoop:
             self.client.begin_window(worker, sequence, state)
             late_reply = self.client.pending.pop(worker, None)
             began = time.perf_counter()
-            finished = self._compute_window(worker, state, itinerary, fixed_steps, late_reply)
-            jax.block_until_ready(finished.measured["loss"])
+            with self._timers[worker].timing(lambda: max(1, itinerary.last) / self._experiment.budget.window):
+                finished = self._compute_window(worker, state, itinerary, fixed_steps, late_reply)
+                jax.block_until_ready(finished.measured["loss"])
             computed = time.perf_counter()
 
             commit = self._describe_commit(worker, sequence, finished, itinerary, late_reply)
@@ -180,7 +189,8 @@ class WorkerLoop:
         """Compute a worker's next window, of `steps` steps unless that is 0; the rule may end it earlier."""
         batches = itinerary.next(steps)
         if late_reply is not None:
-            return self._replica.compute_overlapped_window(state, batches, late_reply)
+            wait_for_reply = partial(self._timers[worker].wait_untimed, late_reply)
+            return self._replica.compute_overlapped_window(state, batches, wait_for_reply)
         if isinstance(self._rule.steps.until, WhenFree):
             return self._compute_until_server_is_free(worker, state, itinerary, batches)
         finished = self._replica.compute_window(state, batches)

@@ -15,11 +15,15 @@ from typing import IO, Any
 
 import numpy as np
 
+from distopt.system.files import memory
+from distopt.system.terminal import run_warnings
+
 IN_MEMORY = 2**25  # bytes that are not worth a file
 FILE = 2**28  # bytes of a file at least; it takes disk space only where it is used
 PIECE = 2**24  # bytes that are copied at a time
 SMALL = 2**16  # bytes that are not worth releasing
 ALIGN = 64
+OVERFLOW_SHARE = 0.1  # of the free memory, which the arrays of one `Scratch` may take if the disk is full
 
 
 class NoRoom(OSError):
@@ -103,12 +107,13 @@ def loaded(array: np.ndarray) -> np.ndarray:
 
 
 class Scratch:
-    """Allocates arrays: the first bytes `in_memory`, the rest in files."""
+    """Allocates arrays: the first bytes `in_memory`, the rest in files; on a full disk, in memory if that is ample."""
 
     def __init__(self, in_memory: int = IN_MEMORY) -> None:
         self._file: IO[bytes] | None = None
         self._room = np.empty(0, np.uint8)  # that file
         self._used, self._spare = 0, in_memory
+        self._overflow = 0  # bytes that are in memory for lack of room
 
     def empty(self, shape: tuple[int, ...], dtype: Any = np.uint8) -> np.ndarray:
         """Return a new array; raises NoRoom."""
@@ -116,6 +121,19 @@ class Scratch:
         if size <= self._spare:
             self._spare -= size
             return np.empty(shape, dtype)
+        try:
+            return self._allocate_in_file(size).view(dtype).reshape(shape)
+        except NoRoom:
+            if self._file:
+                self._file.truncate(self._used)  # a failed reservation may keep all that was free
+            self._close()
+            if self._overflow + size > OVERFLOW_SHARE * memory.free():
+                raise
+        self._overflow += size
+        run_warnings.add(f"{folder()} has no room for scratch files, so memory holds them; set TMPDIR to a larger disk")
+        return np.empty(shape, dtype)
+
+    def _allocate_in_file(self, size: int) -> np.ndarray:
         if self._file is None or self._used + size > len(self._room):
             self._close()
             with _allocating(size, folder()):
@@ -125,7 +143,7 @@ class Scratch:
         start = self._used
         reserve(self._file.fileno(), start, size, folder())
         self._used += size + -size % ALIGN
-        return self._room[start : start + size].view(dtype).reshape(shape)
+        return self._room[start : start + size]
 
     def add(self, array: np.ndarray) -> np.ndarray:
         """Return a copy of an array."""
@@ -136,6 +154,7 @@ class Scratch:
     def _close(self) -> None:
         if self._file:
             self._file.close()  # its mapping stays
+        self._file = None
 
     def __del__(self) -> None:
         self._close()

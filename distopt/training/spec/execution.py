@@ -44,6 +44,8 @@ class FaultPolicy(NamedTuple):
     restores_servers: bool
     timeout_s: float  # after which a silent process counts as lost
     chaos: Mapping[str, Any] | None  # faults that are injected into calls
+    loses_stalled_workers: bool = False
+    restarts_all: bool = False  # in place of a lost worker or server; decided once the actors are placed
 
     @property
     def refuses_bad_commits(self) -> bool:

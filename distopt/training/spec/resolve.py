@@ -109,6 +109,7 @@ def _resolve_execution(config: Config) -> Execution:
         restores_servers=launcher["on_server_loss"] == "restore",
         timeout_s=launcher["timeout"],
         chaos=launcher["chaos"],
+        loses_stalled_workers=launcher["on_stall"] == "lose",
     )
     return Execution(
         launcher=launcher["name"],

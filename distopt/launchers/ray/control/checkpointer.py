@@ -12,8 +12,11 @@ from distopt.launchers.ray.control.journal import Journal
 from distopt.launchers.ray.control.server_state import copy_state, join_states, restore_state
 from distopt.launchers.ray.protocol import JournalPosition, Report, ServerApi
 from distopt.launchers.ray.remote import serves
+from distopt.launchers.ray.transport.link import describe_failure
 from distopt.records import Checkpoint
-from distopt.runs.stops import Cause, Stop
+from distopt.runs import checkpoints
+from distopt.runs.stops import Stop
+from distopt.system.terminal import run_warnings
 
 
 class Cut(NamedTuple):
@@ -36,6 +39,7 @@ class Checkpointer:
         self._stop_afterwards: Stop | None = None
         self._requested_at_s = 0.0
         self._last_update = 0  # of the last checkpoint
+        self.skipped_update = 0  # of the last one that failed
         ending.add_listener(lambda _: self.cancel())
 
     @serves(ServerApi.request_checkpoint)
@@ -83,7 +87,8 @@ class Checkpointer:
     def _resume_training(self, task: asyncio.Future[None]) -> None:
         self._task = None
         if not task.cancelled() and (error := task.exception()):
-            self._ending.halt(Stop(Cause.FAILURE, f"a checkpoint failed: {type(error).__name__}: {error}"))
+            run_warnings.add(checkpoints.describe_failure(describe_failure(error)))
+            self.skipped_update = self._backend.version
         if self._stop_afterwards:
             self._backend.request_stop(self._stop_afterwards)
         elif not self._ending.has_ended:

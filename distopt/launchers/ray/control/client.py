@@ -9,6 +9,7 @@ from typing import NamedTuple
 import numpy as np
 
 from distopt.launchers.ray.control import local_state
+from distopt.launchers.ray.hosts.stalls import StallTimer
 from distopt.launchers.ray.protocol import Assignment, ServerApi, WorkerSetup
 from distopt.launchers.ray.team.members import Solo
 from distopt.launchers.ray.transport.channel import Channel, Endpoint
@@ -93,6 +94,7 @@ class Client:
         self._state_buffers: dict[tuple[int, int], np.ndarray] = {}  # by worker, for odd and even commits
         self._transfer_times: dict[str, list[list[float]]] | None = None  # by direction
         self.pending: dict[int, PendingReply] = {}  # by worker, with overlap
+        self.timers: list[StallTimer] = []  # of the mode's own tasks that may stall
         self.progress = dict.fromkeys(self._workers, NO_PROGRESS)  # by worker, as the answer to its last commit has it
 
     @classmethod

@@ -30,6 +30,7 @@ from distopt.rules import Params
 from distopt.runs.provenance import peak_memory
 from distopt.runs.stops import Stop
 from distopt.system import process
+from distopt.system.terminal import run_warnings
 from distopt.training.pipeline.stages import build_rules
 from distopt.training.plan.cadence import Cadence
 from distopt.trees import tree_bytes
@@ -119,7 +120,8 @@ class Controller(Service):
         """Return the rows after a position, up to a new checkpoint if there is one."""
         self.backend.record_last_update()
         up_to_checkpoint = self._checkpointer.make_report(position, checkpointed_update)
-        return up_to_checkpoint or self._journal.make_report(position, self._ending.stop)
+        report = up_to_checkpoint or self._journal.make_report(position, self._ending.stop)
+        return report._replace(skipped_update=self._checkpointer.skipped_update, warnings=sorted(run_warnings))
 
     @serves(ServerApi.lose_workers)
     def lose_workers(self, workers: Sequence[int], incarnation: int, reason: str) -> bool:

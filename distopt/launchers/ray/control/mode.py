@@ -48,7 +48,7 @@ class Mode:
 
     client: ClassVar[type[Client]]
     deadlocks: ClassVar[bool] = False  # whether the others may wait for each other for ever after a worker's loss
-    restarts: ClassVar[bool] = False  # whether a worker is replaced by restarting all actors from the last checkpoint
+    restarts: ClassVar[bool] = False  # whether no new worker can join the others, wherever the actors are
     spreads_snapshots: ClassVar[bool] = False  # whether each server keeps a part of every snapshot
 
     def __init__(self, experiment: Experiment, servers: Sequence[ServerApi]) -> None:
@@ -127,13 +127,3 @@ class Mode:
     def describe(self) -> Row:
         """Return what `run.json` says about the servers."""
         return self.first_server.describe()
-
-
-def list_restart_traffic(experiment: Experiment) -> list[str]:
-    """Return the warning of a mode that `restarts`, if it takes checkpoints that nobody has asked for."""
-    if experiment.spec.limits.takes_checkpoints or not experiment.spec.execution.faults.replaces_workers:
-        return []
-    return [
-        "launcher.on_worker_loss=replace: all-reduce and sharded servers recover from checkpoints, and training pauses "
-        "while the states are sent for these; checkpoint.seconds sets how often"
-    ]

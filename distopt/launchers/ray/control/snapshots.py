@@ -2,6 +2,7 @@
 
 from collections import deque
 from collections.abc import Callable
+from contextlib import suppress
 from typing import Any
 
 import jax
@@ -43,7 +44,8 @@ class Snapshots:
         if sum(self._in_memory.values()) + (size := tree_bytes(center)) <= SNAPSHOT_MEMORY:
             self._in_memory[len(self)] = size
         else:
-            center = jax.tree.map(lambda leaf: self._scratch.add(np.asarray(leaf)), center)
+            with suppress(scratch.NoRoom):  # then it stays in memory, since it may be the last one
+                center = jax.tree.map(lambda leaf: self._scratch.add(np.asarray(leaf)), center)
         self._kept.append(center)
         self._heads.append({"update": update, "time_s": time_s, "samples": samples})
 

@@ -1,5 +1,6 @@
 """How the driver waits for calls that take long: those of the start-up, and evaluations."""
 
+import math
 import time
 from collections.abc import Iterable, Sequence
 from typing import Any
@@ -69,18 +70,24 @@ class StartupWaiter:
 
 
 def wait_while_alive(
-    call: Pending[Result], actors: Sequence[ActorApi], timeout_s: float, interrupted: Interrupted = lambda: False
+    call: Pending[Result],
+    actors: Sequence[ActorApi],
+    timeout_s: float,
+    interrupted: Interrupted = lambda: False,
+    limit_s: float = math.inf,
 ) -> Result:
-    """Return the result of a call, however long it takes, as long as some actors answer a ping every `timeout_s`.
+    """Return the result of a call, as long as some actors answer a ping every `timeout_s`.
 
     Raises:
-        Lost: one of them failed, is gone or is silent.
+        Lost: one of them failed, is gone or is silent; or `limit_s` seconds have passed.
         Stopped: the user interrupted.
     """
     from ray.exceptions import RayError
 
-    last_answer = time.monotonic()
+    began = last_answer = time.monotonic()
     while not call.poll(POLL_S):
+        if time.monotonic() - began > limit_s:
+            raise Lost(f"no result within {limit_s:g} seconds")
         if interrupted():
             raise Stopped("interrupted")
         if time.monotonic() - last_answer > timeout_s:

@@ -1,6 +1,7 @@
-"""Waiting for a host that takes the place of a lost one, before all actors restart."""
+"""How a run recovers from a lost worker or host: which way, with which checkpoints, and waiting for a new host."""
 
 import time
+from collections.abc import Callable, Iterable
 
 from distopt.errors import DistoptError
 from distopt.launchers.ray.hosts import nodes
@@ -10,16 +11,46 @@ from distopt.records import Interrupted
 from distopt.training.plan.experiment import Experiment
 
 POLL_S = 1.0
+CHECKPOINT_S = 60.0  # between the checkpoints that restarts need, if none are asked for
 
 
-def wait_for_room(experiment: Experiment, previous: Layout, interrupted: Interrupted) -> bool:
-    """Wait up to `launcher.timeout` until the cluster can host a run again; return whether it can."""
+def plan_recovery(experiment: Experiment, needs_restart: bool) -> Experiment:
+    """Return the experiment that replaces workers by restarting all actors from a checkpoint, if it `needs_restart`."""
+    if not (needs_restart and experiment.spec.execution.faults.replaces_workers):
+        return experiment
+    if not experiment.spec.limits.takes_checkpoints:
+        experiment = experiment.with_settings({"checkpoint.seconds": CHECKPOINT_S})
+    execution = experiment.spec.execution
+    execution = execution._replace(faults=execution.faults._replace(restarts_all=True))
+    return experiment._replace(spec=experiment.spec._replace(execution=execution))
+
+
+def wait_for_room(
+    experiment: Experiment,
+    previous: Layout,
+    interrupted: Interrupted,
+    list_reserved: Callable[[], Iterable[str]] = tuple,
+) -> bool:
+    """Wait up to `launcher.timeout` until the cluster can host a run again; return whether it can.
+
+    Args:
+        experiment: the run.
+        previous: its worker actors so far.
+        interrupted: whether the user wants to stop.
+        list_reserved: returns the nodes of the resources that the run keeps, which Ray moves off a lost node.
+    """
     deadline = time.monotonic() + experiment.spec.execution.faults.timeout_s
-    while not _has_room(experiment, previous):
+    while not (_has_room(experiment, previous) and all(map(_is_alive, list_reserved()))):
         if interrupted() or time.monotonic() > deadline:
             return False
         time.sleep(POLL_S)
     return True
+
+
+def _is_alive(node_id: str) -> bool:
+    import ray
+
+    return any(node["Alive"] and node["NodeID"] == node_id for node in ray.nodes())
 
 
 def _has_room(experiment: Experiment, previous: Layout) -> bool:

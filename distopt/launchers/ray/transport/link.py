@@ -236,7 +236,7 @@ def start_thread(task: Callable[[], Result]) -> Future[Result]:
     return future
 
 
-def describe_failure(error: Exception) -> str:
+def describe_failure(error: BaseException) -> str:
     """Return the line of an actor's error that says what happened; of an error in the user's model, its traceback."""
     cause = getattr(error, "cause", None) or error
     if message := model_errors.describe_error(cause):

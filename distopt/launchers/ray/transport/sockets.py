@@ -10,6 +10,8 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from typing import NamedTuple
 
+from distopt.system.terminal import run_warnings
+
 TOKEN_BYTES = 32
 ACCEPTED = b"\1"
 CONNECT_S = 5.0  # a firewall may let a connection wait for ever
@@ -22,8 +24,8 @@ PAUSE_S = 0.1  # after a connection that could not be accepted
 TCP_OPTIONS = {"TCP_NODELAY": 1, "TCP_KEEPIDLE": 30, "TCP_KEEPALIVE": 30, "TCP_KEEPINTVL": 15, "TCP_KEEPCNT": 8}
 FIREWALL_REMEDY = "let the firewall pass all TCP ports between the nodes"
 
-#: of this process in the present run, about connections that cost time; the driver gets them with each ping
-warnings: set[str] = set()
+warnings = run_warnings  # the driver gets them with each ping and report
+sent_bytes = 0  # by this process; it only has to show that transfers advance
 
 
 class Address(NamedTuple):
@@ -141,10 +143,13 @@ class Heartbeat:
 
 def push(connection: socket.socket, buffer: memoryview) -> bytes:
     """Send a buffer, and return what was read meanwhile: a socket that stays full is not silent if bytes come back."""
+    global sent_bytes
     answered = b""
     while buffer:
         try:
-            buffer = buffer[connection.send(buffer) :]
+            sent = connection.send(buffer)
+            sent_bytes += sent
+            buffer = buffer[sent:]
         except TimeoutError:
             if not (arrived := read_arrived(connection)):
                 raise

@@ -1,6 +1,6 @@
 """All-reduce: workers sum their commits with collectives, and each applies the update."""
 
-from distopt.launchers.ray.control.mode import Mode, NodeMap, ServerSpec, list_restart_traffic
+from distopt.launchers.ray.control.mode import Mode, NodeMap, ServerSpec
 from distopt.launchers.ray.hosts.host import CoordinatorHost
 from distopt.launchers.ray.modes.allreduce.backend import Coordinator
 from distopt.launchers.ray.modes.allreduce.client import AllReduceClient
@@ -22,11 +22,11 @@ class AllReduce(Mode):
 
     @classmethod
     def list_extra_traffic(cls, experiment: Experiment) -> list[str]:
-        """Return what a target costs, and the checkpoints that replacing a worker needs."""
+        """Return what a target costs."""
         warnings = []
         if experiment.evaluation.goals:
             warnings.append(
                 f"{experiment.evaluation.goals[0].key} needs evaluations during training. Unless a worker is on the "
                 "driver's node, each evaluated round waits for an upload of the center, which is not in bytes_up"
             )
-        return warnings + list_restart_traffic(experiment)
+        return warnings

@@ -54,6 +54,7 @@ class Coordinator(Backend):
         self._uploads_ended = asyncio.Event()
         self._wants_checkpoint = False  # after the next update
         self._missing_states: set[int] | None = None  # the workers whose state a planned checkpoint lacks
+        self._upload_problem: str | None = None  # why one of these will not come
         self.ending.add_listener(lambda _: self._plan_changed.set())
 
     @classmethod
@@ -208,7 +209,10 @@ class Coordinator(Backend):
         """Pause after the next update, and wait for the workers' states."""
         self._wants_checkpoint = True
         self._missing_states = None
-        await wait_until(lambda: self._missing_states == set())
+        self._upload_problem = None
+        await wait_until(lambda: self._missing_states == set() or self._upload_problem is not None)
+        if self._upload_problem:
+            raise RuntimeError(self._upload_problem)
         return ()
 
     def resume_after_cut(self) -> None:
@@ -225,12 +229,18 @@ class Coordinator(Backend):
         self._confirm_update(completed)
         if not self._missing_states or worker not in self._missing_states or completed.update != self.version:
             return
-        self._missing_states.discard(worker)
         self.local_states.drop(worker)
         if local_state is not None:
             self.local_states.put(worker, self.server.applied[worker], local_state)
         if shared is not None:
             self._replicated = shared
+        self._missing_states.discard(worker)
+
+    @serves(CoordinatorApi.report_failed_upload)
+    def report_failed_upload(self, update: int, reason: str) -> None:
+        """Give up the checkpoint of an update, for which a worker could not send its state."""
+        if self._missing_states and update == self.version:
+            self._upload_problem = reason
 
     @serves(CoordinatorApi.fetch_restored_state)
     def fetch_restored_state(self) -> tuple[int, ReplicatedState]:

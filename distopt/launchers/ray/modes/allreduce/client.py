@@ -16,6 +16,7 @@ import numpy as np
 
 from distopt.launchers.ray.control.client import Client, ClientParts, Ended, PendingReply
 from distopt.launchers.ray.control.snapshots import SnapshotOutbox
+from distopt.launchers.ray.hosts.stalls import StallTimer
 from distopt.launchers.ray.modes.allreduce.protocol import CompletedUpdate, CoordinatorApi, UpdatePlan
 from distopt.launchers.ray.modes.allreduce.replicated_rule import ReplicatedRule
 from distopt.launchers.ray.protocol import Assignment, WorkerSetup
@@ -24,6 +25,7 @@ from distopt.launchers.ray.transport.collective import Group, require_reachable
 from distopt.launchers.ray.transport.link import Link
 from distopt.launchers.ray.transport.shared_memory import make_zeros
 from distopt.rules import Message, Params, Reply, Update
+from distopt.system.files.scratch import NoRoom
 from distopt.training.server.messages import Delivery, is_finite_commit
 from distopt.training.worker.batches import Itinerary
 from distopt.training.worker.state import FinishedWindow, WorkerState
@@ -46,6 +48,10 @@ class AllReduceClient(Client):
         self._completed = CompletedUpdate(0)
         self._has_next_collective = True
         self._updating = threading.RLock()  # for the rule's state and the outbox
+        self._collective_timer = StallTimer(
+            self._worker, parts.setup.spec.execution.faults.timeout_s, is_collective=True
+        )
+        self.timers.append(self._collective_timer)
         batches = Itinerary(self._experiment, self._worker).next()
         example = self._replica.compute_window(self._replica.start(), batches)
         self._rule = ReplicatedRule(self._experiment, group, self._replica.params, example.message)
@@ -144,7 +150,8 @@ class AllReduceClient(Client):
         number = self._completed.update + 1
         planning = self._planning_thread.submit(self._fetch_plan, request_plan)
         try:
-            combined = self._rule.combine_messages(message, number, counts=counts)
+            with self._collective_timer.timing():
+                combined = self._rule.combine_messages(message, number, counts=counts)
         except (jax.errors.JaxRuntimeError, ValueError) as error:  # gloo's errors come as either
             self._coordinator.report_failed_collective(number, str(error).splitlines()[0])
             planning.result()
@@ -198,8 +205,11 @@ class AllReduceClient(Client):
                 self._outbox.flush()
         if plan.is_checkpointed:
             replicated = jax.device_get(self._rule.replicated) if is_uploader else None
-            local_state = pack_state() if pack_state else None
-            self._coordinator.store_state(self._worker, self._completed, local_state, replicated)
+            try:
+                local_state = pack_state() if pack_state else None
+                self._coordinator.store_state(self._worker, self._completed, local_state, replicated)
+            except (NoRoom, RuntimeError) as error:  # the coordinator's errors arrive as the second
+                self._coordinator.report_failed_upload(plan.update, str(error))
 
     def _select_reply(self, plan: UpdatePlan, update: Update) -> Reply:
         replies = update.replies or [update.center]

@@ -91,5 +91,9 @@ class CoordinatorApi(ServerApi):
         """End training because a worker could not make an update with the others."""
 
     @remote_call
+    def report_failed_upload(self, update: int, reason: str) -> None:
+        """Say that `store_state` has failed, on either side."""
+
+    @remote_call
     def report_divergence(self, update: int) -> None:
         """End training before an update whose center is not finite, as every worker finds."""

@@ -58,6 +58,7 @@ class GlobalServer(Backend):
         """Connect to the regions."""
         self._regions = [RegionApi(Link(server)) for server in servers[1:]]
         for region in self._regions:
+            region.link.host = region.ping().host
             region.link.open_streams(2)  # a commit may overtake the receipt of the last reply
 
     def start(self, center: Params) -> None:
@@ -82,13 +83,14 @@ class GlobalServer(Backend):
         for receiver, reply in applied.replies.items() if applied else ():
             on_host = jax.tree.map(np.asarray, reply)
             merging = self._regions[receiver].merge_reply.call_async(self.server.applied[receiver], on_host)
-            self._background[receiver] = asyncio.ensure_future(_await_region(receiver, merging))
+            self._background[receiver] = asyncio.ensure_future(self._await_region(receiver, merging))
 
     @serves(GlobalServerApi.read_region)
     async def read_region(self, region: int) -> None:
         """Append what has happened in a region since it was last asked, and end training if it is over."""
         async with self._reading[region]:
-            report = await _await_region(region, self._regions[region].fetch_rows.call_async(self._positions[region]))
+            reading = self._regions[region].fetch_rows.call_async(self._positions[region])
+            report = await self._await_region(region, reading)
             self._positions[region] = report.position
             self._append_rows(sorted([*report.commits, *report.events], key=_locate_row))
         if report.stop is None:
@@ -201,17 +203,18 @@ class GlobalServer(Backend):
         """Do nothing: workers ask their regions."""
 
     async def _call_regions(self, call: Callable[[RegionApi], Awaitable[Result]]) -> list[Result]:
-        return await asyncio.gather(*(_await_region(index, call(region)) for index, region in enumerate(self._regions)))
+        calls = [self._await_region(index, call(region)) for index, region in enumerate(self._regions)]
+        return await asyncio.gather(*calls)
 
+    async def _await_region(self, region: int, call: Awaitable[Result]) -> Result:
+        """Return the result of a call of a region's server; raises ConnectionError if that is gone."""
+        from ray.exceptions import RayActorError
 
-async def _await_region(region: int, call: Awaitable[Result]) -> Result:
-    """Return the result of a call of a region's server; raises ConnectionError if that is gone."""
-    from ray.exceptions import RayActorError
-
-    try:
-        return await call
-    except RayActorError:
-        raise ConnectionError(f"the server of region {region} is gone") from None
+        try:
+            return await call
+        except RayActorError:
+            problem = f"the server of region {region} is gone"
+            raise ConnectionError(self._regions[region].link.name_host(problem)) from None
 
 
 def _locate_row(row: Row) -> tuple[int, bool]:

@@ -26,6 +26,7 @@ class ServerClient(Client):
 
     def __init__(self, parts: ClientParts) -> None:
         super().__init__(parts)
+        self._faults = parts.setup.spec.execution.faults  # as the driver has decided them
         self._connections = {
             server: ServerConnection(channel, self._find_shapes(parts.experiment, server))
             for server, channel in self._channels.items()
@@ -50,7 +51,7 @@ class ServerClient(Client):
         import ray
 
         super().attach(endpoints)
-        if not self.state_wire.payload_bytes or always_sends_state(self._experiment):
+        if not self.state_wire.payload_bytes or always_sends_state(self._faults):
             return
         for server in set(self._first_servers.values()):
             channel = self._channels[server]
@@ -100,8 +101,7 @@ class ServerClient(Client):
             return None
         worker = commit.worker
         buffer = self._write_local_state(local_state, worker, commit.sequence)
-        faults = self._experiment.spec.execution.faults
-        if buffer is None or worker not in self._holding_workers or may_inherit_after(faults, commit):
+        if buffer is None or worker not in self._holding_workers or may_inherit_after(self._faults, commit):
             return buffer
         self._held_states.put(worker, commit.sequence, buffer)
         return None

@@ -19,9 +19,9 @@ from distopt.training.spec.execution import FaultPolicy
 from distopt.trees import tree_bytes
 
 
-def always_sends_state(experiment: Experiment) -> bool:
-    """Return whether a replacement continues from a worker's last commit. With shards it does so from a checkpoint."""
-    return experiment.spec.execution.faults.replaces_workers and experiment.mode != "shards"
+def always_sends_state(faults: FaultPolicy) -> bool:
+    """Return whether a replacement continues from a worker's last commit, and not from a checkpoint."""
+    return faults.replaces_workers and not faults.restarts_all
 
 
 def may_inherit_after(faults: FaultPolicy, commit: Delivery) -> bool:
@@ -36,7 +36,7 @@ def list_state_traffic(experiment: Experiment) -> list[str]:
     if not state_bytes:
         return []
     cost = f"launcher.on_worker_loss={policy}: a worker on another node than its server uploads {in_words(state_bytes)}"
-    if always_sends_state(experiment):
+    if always_sends_state(experiment.spec.execution.faults):
         commit = in_words(tree_bytes(shapes(experiment).message))
         return [
             f"{cost} of state with every commit of {commit}, which takes time and is not in bytes_up; "

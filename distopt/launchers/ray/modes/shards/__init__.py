@@ -5,7 +5,7 @@ from collections import deque
 from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
 
-from distopt.launchers.ray.control.mode import Mode, NodeMap, ServerSpec, list_restart_traffic
+from distopt.launchers.ray.control.mode import Mode, NodeMap, ServerSpec
 from distopt.launchers.ray.modes.shards.backend import FollowerShard, LeaderShard
 from distopt.launchers.ray.modes.shards.client import ShardClient, find_shard_shapes
 from distopt.launchers.ray.modes.shards.colocation import list_shard_nodes
@@ -77,7 +77,7 @@ class Sharded(Mode):
 
     @classmethod
     def list_extra_traffic(cls, experiment: Experiment) -> list[str]:
-        """Return what a stop criterion costs, and the checkpoints that replacing a worker needs."""
+        """Return what a stop criterion costs."""
         warnings = []
         if experiment.evaluation.goals:
             size = in_words(tree_bytes(shapes(experiment).params))
@@ -85,7 +85,7 @@ class Sharded(Mode):
                 f"a stop criterion needs evaluations during training, and for each the shards send the center ({size}) "
                 "to one node, which is not in bytes_down; raise evaluate.every to send less"
             )
-        return warnings + list_restart_traffic(experiment)
+        return warnings
 
     def fetch_report(self, checkpointed_update: int) -> Report:
         """Return the commits that all shards have applied, and the number of snapshots that all have."""

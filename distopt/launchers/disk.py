@@ -1,0 +1,163 @@
+"""The disk space of a run, in its folder and in scratch files, from shapes alone. See `docs/reference/clusters.md`."""
+
+import os
+import shutil
+from pathlib import Path
+from typing import NamedTuple
+
+from distopt.errors import ConfigError
+from distopt.launchers.ray.control import local_state
+from distopt.launchers.ray.control.snapshots import SNAPSHOT_MEMORY
+from distopt.launchers.ray.memory import count_rule_bytes, count_snapshot_bytes, memory
+from distopt.launchers.ray.transport.shared_memory import spills
+from distopt.runs.checkpoints import KEPT
+from distopt.runs.recorder import RESERVE, RESERVED
+from distopt.system.files import scratch
+from distopt.system.files.untrusted import in_words
+from distopt.training.plan.experiment import Experiment
+from distopt.training.plan.shapes import shapes
+from distopt.trees import tree_bytes
+
+COMMIT_BYTES = 300  # of a row, in the growing table and in its Parquet file
+
+
+class DiskSpace(NamedTuple):
+    """Peak bytes by what they hold."""
+
+    output: dict[str, int]
+    scratch: dict[str, int]  # of all nodes together
+
+
+def estimate(experiment: Experiment, updates: int | None) -> DiskSpace:
+    """Return the disk space of a run with so many updates; None: their number is unknown."""
+    limits = experiment.spec.limits
+    checkpoint_bytes = count_checkpoint_bytes(experiment) if _may_take_checkpoints(experiment) else 0
+    at_once = KEPT + 1  # a new one is written before an old one goes
+    if updates is not None and limits.checkpoints["every"] and not limits.checkpoints["seconds"]:
+        at_once = min(at_once, updates // limits.checkpoints["every"])
+    output = {
+        "model": count_model_bytes(experiment),
+        "records": RESERVED + COMMIT_BYTES * (updates or 0) * experiment.budget.quorum,
+        "checkpoints": at_once * checkpoint_bytes,
+    }
+    if not experiment.spec.execution.is_real:
+        return DiskSpace(output, {})
+    state_bytes = tree_bytes(local_state.layout(experiment))
+    each = count_snapshot_bytes(experiment)
+    waiting = _count_snapshots(experiment, updates)
+    if _evaluates_meanwhile(experiment):  # a file is freed with its last snapshot
+        waiting = min(waiting, 1 + scratch.FILE // each)
+    in_files = max(0, waiting - SNAPSHOT_MEMORY // each)
+    # The server holds a checkpoint, and the driver that and the one before.
+    copies = min(3, 2 * at_once)
+    return DiskSpace(
+        output,
+        {
+            "snapshots": (in_files + 1) * each if in_files else 0,  # with the one that is being evaluated
+            "states": 2 * experiment.workers * state_bytes if spills(experiment.workers, state_bytes) else 0,
+            "checkpoints": copies * max(0, checkpoint_bytes - scratch.IN_MEMORY),
+        },
+    )
+
+
+def count_model_bytes(experiment: Experiment) -> int:
+    """Return the size of the trained parameters, which `model.npz` holds."""
+    return tree_bytes(shapes(experiment).params)
+
+
+def count_checkpoint_bytes(experiment: Experiment) -> int:
+    """Return about the size of one checkpoint."""
+    params = count_model_bytes(experiment)
+    worker = memory(experiment).parts["worker"]
+    optimizer = experiment.method.optimizer
+    servers = 0 if experiment.method.peering else params + count_rule_bytes(experiment)
+    if optimizer.above:  # each region also keeps the center of its last exchange, its message and its last pull
+        servers += (optimizer.synchrony.groups or 1) * (servers + 3 * params)
+    if experiment.spec.execution.is_real:
+        state_bytes = tree_bytes(local_state.layout(experiment))
+        has_replicas = experiment.method.peering and experiment.method.peering.meetings
+        return servers + experiment.workers * (state_bytes + (params if has_replicas else 0))
+    # A simulated worker may be within a window: it has its start, its end, its commit and its last pull.
+    window = 3 * params + tree_bytes(shapes(experiment).message)
+    return servers + experiment.workers * (window + worker["local"] + worker["rule"])
+
+
+def _may_take_checkpoints(experiment: Experiment) -> bool:
+    """Return whether a run asks for checkpoints, or may need them to replace a worker once its servers are placed."""
+    execution = experiment.spec.execution
+    may_restart = experiment.mode not in ("server", "gossip") or execution.colocates_servers
+    return experiment.spec.limits.takes_checkpoints or (execution.faults.replaces_workers and may_restart)
+
+
+def _evaluates_meanwhile(experiment: Experiment) -> bool:
+    return _may_take_checkpoints(experiment) or bool(experiment.evaluation.goals)
+
+
+def _count_snapshots(experiment: Experiment, updates: int | None) -> int:
+    return 1 + (updates // experiment.evaluation.every if updates else experiment.evaluation.points)
+
+
+def check(experiment: Experiment) -> list[str]:
+    """Return warnings if the estimate exceeds this machine's free space.
+
+    Raises:
+        ConfigError: the model or the snapshots certainly do not fit. Checkpoints may be skipped, so they never refuse.
+    """
+    setting = f"output={experiment.config['output']}"
+    output = _find_existing(Path(experiment.config["output"]).absolute())
+    free = shutil.disk_usage(output).free + _count_reserved_bytes(experiment)
+    if (model_bytes := count_model_bytes(experiment)) > free:
+        raise ConfigError(
+            f"{setting}: the model needs {in_words(model_bytes)}, and its disk has room for {in_words(free)}; "
+            "make room, or choose another folder"
+        )
+    space = estimate(experiment, experiment.budget.expected_updates)
+    if not any(space.scratch.values()):
+        return _warn_of_space(setting, space.output, free, "choose another folder")
+    folder = scratch.folder()
+    free_scratch = shutil.disk_usage(folder).free
+    _require_room_for_snapshots(experiment, free_scratch)
+    if output.stat().st_dev == folder.stat().st_dev:
+        both = space.output | {"scratch files": sum(space.scratch.values())}
+        return _warn_of_space(f"{setting} and {folder}", both, free, "set output or TMPDIR to another disk")
+    warnings = _warn_of_space(setting, space.output, free, "choose another folder")
+    return warnings + _warn_of_space(f"scratch files in {folder}", space.scratch, free_scratch, "set TMPDIR")
+
+
+def _find_existing(folder: Path) -> Path:
+    return next(each for each in (folder, *folder.parents) if os.path.exists(each))
+
+
+def _count_reserved_bytes(experiment: Experiment) -> int:
+    """Return what a run that was killed still holds for its model."""
+    resumed = experiment.spec.limits.resumed
+    reserve = Path(resumed or "", RESERVE)
+    return reserve.stat().st_size if resumed and reserve.is_file() else 0
+
+
+def _require_room_for_snapshots(experiment: Experiment, free: int) -> None:
+    """Raise ConfigError if this machine's part of the snapshots, which shards on a cluster divide, cannot fit."""
+    execution = experiment.spec.execution
+    limits = experiment.spec.limits
+    updates = experiment.budget.expected_updates
+    if _evaluates_meanwhile(experiment) or not updates or limits.stop.seconds or experiment.start:
+        return  # only the run will show how many wait
+    points = _count_snapshots(experiment, updates)
+    needed = points * count_snapshot_bytes(experiment) // (execution.servers if execution.actors.address else 1)
+    if needed > SNAPSHOT_MEMORY + free:
+        key = "every" if limits.evaluation.every else "points"
+        raise ConfigError(
+            f"evaluate.{key}={limits.evaluation.every or limits.evaluation.points}: {points:,} snapshots need "
+            f"{in_words(needed)} until they are evaluated, and {scratch.folder()} has {in_words(free)}; "
+            "evaluate less often, or set TMPDIR"
+        )
+
+
+def _warn_of_space(place: str, parts: dict[str, int], free: int, remedy: str) -> list[str]:
+    if sum(parts.values()) <= free:
+        return []
+    sizes = ", ".join(f"{in_words(size)} for {name}" for name, size in parts.items() if size)
+    consequence = "checkpoints without room are skipped; " if parts["checkpoints"] else ""
+    return [
+        f"{place}: the run needs about {sizes}, and the disk has {in_words(free)}; {consequence}make room, or {remedy}"
+    ]

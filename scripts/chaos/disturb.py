@@ -12,7 +12,8 @@ from typing import Any, NamedTuple
 import psutil
 import pyarrow as pa
 
-from distopt.runs import checkpoints
+from distopt.runs import checkpoints, results
+from scripts.chaos import disk, jammed
 from scripts.chaos.node import Node
 from scripts.tools.network import Network
 from scripts.tools.processes import ACCESS, Launched
@@ -21,15 +22,23 @@ STOP_S = (0.2, 1.0)  # shortest and longest stop of a process
 CALLS = 0.02  # probability of each kind of fault of a call
 CUT_S = 3.0
 NAME = "run"
+JAM = "jam"
 SERVERS = ("ServerHost", "RegionHost", "CoordinatorHost", "RegistryHost")
-RESTORING = ("server killed", "driver killed", "host killed")  # faults that need a checkpoint
-FATAL = ("worker killed", "worker silenced", "node removed", *RESTORING)  # those that a run has to recover from
+RESTORING = ("server killed", "driver killed", "host killed", "disk filled")  # faults that need a checkpoint
+RERUN = ("driver killed", "disk filled")  # after which the command is repeated
+FATAL = (
+    "worker killed",
+    "worker silenced",
+    "worker stuck",
+    "node removed",
+    *RESTORING,
+)  # those that a run has to recover from
 
 
 class Fault(NamedTuple):
     """A fault in the processes of a run."""
 
-    kind: str  # worker killed, stopped or silenced; server, driver or host killed; node removed; link cut
+    kind: str  # one of `FATAL`, worker stopped, or link cut
     after: float  # happens once this share of the run's commits is recorded
 
 
@@ -73,16 +82,17 @@ def disturbed(
     rng = random.Random(seed)
     done: list[str] = []
     where: dict[str, Any] = {"before": network.on(1), **network.environment} if network else {**ACCESS} if node else {}
+    where[jammed.VARIABLE] = str(folder / JAM)
     with ExitStack() as stack:
         launched, progress = stack.enter_context(Launched(*command, cwd=folder, **where)), -1
         for fault in faults:
             while launched.process.poll() is None and not _due(run, fault, commits, progress):
                 launched.processes()
                 time.sleep(0.05)
-            if not _hit(launched, rng, fault.kind, node, network):
+            if not _hit(launched, rng, fault.kind, folder, node, network):
                 continue
             done.append(fault.kind)
-            if fault.kind == "driver killed":
+            if fault.kind in RERUN:
                 launched.end()
                 launched = stack.enter_context(Launched(*command, cwd=folder, **where))
             if checkpoints.exists(run):  # all actors may restart: the next fault waits until they train again
@@ -102,10 +112,18 @@ def _due(run: Path, fault: Fault, commits: int, progress: int) -> bool:
     return count >= fault.after * commits and count > progress and restorable
 
 
-def _hit(launched: Launched, rng: random.Random, kind: str, node: Node | None, network: Network | None) -> bool:
+def _hit(
+    launched: Launched, rng: random.Random, kind: str, folder: Path, node: Node | None, network: Network | None
+) -> bool:
     """Cause a fault; return whether there was something to hit."""
     if launched.process.poll() is not None:
         return False
+    if kind == "worker stuck":
+        (folder / JAM).touch()
+        return True
+    if kind == "disk filled":
+        _fill_disk(launched, folder)
+        return True
     if kind == "node removed":
         assert node is not None
         return node.remove() > 0
@@ -136,6 +154,17 @@ def _hit(launched: Launched, rng: random.Random, kind: str, node: Node | None, n
     except (IndexError, psutil.Error):
         return False
     return True
+
+
+def _fill_disk(launched: Launched, folder: Path) -> None:
+    """Keep the disk full until the run has ended, which must skip a checkpoint and save its last center."""
+    with disk.filled(folder):
+        launched.end()
+    run = results.load(folder / "results" / NAME)
+    has_failed = run.status == "failed" and "No space left" in run.info["reason"]
+    has_warned = any("checkpoint is skipped" in warning for warning in run.info["warnings"])
+    if not (has_failed and has_warned and (run.folder / "model.npz").is_file()):
+        raise SystemExit(f"{run.folder}: on a full disk it has not warned, stopped and saved its model: {run.info}")
 
 
 def recorded(run: Path) -> int:

@@ -13,13 +13,16 @@ from distopt.datasets.dataset import length
 from distopt.runner import run as runner
 from distopt.training import building
 from distopt.training.plan.experiment import Experiment
+from scripts.chaos import disk, jammed
 from scripts.chaos.account import Account, account, interval
 from scripts.chaos.disturb import RESTORING, Fault, disturbed, plan
 from scripts.chaos.node import Node
 from scripts.tools.network import Network, unavailable
 from scripts.tools.processes import Cluster
 
-TASK = ["workers=4", "model.hidden=[128,128]", "batch_size=128", "epochs=150", "evaluate.points=1"]
+MODEL = "model.hidden=[128,128]"
+JAMMED = f"model={jammed.__file__}:{jammed.jammed_mlp.__name__}"
+TASK = ["workers=4", MODEL, "batch_size=128", "epochs=150", "evaluate.points=1"]
 ACTORS = ["launcher=ray", "launcher.workers_per_actor=2"]
 UNDISTURBED = ["launcher=sim", "cluster=heterogeneous"]
 SEEDS = 5
@@ -54,6 +57,7 @@ LOSING_A_HOST = MODES | {
 }
 TRAINING_S = 12  # at least, by the latency of calls: else a fault may come when the work is done
 PATIENCE_S = 300  # a busy machine must not be taken for a silent one
+SHORT_PATIENCE_S = 60  # where the run has to wait that long
 
 
 class Scene(NamedTuple):
@@ -74,11 +78,18 @@ def scenes(seed: int) -> list[Scene]:
     names = sorted(configuration.choices("optimizer"))
     kills = [Fault("worker killed", 0.1), Fault("server killed", 0.3), Fault("driver killed", 0.5)]
     cuts = [Fault("link cut", 0.15), Fault("link cut", 0.5)]
+    stuck = [Fault("worker stuck", 0.3)]
+    full = [Fault("disk filled", 0.3)]
     return [
         *(_common(name, i, seed * 1000 + i) for i, name in enumerate(names)),
-        Scene("adag/silence", "adag", "continue", [Fault("worker silenced", 0.2)], seed, timeout=60),
+        Scene("adag/silence", "adag", "continue", [Fault("worker silenced", 0.2)], seed, timeout=SHORT_PATIENCE_S),
         *(_of_mode(f"{name}/kills", words, kills, seed) for name, words in (MODES | VARIANTS).items()),
         *(_of_mode(f"{name}/links", words, cuts, seed) for name, words in MODES.items() if not unavailable()),
+        *(
+            _of_mode(f"{name}/stuck", words, stuck, seed)._replace(timeout=SHORT_PATIENCE_S)
+            for name, words in MODES.items()
+        ),
+        *(_of_mode(f"{name}/full_disk", words, full, seed) for name, words in MODES.items() if not unavailable()),
         *([] if unavailable() else _list_scenes_across_hosts(seed)),
         Scene("adag/nodes", "adag", "replace", [Fault("node removed", 0.2)], seed, second_node=True),
     ]
@@ -121,6 +132,8 @@ def play(scene: Scene) -> Account:
     kinds = {fault.kind for fault in scene.faults}
     if kinds.intersection(RESTORING):
         overrides.append(f"checkpoint.every={max(1, (experiment.budget.expected_updates or 0) // CHECKPOINTS)}")
+    if "worker stuck" in kinds:
+        overrides = [JAMMED if word == MODEL else word for word in overrides] + ["launcher.on_stall=lose"]
     folder = Path(mkdtemp(prefix="distopt-chaos-"))
     expected = undisturbed(experiment, task, folder / "undisturbed")
     with ExitStack() as stack:
@@ -128,13 +141,15 @@ def play(scene: Scene) -> Account:
         if kinds & {"link cut", "host killed"}:  # the driver's host has no cores, so every exchange crosses a link
             network = stack.enter_context(Network(0, 1, 1))
             overrides += [f"launcher.address={network.address}", "launcher.placement=SPREAD"]
+        if "disk filled" in kinds:
+            stack.enter_context(disk.mounted(folder / "disk"))
         if scene.second_node:
             address = stack.enter_context(Cluster(folder))
             node = stack.enter_context(Node(folder, address))
             overrides += [f"launcher.address={address}", "launcher.placement=SPREAD"]
         commits, latency = sum(experiment.budget.windows), TRAINING_S / max(experiment.budget.windows)
         given = scene.seed, scene.faults, commits, node, network, latency
-        run, done = disturbed(folder / "disturbed", overrides, *given)
+        run, done = disturbed(folder / "disk" / "disturbed", overrides, *given)
     complete = not experiment.method.optimizer.synchrony.whole
     found = account(run, done, expected, complete=complete)._replace(name=scene.name)
     if found.sound:

@@ -72,6 +72,7 @@ class WorkerMonitor:
         self._node = node
         self._timeout_s = timeout_s
         self._silence = Failure(f"silent for launcher.timeout={timeout_s:g} seconds")
+        self._has_lost_team = False  # for which the others may wait in a collective
         self._watched: list[tuple[ActorTeam, list[WatchedActor]]] = []
 
     @property
@@ -109,6 +110,7 @@ class WorkerMonitor:
         for team, actors in self._watched:
             if failure := self._check_team(actors):
                 failures.append((team, failure))
+                self._has_lost_team = True
                 for actor in team.actors:
                     actor.kill()
             elif any(actor.training for actor in actors):
@@ -181,7 +183,7 @@ class WorkerMonitor:
             return next(iter(stalls), None)
         training = self._list_training()
         have_entered = all(other.answer.stalls and other.answer.stalls[0].is_collective for other in training)
-        return stalls[0] if have_entered and actor is training[0] else None
+        return stalls[0] if have_entered and actor is training[0] and not self._has_lost_team else None
 
     def _check_stall(self, actor: WatchedActor) -> Failure | None:
         """Warn of a stalled actor, or kill it. A first task may merely be long, so it only ends with the run."""

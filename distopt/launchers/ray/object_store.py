@@ -5,7 +5,7 @@ import sys
 
 from distopt.datasets.dataset import in_memory
 from distopt.launchers.ray.hosts import local_cluster
-from distopt.launchers.ray.transport.shared_memory import SHARED
+from distopt.system.files.folders import SHARED
 from distopt.training.plan.experiment import Experiment
 from distopt.trees import tree_bytes
 

@@ -3,6 +3,8 @@
 import os
 from pathlib import Path
 
+SHARED = Path("/dev/shm")  # its files are shared memory
+
 
 def cache(name: str) -> Path:
     """Return the folder for what is kept between commands: $XDG_CACHE_HOME or ~/.cache, then distopt/NAME."""

@@ -9,7 +9,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import NamedTuple
 
-from distopt.system.files.folders import cache
+from distopt.system.files.folders import SHARED, cache
 from distopt.system.files.untrusted import in_words
 from distopt.system.terminal import say
 
@@ -39,13 +39,13 @@ def scan_files(scans: Sequence[Scan], activity: str) -> list[str]:
     """
     states = [scan.path.stat() for scan in scans]
     keys = [_make_key(scan, state) for scan, state in zip(scans, states, strict=True)]
-    is_large = sum(state.st_size for state in states) >= LARGE
-    results = [_results.get(key) or (_load_result(key) if is_large else "") for key in keys]
+    is_kept = sum(state.st_size for state in states) >= LARGE and not any(map(_is_in_shared_memory, states))
+    results = [_results.get(key) or (_load_result(key) if is_kept else "") for key in keys]
     missing = [index for index, result in enumerate(results) if not result]
     progress = _Progress(activity, sum(states[index].st_size for index in missing))
     for index in missing:
         results[index] = scans[index].summarize(_read_chunks(scans[index], progress))
-        if is_large:
+        if is_kept:
             _store_result(keys[index], results[index])
     if len(_results) > REMEMBERED:
         _results.clear()
@@ -77,6 +77,11 @@ def _read_chunks(scan: Scan, progress: _Progress) -> Iterator[bytes]:
         while chunk := file.read(CHUNK):
             yield chunk
             progress.advance(len(chunk))
+
+
+def _is_in_shared_memory(state: os.stat_result) -> bool:
+    """Return whether a file is one whose times stay the same when it is changed through a memory map."""
+    return SHARED.is_dir() and state.st_dev == SHARED.stat().st_dev
 
 
 def _make_key(scan: Scan, state: os.stat_result) -> str:

@@ -7,7 +7,7 @@ import numpy as np
 import pytest
 
 from distopt.datasets.language.blocks import Blocks
-from distopt.system.files import digest
+from distopt.system.files import digest, scans
 
 VALUES = np.arange(600, dtype=np.int32).reshape(100, 6)
 
@@ -37,3 +37,13 @@ def test_a_file_that_changes_is_hashed_anew(tmp_path: Path) -> None:
     assert digest.of_file(file) != mark
     with pytest.raises(FileNotFoundError):
         digest.of_file(tmp_path / "nowhere")
+
+
+@pytest.mark.parametrize("is_shared", [False, True])
+def test_no_hash_of_a_file_in_shared_memory_outlives_its_command(tmp_path, monkeypatch, is_shared) -> None:
+    monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
+    monkeypatch.setattr(scans, "LARGE", 0)
+    monkeypatch.setattr(scans, "SHARED", tmp_path if is_shared else tmp_path / "absent")
+    (tmp_path / "f").write_bytes(b"one")
+    digest.of_file(tmp_path / "f")
+    assert (tmp_path / "cache").exists() != is_shared

@@ -16,12 +16,12 @@ import numpy as np
 from distopt.rules.message_sizes import list_due
 from distopt.rules.periodic import drop_undue, measure_periodic, restore_undue
 from distopt.system.files import scratch
+from distopt.system.files.folders import SHARED
 from distopt.trees import is_key, kind_of
 
 OPEN_FILES = f"/proc/{os.getpid()}/fd/"  # where others find the open files of this process by number
 ALIGN = 64  # bytes; aligned views become device arrays on CPU without a copy
 UP, DOWN, CENTER, KEPT = range(4)  # kinds of slots: for commits, replies, centers fetched before, and local states
-SHARED = Path("/dev/shm")
 SPILLED = 2**27  # bytes of slots for local states from which they leave memory
 PINNED = "pinned_host"  # JAX's name of host memory that a GPU writes by itself, at the full rate of its bus
 

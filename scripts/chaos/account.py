@@ -29,6 +29,7 @@ class Account(NamedTuple):
     expected: tuple[float, float] | None  # 95 % prediction interval from undisturbed runs
     away_s: tuple[float, ...]  # from the last commit of a lost worker to the first of its replacement
     recoveries: int = 0  # losses of worker actors that the run recorded, and restarts from a checkpoint
+    release: str = ""  # of distopt, that made the run
 
     @property
     def struck(self) -> bool:
@@ -78,6 +79,7 @@ def account(
         expected,
         _away(run),
         _recoveries(run),
+        run.config["release"],
     )
 
 
@@ -119,6 +121,6 @@ def frame(accounts: Sequence[Account]) -> pd.DataFrame:
         row |= {"duplicated": a.duplicated, "lost": a.lost, "replay": "same" if a.identical else "different"}
         row |= {"accuracy": a.accuracy, "low": a.expected[0] if a.expected else None}
         row |= {"high": min(1.0, a.expected[1]) if a.expected else None}
-        row |= {"away_s": float(np.median(a.away_s)) if a.away_s else None}
+        row |= {"away_s": float(np.median(a.away_s)) if a.away_s else None, "release": a.release}
         rows.append(row)
     return pd.DataFrame(rows)

@@ -9,6 +9,17 @@ import numpy as np
 from scripts.chaos.account import Account, frame
 
 BEGIN, END = "<!-- chaos -->", "<!-- /chaos -->"
+LEGEND = """`make chaos` wrote this page; see [the method](../docs/reference/faults.md#fault-injection). The table
+has the last measurement of each run, and the *release* that made it.
+
+- *Processes* and *calls* count injected faults. Only actors that are alive at the end report those of calls,
+  so there were more.
+- *Recoveries* are the recorded losses of worker actors, and restarts from a checkpoint.
+- *Received* includes retries. With regions it counts the global server's calls alone.
+- *Low* and *high* bound a 95 % prediction interval for the accuracy of an undisturbed run, cut off at 1.
+- *away_s* is the time between a replaced worker's last commit and its next. For a stuck worker it includes
+  the 60 s of `launcher.timeout`.
+- With `continue`, a run finishes with two of its four workers."""
 
 
 def summary(accounts: Sequence[Account]) -> list[str]:
@@ -28,17 +39,23 @@ def summary(accounts: Sequence[Account]) -> list[str]:
         f"{sum(a.identical for a in accounts)} of {len(accounts)} replays agree (every bit, except for all-reduce)",
         f"{sum(asked)} of {len(asked)} runs as accurate as undisturbed ones (95 % prediction interval of five seeds)",
     ]
+    for policy in sorted({a.on_worker_loss for a in accounts}):
+        if outside := [a.name for a in accounts if a.on_worker_loss == policy and a.as_expected is False]:
+            lines.append(f"outside that interval, with `{policy}`: {', '.join(outside)}")
+    releases = Counter(a.release for a in accounts)
+    lines.append("by release: " + ", ".join(f"{count} runs of {release}" for release, count in releases.items()))
     if away:
         lines.append(f"a replaced worker was away for {np.median(away):.1f} s (median), {max(away):.1f} s at most")
     return lines
 
 
 def write(accounts: Sequence[Account], page: Path) -> None:
-    """Write sums and table between the marks of a page."""
+    """Write legend, sums and table between the marks of a page."""
     before, _, rest = page.read_text(encoding="utf-8").partition(BEGIN)
     _, _, after = rest.partition(END)
     items = "\n".join(f"- {line}" for line in summary(accounts))
-    page.write_text(f"{before}{BEGIN}\n{items}\n\n{_table(accounts)}\n{END}{after}", encoding="utf-8")
+    content = f"{LEGEND}\n\nIn all:\n\n{items}\n\n{_table(accounts)}"
+    page.write_text(f"{before}{BEGIN}\n{content}\n{END}{after}", encoding="utf-8")
 
 
 def _table(accounts: Sequence[Account]) -> str:

@@ -59,6 +59,8 @@ TRAINING_S = 12  # at least, by the latency of calls: else a fault may come when
 PATIENCE_S = 300  # a busy machine must not be taken for a silent one
 SHORT_PATIENCE_S = 60  # where the run has to wait that long
 
+_intervals: dict[tuple[str, ...], tuple[float, float]] = {}  # by task, which several scenes share
+
 
 class Scene(NamedTuple):
     """A disturbed run."""
@@ -135,7 +137,8 @@ def play(scene: Scene) -> Account:
     if "worker stuck" in kinds:
         overrides = [JAMMED if word == MODEL else word for word in overrides] + ["launcher.on_stall=lose"]
     folder = Path(mkdtemp(prefix="distopt-chaos-"))
-    expected = undisturbed(experiment, task, folder / "undisturbed")
+    if tuple(task) not in _intervals:
+        _intervals[tuple(task)] = undisturbed(experiment, task, folder / "undisturbed")
     with ExitStack() as stack:
         node = network = None
         if kinds & {"link cut", "host killed"}:  # the driver's host has no cores, so every exchange crosses a link
@@ -151,7 +154,7 @@ def play(scene: Scene) -> Account:
         given = scene.seed, scene.faults, commits, node, network, latency
         run, done = disturbed(folder / "disk" / "disturbed", overrides, *given)
     complete = not experiment.method.optimizer.synchrony.whole
-    found = account(run, done, expected, complete=complete)._replace(name=scene.name)
+    found = account(run, done, _intervals[tuple(task)], complete=complete)._replace(name=scene.name)
     if found.sound:
         shutil.rmtree(folder)
     else:

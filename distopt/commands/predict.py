@@ -73,7 +73,7 @@ def main(args: argparse.Namespace) -> int:
         found |= {f"memory_{who}": size for who, size in needed.totals.items()}
         found["memory_sim"] = footprint.simulated(experiment, data, activations)
         found |= {"memory": needed.parts} if args.memory else {}
-    space = disk.estimate(experiment, found["updates"])
+    space = disk.estimate(experiment, found["updates"], has_model=args.parameters is None)
     found |= {f"disk_{place}": sum(parts.values()) for place, parts in space._asdict().items()}
     if args.arrays:
         found |= devices.describe_placement(experiment)

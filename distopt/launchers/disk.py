@@ -6,16 +6,18 @@ from pathlib import Path
 from typing import NamedTuple
 
 from distopt.errors import ConfigError
+from distopt.launchers.inprocess.engine_plan import plan_engine
 from distopt.launchers.ray.control import local_state
 from distopt.launchers.ray.control.snapshots import SNAPSHOT_MEMORY
 from distopt.launchers.ray.memory import count_rule_bytes, count_snapshot_bytes, memory
 from distopt.launchers.ray.transport.shared_memory import spills
 from distopt.runs.checkpoints import KEPT
+from distopt.runs.provenance import cores
 from distopt.runs.recorder import RESERVE, RESERVED
 from distopt.system.files import scratch
 from distopt.system.files.untrusted import in_words
 from distopt.training.plan.experiment import Experiment
-from distopt.training.plan.shapes import shapes
+from distopt.training.plan.shapes import replies, shapes
 from distopt.trees import tree_bytes
 
 COMMIT_BYTES = 300  # of a row, in the growing table and in its Parquet file
@@ -28,10 +30,16 @@ class DiskSpace(NamedTuple):
     scratch: dict[str, int]  # of all nodes together
 
 
-def estimate(experiment: Experiment, updates: int | None) -> DiskSpace:
-    """Return the disk space of a run with so many updates; None: their number is unknown."""
+def estimate(experiment: Experiment, updates: int | None, has_model: bool = True) -> DiskSpace:
+    """Return the disk space of a run.
+
+    Args:
+        experiment: the run.
+        updates: that it makes; None: unknown.
+        has_model: False if only the number of parameters is known, from which no simulation's engine follows.
+    """
     limits = experiment.spec.limits
-    checkpoint_bytes = count_checkpoint_bytes(experiment) if _may_take_checkpoints(experiment) else 0
+    checkpoint_bytes = _count_checkpoint_bytes(experiment, has_model) if _may_take_checkpoints(experiment) else 0
     at_once = KEPT + 1  # a new one is written before an old one goes
     if updates is not None and limits.checkpoints["every"] and not limits.checkpoints["seconds"]:
         at_once = min(at_once, updates // limits.checkpoints["every"])
@@ -45,15 +53,17 @@ def estimate(experiment: Experiment, updates: int | None) -> DiskSpace:
     state_bytes = tree_bytes(local_state.layout(experiment))
     each = count_snapshot_bytes(experiment)
     waiting = _count_snapshots(experiment, updates)
-    if _evaluates_meanwhile(experiment):  # a file is freed with its last snapshot
-        waiting = min(waiting, 1 + scratch.FILE // each)
+    in_transit = 1 + min(experiment.workers, cores())  # the final center, and a snapshot for each actor that evaluates
+    if _evaluates_meanwhile(experiment):
+        waiting = min(waiting, 1 + scratch.FILE // each)  # a file is freed with its last snapshot
+        in_transit = 1
     in_files = max(0, waiting - SNAPSHOT_MEMORY // each)
     # The server holds a checkpoint, and the driver that and the one before.
     copies = min(3, 2 * at_once)
     return DiskSpace(
         output,
         {
-            "snapshots": (in_files + 1) * each if in_files else 0,  # with the one that is being evaluated
+            "snapshots": (in_files + in_transit) * each if in_files else 0,
             "states": 2 * experiment.workers * state_bytes if spills(experiment.workers, state_bytes) else 0,
             "checkpoints": copies * max(0, checkpoint_bytes - scratch.IN_MEMORY),
         },
@@ -65,21 +75,24 @@ def count_model_bytes(experiment: Experiment) -> int:
     return tree_bytes(shapes(experiment).params)
 
 
-def count_checkpoint_bytes(experiment: Experiment) -> int:
+def _count_checkpoint_bytes(experiment: Experiment, has_model: bool) -> int:
     """Return about the size of one checkpoint."""
     params = count_model_bytes(experiment)
     worker = memory(experiment).parts["worker"]
     optimizer = experiment.method.optimizer
     servers = 0 if experiment.method.peering else params + count_rule_bytes(experiment)
-    if optimizer.above:  # each region also keeps the center of its last exchange, its message and its last pull
-        servers += (optimizer.synchrony.groups or 1) * (servers + 3 * params)
+    if optimizer.above:  # each region also keeps the center and the message of its last exchange
+        servers += (optimizer.synchrony.groups or 1) * (servers + 2 * params)
     if experiment.spec.execution.is_real:
         state_bytes = tree_bytes(local_state.layout(experiment))
         has_replicas = experiment.method.peering and experiment.method.peering.meetings
         return servers + experiment.workers * (state_bytes + (params if has_replicas else 0))
-    # A simulated worker may be within a window: it has its start, its end, its commit and its last pull.
-    window = 3 * params + tree_bytes(shapes(experiment).message)
-    return servers + experiment.workers * (window + worker["local"] + worker["rule"])
+    if has_model and experiment.spec.execution.is_simulated and plan_engine([experiment]).kind.is_vectorized:
+        replica = 3 * params + tree_bytes(shapes(experiment).message)  # a window's start and end, and the last pull
+    else:  # behind a barrier, workers hold the center itself
+        has_barrier = optimizer.synchrony.barrier(experiment.workers)
+        replica = params if replies(experiment) or experiment.method.peering or not has_barrier else 0
+    return servers + experiment.workers * (replica + worker["local"] + worker["rule"])
 
 
 def _may_take_checkpoints(experiment: Experiment) -> bool:

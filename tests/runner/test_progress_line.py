@@ -78,5 +78,13 @@ def test_the_log_is_appended_to_and_follows_no_link(tmp_path):
     assert screen.getvalue().count("warning: no") == 1
 
 
+def test_a_resumed_command_logs_only_what_is_new(tmp_path):
+    for lines in ("aba", "abaac"):
+        line, _, _ = open_line(1, tmp_path / "trials.log")
+        for text in lines:
+            line.continue_log(f"{text}\x1b")
+    assert (tmp_path / "trials.log").read_text().split() == [f"{text}\\x1b" for text in "abaac"]
+
+
 def test_estimates_are_coarse():
     assert [*map(round_duration, [1, 23, 57, 400, 5400, 40000])] == ["5 s", "25 s", "1 min", "7 min", "1.5 h", "11 h"]

@@ -115,6 +115,7 @@ def test_a_full_scratch_disk_is_no_damage(tmp_path: Path, monkeypatch: pytest.Mo
     write(tmp_path, taken(3))
     monkeypatch.setattr(scratch.Scratch.__init__, "__defaults__", (0,))
     monkeypatch.setattr(scratch, "folder", lambda: tmp_path / "absent")
+    monkeypatch.setattr(scratch, "OVERFLOW_SHARE", 0)
     with pytest.raises(ResultsError, match=r"3\.npz: cannot be loaded: no room .* set TMPDIR"):
         found(tmp_path)
 

@@ -82,5 +82,6 @@ def test_the_page_says_what_was_found_and_keeps_the_rest(tmp_path: Path) -> None
     assert good._replace(recoveries=2).sound
     assert "1 applied twice, 0 lost" in text
     assert "1 of 2 runs as accurate" in text
+    assert "outside that interval, with `replace`: easgd\n" in text
     assert "| easgd | replace | 2 | 0 | 3 | 110 | 100 | 1 | 0 | different | 0.500 | 0.800 | 1.000 |  |" in text
     assert summary([good])[0] == "1 runs, 5 faults (3 call: late, 2 worker killed)"

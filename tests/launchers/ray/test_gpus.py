@@ -8,6 +8,7 @@ import pytest
 import distopt
 from distopt.config import compose, validate
 from distopt.errors import ConfigError
+from distopt.launchers import disk
 from distopt.launchers.ray import launch
 from distopt.launchers.ray.hosts import layout as module
 from distopt.launchers.ray.hosts.layout import Layout, unlike, unused
@@ -135,6 +136,6 @@ def test_the_drivers_node_of_a_joined_cluster_must_hold_the_server_and_its_snaps
     with pytest.raises(ConfigError, match="of memory"):
         check("workers=3")
     assert check("workers=3 launcher.servers=2") == []
-    monkeypatch.setattr("shutil.disk_usage", lambda _: SimpleNamespace(free=0))
+    monkeypatch.setattr("shutil.disk_usage", lambda _: SimpleNamespace(free=10**6))
     with pytest.raises(ConfigError, match="snapshots need"):
-        check("steps=100000 evaluate.every=1")
+        disk.check(build(validate(compose("model=logistic launcher.address=auto steps=100000 evaluate.every=1"))))

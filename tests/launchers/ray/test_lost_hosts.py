@@ -14,11 +14,12 @@ from distopt.launchers.ray.hosts import recovery
 from distopt.launchers.ray.hosts.layout import Layout
 from distopt.launchers.ray.modes.allreduce.backend import Coordinator
 from distopt.launchers.ray.modes.allreduce.replicated_rule import ReplicatedRule
+from distopt.launchers.ray.startup import make_server_setup
 from distopt.training.building import build
 from tests.launchers.ray import threads
 from tests.launchers.ray.gossip import same_center
 from tests.launchers.ray.thread_group import replace_group
-from tests.launchers.ray.thread_nodes import find_own_node, spread_actors
+from tests.launchers.ray.thread_nodes import NODES, find_own_node, spread_actors
 
 pytestmark = pytest.mark.threads
 
@@ -130,6 +131,59 @@ def test_the_global_center_outlives_a_region(tmp_path, monkeypatch):
     lose_second_worker(monkeypatch, 6, absent_for=0)
     run = distopt.run(f"{TASK} optimizer=hierarchical optimizer.period=2", output=tmp_path)
     assert run.status == "failed"
+    assert "(host 127.0.0.1)" in run.info["reason"]
     assert run.evals["update"].max() == run.commits["update"].max()
     assert run.evals["loss"].iloc[-1] < run.evals["loss"].iloc[0]
     assert threads.command("replay", str(run.folder), cwd=tmp_path).stdout.startswith("identical")
+
+
+REGIONS = f"{TASK} optimizer=hierarchical optimizer.period=2 {REPLACE}"
+
+
+def test_a_host_with_a_regions_server_is_replaced_by_a_restart(tmp_path, monkeypatch):
+    traffic = spread_actors(monkeypatch, 1, 2)
+    monkeypatch.setattr(recovery, "POLL_S", 0.01)
+    lose_second_worker(monkeypatch, 6, absent_for=5)
+    run = distopt.run(REGIONS, output=tmp_path)
+    assert run.status == "done", run.info["reason"]
+    assert "(host 127.0.0.1)" in run.info["resumed"][0]["reason"]
+    assert any("recover from checkpoints" in warning for warning in run.info["warnings"])
+    assert run.commits.groupby("worker")["steps"].sum().tolist() == [16, 16]
+    assert not traffic.calls["read_state"]
+
+
+@pytest.mark.parametrize(("hosts", "restarts"), [((0, 1), False), ((1, 2), True)])
+def test_the_placement_decides_between_checkpoints_and_uploaded_states(tmp_path, monkeypatch, hosts, restarts):
+    traffic = spread_actors(monkeypatch, *hosts)
+    monkeypatch.setattr(recovery, "CHECKPOINT_S", 0.01)
+    run = distopt.run(f"{REGIONS} optimizer.regions=1 local=adam launcher.chaos={{latency:0.1}}", output=tmp_path)
+    assert bool([*run.folder.glob("checkpoints/*.json")]) == bool(traffic.calls["read_state"]) == restarts
+    assert any("of state with every commit" in warning for warning in run.info["warnings"]) != restarts
+
+
+def test_a_replacement_without_a_spare_host_waits_once_and_invents_no_loss(tmp_path, monkeypatch):
+    spread_actors(monkeypatch, 1, 2)
+    waits = []
+
+    def lose_host(client, worker, sequence, state):
+        if (worker, sequence) == (1, 3):
+            monkeypatch.setattr("ray.util.placement_group_table", lambda _: {"bundles_to_node_id": [NODES[1], ""]})
+            kill_own_host(monkeypatch, absent_for=0)
+
+    def wait_briefly(experiment, *given):
+        waits.append(given)
+        return recovery.wait_for_room(experiment.with_settings({"launcher.timeout": 0.01}), *given)
+
+    monkeypatch.setattr(recovery, "POLL_S", 0.01)
+    monkeypatch.setattr(driver, "wait_for_room", wait_briefly)
+    monkeypatch.setattr(Client, "begin_window", lose_host)
+    run = distopt.run(f"{TASK} optimizer=diloco {REPLACE}", output=tmp_path)
+    assert (run.status, len(waits), run.events["kind"].tolist()) == ("failed", 1, ["lost"])
+    assert "(host 127.0.0.1); the cluster had no room for a replacement" in run.info["reason"]
+    assert (run.folder / "model.npz").is_file()
+
+
+def test_the_round_after_a_loss_is_compiled_before_training():
+    experiment = build(validate(compose(f"{TASK} workers=5 optimizer=diloco launcher.on_worker_loss=continue")))
+    planned = Layout([[0, 1], [2, 3], [4]], cpus=1, gpus=0)
+    assert sorted(make_server_setup(experiment, 0, planned).last_round_sizes) == [3, 4]

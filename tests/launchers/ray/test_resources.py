@@ -93,6 +93,7 @@ def test_a_full_disk_ends_a_run_that_only_this_machine_can_reach(tmp_path: Path)
     assert run.info["reason"] in launched.output
     assert "Traceback" not in launched.output
     assert len(run.commits) > 100
+    assert (folder / "model.npz").is_file()
     assert not (folder / ".reserve").exists()
     kept = [path for path in (tmp_path / "results").rglob("*") if path.is_file()]
     assert len(kept) > 3

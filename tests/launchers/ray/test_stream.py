@@ -80,6 +80,7 @@ def test_an_array_goes_from_scratch_file_to_scratch_file_without_being_resident(
 def test_a_full_disk_and_a_failed_call_are_errors_that_keep_the_stream(server, monkeypatch, tmp_path):
     state = scratch.Scratch(in_memory=0).add(np.arange(2**20))
     monkeypatch.setattr(scratch, "folder", lambda: tmp_path / "missing")
+    monkeypatch.setattr(scratch, "OVERFLOW_SHARE", 0)
     with pytest.raises(RuntimeError, match="NoRoom: no room for"):
         server.echo(state)
     with pytest.raises(RuntimeError, match="TypeError"):

@@ -1,16 +1,18 @@
 """Processes side by side make what one would make, tell of it at once, and may be killed."""
 
+import multiprocessing
 import os
 import signal
 import time
 from collections.abc import Sequence
+from contextlib import closing
 from pathlib import Path
 from typing import Any
 
 import pytest
 
 from distopt.runner.attempts import Job, Made
-from distopt.runner.executor.local import work
+from distopt.runner.executor.local import Child, work
 from tests.runner.sweeps import sweep
 
 
@@ -46,6 +48,24 @@ def once_told(jobs: Sequence[Job]) -> Made:
         while not (output / "told").exists():
             time.sleep(0.01)
     return Made(["not made"] * len(jobs))
+
+
+def test_ctrl_c_during_the_imports_of_a_process_is_left_to_its_parent(monkeypatch, capfd) -> None:
+    start = multiprocessing.context.SpawnProcess.start
+
+    def start_and_interrupt(process):
+        start(process)
+        os.kill(process.pid, signal.SIGINT)
+
+    monkeypatch.setattr(multiprocessing.context.SpawnProcess, "start", start_and_interrupt)
+    monkeypatch.setattr("distopt.runner.executor.local.work", list_blocked_signals)
+    with closing(Child({})) as child:
+        assert child.make([]).runs == []
+    assert "Traceback" not in capfd.readouterr().err
+
+
+def list_blocked_signals(jobs: Sequence[Job]) -> Made:
+    return Made([str(number) for number in signal.pthread_sigmask(signal.SIG_BLOCK, [])])
 
 
 def test_a_process_that_is_killed_costs_its_runs_and_is_named(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -34,11 +34,14 @@ def test_savings(overrides, goal, shares_programs, evaluates_few):
 
 
 def test_final_runs_evaluate_all_samples_and_trials_are_logged(tmp_path):
-    tune([*SMALL.split(), "trials=1", "seeds=1", "final_seeds=1", f"output={tmp_path}"])
+    words = [*SMALL.split(), "trials=1", "seeds=1", "final_seeds=1", f"output={tmp_path}"]
+    tune(words)
     configs = {run.config["held_out"]: run.config for run in load_all([tmp_path])[0]}
     assert {part: each["evaluate"]["samples"] for part, each in configs.items()} == {"validation": 500, "test": 10000}
     assert all(config["launcher"]["share_programs"] for config in configs.values())
-    assert "agn, trial 1, defaults: optimizer.window=10 " in (tmp_path / "trials.log").read_text()
+    assert "agn, trial 1, defaults: optimizer.window=10 " in (log := (tmp_path / "trials.log").read_text())
+    tune(words)
+    assert (tmp_path / "trials.log").read_text() == log
 
 
 def test_workloads_share_an_executor_unless_they_need_other_processes():

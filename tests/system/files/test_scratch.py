@@ -77,10 +77,15 @@ def test_an_ordinary_array_is_not_released():
     assert array.all()
 
 
-def test_a_full_disk_is_an_error_with_a_remedy(monkeypatch):
+def test_a_full_disk_is_a_warning_while_memory_is_ample_and_then_an_error(monkeypatch):
     def full(*_):
         raise OSError(28, "No space left on device")
 
     monkeypatch.setattr(os, "posix_fallocate", full, raising=False)
+    monkeypatch.setattr(scratch.memory, "free", lambda: 50_000)
+    monkeypatch.setattr(scratch, "run_warnings", set())
+    storage = scratch.Scratch(in_memory=0)
+    assert not scratch.is_mapped(storage.empty((4096,)))
+    assert "TMPDIR" in scratch.run_warnings.pop()
     with pytest.raises(OSError, match=r"no room for 4,096 bytes in .* \(No space left on device\).*TMPDIR"):
-        scratch.Scratch(in_memory=0).empty((4096,))
+        storage.empty((4096,))

@@ -9,9 +9,9 @@ from contextlib import suppress
 from distopt.launchers.ray.evaluation import Evaluation
 from distopt.launchers.ray.hosts.liveness import ActorTeam, Failure
 from distopt.launchers.ray.hosts.recovery import wait_for_room
-from distopt.launchers.ray.hosts.stalls import FACTOR
 from distopt.launchers.ray.protocol import Report, SenderId
 from distopt.launchers.ray.remote import Pending, wait_for_all
+from distopt.launchers.ray.stalls import FACTOR
 from distopt.launchers.ray.startup import RunningActors
 from distopt.launchers.ray.transport import sockets
 from distopt.launchers.ray.transport.link import POLL_S, Lost, start_thread

@@ -22,7 +22,7 @@ import time
 from collections.abc import Callable, Coroutine, Iterable, Sequence
 from typing import TYPE_CHECKING, Any, Concatenate, Generic, NamedTuple, ParamSpec, Self, TypeVar, overload
 
-from distopt.launchers.ray.hosts.stalls import Stall
+from distopt.launchers.ray.stalls import Stall
 from distopt.launchers.ray.transport import sockets
 from distopt.launchers.ray.transport.link import Cargo, Link, Reference, Request
 

@@ -10,8 +10,8 @@ import jax.numpy as jnp
 import numpy as np
 
 from distopt.launchers.ray.control.client import Client, ClientParts, Ended, PendingReply
-from distopt.launchers.ray.hosts.stalls import Stall, StallTimer
 from distopt.launchers.ray.protocol import NO_COMMIT, Assignment, StepRange
+from distopt.launchers.ray.stalls import Stall, StallTimer
 from distopt.launchers.ray.team.members import DECISIONS
 from distopt.rules.windows import WhenFree
 from distopt.training.plan.shapes import shapes, traffic

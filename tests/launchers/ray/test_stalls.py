@@ -10,9 +10,9 @@ import pytest
 import distopt
 from distopt.launchers.ray import driver, worker_actor
 from distopt.launchers.ray.hosts import liveness
-from distopt.launchers.ray.hosts.stalls import Stall, StallTimer
 from distopt.launchers.ray.modes.allreduce.replicated_rule import ReplicatedRule
 from distopt.launchers.ray.remote import Location
+from distopt.launchers.ray.stalls import Stall, StallTimer
 from distopt.launchers.ray.transport import sockets
 from distopt.launchers.ray.worker_loop import WorkerLoop
 from distopt.runner.kept import ActiveRun

@@ -9,8 +9,8 @@ from typing import NamedTuple
 import numpy as np
 
 from distopt.launchers.ray.control import local_state
-from distopt.launchers.ray.hosts.stalls import StallTimer
 from distopt.launchers.ray.protocol import Assignment, ServerApi, WorkerSetup
+from distopt.launchers.ray.stalls import StallTimer
 from distopt.launchers.ray.team.members import Solo
 from distopt.launchers.ray.transport.channel import Channel, Endpoint
 from distopt.launchers.ray.transport.link import Link

@@ -8,9 +8,9 @@ from contextlib import suppress
 from dataclasses import dataclass
 from typing import NamedTuple
 
-from distopt.launchers.ray.hosts.stalls import Stall
 from distopt.launchers.ray.protocol import WorkerApi
 from distopt.launchers.ray.remote import Location, Pending, wait_for_all
+from distopt.launchers.ray.stalls import Stall
 from distopt.launchers.ray.transport import sockets
 from distopt.launchers.ray.transport.link import describe_failure
 

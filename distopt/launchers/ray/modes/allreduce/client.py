@@ -16,10 +16,10 @@ import numpy as np
 
 from distopt.launchers.ray.control.client import Client, ClientParts, Ended, PendingReply
 from distopt.launchers.ray.control.snapshots import SnapshotOutbox
-from distopt.launchers.ray.hosts.stalls import StallTimer
 from distopt.launchers.ray.modes.allreduce.protocol import CompletedUpdate, CoordinatorApi, UpdatePlan
 from distopt.launchers.ray.modes.allreduce.replicated_rule import ReplicatedRule
 from distopt.launchers.ray.protocol import Assignment, WorkerSetup
+from distopt.launchers.ray.stalls import StallTimer
 from distopt.launchers.ray.transport.channel import Endpoint
 from distopt.launchers.ray.transport.collective import Group, require_reachable
 from distopt.launchers.ray.transport.link import Link

@@ -18,6 +18,7 @@ from distopt.launchers.ray.control import snapshots
 from distopt.launchers.ray.transport import shared_memory
 from distopt.launchers.ray.worker_loop import WorkerLoop
 from distopt.runs import checkpoints
+from distopt.runs.recorder import RESERVE
 from distopt.system.files import scratch
 from distopt.training.building import outline
 from tests.launchers.ray.thread_group import replace_group
@@ -130,6 +131,14 @@ def test_snapshots_that_may_never_pile_up_refuse_no_run(tmp_path, monkeypatch, s
         check(monkeypatch, tmp_path, 10**8, many)
     (warning,) = check(monkeypatch, tmp_path, 10**8, f"{many} {settings}")
     assert "TMPDIR" in warning
+
+
+def test_a_killed_run_resumes_in_the_room_that_it_still_holds(tmp_path, monkeypatch):
+    (tmp_path / RESERVE).write_bytes(bytes(4 * PARAMETERS))
+    monkeypatch.setattr("shutil.disk_usage", lambda _: SimpleNamespace(free=0))
+    experiment = outline(validate(compose(f"{TASK} launcher=sim output={tmp_path}")))
+    (warning,) = disk.check(experiment.with_settings({"resume": str(tmp_path)}))
+    assert "the disk has 307240 bytes" in warning
 
 
 def test_output_and_scratch_files_on_one_disk_count_together(tmp_path, monkeypatch):

@@ -3,6 +3,7 @@
 import json
 import resource
 from collections.abc import Callable, Iterator
+from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
@@ -12,7 +13,7 @@ import pyarrow as pa
 import pytest
 
 from distopt.errors import ResultsError
-from distopt.records import COLUMNS, News, Outcome
+from distopt.records import COLUMNS, Checkpoint, News, Outcome
 from distopt.runs import growing_table, results
 from distopt.runs.recorder import Recorder, make_folder
 from distopt.system.files.atomic import write_atomically
@@ -206,6 +207,15 @@ def test_a_run_whose_model_cannot_be_written_has_failed(
     assert run.status == "failed"
     assert "File too large" in run.info["reason"]
     assert len(run.commits) == 50
+
+
+def test_a_checkpoint_that_is_not_written_takes_no_spared_ones_place(book: Recorder, small_files) -> None:
+    small_files(10_000)
+    for update, size, is_spared in [(1, 1, True), (2, 10_000, True), (3, 1, False), (4, 1, False), (5, 1, False)]:
+        with suppress(OSError):
+            book.write_checkpoint(Checkpoint(update, 0.0, {"w": np.zeros(size)}, {}), is_spared=is_spared)
+    assert sorted(path.name for path in book.folder.glob("checkpoints/*.npz")) == ["1.npz", "4.npz", "5.npz"]
+    book.finish(ENDED, SECONDS)
 
 
 def test_no_folder_is_left_where_there_is_no_room_for_one(tmp_path: Path, small_files: Callable[[int], None]) -> None:

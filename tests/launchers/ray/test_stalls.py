@@ -88,6 +88,17 @@ def test_only_the_worker_that_holds_up_the_others_is_named(monkeypatch, clock, r
     assert all(f"(host 10.0.0.{team.workers[0]})" in failure.reason for team, failure in failures)
 
 
+def test_the_monitor_knows_when_an_upload_last_advanced(monkeypatch, clock):
+    replace_ray(monkeypatch)
+    actor = FakeActor()
+    monitor = watch_teams([actor])
+    for sent_bytes in (0, 5, 9, 9, 9):
+        actor.answers["ping"] = Location("there", 1, sent_bytes=sent_bytes)
+        clock[0] += 10
+        monitor.collect_failures(0)
+    assert clock[0] - monitor.sent_at == 20
+
+
 @pytest.fixture
 def jam(monkeypatch):
     """Let a task be stalled as soon as it calls the returned function, and no other however long it takes."""

@@ -14,12 +14,14 @@ from distopt.launchers.ray.hosts import recovery
 from distopt.launchers.ray.hosts.layout import Layout
 from distopt.launchers.ray.modes.allreduce.backend import Coordinator
 from distopt.launchers.ray.modes.allreduce.replicated_rule import ReplicatedRule
+from distopt.launchers.ray.modes.regions.region_server import RegionServer
 from distopt.launchers.ray.startup import make_server_setup
 from distopt.training.building import build
 from tests.launchers.ray import threads
 from tests.launchers.ray.gossip import same_center
 from tests.launchers.ray.thread_group import replace_group
 from tests.launchers.ray.thread_nodes import NODES, find_own_node, spread_actors
+from tests.marks import needs_linux
 
 pytestmark = pytest.mark.threads
 
@@ -181,6 +183,22 @@ def test_a_replacement_without_a_spare_host_waits_once_and_invents_no_loss(tmp_p
     assert (run.status, len(waits), run.events["kind"].tolist()) == ("failed", 1, ["lost"])
     assert "(host 127.0.0.1); the cluster had no room for a replacement" in run.info["reason"]
     assert (run.folder / "model.npz").is_file()
+
+
+@needs_linux("further addresses of the loopback interface")
+def test_the_global_server_names_the_host_of_a_lost_region(tmp_path, monkeypatch):
+    spread_actors(monkeypatch, 1, 2)
+    monkeypatch.setattr("ray.util.get_node_ip_address", lambda: f"127.0.0.{1 + NODES.index(find_own_node())}")
+
+    def lose_region(server, applied):
+        if server.setup.rank == 2:
+            threads._context().current_actor.kill()
+        return write_replies(server, applied)
+
+    write_replies = RegionServer.write_replies
+    monkeypatch.setattr(RegionServer, "write_replies", lose_region)
+    run = distopt.run(f"{TASK} optimizer=hierarchical optimizer.period=2", output=tmp_path)
+    assert "(host 127.0.0.3)" in run.info["reason"]
 
 
 def test_the_round_after_a_loss_is_compiled_before_training():

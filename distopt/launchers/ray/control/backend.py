@@ -59,6 +59,7 @@ class Backend:
         self.gate = parts.gate
         self.local_states = parts.local_states
         self.members = parts.members
+        self.server_hosts: dict[int, str] = {}  # by rank, from `connect` on if there are several
         self._unrecorded: UnrecordedUpdate | None = None
 
     # Start-up

@@ -79,7 +79,8 @@ class Controller(Service):
     async def connect(self, servers: Sequence[Actor]) -> None:
         """Ping all servers, so that no later call has to open a connection, and give them to the backend."""
         if len(servers) > 1:
-            await asyncio.gather(*(ServerApi(Link(server)).ping.call_async() for server in servers))
+            locations = await asyncio.gather(*(ServerApi(Link(server)).ping.call_async() for server in servers))
+            self.backend.server_hosts = {rank: location.host for rank, location in enumerate(locations)}
         await asyncio.to_thread(self.backend.connect, servers)  # meanwhile it answers the others
 
     @serves(ServerApi.upload_checkpoint)

@@ -57,8 +57,8 @@ class GlobalServer(Backend):
     def connect(self, servers: Sequence[Actor]) -> None:
         """Connect to the regions."""
         self._regions = [RegionApi(Link(server)) for server in servers[1:]]
-        for region in self._regions:
-            region.link.host = region.ping().host
+        for rank, region in enumerate(self._regions, 1):
+            region.link.host = self.server_hosts.get(rank)
             region.link.open_streams(2)  # a commit may overtake the receipt of the last reply
 
     def start(self, center: Params) -> None:

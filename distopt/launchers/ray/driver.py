@@ -85,8 +85,9 @@ class Driver:
         try:
             if self._has_lost_server:
                 self._mode.stop_surviving_servers(stop)
-                yield from self._collect_news()
             updates = self._mode.close()
+            if self._has_lost_server:
+                yield from self._collect_news()
             center = collect_saved_arrays(self._mode.fetch_center(len(updates) - 1))
             yield News(center=center)
             details = self._describe_actors()

@@ -75,7 +75,7 @@ class GlobalServer(Backend):
         """Take the commit of a region's server, and send the replies that are due."""
         region = commit.worker
         await self.read_region(region)
-        if not self.is_new(commit) or region in self.server.pending:
+        if not self.is_new(commit) or region in self.server.pending or self._has_remainders:
             return
         self.journal.exchanges += 1
         self._append_event(Event(0, self.journal.read_clock(), -1, "reached", owner=region).row())
@@ -91,6 +91,8 @@ class GlobalServer(Backend):
         async with self._reading[region]:
             reading = self._regions[region].fetch_rows.call_async(self._positions[region])
             report = await self._await_region(region, reading)
+            if self._has_remainders:  # a region that outlives another may still send, after the last snapshot
+                return
             self._positions[region] = report.position
             self._append_rows(sorted([*report.commits, *report.events], key=_locate_row))
         if report.stop is None:

@@ -35,7 +35,7 @@ COMMANDS = {
     "advise": [f"advise {BOOTH} optimizer=averaging optimizer.window=2 compression=none target=9 {SEARCH}"],
     "benchmark": ["benchmark bowl.yaml output=out processes=1", "report out"],
 }
-PATTERNS = ("*.csv", "*.md", "*.html", "*.zip", "advice*.json", "benchmark*.json")
+PATTERNS = ("*.csv", "*.md", "*.tex", "*.html", "*.zip", "advice*.json", "benchmark*.json")
 
 
 @pytest.fixture(autouse=True)

@@ -9,8 +9,9 @@ from distopt.report.answer.screen import format_answer
 from distopt.report.labels import choose_names
 from distopt.system.files.generated import GeneratedFile
 
-UNRELEASED = "(?!)"  # the signature of a file that only the log of checksums tells from the user's
-LATEX_TABLE, MARKDOWN_TABLE = GeneratedFile("answer.tex", UNRELEASED), GeneratedFile("answer.md", UNRELEASED)
+_CAPTION = "(Final|Simulated seconds|Seconds) [^\n]*\n"
+LATEX_TABLE = GeneratedFile("answer.tex", rf"\\begin.table.\n\\centering\n\\caption.{_CAPTION}.*\\end.table.\n\Z")
+MARKDOWN_TABLE = GeneratedFile("answer.md", rf"{_CAPTION}\n(\|[^\n]*\n)+\Z")
 
 
 def save_answer(comparison: Comparison, folder: Path) -> None:

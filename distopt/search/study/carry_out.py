@@ -214,7 +214,7 @@ class _WorkloadTuner(NamedTuple):
 
         def compute() -> Tuning:
             if workload.name:
-                current_progress().write_log(f"workload {workload.name}")
+                current_progress().continue_log(f"workload {workload.name}")
             executor = self._provide_executor(workload)
             return tune(workload.contenders, workload.settings, workload.goal, executor, self.console)
 
@@ -230,7 +230,7 @@ class _WorkloadTuner(NamedTuple):
         offers = [offered(workload, search, others) for search in own.tuned]
 
         def compute() -> Tuning:
-            current_progress().write_log(f"workload {workload.name}, transfer from {listed(sources)}")
+            current_progress().continue_log(f"workload {workload.name}, transfer from {listed(sources)}")
             executor = self._provide_executor(workload)
             tuning = Tuning(own.goal, own.tuned)
             return retune(workload.contenders, workload.settings, tuning, offers, executor, self.console)

@@ -15,5 +15,5 @@ def repeat_if_exploded(label: str, whole_runs: Sequence[Score], goal: Goal, sear
     if goal.target is None or not exploded:
         return None
     problem = f"{exploded} of {len(whole_runs)} runs for the whole budget are unstable and miss the target"
-    current_progress().write_log(f"{label}: {problem}; searching again for a setting that lasts the budget")
+    current_progress().continue_log(f"{label}: {problem}; searching again for a setting that lasts the budget")
     return search(goal._replace(lasting=True))

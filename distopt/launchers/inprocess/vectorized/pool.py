@@ -122,6 +122,7 @@ class Pool:
         self._steps: LocalSteps = shared(
             experiments[0], f"steps of a {fleet}", lambda: LocalSteps(experiments[0], names, on_devices), on=on
         )
+        self._steps.trace_with(experiments[0])
         self._ruled = on == family(experiments[0])  # whether rules have a part in local steps
         self._numbers = joined(tuple(numbers.of(experiment.source).values for experiment in experiments))
         self._step_numbers = joined(tuple(numbers.of(experiment.source, names).values for experiment in experiments))

@@ -77,6 +77,10 @@ class LocalSteps:
         self._may_sit_out = devices.count > 1 and not devices.pads_batches  # a device may get no window of a batch
         self.take = Program(devices.by_rows(self._take, 1, 2, 3))
 
+    def trace_with(self, experiment: Experiment) -> None:
+        """Trace new shapes with the present run's rules; the file of an earlier run's optimizer may be gone."""
+        self._experiment = experiment.without_samples
+
     def _take(
         self,
         numbers: jax.Array,

@@ -153,7 +153,8 @@ def test_the_tutorial_ends_with_a_run_that_confirms_its_advice(command, tmp_path
     )
     assert code == 0
     best = json.loads(Path("advice/advice.json").read_text())["rows"][0]
-    pasted = shlex.split(re.findall(r"distopt (run .*)", out.replace("\\\n", ""))[0])
+    printed = re.findall(r"distopt (run .*)", out)
+    pasted = shlex.split(next(line for line in printed if "optimizer=sequential" not in line))  # which leads here
     assert {*best["setting"].split()} <= {*pasted}
     (seconds,) = re.findall(r"held since (\S+) s", "".join(command(*pasted)[1:]))
     assert float(seconds) == pytest.approx(best["time_to_target_s"], rel=1e-3)

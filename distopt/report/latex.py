@@ -26,8 +26,8 @@ def tabular(
     lines = zip(*([""] * (height - name.count("\n")) + name.split("\n") for name in names), strict=True)
     heads = [[_escaped(name) for name in line] for line in lines]
     rows = [[_escaped(_signed(cell) if right[i] else cell) for i, cell in enumerate(row)] for row in cells]
-    for row in rows:
-        row[0] = re.sub("^  ", r"\\quad ", row[0])
+    for line in rows:
+        line[0] = re.sub("^  ", r"\\quad ", line[0])
     for row, column in bold:
         rows[row][column] = rf"\textbf{{\boldmath {rows[row][column]}}}"
     sides = "".join("r" if number else "l" for number in right)

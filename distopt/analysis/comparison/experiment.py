@@ -204,7 +204,7 @@ def describe_group(group: Group, name_optimizer: NameOptimizer = str) -> str:
 def _describe_clock(runs: Sequence[Run]) -> list[str]:
     shared = _find_shared(runs)
     if shared.get("clock") == "wall":
-        return ["wall clock", describe_sharing(runs)]
+        return ["wall clock", describe_sharing(runs) or ""]
     if shared.get("clock") != "virtual":
         return []
     law = shared.get("cluster.step.law")

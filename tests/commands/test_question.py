@@ -19,6 +19,7 @@ def test_the_latest_question_holds_also_for_runs_that_had_finished(tmp_path, cap
     assert "\nFinal validation loss\n" in sweep(capsys, tmp_path, "metric=loss")
     assert (tmp_path / "answer.md").read_text().startswith("Final validation loss")
     assert set(distopt.compare(tmp_path)["metric"]) == {"validation loss"}
+    assert "target" not in distopt.plot(tmp_path, names="overview")["overview"].get_supxlabel()
 
     screen = sweep(capsys, tmp_path, "metric=loss target=2.25")
     assert "2 finished before" in screen

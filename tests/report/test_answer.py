@@ -58,12 +58,12 @@ def test_caveats_are_merged_ordered_and_counted(tmp_path):
     assert show(result).split("\n\n")[-2].splitlines() == [
         "Caveats (1 more in the report)",
         "  AGN on WAN: it diverged.",
-        "  ADAG, and AGN on wan: the best setting lies on an edge of what was tried (x, y).",
+        "  ADAG, and AGN on WAN: the best setting lies on an edge of what was tried (x, y).",
         "  DiLoCo: the budget of 100 s ends soon after the target, so the time may be too low.",
     ]
     notes = json.loads(render_best(compare_runs(gather([result])), "json", is_timed=True))["notes"]
     assert notes[-3:-1] == [
-        "AGN on wan: y=2",
+        "AGN on WAN: y=2",
         "DiLoCo: the budget of 100 s ends soon after the target, so the time may be too low.",
     ]
 

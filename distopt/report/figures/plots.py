@@ -185,7 +185,11 @@ def _plan_overviews(found: Comparison, rank: Callable[[], Ranking], x: Axis, met
         return draw_overview(rank(), sweeps, x, metrics)
 
     named_groups = zip(_list_suffixes(found), found.groups, found.goals, strict=True)
-    sweeps = {suffix: (each, goal) for suffix, each, goal in named_groups if not each.tuning}
+    sweeps = {
+        suffix: (each, goal._replace(target=None) if each.question.asks_final else goal)
+        for suffix, each, goal in named_groups
+        if not each.tuning
+    }
     overviews: Drawings = {suffix: partial(draw, sweep) for suffix, sweep in sweeps.items()}
     axes = {(goal.metric.name, goal.split, each.runs[0].info["clock"]) for each, goal in sweeps.values()}
     has_same_rivals = len({frozenset(each.rivals) for each in found.groups}) == 1

@@ -156,3 +156,17 @@ def test_the_table_of_the_screen_is_saved_with_its_caption_and_compiles(tmp_path
     page = r"\documentclass{article}\usepackage{booktabs}\begin{document}\input{answer}\end{document}"
     (tmp_path / "paper.tex").write_text(page)
     subprocess.run(["pdflatex", "-halt-on-error", "paper.tex"], cwd=tmp_path, check=True, capture_output=True)
+
+
+def test_a_caption_omits_what_a_tuning_has_set_for_its_runs(tmp_path):
+    of_search = "evaluate.average=polynomial stop.metric=accuracy stop.target=0.9 stop.hold=1.5"
+    assert describe(tmp_path, f"held_out=test {of_search}") == describe(tmp_path, "")
+    assert "polynomial weight averaging" in describe(tmp_path, of_search)
+
+
+def test_a_title_gives_no_share_that_is_chosen_among_several(tmp_path):
+    write_run(tmp_path, "agn", arrival_s=18, compression={"name": "none"})
+    write_run(tmp_path, "adag", arrival_s=18, compression={"name": "none"})
+    for share, arrival_s in ((0.01, 9), (0.1, 2)):
+        write_run(tmp_path, "agn", arrival_s=arrival_s, compression={"name": "topk", "share": share})
+    assert read_statements(tmp_path)[0].startswith("AGN (top-k) leads.")

@@ -27,7 +27,7 @@ WINDOW, INNER, CLUSTER = "optimizer.window", "local.name", "cluster.name"
 #: named even at their defaults, in this order
 ALWAYS = ("dataset.name", PARTITION, "model.name", "workers", CLUSTER, INNER, "batch_size", WINDOW, *BUDGETS)
 #: beginnings of the keys that a caption gives in other words, or that a run records without being told
-IMPLIED = ("clock", "optimizer.name", "launcher.name", "held_out", EXECUTION)
+IMPLIED = ("clock", "optimizer.name", "launcher.name", "held_out", "dataset.content", EXECUTION)
 #: beginnings of the keys that concern several workers only
 DISTRIBUTION = ("workers", WINDOW, PARTITION, "dataset.alpha", "budget", "cluster.network.", "cluster.server.")
 #: those that a tuning sets for its runs

@@ -170,3 +170,10 @@ def test_a_title_gives_no_share_that_is_chosen_among_several(tmp_path):
     for share, arrival_s in ((0.01, 9), (0.1, 2)):
         write_run(tmp_path, "agn", arrival_s=arrival_s, compression={"name": "topk", "share": share})
     assert read_statements(tmp_path)[0].startswith("AGN (top-k) leads.")
+
+
+def test_a_caption_omits_the_recorded_hash_of_the_data(tmp_path):
+    run = write_run(tmp_path, "agn", dataset={"name": "digits", "content": "@78463956"})
+    caption = str(describe_experiment([results.load(run)]))
+    assert "digits" in caption
+    assert "78463956" not in caption

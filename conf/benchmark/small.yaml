@@ -20,6 +20,9 @@ optimizers:  # the baselines, beside one worker
   - agn
   - adag
   - fedbuff optimizer.buffer=1 optimizer.exponent=0  # asynchronous local SGD, whose server rate is searched
+variants:  # what tables call the settings of some baselines
+  int8: compression=both compression@compression.commits=int8
+  unbuffered: optimizer.buffer=1 optimizer.exponent=0
 searches: 2  # of each method on each workload, with different seeds
 windows: [1, 4, 16, 64, 256]
 trials: 12  # at most, at each window

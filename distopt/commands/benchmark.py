@@ -99,8 +99,7 @@ def main(args: argparse.Namespace) -> int:
 def _write_files(request: "Request", rows: "pd.DataFrame") -> dict[str, Path]:
     from distopt.report.page.benchmark import write_benchmark
 
-    caption = f"benchmark {request.benchmark.name}, version {request.benchmark.version}"
-    return write_benchmark(rows, request.output, caption)
+    return write_benchmark(rows, request.output, request.benchmark.title)
 
 
 def _report_provisionally(request: "Request", baselines: Sequence["Searched"], yours: Sequence["Searched"]) -> None:
@@ -152,7 +151,7 @@ def _print_answer(format: str, rows: "pd.DataFrame") -> None:
             separator = "\n\n" if format == "markdown" else "\n"
             say(separator.join(remarks(format, [line], width) for line in lines) + "\n")
 
-    print_paragraph([benchmark.LEGEND, benchmark.MARKS], WIDTH)
+    print_paragraph([benchmark.describe_legend(rows), benchmark.MARKS], WIDTH)
     width = benchmark.TABLE_WIDTH
     for section in (*benchmark.list_tables(rows), *benchmark.list_verdicts(rows)):
         title, table, statements, settings = section.fit(columns(width)) if format == "table" else section

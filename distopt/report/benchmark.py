@@ -4,6 +4,7 @@ import json
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from functools import partial
+from itertools import groupby
 from pathlib import Path
 from typing import Any, NamedTuple
 
@@ -15,11 +16,12 @@ from distopt.analysis.benchmark.standings import audit_rows, rank_overall, rank_
 from distopt.analysis.names import ONE_WORKER_LABEL
 from distopt.analysis.standings import Standings
 from distopt.errors import ResultsError
-from distopt.report.answer.wording import join_names
+from distopt.report.answer.statements import describe_top
 from distopt.report.benchmark_verdict import describe_verdict, list_settings
 from distopt.report.labels import Names, index_titles
 from distopt.report.regime import describe_rounds, describe_step_saving
 from distopt.report.table import records, render, told
+from distopt.schema.titles import TITLED, Title
 from distopt.system.files.generated import GeneratedFile
 from distopt.system.files.untrusted import BROKEN, read_text, reason
 
@@ -30,6 +32,7 @@ LEGEND = (
     "each method at its best window. Times are simulated, and re-timed from learning curves unless marked."
 )
 MARKS = "* trained under that condition, since the setting cannot be re-timed; –: the target is missed."
+UNRECORDED = "a release up to 0.9, whose version is in the figure's caption"
 GAINS = "gain (the rival's time over its own) by exchange time / step time"
 #: beginnings of the names of the columns with numbers
 NUMBERS = ("ratio", "target", "step", "rounds", "speedup", "gain", "score", "detectable", "class_")
@@ -67,6 +70,8 @@ def read_rows(path: Path) -> pd.DataFrame:
             rows = rows.assign(inner="", missing_windows=None, compressing_baseline=None)
         if "command" not in rows:  # nor those before 0.10 this
             rows = rows.assign(command="")
+        if "benchmark" not in rows:  # nor these
+            rows = rows.assign(benchmark=UNRECORDED, standing=None, variant=None)
         [*list_verdicts(rows), *list_tables(rows), *describe_regimes(rows), collect_findings(rows)]
     except BROKEN as error:
         raise ResultsError(f"{path}: cannot be read ({reason(error)}); repeat the benchmark command") from None
@@ -94,10 +99,21 @@ def list_records(rows: pd.DataFrame) -> list[dict[str, Any]]:
 def read_names(rows: pd.DataFrame) -> Names:
     """Return the names of the methods; rows have a `title` only if one of the user's declares it."""
     titled = rows.reindex(columns=["optimizer", "title"]).dropna()
-    return Names(own_titles=index_titles(dict(zip(titled["optimizer"], titled["title"], strict=True))))
+    variants = {
+        shorten_label(label).partition(" ")[2]: Title(variant, TITLED)
+        for label, variant in rows.reindex(columns=["optimizer", "variant"]).dropna().to_numpy()
+    }
+    own_titles = index_titles(dict(zip(titled["optimizer"], titled["title"], strict=True)))
+    return Names(own_titles=own_titles, variants=variants)
 
 
-def _name_method(names: Names, label: Any, *, in_sentence: bool = True) -> str:
+def describe_legend(rows: pd.DataFrame) -> str:
+    """Return what the tables show, and which baselines they have."""
+    return f"{LEGEND} The baselines are those of {rows['benchmark'].iloc[0]}."
+
+
+def name_method(names: Names, label: Any, *, in_sentence: bool = True) -> str:
+    """Return what people read for a method's label."""
     return names.name_contender(shorten_label(label), in_sentence=in_sentence)
 
 
@@ -109,13 +125,15 @@ def collect_findings(rows: pd.DataFrame) -> Standings:
 
 def list_verdicts(rows: pd.DataFrame) -> Iterator[Section]:
     """Yield the gains of each method of the user's and the verdict on it, for each target that was asked for."""
-    judged, name_method = rows[rows["gain"].notna()], partial(_name_method, read_names(rows))
+    judged, names = rows[rows["gain"].notna()], read_names(rows)
     number_of_target = judged.groupby(["optimizer", "workload", "cluster", "ratio"]).cumcount()
     for (label, _), duels in judged.groupby(["optimizer", number_of_target], sort=False):
-        name = name_method(label, in_sentence=False) + (f", {duels['goal'].iloc[0]}" if number_of_target.any() else "")
+        name = name_method(names, label, in_sentence=False)
+        name += f", {duels['goal'].iloc[0]}" if number_of_target.any() else ""
         table = _pivot_cells(duels.assign(condition=duels["workload"] + ", " + duels["cluster"]), "condition", "gain")
         rivals = {
-            key: duels[key].map(name_method, na_action="ignore") for key in ("best_baseline", "strongest_baseline")
+            key: duels[key].map(partial(name_method, names), na_action="ignore")
+            for key in ("best_baseline", "strongest_baseline")
         }
         yield Section(
             f"{name}: {GAINS}", table, describe_verdict(name, duels.assign(**rivals)), [*list_settings(duels)]
@@ -124,10 +142,10 @@ def list_verdicts(rows: pd.DataFrame) -> Iterator[Section]:
 
 def describe_regimes(rows: pd.DataFrame) -> Iterator[str]:
     """Yield a paragraph on the regime of each workload and target."""
-    name_method = partial(_name_method, read_names(rows))
+    name = partial(name_method, read_names(rows))
     for (workload, goal), group in rows.groupby(["workload", "goal"], sort=False):
         methods = group[group["optimizer"] != ONE_WORKER_LABEL]
-        sentences = describe_rounds(methods.assign(optimizer=methods["optimizer"].map(name_method)))
+        sentences = describe_rounds(methods.assign(optimizer=methods["optimizer"].map(name)))
         if "step_saving" in group:  # which releases before 0.7 did not write
             sentences.insert(0, describe_step_saving(group["step_saving"].iloc[0], group["workers"].iloc[0]))
         yield " ".join([f"{workload}, {goal}.", *sentences])
@@ -147,17 +165,20 @@ def list_tables(rows: pd.DataFrame) -> Iterator[Section]:
             continue
         order = [place.name for place in rank_overall(methods).places]
         table = _pivot_cells(methods.set_index("optimizer").loc[order].reset_index(), "optimizer", "speedup")
-        table["optimizer"] = [_name_method(names, label, in_sentence=False) for label in order]
-        yield Section(title, table, _describe_leaders(rank_ratios(group), names))
+        table["optimizer"] = [name_method(names, label, in_sentence=False) for label in order]
+        yield Section(title, table, describe_leaders(group, names))
 
 
-def _describe_leaders(by_ratio: Sequence[Standings], names: Names) -> list[str]:
-    ratios: dict[str, list[str]] = {}
-    for standings in by_ratio:
-        if leaders := [_name_method(names, place.name) for place in standings.leaders]:
-            ratios.setdefault(join_names(leaders), []).append(standings.workload)
-    clauses = [f"{leaders} at {', '.join(own)}" for leaders, own in ratios.items()]
-    return [f"Best median: {'; '.join(clauses)}."] if clauses else []
+def describe_leaders(rows: pd.DataFrame, names: Names) -> list[str]:
+    """Return who leads and who is level or open, for each range of ratios, from the rows of one table."""
+    by_ratio = rank_ratios(rows.assign(optimizer=rows["optimizer"].map(shorten_label)))
+    statements = []
+    for sentences, group in groupby(by_ratio, lambda standings: describe_top(standings, names)):
+        first, *others = (standings.workload for standings in group)
+        ratios = f"Ratios {first} to {others[-1]}" if others else f"Ratio {first}"
+        if sentences:
+            statements.append(f"{ratios}: {'. '.join(sentences)}.")
+    return statements
 
 
 def _pivot_cells(rows: pd.DataFrame, index: str, column: str) -> pd.DataFrame:

@@ -2,11 +2,20 @@
 
 import numpy as np
 
+from distopt.analysis.evidence import LUCK, MARGIN, judge_differences
 from distopt.analysis.standings import Doubt, Estimate, Gap, Setback
 from distopt.metrics.gains import FASTER, estimate_gain
 from distopt.metrics.statistics import UNKNOWN, Array
 
 PENALTY = 2  # a run that misses counts as this many times the slowest run of both methods
+LEADS = "leads"
+#: the values of the column `standing`, with what they say of the gap to the leader; a miss is behind
+GAPS = {
+    "behind": Gap(is_significant=True),
+    "level": Gap(doubt=Doubt.LEVEL),
+    "open": Gap(doubt=Doubt.VARIANCE),
+    LEADS: Gap(),
+}
 
 
 class RandomEffects:
@@ -22,6 +31,19 @@ class RandomEffects:
         gain = estimate_gain([compute_logarithms(scores, leader)])
         is_significant = gain.verdict == FASTER
         return Gap(gain.interval, None if is_significant else Doubt.VARIANCE, is_significant)
+
+
+def name_standing(times: Array, leader: Array) -> str:
+    """Return whether a method leads, or is level, open or behind, by the rule of a tuning for its paired times."""
+    if np.isinf(np.median(times)):
+        return "behind"
+    if np.median(times) == np.median(leader):
+        return LEADS
+    searches = min(len(times), len(leader))
+    gap = judge_differences(compute_logarithms(times[:searches], leader[:searches]).ravel(), LUCK, np.log(MARGIN))
+    if gap.is_significant:
+        return "behind"
+    return "level" if gap.doubt is Doubt.LEVEL else "open"
 
 
 def compute_logarithms(baseline: Array, method: Array) -> Array:

@@ -65,7 +65,7 @@ class Attempt(NamedTuple):
     """How the search of one window ended."""
 
     window: int
-    trials: int
+    trials: int  # 0: the setting is a challenger's, which was added after the search
     ending: str  # scored; pruned: another window is better; missed: the budget ended; failed
     setting: str  # the best one
     inner: str  # the name of its inner optimizer, if it reached the target

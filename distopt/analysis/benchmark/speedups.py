@@ -1,12 +1,13 @@
 """Speed-ups over one worker under each condition, for any target that the stored curves contain."""
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from itertools import product
 from typing import Any, NamedTuple
 
 import numpy as np
 import pandas as pd
 
+from distopt.analysis.benchmark.evidence import name_standing
 from distopt.analysis.benchmark.searches import SYNCHRONOUS, TRAINED, Problem, Result, Searched
 from distopt.analysis.easier import choose_targets
 from distopt.analysis.names import ONE_WORKER_LABEL
@@ -72,10 +73,19 @@ def tabulate_speedups(
     rows, crossings = [], collect_crossings(searches, target)
     for cluster, (index, ratio) in product(clusters, enumerate(ratios)):
         choices = choose_settings(crossings, cluster, index)
-        for label in choices:
+        for label, standing in _name_standings(choices).items():
             about = {"optimizer": label, "workload": searches[0].workload, "cluster": cluster, "ratio": ratio}
-            rows.append(about | {"target": target} | _describe_choices(choices[label], choices[ONE_WORKER_LABEL]))
+            columns = _describe_choices(choices[label], choices[ONE_WORKER_LABEL])
+            rows.append(about | {"target": target} | columns | {"standing": standing})
     return pd.DataFrame(rows)
+
+
+def _name_standings(choices: Mapping[str, Sequence[Choice]]) -> dict[str, str]:
+    """Return each method's standing under one condition. A method that lacks a search is paired on the others."""
+    runs = max(len(choice.times) for own in choices.values() for choice in own)
+    times = {label: stack_times(own, runs) for label, own in choices.items()}
+    leader = min(times.values(), key=lambda own: float(np.median(own)))
+    return {label: name_standing(own, leader) for label, own in times.items()}
 
 
 def compute_step_saving(baselines: Sequence[Searched], target: float) -> float:

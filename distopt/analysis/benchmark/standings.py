@@ -6,9 +6,10 @@ from collections.abc import Iterator
 import numpy as np
 import pandas as pd
 
+from distopt.analysis.benchmark.evidence import GAPS
 from distopt.analysis.easier import find_overtaker
 from distopt.analysis.findings import Finding
-from distopt.analysis.standings import Standings
+from distopt.analysis.standings import Gap, Standings
 from distopt.analysis.tabulated import rank_tabulated
 from distopt.errors import listed
 from distopt.metrics.gains import FASTER
@@ -19,7 +20,16 @@ NOT_AVERAGED = "weights are not averaged here, so a method gains merely by avera
 
 def rank_ratios(rows: pd.DataFrame) -> list[Standings]:
     """Return the standings at each ratio, which names them, from the rows of one workload, target and cluster."""
-    return [rank_tabulated(own["optimizer"], own["steps"], f"{ratio:g}") for ratio, own in rows.groupby("ratio")]
+    return [_rank_condition(own, f"{ratio:g}") for ratio, own in rows.groupby("ratio")]
+
+
+def _rank_condition(rows: pd.DataFrame, name: str) -> Standings:
+    """Return standings with the gaps of the column `standing`; without a value, nothing is known of a gap."""
+    standings = rank_tabulated(rows["optimizer"], rows["steps"], name)
+    gaps = {
+        label: GAPS.get(standing, Gap()) for label, standing in zip(rows["optimizer"], rows["standing"], strict=True)
+    }
+    return standings._replace(places=[place._replace(gap=gaps[place.name]) for place in standings.places])
 
 
 def rank_overall(rows: pd.DataFrame) -> Standings:

@@ -12,6 +12,7 @@ from distopt.report.decimals import format_means, format_medians
 from distopt.report.labels import Names
 
 NAMED = 4  # contenders whose gaps a statement gives one by one
+OPEN = (Doubt.VARIANCE, Doubt.EVALUATIONS)
 VERDICTS = {None: "behind", Doubt.LEVEL: "level", Doubt.SPECIAL_CASE: "special case"}
 #: what is said of one contender, and of several
 SETBACKS = {
@@ -35,28 +36,37 @@ def list_statements(workloads: Sequence[Standings], names: Names) -> list[str]:
 
 def describe_standings(standings: Standings, names: Names) -> str:
     """Return the statement on one workload; empty for a single contender with a result."""
-    others = [place for place in standings.places if not place.is_leader and not place.estimate.setback]
-    by_doubt = {doubt: [place for place in others if place.gap.doubt is doubt] for doubt in (None, *Doubt)}
-    undecided = [place for place in others if place.gap.doubt in (Doubt.VARIANCE, Doubt.EVALUATIONS)]
-    erratic = [place for place in undecided if _is_erratic(place, standings)]
-    sentences = []
-    if standings.is_contested and standings.leaders:
-        sentences.append(_describe_lead(standings, names))
-        sentences += _describe_special_cases(standings, names)
-    if level := by_doubt[Doubt.LEVEL]:
-        margin = f"{max(place.gap.margin for place in level):.2g}"
-        margin = f"{100 * (MARGIN - 1):.0f} %" if standings.measure.is_timed else margin
-        sentences.append(f"Level, within {margin}: {_name_places(level, names, in_sentence=True)}")
-    if still_open := [place for place in undecided if not _is_erratic(place, standings)]:
-        quality = "fast" if standings.measure.is_timed else "good"
-        sentences.append(f"Open: {_name_places(still_open, names, in_sentence=True)} may be as {quality}")
-    if behind := by_doubt[None]:
+    erratic = [place for place in _list_rivals(standings, *OPEN) if _is_erratic(place, standings)]
+    sentences = describe_top(standings, names)
+    if behind := _list_rivals(standings, None):
         sentences.append(f"Behind: {_describe_gaps(behind, standings.measure, names)}")
     if erratic:
         verb = "has" if len(erratic) == 1 else "have"
         sentences.append(f"{_name_places(erratic, names)} {verb} unstable or failed runs{_describe_ends(erratic)}")
     sentences += _describe_setbacks(standings, names)
     return " ".join(f"{sentence}." for sentence in sentences)
+
+
+def describe_top(standings: Standings, names: Names) -> list[str]:
+    """Return the sentences on who leads, and who is level or open, without their full stops."""
+    sentences = []
+    if standings.is_contested and standings.leaders:
+        sentences.append(_describe_lead(standings, names))
+        sentences += _describe_special_cases(standings, names)
+    if level := _list_rivals(standings, Doubt.LEVEL):
+        margin = f"{max(place.gap.margin for place in level):.2g}"
+        margin = f"{100 * (MARGIN - 1):.0f} %" if standings.measure.is_timed else margin
+        sentences.append(f"Level, within {margin}: {_name_places(level, names, in_sentence=True)}")
+    if still_open := [place for place in _list_rivals(standings, *OPEN) if not _is_erratic(place, standings)]:
+        quality = "fast" if standings.measure.is_timed else "good"
+        sentences.append(f"Open: {_name_places(still_open, names, in_sentence=True)} may be as {quality}")
+    return sentences
+
+
+def _list_rivals(standings: Standings, *doubts: Doubt | None) -> list[Place]:
+    """Return the places after the leaders that have a result, and a gap with one of some doubts."""
+    others = [place for place in standings.places if not place.is_leader and not place.estimate.setback]
+    return [place for place in others if place.gap.doubt in doubts]
 
 
 def _is_erratic(place: Place, standings: Standings) -> bool:

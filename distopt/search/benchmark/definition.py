@@ -32,8 +32,9 @@ CHECKS: Mapping[str, Check] = {
     "other_clusters": or_null(NAMED._replace(words=_LINES.words)),
     "server_momentum": or_null(FLAG),
     "worker_momentum": or_null(FLAG),
+    "variants": or_null(NAMED._replace(words=_LINES.words)),
 }
-OPTIONAL = ("settings", "other_clusters", "server_momentum", "worker_momentum")
+OPTIONAL = ("settings", "other_clusters", "server_momentum", "worker_momentum", "variants")
 #: what a workload cannot set, and the key of the file that does
 ELSEWHERE = {"cluster": "clusters", "optimizer": "optimizers", "trials": "trials", "searches": "searches"}
 
@@ -53,11 +54,22 @@ class Benchmark(NamedTuple):
     default_clusters: tuple[str, ...]  # those that are shown without `cluster=`
     server_momentum: bool = False  # whether the inner optimizer's momentum is searched where the server runs it
     worker_momentum: bool = False  # and where the workers do
+    variants: Mapping[str, Overrides] = {}  # the settings of some baselines, by what tables call them
 
     @property
     def name(self) -> str:
         """That of its file."""
         return self.path.stem
+
+    @property
+    def title(self) -> str:
+        """Its name and version."""
+        return f"benchmark {self.name}, version {self.version}"
+
+    def find_variant(self, method: Overrides) -> str | None:
+        """Return the title of a baseline's settings, if the file gives one."""
+        settings = method.filter(lambda key: key != "optimizer")
+        return next((title for title, overrides in self.variants.items() if overrides == settings), None)
 
     @property
     def folder(self) -> Path:
@@ -104,7 +116,7 @@ def _parse_benchmark(path: Path, given: Mapping[str, Any]) -> Benchmark:
     clusters = {label: parse_request(line) for label, line in lines.items()}
     if problems := _list_misplaced(workloads, clusters):
         raise ConfigError(problems)
-    return Benchmark(
+    benchmark = Benchmark(
         path,
         given["version"],
         workloads,
@@ -117,7 +129,12 @@ def _parse_benchmark(path: Path, given: Mapping[str, Any]) -> Benchmark:
         tuple(given["clusters"]),
         bool(given.get("server_momentum")),
         bool(given.get("worker_momentum")),
+        {title: parse_request(str(line)) for title, line in (given.get("variants") or {}).items()},
     )
+    used = {benchmark.find_variant(method) for method in benchmark.optimizers}
+    for title in benchmark.variants.keys() - used:
+        raise ConfigError(f"variants.{title}: no baseline has just these settings; copy them from `optimizers`")
+    return benchmark
 
 
 def _list_problems(given: Mapping[str, Any]) -> list[str]:

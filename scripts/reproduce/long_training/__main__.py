@@ -16,6 +16,7 @@ from distopt.records import ANSWERED
 from distopt.runner.run import run as train
 from distopt.runs.stops import Cause
 from distopt.system import process
+from scripts.reproduce.long_training.challenge import run_challenges
 from scripts.reproduce.long_training.page import write_page
 from scripts.reproduce.long_training.protocol import BATCH_SIZE, NAME, run_protocol
 from scripts.reproduce.published import ROOT
@@ -54,8 +55,11 @@ def main() -> None:
     if not ROOT.samefile(Path.cwd()):
         sys.exit(f"error: the experiment file names its model by a relative path; run this in {ROOT}")
     process.set_up()
+    store = Store([], folder)
+    measure = partial(measure_run, store, published=Store([], default) if args.reuse else None)
     try:
-        run_protocol(partial(measure_run, Store([], folder), published=Store([], default) if args.reuse else None))
+        run_protocol(measure)
+        run_challenges(store.made, measure)
     except DistoptError as error:
         sys.exit(f"error: {error}")
     write_page(folder)

@@ -3,7 +3,7 @@
 import itertools
 import math
 from collections.abc import Callable, Mapping
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 from scripts.reproduce.published import CONFIG_DIR
 from scripts.tools.store import Planned, Summary
@@ -30,7 +30,7 @@ GRIDS: dict[str, tuple[float, ...]] = {
     ADAM_MOMENTUM: MOMENTA,
 }
 TIE = 1.015  # half the spacing of evaluations; runs that end within this factor are equally fast
-Setting = Mapping[str, float]
+Setting = Mapping[str, Any]
 Measure = Callable[[Planned], Summary]
 
 
@@ -50,7 +50,7 @@ def format_accumulation(setting: Setting) -> list[str]:
         f"{WINDOW}={max(1, BATCHES_PER_CALL // window)}",
         f"batch_size={window * BATCH_SIZE}",
         f"cluster.step.seconds={window * STEP_S:g}",
-        f"{RATE}={setting[RATE]}",
+        *format_setting({key: value for key, value in setting.items() if key != WINDOW}),
     ]
 
 
@@ -77,8 +77,10 @@ EVERY_STEP = Method("synchronous SGD, window 1", ("optimizer=synchronous",), {RA
 LATEST = 12  # a run misses the target after so many times its method's `earliest`
 
 
-def plan_run(method: Method, target: float, setting: Setting, seed: int, limit_s: float = math.inf) -> Planned:
-    """Return a run that ends at a target, or at a time limit."""
+def plan_run(
+    method: Method, target: float, setting: Setting, seed: int, limit_s: float = math.inf, study: str = ""
+) -> Planned:
+    """Return a run that ends at a target, or at a time limit. By default its seed tells its study."""
     earliest_s = method.earliest * TARGETS[target] * STEP_S
     overrides = (
         f"experiment={NAME}",
@@ -136,7 +138,7 @@ def search_setting(method: Method, target: float, start: Setting, measure: Measu
 
 
 def run_protocol(measure: Measure) -> None:
-    """Measure every run. Each search begins at the best setting for the previous, easier target."""
+    """Measure every search and its final runs. A search begins at the best setting for the previous, easier target."""
     methods = (*METHODS, EVERY_STEP)
     settings = {method.label: method.start for method in methods}
     for target in TARGETS:

@@ -1,15 +1,19 @@
 """The page of the Python API, which begins with what the author of an optimizer needs."""
 
 import ast
+import re
 from collections.abc import Iterator
+from functools import cache
 
-from scripts.references.markdown import CODE_WIDTH, capitalize, escape, render_docstring
+from scripts.references.markdown import CODE_WIDTH, capitalize, escape, join_code, render_docstring
 from scripts.references.source import Definition, find_definition, list_public_names, read_string_after
+from scripts.tools.manual import DOCS, read
 
 INTRODUCTION = """\
 # Python API
 
 This page begins with the interface of optimizers. To run experiments from Python, go to [`distopt`](#distopt).
+It describes the functions and methods that this manual and its examples use. Python's `help()` describes the others.
 
 ## Writing an optimizer
 
@@ -75,9 +79,30 @@ def render_page() -> Iterator[str]:
         yield from _render_definition(name, definition)
     for module, names in MODULES.items():
         yield f"## {module}"
-        for name in names.split() or list_public_names(module):
+        shown = list_shown_names(module)
+        if others := [name for name in names.split() or list_public_names(module) if name not in shown]:
+            yield f"Not described here: {join_code(others)}."
+        for name in shown:
             if (definition := find_definition(module, name)) not in first:
                 yield from _render_definition(name, definition)
+
+
+def list_shown_names(module: str) -> list[str]:
+    """Return the names of a module that get a section."""
+    return MODULES[module].split() or [name for name in list_public_names(module) if name in find_used_names()]
+
+
+@cache
+def find_used_names() -> set[str]:
+    """Return the names that the code of the manual and its examples uses; the page takes all others for internal.
+
+    To show a function or a member, write `module.name`, `Class.name` or `name=` on a page that is not generated.
+    """
+    pages = [text for page in DOCS.rglob("*.md") if not (text := read(page)).startswith("<!-- Generated")]
+    pieces = [piece for page in pages for piece in re.findall(r"```py.*?```|(?<!`)`[^`\n]+`", page, re.DOTALL)]
+    code = "\n".join([*pieces, *map(read, DOCS.glob("examples/**/*.py"))])
+    imported = re.findall(r"\w+", " ".join(re.findall(r"^from distopt\S* import (\([^)]*|.*)", code, re.MULTILINE)))
+    return {*imported, *re.findall(r"(?<=\.)\w+|\w+(?=[=(])|(?<=`)[A-Z]\w+", code)}
 
 
 def _render_definition(name: str, definition: Definition) -> Iterator[str]:
@@ -88,9 +113,9 @@ def _render_definition(name: str, definition: Definition) -> Iterator[str]:
     if isinstance(node, ast.ClassDef):
         bases = ", ".join(map(ast.unparse, node.bases))
         yield f"```python\nclass {name}{bases and f'({bases})'}\n```"
-    yield from render_docstring(definition.docstring)
-    if isinstance(node, ast.ClassDef):
-        yield from _render_members(node.body, definition.source.splitlines())
+        yield from _render_class(node, definition)
+    else:
+        yield from render_docstring(definition.docstring)
 
 
 def _format_signature(function: ast.FunctionDef) -> str:
@@ -114,14 +139,21 @@ def _format_parameter(parameter: ast.AST, default: ast.expr | None) -> str:
     return ast.unparse(parameter) + (f" = {ast.unparse(default)}" if default else "")
 
 
-def _render_members(body: list[ast.stmt], lines: list[str]) -> Iterator[str]:
+def _render_class(node: ast.ClassDef, definition: Definition) -> Iterator[str]:
+    """Yield the docstring and the members. A field that users set is also shown if it is required or has a comment."""
+    docstring, lines, used = definition.docstring, definition.source.splitlines(), find_used_names()
     fields, methods = [], []
-    for member in body:
+    for member in node.body:
         if isinstance(member, ast.AnnAssign):
-            comment = read_string_after(member, body) or lines[member.lineno - 1].partition("  # ")[2]
-            fields.append(_render_field(member, " ".join(comment.split())))
-        elif isinstance(member, ast.FunctionDef) and not member.name.startswith("_"):
+            name = ast.unparse(member.target)
+            comment = read_string_after(member, node.body) or lines[member.lineno - 1].partition("  # ")[2]
+            if (name in used or comment or not member.value) and not comment.lower().startswith("set by"):
+                fields.append(_render_field(member, " ".join(comment.split())))
+            else:
+                docstring = re.sub(rf"\n- `{name}\b.*(\n  .*)*", "", docstring)  # its item in a list of the fields
+        elif isinstance(member, ast.FunctionDef) and member.name in used and not member.name.startswith("_"):
             methods.append(_render_method(member))
+    yield from render_docstring(docstring)
     for title, items in (("Fields:", fields), ("Methods and properties:", methods)):
         if items:
             yield from (title, "\n".join(items))

@@ -92,16 +92,23 @@ def test_the_api_begins_with_the_main_types_and_explains_all_their_fields():
     sections = [section.split("`", 1) for section in "\n".join(api.render_page()).split("\n### `")[1:]]
     assert [name for name, _ in sections].count("Window") == 1
     for name, (_, text) in zip(api.FIRST, sections, strict=False):
-        assert tuple(re.findall(r"^- \*\*(\w+)\*\* \(`.*?`\): \S", text, re.MULTILINE)) == getattr(rules, name)._fields
+        explained = re.findall(r"^- \*\*(\w+)\*\* \(`.*?`\): \S", text, re.MULTILINE)
+        internal = {"carried", "average", "visits", "inherited_per_client"}
+        assert explained == [field for field in getattr(rules, name)._fields if field not in internal]
+
+
+def test_the_api_names_every_module_and_public_function_but_no_internal_member():
+    page = "\n".join(api.render_page()) + "\n"
+    for module, names in api.MODULES.items():
+        assert f"\n## {module}\n" in page
+        assert [name for name in names.split() or list_public_names(module) if f"`{name}`" not in page] == []
+    assert not re.search("inherited_per_client|keeps_more|widens_loops", page)
+    assert "- `predict_proba(samples)`" in page
 
 
 def test_signatures_are_those_of_the_source():
     signatures = re.findall(r"```python\n(def .*?)\n```", "\n".join(api.render_page()), re.DOTALL)
     shown = [ast.parse(f"{signature}: ...").body[0] for signature in signatures]
-    nodes = [
-        find_definition(module, name).node
-        for module, names in api.MODULES.items()
-        for name in names.split() or list_public_names(module)
-    ]
+    nodes = [find_definition(module, name).node for module in api.MODULES for name in api.list_shown_names(module)]
     functions = [node for node in nodes if isinstance(node, ast.FunctionDef)]
     assert [ast.unparse(node.args) for node in shown] == [ast.unparse(node.args) for node in functions]

@@ -2,8 +2,9 @@
 
 import json
 import re
+from collections.abc import Mapping, Sequence
 from pathlib import Path
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 PAGE = "../../results/reproductions/README.md"
 PUBLISHED, IMPLEMENTATION, EQUATIONS_ONLY = "a published result", "outside code", "its equations only"
@@ -22,15 +23,18 @@ class Evidence(NamedTuple):
 
 def _list_outside_runs() -> list[Evidence]:
     """Return a check for each packaged optimizer whose whole runs agree with outside code."""
-    sources: dict[str, list[str]] = {}
+    runs: dict[str, list[dict[str, Any]]] = {}
     for run in OUTSIDE["runs"]:
         if "distance" not in run and (name := re.search(r"optimizer=(\w+)", run["overrides"])):
-            sources.setdefault(name[1], []).append(run["source"])
-    text = "Whole runs [agree](optimizers.md#outside-code) with {}."
-    return [
-        Evidence(IMPLEMENTATION, (name,), text.format(" and ".join(dict.fromkeys(own))))
-        for name, own in sources.items()
-    ]
+            runs.setdefault(name[1], []).append(run)
+    return [Evidence(IMPLEMENTATION, (name,), _describe_agreement(own)) for name, own in runs.items()]
+
+
+def _describe_agreement(runs: Sequence[Mapping[str, Any]]) -> str:
+    """Name the outside code of an optimizer's runs, and say how it was aligned."""
+    sources = " and ".join(dict.fromkeys(run["source"] for run in runs))
+    alignments = dict.fromkeys(run["alignment"] for run in runs if "alignment" in run)
+    return " ".join([f"Whole runs [agree](optimizers.md#outside-code) with {sources}.", *alignments])
 
 
 EVIDENCE = (
@@ -72,7 +76,7 @@ EVIDENCE = (
     ),
     Evidence(
         IMPLEMENTATION,
-        ("fedadagrad", "fedadam", "fedavg", "fedprox", "fedyogi", "slowmo"),
+        ("fedadagrad", "fedadam", "fedavg", "fedopt", "fedprox", "fedyogi", "slowmo"),
         "The server's update [agrees with Flower's](federated.md#agreement-with-flower), given the clients' results.",
         "tests/clients/test_flower.py",
     ),

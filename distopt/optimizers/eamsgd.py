@@ -15,7 +15,9 @@ Source: S. Zhang, A. Choromanska, Y. LeCun, "Deep learning with Elastic Averagin
 3.
 Differences: the gradient step U is that of the configured inner optimizer; the paper's is plain SGD. The asynchronous
 exchange is one message and its reply after λ steps; AEASGD's two messages and its stop at equilibrium are not available
-with momentum. `local.on_pull=reset` is refused, because θᵏ means nothing without vᵏ.
+with momentum. `local.on_pull=reset` is refused, because θᵏ means nothing without vᵏ. The authors' mpiT computes Eᵏ
+before a step and applies it after that step; on quadratics the final weights differ by 1.5 %. Those of dist-keras
+differ by 12 %: as its code reads, its look-ahead has the opposite sign.
 """
 
 from typing import Any, NamedTuple

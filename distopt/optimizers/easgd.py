@@ -12,9 +12,10 @@ Use: Letting workers explore apart from each other, while the center follows the
 Source: S. Zhang, A. Choromanska, Y. LeCun, "Deep learning with Elastic Averaging SGD", 2015 (arXiv:1412.6651),
 equations 5 and 6; Hermans 2017, equations 2.4 and 2.5, algorithm 4.
 Differences: a worker takes λ steps and then exchanges, as in the thesis. The paper evaluates the gradient before the
-exchange and applies both at once, which is stable iff α ≤ (4 − 2a) / (2 (n + 1) − n a) with a = ηh; dist-keras
-exchanges first. TensorFlow's contrib `ElasticAverageOptimizer` also adds ρ ‖θᵏ − θ̃‖² / 2 to the loss of every step;
-this second elastic force is not available here. The paper sets α = 0.9 / n, the thesis α = ηρ.
+exchange and applies both at once, which is stable iff α ≤ (4 − 2a) / (2 (n + 1) − n a) with a = ηh. So does the
+authors' mpiT, whose final weights on quadratics differ by 0.6 %; dist-keras exchanges first. TensorFlow's contrib
+`ElasticAverageOptimizer` also adds ρ ‖θᵏ − θ̃‖² / 2 to the loss of every step; this second elastic force is not
+available here. The paper sets α = 0.9 / n, the thesis α = ηρ.
 """
 
 from collections.abc import Callable

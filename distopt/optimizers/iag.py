@@ -18,8 +18,8 @@ Use: Removing the bias towards fast workers' data, if the server can store a gra
 Source: D. Blatt, A. O. Hero, H. Gauchman, "A Convergent Incremental Gradient Method with a Constant Step Size", 2007
 (https://doi.org/10.1137/040615961), where workers take turns; public code of comparisons of asynchronous methods has
 the same with any order (IA²SGD).
-Differences: the inner optimizer (`local=`) runs at the server on the mean; a table that starts with zeros instead of
-waiting for everybody.
+Differences: the inner optimizer (`local=`) runs at the server on the mean. The table starts with zeros. The outside
+code below waits for every worker's first gradient instead; on quadratics the final weights differ by 5.7 %.
 """
 
 import optax

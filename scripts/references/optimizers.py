@@ -86,8 +86,9 @@ OUTSIDE_CODE = """\
 ## Outside code
 
 Where a page says that whole runs agree with outside code, both minimized six quadratics of dimension 12, with the same
-hyperparameters and commit order. The relative distance of the final weights is at most 6e-7.
-`tests/optimizers/test_outside_results.py` repeats these runs, and says how the outside code was set up."""
+hyperparameters and commit order. That code's networking, model and data were replaced, and the page names any other
+change to it. The relative distance of the final weights is at most 6e-7, for the settings in
+`tests/data/outside_results.json`."""
 LEGEND = "θ̃ is the center, and θᵏ are worker k's parameters; see the [notation](../optimizers.md#notation)."
 
 

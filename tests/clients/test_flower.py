@@ -23,6 +23,7 @@ OURS = {
     "FedYogi": f"optimizer=fedyogi {ADAPTIVE}",
     "FedAdagrad": f"optimizer=fedadagrad {ADAPTIVE}",
 }
+FEDOPT = f"optimizer=fedopt {WEIGHTED} {ADAPTIVE} optimizer.server.bias_correction=flower"
 
 
 def centers(words):
@@ -42,6 +43,10 @@ def centers(words):
 @pytest.mark.parametrize("strategy", flower.STRATEGIES)
 def test_every_round_is_flowers(strategy):
     np.testing.assert_allclose(centers(OURS[strategy]), STORED[strategy], rtol=0, atol=1e-5)
+
+
+def test_fedopt_has_the_bits_of_fedadam() -> None:
+    np.testing.assert_array_equal(centers(FEDOPT), centers(OURS["FedAdam"]))
 
 
 def test_equal_weights_are_not():

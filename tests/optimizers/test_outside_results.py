@@ -1,14 +1,8 @@
 """Whole runs end at the weights that outside implementations reach, on six quadratics of dimension 12.
 
 `tests/data/outside_results.json` names each implementation and its commit. That code got distopt's hyperparameters, and
-its commit order, sampled clients, pairs and window lengths at seed 0. Four more things were aligned:
-
-- torchft started its overlap two steps later than it does by default.
-- SGP's code had its ranks mirrored, and with overlap did not exchange the initial weights.
-- FLSim did not normalize its staleness weights, and divided FedBuff's sum by K.
-- CHOCO starts at zero, so that the two ways to initialize its estimates agree.
-
-A row with a `distance` pins a difference that the manual documents.
+its commit order, sampled clients, pairs and window lengths at seed 0. A row's `alignment` says what else was changed in
+that code; the method's page prints it. A row with a `distance` pins a difference that the manual documents.
 """
 
 import numpy as np

@@ -30,11 +30,26 @@ def test_every_optimizer_has_evidence_and_nothing_else_has():
         ("fedavg", evidence.PUBLISHED),
         ("fedprox", evidence.IMPLEMENTATION),
         ("gem", evidence.IMPLEMENTATION),
-        ("downpour", evidence.EQUATIONS_ONLY),
+        ("ssp", evidence.EQUATIONS_ONLY),
     ],
 )
 def test_the_strongest_evidence_counts(name, level):
     assert evidence.describe_evidence(name).startswith(f"**Checked against {level}.**")
+
+
+def test_the_readme_counts_the_methods_with_outside_evidence() -> None:
+    levels = [evidence.find_level(name) for name in descriptions("optimizer")]
+    count = levels.count(evidence.PUBLISHED) + levels.count(evidence.IMPLEMENTATION)
+    readme = " ".join((ROOT / "README.md").read_text("utf-8").split())
+    plain = re.sub(r"\]\(.*?\)|[\[*]", "", readme)  # without links and emphasis
+    claims = re.findall(r"(\d+) of the (\d+) methods were checked against outside code or a published result", plain)
+    assert claims == [(str(count), str(len(levels)))]
+
+
+def test_a_page_credits_the_outside_code_and_says_how_it_was_aligned() -> None:
+    rows = {row["name"]: row for row in evidence.OUTSIDE["runs"]}
+    assert f"{rows['easgd']['source']}. {rows['easgd']['alignment']}" in evidence.describe_evidence("easgd")
+    assert rows["delay_adaptive_notebook"]["source"] not in evidence.describe_evidence("delay_adaptive")  # it differs
 
 
 @pytest.mark.parametrize("file", evidence.EQUATIONS)
@@ -51,7 +66,8 @@ def test_the_tests_of_equations_exist_and_use_their_optimizers(file):
 def read_optimizers(source):
     """Return the optimizers that a source of evidence has really run."""
     if source == "tests/clients/test_flower.py":
-        return {re.search(r"optimizer=(\w+)", test_flower.OURS[strategy])[1] for strategy in flower.STRATEGIES}
+        overrides = [test_flower.FEDOPT, *(test_flower.OURS[strategy] for strategy in flower.STRATEGIES)]
+        return {re.search(r"optimizer=(\w+)", each)[1] for each in overrides}
     if source == "tests/optimizers/test_conformance.py":
         return {test_conformance.NAMES.get(case["optimizer"], case["optimizer"]) for case in test_conformance.CASES}
     if source.startswith("tests/pytorch/"):  # which cannot be imported without PyTorch

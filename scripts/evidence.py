@@ -86,12 +86,6 @@ EVIDENCE = (
         "Whole runs with AdamW, clipping and a window agree with `torch.distributed` on three processes.",
         "tests/pytorch/test_baselines.py",
     ),
-    Evidence(
-        EQUATIONS_ONLY,
-        ("adag", "aeasgd", "agn", "averaging", "downpour", "dynsgd", "easgd", "synchronous"),
-        "Whole runs follow this project's own NumPy reference, which could share a misreading of the paper.",
-        "tests/optimizers/test_conformance.py",
-    ),
     *_list_outside_runs(),
 )
 
@@ -214,7 +208,7 @@ def find_equation_tests(optimizer: str) -> list[str]:
 
 
 def describe_evidence(optimizer: str) -> str:
-    """Return a paragraph on what an optimizer was checked against."""
+    """Return a paragraph on what an optimizer was checked against; tests of its equations only if there is no more."""
     sentences = [evidence.text for evidence in EVIDENCE if optimizer in evidence.optimizers]
-    sentences += [f"`{file}` tests its equations." for file in find_equation_tests(optimizer)]
+    sentences = sentences or [f"See `{file}`." for file in find_equation_tests(optimizer)]
     return "\n".join([f"**Checked against {find_level(optimizer)}.**", *sentences])

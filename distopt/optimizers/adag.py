@@ -29,8 +29,7 @@ Source: J. Hermans, "On Scalable Deep Learning and Parallelizing Gradient Descen
 (https://cds.cern.ch/record/2276711), chapter 4, algorithms 11 to 13.
 Differences: the thesis writes a norm but scales per weight, as does dist-keras, whose class `Experimental` is this
 method (its class `ADAG` is AGN). γ is a squared distance per weight in `weight`, a squared distance of all weights
-together in `norm`, and a distance per weight in `squared`: no value suits all three. A norm per tensor, between
-`weight` and `norm`, is not available.
+together in `norm`, and a distance per weight in `squared`: no value suits all three.
 """
 
 from collections.abc import Callable

@@ -4,8 +4,7 @@
     its steps first (`code`):   θᵏ ← θᵏ + Δᵏ,   then θᵏ, θʲ ← (θᵏ + θʲ) / 2
 
 Δᵏ is what the window added to the θᵏ that it began with, which others may have averaged with meanwhile: the column
-`staleness` counts these meetings. The sum of all θᵏ changes by local steps alone. The neighbour, the column `partner`,
-is drawn from (seed, worker, window).
+`staleness` counts these meetings. The neighbour, the column `partner`, is drawn from (seed, worker, window).
 
 Family: decentralized.
 Use: Training without a server, on workers of unequal speeds.

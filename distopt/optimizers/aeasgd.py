@@ -9,19 +9,19 @@
     atomic=false:  the worker pulls θ̃, computes Eᵏ itself and commits it:
                    two messages, as in the thesis
 
-On a quadratic with 0 ≤ ηh ≤ 2 the atomic exchange is stable for 0 ≤ α ≤ 1, for any number and order of workers: steps
-and exchanges are matrices of norm at most 1. With two messages q exchanges may overlap. If all q use the same center,
-the bound of the synchronous exchange holds for n = q, at least 2 / (q + 1): with small learning rates α = 1 is unstable
-as soon as two overlap. If they overlap as in a pipeline, each using the center of q − 1 commits ago, the bound is
-lower. For q = n workers in round robin it is about that of Downpour, 2 s with s = sin(π / (2 (2n − 1))). Small learning
-rates lower it a little, to 2 s / (1 + s) at least: 0.0395 for n = 40. Either way θ̃ + Σₖ θᵏ changes only by gradients.
+On a quadratic with 0 ≤ ηh ≤ 2 the atomic exchange is stable for 0 ≤ α ≤ 1, for any number and order of workers. With
+two messages q exchanges may overlap. If all q use the same center, the bound of the synchronous exchange holds for n =
+q, at least 2 / (q + 1): with small learning rates α = 1 is unstable as soon as two overlap. If they overlap as in a
+pipeline, each using the center of q − 1 commits ago, the bound is lower. For q = n workers in round robin it is about
+that of Downpour, 2 s with s = sin(π / (2 (2n − 1))). Small learning rates lower it a little, to 2 s / (1 + s) at least:
+0.0395 for n = 40.
 
 Family: asynchronous.
 Use: Asynchronous training with rare exchanges, in which workers keep their own parameters.
 Source: S. Zhang, A. Choromanska, Y. LeCun, "Deep learning with Elastic Averaging SGD", 2015 (arXiv:1412.6651),
 algorithm 1; Hermans 2017, equations 2.15 and 2.16, algorithm 9.
-Differences: in dist-keras pull and commit are two messages, `atomic=false`. Large ρ pulls harder towards the center.
-The paper applies gradient and exchange at once, which is stable in round robin iff α ≤ (4 − 2a) / (4 − a) with a = ηh.
+Differences: in dist-keras pull and commit are two messages, `atomic=false`. The paper applies gradient and exchange at
+once, which is stable in round robin iff α ≤ (4 − 2a) / (4 − a) with a = ηh.
 """
 
 import math

@@ -9,8 +9,7 @@
 
 Asynchronous Nesterov fails because its momentum takes stale updates one by one; the mean of N is less noisy. c =
 `spread` / N is the part of the momentum's step that each of the other commits takes: nothing at `spread=0`, an equal
-part at every commit at `spread=1`. With `spread=0` N commits move the center by −ηₛ (mean P + μ v) together. N = 1 is
-Nesterov momentum.
+part at every commit at `spread=1`. N = 1 is Nesterov momentum.
 
 Dynamic local updates give slower workers shorter windows, so that all workers commit about equally often:
 
@@ -24,7 +23,6 @@ Differences: the paper treats commits that arrive almost together as one, and le
 least visited so far; here a worker keeps its shard. The weight √n / n · (1 + τ)^(−1/2) of a commit, an option in the
 authors' notebook, is left out. Speeds are measured before training; in simulation they come from the cluster model.
 Measured speeds are never exactly equal, so windows of equally fast workers may differ by a step.
-When training ends between two momentum updates, B is discarded: its commits have already moved the center.
 """
 
 import math

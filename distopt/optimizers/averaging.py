@@ -3,13 +3,12 @@
     θ̃ ← (1/n) Σₖ θᵏ
     θᵏ ← θ̃
 
-Also known as local SGD. `fedavg` weights the workers by their samples.
+`fedavg` weights the workers by their samples.
 
 Family: local steps.
 Use: Networks that are too slow to average gradients after every step.
-Source: S. U. Stich, "Local SGD Converges Fast and Communicates Little", 2019 (arXiv:1805.09767); J. Hermans, "On
-Scalable Deep Learning and Parallelizing Gradient Descent", 2017 (https://cds.cern.ch/record/2276711), equations 2.2 and
-2.3, algorithm 3.
+Source: S. U. Stich, "Local SGD Converges Fast and Communicates Little", 2019 (arXiv:1805.09767); Hermans 2017
+(https://cds.cern.ch/record/2276711), equations 2.2 and 2.3, algorithm 3.
 Differences: only parameters are averaged: at every pull a worker's local optimizer keeps or resets its state
 (`local.on_pull`); the states are not averaged.
 """

@@ -5,8 +5,7 @@
     θᵏ ← θ̃
 
 A worker whose gradient comes too late starts over from the new center, so that b permanent stragglers cost only their
-own work (`dropped_share` in the summary). Training ends when fewer than n − b workers have budget left. b = 0 is
-synchronous SGD until the smallest budget is used up.
+own work (`dropped_share` in the summary). Training ends when fewer than n − b workers have budget left.
 
 Family: synchronous.
 Use: Synchronous training in which a few stragglers would delay every step.

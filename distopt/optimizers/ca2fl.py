@@ -4,14 +4,12 @@
     K-th commit:    θ̃ ← θ̃ + ηₛ (B / K + h̄),   B ← 0,   h̄ ← (1/n) Σⱼ hʲ
 
 hʲ is the last update of worker j, zero before its first, and h̄ the mean at the last move of the center. A fast worker
-changes the center only by the difference to what it sent before, and h̄ weighs all workers alike. K = 1 is the step of
-SAGA, as `iag` has that of SAG; K = n commits of n workers are model averaging with the server's learning rate ηₛ. No
-worker waits: each goes on from the present center.
+changes the center only by the difference to what it sent before, and h̄ weighs all workers alike. No worker waits: each
+goes on from the present center.
 
-`update` counts every commit, even one that only fills the buffer, as `fedbuff` does; a target takes K times as many
-updates as moves. The rest of a buffer is applied when training ends. A refused commit takes a place in the buffer and
-adds nothing. A worker that is lost, or whose budget has ended, leaves its last update in h̄, which moves the center for
-ever: let all workers train to the end (epochs=null stop.seconds=...).
+As in `fedbuff`, every commit counts as an update, and the rest of a buffer is applied when training ends. A refused
+commit takes a place in the buffer and adds nothing. A worker that is lost, or whose budget has ended, leaves its last
+update in h̄, which moves the center for ever: let all workers train to the end (epochs=null stop.seconds=...).
 
 Family: asynchronous on non-IID data.
 Use: The setting of `fedbuff` with non-IID clients, if the server can store an update for each client.

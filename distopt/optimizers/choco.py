@@ -8,14 +8,11 @@
                                 qᵏ = C(θᵏ − θ̂ᵏ)
                                 θ̂ʲ ← θ̂ʲ + qʲ for all j
 
-uᵏ = Σ U(θᵏ, g) is what worker k's window adds. C is the `encoder`, a method of compression; what it leaves out stays
-in θᵏ − θ̂ᵏ and travels later, so no other error feedback is needed. A worker keeps two vectors, θ̂ᵏ and sᵏ = Σⱼ Wₖⱼ
-θ̂ʲ, which gains Σⱼ Wₖⱼ qʲ in a round; at first all are the initial parameters. γ must be the smaller, the more C
-leaves out.
+C is the `encoder`, a method of compression; what it leaves out stays in θᵏ − θ̂ᵏ and travels later, so no other error
+feedback is needed. A worker keeps two vectors, θ̂ᵏ and sᵏ = Σⱼ Wₖⱼ θ̂ʲ. γ must be the smaller, the more C leaves out.
 
-The mean of all workers moves by their u alone, whatever C and γ. With an exact C and γ = 1 `paper` is `dpsgd` in the
-order `atc`, and `code` is that in the order `cta`: a comparison with `dpsgd` should take the same order. With γ = 0
-the workers train independently.
+With an exact C and γ = 1 `paper` is `dpsgd` in the order `atc`, and `code` is that in the order `cta`: a comparison
+with `dpsgd` should take the same order.
 
 W must be symmetric and the same in each round. A finished worker's last estimate stays in its neighbours' s, and goes
 on pulling them towards it.

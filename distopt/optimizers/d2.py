@@ -4,10 +4,8 @@
     cᵏ ← θᵏ − (end of the window, θᵏ + uᵏ before the exchange)
     cᵏ = 0 at first
 
-uᵏ = Σ U(θᵏ, g) is what worker k's window adds. For u = −η g this is θ(t+1) = W (2θ(t) − θ(t−1) − η g(t) + η g(t−1)).
-The mean of all workers moves by the mean of their u alone, and with a constant rate and exact gradients a window of 1
-ends at the optimum of the mean loss, where each c is the negative of its worker's u. Where W averages over everybody,
-it is `averaging`.
+For u = −η g this is θ(t+1) = W (2θ(t) − θ(t−1) − η g(t) + η g(t−1)). With a constant rate and exact gradients a window
+of 1 ends at the optimum of the mean loss. Where W averages over everybody, it is `averaging`.
 
 W must be symmetric, the same in each round, and its smallest eigenvalue at least −1/3, or c grows. A ring of even
 length is on that bound, and runs with a warning: one oscillation of c is then damped only by the curvature of the loss.

@@ -5,8 +5,6 @@
     θ̃ ← θ̃ − ηₛ (P + μ v)
     θᵏ ← θ̃
 
-ηₛ = 1 and μ = 0 give model averaging.
-
 Family: local steps.
 Use: Long training over slow links, such as that of language models across data centers.
 Example: local=adamw

@@ -9,9 +9,8 @@
 
 DistBelief's server runs Adagrad, a learning rate per weight: Uₛ = −η₀ G / √(v₀ + Σ G² + ε) with G = Σ g of a commit and
 Σ G² over all commits so far. v₀ is `initial_accumulator_value`, 0.1 by default and 0 in DistBelief; ε is `eps`, 1e-7 by
-default. A weight whose gradients were all 0 stays where it is. Server momentum, of either sign, can correct the
-momentum that asynchrony itself adds (1 − 1/n with exponential step times). A warm start first trains one worker alone:
-the parameters leave the region of large gradients before the other workers multiply the steps and their delays.
+default. Server momentum, of either sign, can correct the momentum that asynchrony itself adds (1 − 1/n with exponential
+step times). A warm start first trains one worker alone, through the early, large gradients.
 
 On a quadratic in round robin Downpour is stable iff the gain of a window is below 2 sin(π / (2 (2n − 1))).
 

@@ -3,9 +3,8 @@
     combine after the steps (`atc`):   θᵏ ← Σⱼ Wₖⱼ (θʲ + Δʲ)
     combine before them (`cta`):       θᵏ ← Σⱼ Wₖⱼ θʲ + Δᵏ
 
-Δᵏ = Σ U(θᵏ, g) is what worker k's window adds, −η gᵏ for SGD and λ = 1; W is the matrix of the topology. With a
-constant rate and unequal data neither form ends at the optimum of the mean loss. Where W averages over everybody, `atc`
-is `averaging`; `cta` is not, because replicas differ by their last steps.
+Δᵏ is what worker k's window adds. With a constant rate and unequal data neither form ends at the optimum of the mean
+loss. Where W averages over everybody, `atc` is `averaging`; `cta` is not, because replicas differ by their last steps.
 
 Family: decentralized.
 Use: The baseline of training without a server. A worker's traffic depends only on its number of neighbours.

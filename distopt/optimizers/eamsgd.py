@@ -7,7 +7,7 @@
                  xᵏ ← xᵏ − Eᵏ
 
 A worker's parameters are the point it looks ahead to, θᵏ = xᵏ + μ vᵏ, where the gradient is taken; it sends xᵏ = θᵏ − μ
-vᵏ. In terms of θᵏ a local step is θᵏ ← θᵏ + U(θᵏ) + μ vᵏ with the new vᵏ. μ = 0 gives EASGD and AEASGD.
+vᵏ. μ = 0 gives EASGD and AEASGD.
 
 Family: asynchronous.
 Use: Elastic averaging on problems that need momentum.

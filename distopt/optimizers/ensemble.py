@@ -3,12 +3,12 @@
     θᵏ ← θᵏ + Σ U(θᵏ, g)      for each worker by itself
     p(y | x) = (1/n) Σₖ p(y | x; θᵏ)
 
-Members do not exchange parameters. A commit sends a member's parameters to the server, which evaluates and saves the
-ensemble: one copy of the parameters up per window, nothing down. These bytes are counted although training does not
-need them; a longer window has fewer. Evaluations are of the mean of the members' probabilities, with further columns
-for the mean of their logits and the best single member. `model.npz` holds all members, each
-array with a leading axis of n. The center stays at the initial parameters. Members start from the same parameters and
-differ by their batches: each has its own shard, or with `dataset.partition=shared` its own order of all samples.
+A commit sends a member's parameters to the server, which evaluates and saves the ensemble: one copy of the parameters
+up per window, nothing down. These bytes are counted although training does not need them; a longer window has fewer.
+Evaluations are of the mean of the members' probabilities, with further columns for the mean of their logits and the
+best single member. `model.npz` holds all members, each array with a leading axis of n. The center stays at the initial
+parameters. Members start from the same parameters and differ by their batches: each has its own shard, or with
+`dataset.partition=shared` its own order of all samples.
 
 In simulation, a member that fails continues from its last commit. On Ray, a replaced member starts over from the
 initial parameters with the rest of its budget. A commit that is not finite is not stored: the server keeps the member's

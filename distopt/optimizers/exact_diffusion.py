@@ -4,10 +4,9 @@
     θᵏ ← ½ (mᵏ + Σⱼ Wₖⱼ mʲ)
     cᵏ ← θᵏ − (θᵏ + uᵏ before the exchange)
 
-uᵏ = Σ U(θᵏ, g) is what worker k's window adds. This is `d2` with (I + W) / 2 instead of W, whose eigenvalues are not
-negative where W is symmetric. The mean of all workers moves by the mean of their u alone; with a constant rate and
-exact gradients a window of 1 ends at the optimum of the mean loss. A worker that is done takes its c along, as in
-`d2`.
+This is `d2` with (I + W) / 2 instead of W, whose eigenvalues are not negative where W is symmetric. With a constant
+rate and exact gradients a window of 1 ends at the optimum of the mean loss. A worker that is done takes its c along, as
+in `d2`.
 
 Family: decentralized.
 Use: Gossip on non-IID data, on graphs that `d2` refuses.

@@ -11,8 +11,6 @@
 | `polynomial` | (1 + τ)⁻ᵃ |
 | `hinge` | 1 if τ ≤ b, else 1 / (a (τ − b) + 1) |
 
-The center moves as in AEASGD with α = A, but the worker goes on from the center instead of staying where it is.
-
 Family: staleness-aware.
 Use: Federated clients that report at any time, without rounds.
 Source: C. Xie, S. Koyejo, I. Gupta, "Asynchronous Federated Optimization", 2019 (arXiv:1903.03934).

@@ -4,9 +4,8 @@
     K-th commit:    θ̃ ← θ̃ + ηₛ B / K,   B ← 0
     then, at once:  θᵏ ← θ̃
 
-τ counts moves of the center since the worker's last reply (column `delay`); the column `staleness` counts commits.
-`update` also counts every commit, even one that only fills the buffer: K updates are one move of the center, and as
-many commits as one update of `averaging` with K workers. Compare the two by samples or moves, not by updates.
+τ counts moves of the center since the worker's last reply (column `delay`); the column `staleness` counts commits. K
+updates are one move.
 
 With `clients.share`, the paper's concurrency is that share of `workers`.
 
@@ -18,8 +17,7 @@ Family: buffered.
 Use: Federated training with many concurrent clients, where rounds would wait for stragglers.
 Source: J. Nguyen et al., "Federated Learning with Buffered Asynchronous Aggregation", 2022 (arXiv:2106.06639).
 Differences: FLSim adds the sum instead of the mean by default and normalizes the weights so that a fresh commit counts
-more than once. Secure aggregation is left out. When training ends, the server adds the commits in the buffer with the
-same weight ηₛ / K each.
+more than once. Secure aggregation is left out.
 """
 
 from distopt.optimizers.parts import buffered

@@ -9,8 +9,8 @@ starts from zero
 
     aᵏ = Σᵢ₌₁^λₖ (1 − ρⁱ) / (1 − ρ)
 
-Plain averaging of unequal windows minimizes Σ λₖ fᵏ: those who do more count more. With equal windows FedNova is
-averaging. The drift within windows stays (see `scaffold`).
+Plain averaging of unequal windows minimizes Σ λₖ fᵏ: those who do more count more. The drift within windows stays (see
+`scaffold`).
 
 `dynamic` gives slower workers shorter windows, λₖ = max(1, ⌊λ vₖ / max v⌋) with vₖ their local steps per second, so
 that all reach the barrier at about the same time.

@@ -14,15 +14,14 @@ As in the paper, there is no bias correction by default. With `bias_correction`,
     adam:     ηₛ √(1 − β₂ᵗ) / (1 − β₁ᵗ)   in place of ηₛ
     flower:   the same with t + 1 for t, as Flower 1.42 computes it
 
-Flower's strategies start at v = 0 (`initial_accumulator_value=0`), and call ηₛ `eta` and ε `tau`. Its FedAdam is
-`bias_correction=flower`, its FedYogi `name=yogi`, and its FedAdagrad `name=adagrad b1=0`.
+The paper starts at v ≥ ε². Flower's strategies start at v = 0 (`initial_accumulator_value=0`), and call ηₛ `eta` and ε
+`tau`. Its FedAdam is `bias_correction=flower`, its FedYogi `name=yogi`, and its FedAdagrad `name=adagrad b1=0`.
 
 Family: federated.
 Use: Adaptive server optimizers with any inner optimizer and weighting. `fedadam`, `fedyogi` and `fedadagrad` are its
 presets.
 Source: S. Reddi et al., "Adaptive Federated Optimization", 2021 (arXiv:2003.00295), algorithm 2.
-Differences: sampling and weights are those of the group `clients`, by default all workers, equally. v starts at
-`initial_accumulator_value`: the paper takes ε² or more, Flower 0.
+Differences: sampling and weights are those of the group `clients`, by default all workers, equally.
 """
 
 from collections.abc import Callable, Mapping

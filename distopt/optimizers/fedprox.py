@@ -4,8 +4,8 @@
     θ̃ ← (1/n) Σₖ θᵏ
     θᵏ ← θ̃
 
-μ = 0 is `averaging`. The larger μ, the nearer the workers stay and the nearer the center comes to the minimum of Σ fᵏ,
-but the slower it moves; for any μ and a window of more than one step a distance remains.
+The larger μ, the nearer the workers stay and the nearer the center comes to the minimum of Σ fᵏ, but the slower it
+moves; for any μ and a window of more than one step a distance remains.
 
 Family: federated.
 Use: Limiting client drift on non-IID data, without client state or extra traffic.

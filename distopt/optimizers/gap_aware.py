@@ -5,10 +5,9 @@
     θ̃ ← θ̃ + Δθᵏ / (1 + |θ̃ − pᵏ| / C)
     θᵏ ← θ̃
 
-All operations are elementwise.
-pᵏ is the center that worker k pulled, C the size of a usual commit, so that no distance has to be
-configured. A fresh commit counts in full; a commit whose center moved by one usual commit counts half. Scaling all
-steps by a common factor does not change the penalty. ADAG is the same idea with a squared distance and a fixed γ.
+All operations are elementwise. pᵏ is the center that worker k pulled, C the size of a usual commit. A fresh commit
+counts in full; a commit whose center moved by one usual commit counts half. Scaling all steps by a common factor does
+not change the penalty.
 
 Family: staleness-aware.
 Use: Damping stale commits by distance, as `adag` does, without a distance scale to tune.

@@ -26,8 +26,7 @@ Source: J. Hermans, G. Louppe, "Gradient Energy Matching for Distributed Asynchr
 (arXiv:1805.08469), algorithm 1; the authors' code.
 Differences: D is the inner optimizer's update over a window; the paper's is −ηg, plain SGD and a window of 1. The
 authors' server handles pull and commit of a worker together; here others may commit in between, which is staleness.
-Their code adds ε = 1e-12 to D before it takes the absolute value; the paper's ε is 1e-16. Between two pulls the center
-also moves by the worker's own commit, and |θ̃ − sᵏ| contains that, as in the original.
+Between two pulls the center also moves by the worker's own commit, and |θ̃ − sᵏ| contains that, as in the original.
 """
 
 from typing import NamedTuple

@@ -3,9 +3,7 @@
     rounds H, 2H, …:   θᵏ ← (1/n) Σⱼ (θʲ + uʲ)
     other rounds:      θᵏ ← Σⱼ Wₖⱼ (θʲ + uʲ)
 
-uᵏ = Σ U(θᵏ, g) is what worker k's window adds. H = 1 is `averaging`, H = null is `dpsgd` in the order `atc`, and a
-topology without edges would be `averaging` with a window of H λ. Replicas agree after an exact average, but for
-rounding: each adds in its own order.
+H = null is `dpsgd` in the order `atc`.
 
 Family: decentralized.
 Use: Large, sparse graphs, on which gossip alone lets the workers drift apart.

@@ -5,13 +5,13 @@
     ṽᵏ ← Σⱼ Wₖⱼ vʲ
     ṽ = u = 0 at first
 
-uᵏ = Σ U(θᵏ, g) is what worker k's window adds to its θᵏ; it is not applied, v is in its place. With SGD and a window
-of 1 v is −η times the tracked gradient: θ ← W (θ − η y), y ← W y + g(t+1) − g(t), y(0) = g(0). Both vectors travel in
-one message, and parameters are combined after they are adapted (ATC), the tracked vector before (CTA).
+The window's update uᵏ is not applied; v takes its place. With SGD and a window of 1 v is −η times the tracked gradient:
+θ ← W (θ − η y), y ← W y + g(t+1) − g(t), y(0) = g(0). Both vectors travel in one message, and parameters are combined
+after they are adapted (ATC), the tracked vector before (CTA).
 
-Σ v = Σ u over all workers at any time. With a constant rate and exact gradients a window of 1 ends at the optimum of
-the mean loss. Where W averages over everybody, it is `averaging`, at every step. A worker that is done takes its v
-along: Σ v of the others is then Σ u of the others, and u − v of its last window, in every round that follows.
+With a constant rate and exact gradients a window of 1 ends at the optimum of the mean loss. Where W averages over
+everybody, it is `averaging`, at every step. A worker that is done takes its v along: Σ v of the others is then Σ u of
+the others, and u − v of its last window, in every round that follows.
 
 Family: decentralized.
 Use: Gossip on non-IID data, also on changing graphs, with twice the traffic of `dpsgd`.

@@ -7,9 +7,8 @@
     the reply arrives in region r: yʳ ← (1 − α) yʳ + α θ̃,   zʳ ← yʳ
 
 yʳ is the center of region r, zʳ what it was after the last merge, and DN a step of delayed Nesterov momentum as in
-`async_diloco`, with a state at each server. What a region learns while its commit is on its way is in no Γ: it stays
-in yʳ, with the weight 1 − α. With one region and messages that take no time, α = K = N = 1, learning rates of 1 and no
-momentum are `downpour`.
+`async_diloco`, with a state at each server. What a region learns while its commit is on its way is in no Γ: it stays in
+yʳ, with the weight 1 − α.
 
 Family: hierarchical.
 Use: Geo-distributed regions, whose workers should never wait for the slow links between them.

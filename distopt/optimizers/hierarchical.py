@@ -4,10 +4,8 @@
                               θᵏ ← yʳ
     every K windows, then:    θ̃ ← Σᵣ nᵣ yʳ / Σᵣ nᵣ,      yʳ ← θ̃,      θᵏ ← yʳ
 
-yʳ is the center of region r, which has nᵣ workers and a server of its own; θ̃ that of the server above, which is what is
-evaluated. So workers wait for those of their region after every window, and for everybody after K windows. K = 1 is
-`averaging` in two steps, one region is `averaging` whatever K, and regions of one worker each are `averaging` with a
-window of K λ.
+yʳ is the center of region r, which has nᵣ workers and a server of its own; θ̃ that of the server above, which is what
+is evaluated. So workers wait for those of their region after every window, and for everybody after K windows.
 
 Family: hierarchical.
 Use: Groups of workers with fast links inside a group, and slow links between groups.

@@ -6,8 +6,7 @@
 
 A worker reads at two moments. The first coordinates come from a center that it pulls before it commits, plus its own
 commit, because a worker sees its own writes; the others come from the reply. Other workers may write in between. Writes
-are additions per coordinate, which commute: shards of the center that apply them in any order end the same, so only
-reads can be torn. One worker alone is sequential SGD for any `torn`; `torn=0` is Downpour.
+are additions, which commute, so only reads can be torn.
 
 Family: asynchronous.
 Use: Studying what lock-free, inconsistent reads do to convergence.
@@ -19,9 +18,8 @@ rests; here gradients are dense. Every read has one tear, always at the same coo
 that `bytes_down` is twice that of a real read. `staleness`, `distance` and gap count from the read right before the
 commit, as with every rule that pulls before it commits, although the gradient was taken at the reply before: with
 `torn` > 0 they are about 0 where Downpour's staleness is n − 1. In simulation no commit can come between two messages
-that take no time: choose a cluster with latency. Model parallelism as in DistBelief, where each member of a group of
-devices exchanges its part of the parameters with a shard of the center that has its own version, is not available; torn
-reads are the nearest to it.
+that take no time: choose a cluster with latency. DistBelief's model parallelism, in which each shard of the center has
+its own version, is not available.
 """
 
 import jax

@@ -6,7 +6,7 @@
 
 g is worker k's gradient at the center that it pulled, or with a window of λ > 1 the mean gradient of λ batches there;
 Gʲ is the last one of worker j, zero before its first. Every step weighs all workers alike, however often they commit:
-where gradients are exact, the only point that does not move is the minimum of Σ fᵏ. With n = 1 and λ = 1 it is SGD.
+where gradients are exact, the only point that does not move is the minimum of Σ fᵏ.
 
 The price: n copies of the parameters at the server, all read at every update, and a gradient of a slow worker that is
 applied at every update until the next one arrives, which bounds the learning rate. A worker that is lost, or whose

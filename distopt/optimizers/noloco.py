@@ -4,11 +4,9 @@
     φᵏ ← φᵏ + mᵏ
     θᵏ = φᵏ
 
-φᵏ is worker k's slow copy, where its window begins, and Δᵏ what the window adds to it. With `topology=pairs` W
-averages over pairs that are drawn anew in each round. Any other graph may take their place, with its weights. Where W
-averages over everybody, this is `diloco` with heavy ball momentum; without momentum and with ηₒ = 1, it is
-`averaging`. Without Δ and μ, φᵏ comes nearer to the mean of its pair by the factor 1 − ηₒ. Nothing is conserved: each
-worker keeps its own momentum.
+φᵏ is worker k's slow copy, where its window begins, and Δᵏ what the window adds to it. With `topology=pairs` W averages
+over pairs that are drawn anew in each round. Any other graph may take their place, with its weights. Where W averages
+over everybody, this is `diloco` with heavy ball momentum. Each worker keeps its own momentum.
 
 Family: decentralized.
 Use: DiLoCo's slow links, if even a rare all-reduce over all workers takes too long.

@@ -14,10 +14,9 @@ Family: synchronous.
 Use: Clusters too large for one barrier, where full asynchrony would be too stale.
 Source: S. Hadjis et al., "Omnivore: An Optimizer for Multi-device Deep Learning on CPUs and GPUs", 2016
 (arXiv:1606.04487); I. Mitliagkas et al., "Asynchrony begets momentum", 2016 (arXiv:1605.09774).
-Differences: the paper's optimizer chooses g and μ by trial runs; here both are settings. There is also no controller
-that measures the total momentum in training and corrects μ, as closed-loop YellowFin has (J. Zhang, I. Mitliagkas,
-2017, arXiv:1706.03471). The paper's groups share the work of one batch; here every worker has its own batch, and a
-group's gradient is the mean over its workers. Groups are workers with neighbouring numbers.
+Differences: the paper's optimizer chooses g and μ by trial runs; here both are settings. No controller adapts μ during
+training. The paper's groups share the work of one batch; here every worker has its own batch, and a group's gradient is
+the mean over its workers. Groups are workers with neighbouring numbers.
 """
 
 import optax

@@ -4,7 +4,7 @@
     then:            λ steps of θᵏ + U(g),   θ̃ ← (1/n) Σₖ θᵏ,   θᵏ ← θ̃
 
 Early on, while parameters move fast, the workers stay together; later the noise of local steps helps to find minima
-that generalize. With plain SGD the first phase is synchronous SGD. W = ∞ is then `synchronous`; W = 0 is `averaging`.
+that generalize. With plain SGD the first phase is synchronous SGD.
 
 Family: local steps.
 Use: Large total batches, at which synchronous SGD generalizes badly.

@@ -9,18 +9,15 @@ Workers compute window after window at the same center, fast workers more of the
 stale commit is ever applied. The price is dropped work, at most one window per worker and move (`dropped_share` in the
 summary).
 
-S = n with equally fast workers is not synchronous SGD, although a single round makes the same update of n commits from
-one center. No worker waits for the end of a round: the server replies to the first n − 1 committers at once, with the
-center before its move. The last commit moves it, and their next commits are dropped: n − 1 of every 2 n − 1.
+S = n with equally fast workers is not synchronous SGD: the server replies to the first n − 1 committers at once, with
+the center before its move. The last commit moves it, and their next commits are dropped: n − 1 of every 2 n − 1.
 
 Family: buffered.
 Use: Workers of very different speeds on IID data, if no stale gradient may be applied.
 Source: A. Tyurin, P. Richtárik, "Optimal Time Complexities of Parallel Stochastic Optimization Methods Under a Fixed
 Computation Model", 2023 (arXiv:2305.12387).
-Differences: the paper collects gradients (window 1); here a commit is a window's local updates. An update that only
-collects a commit also counts as an update: a target takes S times as many updates as moves. When training ends, the
-server adds the commits in the buffer with the same weight 1/S each. If shards differ between workers, dropping the
-commits of slow workers biases the center.
+Differences: the paper collects gradients (window 1); here a commit is a window's local updates. If shards differ
+between workers, dropping the commits of slow workers biases the center.
 """
 
 import jax.numpy as jnp

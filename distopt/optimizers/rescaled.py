@@ -6,13 +6,11 @@
 
 T counts all commits so far, this one included, and Nᵏ those of worker k; Nᵏ/T is its share. Plain asynchronous SGD
 (`downpour`) minimizes Σ rᵏ fᵏ with rᵏ the commits of worker k per second: the data of fast workers count more. Here a
-worker with twice the mean share counts half. With n = 1 it is Downpour, and with workers that take turns it tends to
-that. The column `weight` is wᵏ, and `unlimited_weight` is T / (n Nᵏ).
+worker with twice the mean share counts half. The column `weight` is wᵏ, and `unlimited_weight` is T / (n Nᵏ).
 
-The weight is a function of the order of commits alone, so that a replay repeats it. A slow worker's step is larger than
-a fast one's, which bounds the learning rate: the slowest takes T / (n Nᵏ) times Downpour's step. A worker that commits
-late for the first time would take a step of T / n, unless L bounds it; bounded commits count too little.
-A run with such commits warns, and names the limit that would suffice.
+A slow worker's step is larger than a fast one's, which bounds the learning rate: the slowest takes T / (n Nᵏ) times
+Downpour's step. A worker that commits late for the first time would take a step of T / n, unless L bounds it; bounded
+commits count too little. A run with such commits warns, and names the limit that would suffice.
 
 Family: asynchronous on non-IID data.
 Use: Removing the bias towards fast workers' data, without storing an update for each worker.

@@ -10,8 +10,7 @@
 
 A round makes n moves, and every move weighs all workers alike, however often they commit: where gradients are exact,
 the only point that does not move is the minimum of Σ fᵏ. A gradient in the table is at most 2 n − 2 moves old (`iag`
-has no such bound), and what fast workers compute meanwhile is not lost but lowers the noise. With n = 1 and a window of
-1 it is SGD.
+has no such bound), and what fast workers compute meanwhile is not lost but lowers the noise.
 
 `update` counts every commit, also one that only gathers and moves nothing; so do the column `staleness` and
 `stop.updates`. The column `delay` is the moves between a worker's pull and its commit. The server keeps two tables of n
@@ -21,11 +20,11 @@ any more, until `forget_after`. With budgets in time (epochs=null stop.seconds=.
 Family: asynchronous on non-IID data.
 Use: Non-IID data on workers of such different speeds that the gradients of `iag` would grow too old.
 Source: A. Maranjyan, P. Richtárik, "Ringleader ASGD: The First Asynchronous SGD with Optimal Time Complexity under Data
-Heterogeneity", 2025 (arXiv:2509.22860). The method follows notes on the paper and public code of experiments, and was
-not compared with the paper's text.
-Differences: the notes give a worker a new center once per round; here, as in that code, it goes on from the present one
-at every commit, under the same bound of the delay. The inner optimizer (`local=`) runs at the server. What is gathered
-when training ends is not applied.
+Heterogeneity", 2025 (arXiv:2509.22860). The method follows descriptions of the paper and public code of experiments,
+and was not compared with the paper's text.
+Differences: those descriptions give a worker a new center once per round; here, as in that code, it goes on from the
+present one at every commit, under the same bound of the delay. The inner optimizer (`local=`) runs at the server. What
+is gathered when training ends is not applied.
 """
 
 from typing import Any, NamedTuple

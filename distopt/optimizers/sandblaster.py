@@ -13,10 +13,8 @@ new direction, or tries another step. The last accepted point is evaluated and s
 There is no local method, so `local.clip_norm`, `local.max_norm` and `local.weight_decay` are refused.
 
 A portion is a part of the training set, the same for all workers and passes; `dataset.partition` only decides how the
-budget of steps is divided. H is from `optax.scale_by_lbfgs`, which has the two-loop recursion and the scaling of H₀.
-`optax.lbfgs` as a whole does not fit: its line search calls the function, while here an evaluation is a pass of the
-workers. A pair with s·y ≤ 1e-10 ‖y‖² is not used, and the method restarts with the steepest descent. It also restarts
-after `trials` steps without success, which happens where single precision shows no more progress.
+budget of steps is divided. The method restarts with the steepest descent after a pair without curvature, or after
+`trials` steps without success, which happens where single precision shows no more progress.
 
 Family: buffered.
 Use: Full-batch training of a deterministic loss, on workers that may be slow or fail.
@@ -56,7 +54,7 @@ from distopt.rules import (
 from distopt.settings import require_number, require_whole
 from distopt.trees import norms
 
-LEAST_CURVATURE = 1e-10
+LEAST_CURVATURE = 1e-10  # of s·y / ‖y‖²; a pair with no more restarts the method
 
 
 class Sums(NamedTuple):
@@ -107,6 +105,7 @@ def sandblaster(
         require_whole(name, value)
     require_number("curvature", curvature, most=1, below=True)
     require_number("sufficient_decrease", sufficient_decrease, most=curvature, below=True)
+    # `optax.lbfgs` does not fit: its line search calls the function, but here an evaluation is a pass of the workers.
     coordinate = _coordinate(optax.scale_by_lbfgs(memory), sufficient_decrease, curvature, trials)
 
     def init(center: Params, workers: int) -> Coordinator:

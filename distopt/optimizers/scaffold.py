@@ -8,8 +8,8 @@
 
 g are the gradients along the window, without the correction; cᵏ is worker k's mean gradient of its last window, and c
 the mean over the workers: g + c − cᵏ points downhill for all of them. For any window, equal or not, the only point that
-does not move is the minimum of Σ fᵏ, where `averaging` ends between the minima of the fᵏ. With n = 1 it is local
-training alone. Both ways carry twice the parameters: Δθᵏ and cᵏ up, θ̃ and c down.
+does not move is the minimum of Σ fᵏ, where `averaging` ends between the minima of the fᵏ. Both ways carry twice the
+parameters: Δθᵏ and cᵏ up, θ̃ and c down.
 
 Family: federated.
 Use: Removing client drift on non-IID data, if clients can keep state and send twice the bytes.

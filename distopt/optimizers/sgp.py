@@ -5,10 +5,9 @@
     θᵏ = xᵏ / wᵏ
     w = 1 and x = θ at first
 
-uᵏ = Σ U(θᵏ, g) is what worker k's window adds to its θᵏ = xᵏ / wᵏ; it is added to x as it is. P is column-stochastic:
-a worker sends equal shares of what it has to those who hear it and to itself. w makes up for what a worker hears more
-or less than others, and is 1 for ever where the rows of P sum to 1 as well; with `overlap=0` it is then `dpsgd` in
-the order `atc`.
+The window's update uᵏ is computed at θᵏ, and added to x as it is. P is column-stochastic: a worker sends equal shares
+of what it has to those who hear it and to itself. w makes up for what a worker hears more or less than others, and is 1
+for ever where the rows of P sum to 1 as well; with `overlap=0` it is then `dpsgd` in the order `atc`.
 
     overlap = V > 0:   a worker keeps its own share at once,
                        and receives what its neighbours sent V rounds ago

@@ -4,8 +4,7 @@
     θ̃ ← θ̃ − α η u
     θᵏ ← θ̃
 
-The local learning rate η is constant here and cancels: with u' = η u the server needs only β and α. β = 0 and α = 1
-give model averaging.
+The local learning rate η is constant here and cancels: with u' = η u the server needs only β and α.
 
 Family: local steps.
 Use: Recovering the accuracy that local SGD loses with long windows, at no extra traffic.

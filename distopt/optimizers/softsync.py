@@ -5,16 +5,14 @@
     θᵏ ← θ̃ at once, without waiting for the others
 
 s = 1 collects as many commits as there are workers; s = n applies each at once. τ counts moves of the center, not
-commits (column `delay`); its mean is about s. The columns `staleness` and `update` count every commit, even one that
-only fills the buffer: q updates are one move of the center, and a target takes q times as many updates as moves.
+commits (column `delay`); its mean is about s. The columns `staleness` and `update` count every commit.
 
 Family: buffered.
 Use: Choosing the mean delay, between that of synchronous and of asynchronous SGD.
 Source: W. Zhang, S. Gupta, X. Lian, J. Liu, "Staleness-aware Async-SGD for Distributed Deep Learning", 2016
 (arXiv:1511.05950).
 Differences: the paper divides the learning rate of a gradient (window 1); here the weight multiplies a window's local
-updates. A commit of delay 0, which the paper does not have, counts in full. When training ends, the server adds the
-commits in the buffer with the same weight 1/q each.
+updates. A commit of delay 0, which the paper does not have, counts in full.
 """
 
 import jax.numpy as jnp

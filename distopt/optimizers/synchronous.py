@@ -8,8 +8,8 @@ large.
 
 Family: synchronous.
 Use: Fast networks with equally fast workers. It is what PyTorch's DDP computes, and the baseline of most comparisons.
-Source: J. Chen et al., "Revisiting Distributed Synchronous SGD", 2016 (arXiv:1604.00981); J. Hermans, "On Scalable Deep
-Learning and Parallelizing Gradient Descent", 2017 (https://cds.cern.ch/record/2276711), section 1.2 (figure 1.3).
+Source: J. Chen et al., "Revisiting Distributed Synchronous SGD", 2016 (arXiv:1604.00981); Hermans 2017
+(https://cds.cern.ch/record/2276711), section 1.2 (figure 1.3).
 Differences: the gradients are averaged, not summed; the inner optimizer (`local=`) runs at the server, on the mean
 gradient.
 """

@@ -36,6 +36,8 @@ class Family(NamedTuple):
 
 
 RESULTS = Path(__file__).with_name("examples.jsonl")
+PARAMETERS = 4810  # of the MLP that the pages' commands train
+MODEL_BYTES = 4 * PARAMETERS
 STRAGGLERS = "cluster=stragglers budget=shared"
 FAMILIES = {
     "synchronous": Family("Workers send gradients and wait for each other. The server takes the steps."),
@@ -46,7 +48,12 @@ FAMILIES = {
     ),
     "asynchronous": Family("The server applies each commit as it arrives.", STRAGGLERS),
     "staleness-aware": Family("Asynchronous methods that damp, correct or drop stale commits.", STRAGGLERS),
-    "buffered": Family("The server collects several commits for each step, but no worker waits.", STRAGGLERS),
+    "buffered": Family(
+        "The server collects several commits for each *move* of the center, but no worker waits. Every commit counts "
+        "as an update, so compare with other methods by samples. A partly filled buffer is applied when training "
+        "ends, with the usual weight for each commit.",
+        STRAGGLERS,
+    ),
     "asynchronous on non-IID data": Family(
         "These remove [the bias towards the data of fast workers](../federated.md#non-iid-data).",
         "dataset.partition=dirichlet epochs=null stop.updates=1000",
@@ -56,10 +63,12 @@ FAMILIES = {
     "baselines": Family("No worker learns from another."),
 }
 INTRODUCTION = f"""\
-Each has a page with its use, equations, settings and paper. [Concepts](../concepts.md) explains center, window,
-commit and staleness, and [Choosing an optimizer](../choosing.md) translates common names such as DDP.
+Each has a page with its use, equations, settings, source, and known differences from the paper and other code.
+[Concepts](../concepts.md) explains center, window, commit and staleness, and
+[Choosing an optimizer](../choosing.md) translates common names such as DDP.
 Override a setting as in `optimizer.window=20`; the files in `conf/optimizer/` give the reasons for the defaults.
-The pages' commands train an MLP on the digits, on different clusters, so their results are no ranking.
+The pages' commands train an MLP of {PARAMETERS:,} parameters on the digits, on different clusters, so their results are
+no ranking. Unless a page says otherwise, a commit sends and receives {MODEL_BYTES:,} bytes, the size of that model.
 
 The last column is the strongest evidence that a method is the published one. Tests of *its equations* find
 mistakes in the code, but not a misreading of the paper. A *published result* may also have been missed:
@@ -71,6 +80,7 @@ NOTATION = """\
 |---|---|
 | θ̃ | the center, which is the global model |
 | θᵏ, Δθᵏ | the parameters of worker k, and their change during a window |
+| uᵏ | in gossip, the same as Δθᵏ: the sum of the window's steps U |
 | n, nₖ | the number of workers, and of worker k's samples |
 | λ | the window: the number of local steps between two commits |
 | τ | a commit's staleness: the number of updates since its worker pulled the center |
@@ -86,10 +96,9 @@ OUTSIDE_CODE = """\
 ## Outside code
 
 Where a page says that whole runs agree with outside code, both minimized six quadratics of dimension 12, with the same
-hyperparameters and commit order. That code's networking, model and data were replaced, and the page names any other
-change to it. The relative distance of the final weights is at most 6e-7, for the settings in
-`tests/data/outside_results.json`."""
-LEGEND = "θ̃ is the center, and θᵏ are worker k's parameters; see the [notation](../optimizers.md#notation)."
+hyperparameters and commit order. The page names any change to that code, apart from its networking, model and data.
+The relative distance of the final weights is at most 6e-7, for the settings in `tests/data/outside_results.json`."""
+LEGEND = "See the [notation](../optimizers.md#notation)."
 
 
 class Method(NamedTuple):
@@ -170,7 +179,7 @@ def render_page(method: Method) -> Iterator[str]:
 def _render_sections(method: Method) -> Iterator[str]:
     title = read_titles("optimizer")[method.name]
     lines = textwrap.wrap(f"distopt run {method.overrides}", CODE_WIDTH)
-    yield from (f"# {capitalize(title)}", escape(method.summary), f"**What it is for.** {escape(method.use)}")
+    yield from (f"# {capitalize(title)}", escape(method.summary), f"**Use.** {escape(method.use)}")
     yield "\n".join(["```", " \\\n    ".join(lines), "```"])
     yield _describe_result(method)
     family = f"Family: [{method.family}](../optimizers.md#{method.family.lower().replace(' ', '-')})."
@@ -181,30 +190,28 @@ def _render_sections(method: Method) -> Iterator[str]:
     if method.source:
         yield from ("## Source", _link_papers(escape(method.source)))
     if method.differences:
-        yield from (
-            "## Differences from the paper and other code",
-            _link_papers(escape(capitalize(method.differences))),
-        )
-    yield "## How it was checked"
+        yield from ("## Known differences", _link_papers(escape(capitalize(method.differences))))
+    yield "## Evidence"
     yield evidence.describe_evidence(method.name).replace("](", "](../")  # its links are relative to the index
 
 
 def _describe_result(method: Method) -> str:
-    """Return what the command gives; raise ValueError if it has not been run."""
+    """Return what the command gives; raise ValueError if it has not been run, or with another model."""
     result = read_results().get(method.overrides)
     if result is None:
         raise ValueError(f"the command of {method.name} has no result; run `python -m scripts.references.examples`")
-    return (
-        f"Untuned, this reaches {100 * result.accuracy:.1f} % accuracy in {result.seconds:g} simulated seconds. "
-        f"A commit of {result.parameters:,} parameters sends {result.bytes_up:,} bytes "
-        f"and receives {result.bytes_down:,}."
-    )
+    if result.parameters != PARAMETERS:
+        raise ValueError(f"the command of {method.name} trains another model than the index names")
+    text = f"Untuned, this reaches {100 * result.accuracy:.1f} % accuracy in {result.seconds:g} simulated seconds."
+    if result.bytes_up == result.bytes_down == MODEL_BYTES:
+        return text
+    return f"{text} A commit sends {result.bytes_up:,} bytes and receives {result.bytes_down:,}."
 
 
 def _render_settings(name: str) -> Iterator[str]:
     file = read_config_file(f"optimizer/{name}")
     arguments = find_definition(f"distopt.optimizers.{name}", name).docstring.partition("Args:\n")[2]
-    meanings = {"window": "λ, the mini-batches per commit"}
+    meanings = {"window": "λ, mini-batches per commit"}
     for item in split_items(arguments.partition("\n\n")[0]):
         key, _, meaning = item.partition(": ")
         meanings[key] = escape(meaning.removesuffix(".").replace("None", "null").replace("False", "false"))

@@ -12,7 +12,6 @@ from distopt.schema.choices import descriptions
 from scripts import evidence, flower
 from scripts.reproduce.published import CONFIG_DIR, REPRODUCTIONS
 from tests.clients import test_flower
-from tests.optimizers import test_conformance
 
 ROOT = Path(__file__).parents[2]
 
@@ -68,8 +67,6 @@ def read_optimizers(source):
     if source == "tests/clients/test_flower.py":
         overrides = [test_flower.FEDOPT, *(test_flower.OURS[strategy] for strategy in flower.STRATEGIES)]
         return {re.search(r"optimizer=(\w+)", each)[1] for each in overrides}
-    if source == "tests/optimizers/test_conformance.py":
-        return {test_conformance.NAMES.get(case["optimizer"], case["optimizer"]) for case in test_conformance.CASES}
     if source.startswith("tests/pytorch/"):  # which cannot be imported without PyTorch
         return set(re.findall(r"optimizer=(\w+)", (ROOT / source).read_text("utf-8")))
     stored = "thesis/runs/table" if source == "thesis" else f"reproductions/runs/{source}"

@@ -63,6 +63,14 @@ def test_a_result_tells_sent_from_received_bytes():
     assert result.bytes_up == pytest.approx(result.parameters, rel=0.1)
 
 
+def test_a_page_gives_its_bytes_unless_the_index_does() -> None:
+    methods = optimizers.read_methods()
+    pages = {method.name: "\n".join(optimizers.render_page(method)) for method in methods}
+    assert "sends and receives 19,240 bytes" in "\n".join(optimizers.render_index(methods))
+    assert "A commit sends" not in pages["diloco"]
+    assert "A commit sends 19,240 bytes and receives 38,480." in pages["hogwild"]
+
+
 @pytest.mark.parametrize("sections", ["Use: Tests.", "Family: federated.", "Family: other.\nUse: Tests."])
 def test_a_method_without_a_use_or_a_known_family_is_refused(sections):
     with pytest.raises(ValueError, match="the docstring of mine needs"):

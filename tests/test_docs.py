@@ -259,6 +259,16 @@ def test_the_published_results_are_listed():
     assert [name for name in published if f"]({name}" not in read(ROOT / "results" / "README.md")] == []
 
 
+@pytest.mark.parametrize(
+    ("patterns", "most"),
+    [(["docs/**/*.md", "CHANGELOG.md"], 110_000), (["docs/reference/**/*.md"], 75_000), (["README.md"], 1_000)],
+    ids=["manual", "reference", "readme"],
+)
+def test_the_pages_keep_their_word_budgets(patterns, most):
+    words = sum(len(read(page).split()) for pattern in patterns for page in ROOT.glob(pattern))  # as `wc -w` counts
+    assert 0 < words <= most, "CONTRIBUTING.md says what to cut"
+
+
 def test_the_index_lists_every_page():
     pages = [page.relative_to(DOCS).as_posix() for page in (*TUTORIALS, *GUIDES, *REFERENCE)]
     assert [page for page in pages if f"]({page})" not in read(DOCS / "index.md")] == ["index.md"]

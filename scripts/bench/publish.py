@@ -17,7 +17,7 @@ INTRODUCTION = """# Speed and memory
 Measured on {machine}, with `make bench`.
 
 A figure with a range in parentheses is the median of repeated runs, which alternated with those it is compared with.
-The ratio is the first figure divided by the second. [Speed](../../docs/speed.md) explains the rows.
+The ratio is the first figure divided by the second. [The method](README.md) explains the rows.
 """
 Record = dict[str, Any]
 

@@ -20,7 +20,7 @@ from scripts.reproduce.long_training.protocol import (
     plan_run,
 )
 from scripts.tools import challenge
-from scripts.tools.challenge import PLACES, Defender, Timed
+from scripts.tools.challenge import PLACES, REPLACES, Defender, Timed
 from scripts.tools.store import Summary
 
 TRIAL, FINAL = "challenge", "challenger"  # the studies of the random trials, and of the runs on the final seeds
@@ -41,6 +41,17 @@ def list_defenders(runs: Sequence[Summary], target: float) -> list[Method]:
     """Return the methods that are challenged at a target, given the runs of the searches."""
     ranked = sorted(METHODS, key=lambda method: compute_median(select_runs(runs, "final", method, target)))
     return [method for method in METHODS if method in (ONE_WORKER, *ranked[:PLACES])]
+
+
+def compute_gain(runs: Sequence[Summary], method: Method, target: float) -> float:
+    """Return how many times as fast a method's challenger is on the final seeds; 0 if it had none."""
+    searched, challenger = (select_runs(runs, study, method, target) for study in ("final", FINAL))
+    return compute_median(searched) / compute_median(challenger) if challenger else 0.0
+
+
+def select_published(runs: Sequence[Summary], method: Method, target: float) -> list[Summary]:
+    """Return the final runs of a method's search, or those of the challenger that replaces it."""
+    return select_runs(runs, FINAL if compute_gain(runs, method, target) >= REPLACES else "final", method, target)
 
 
 def run_challenges(runs: Sequence[Summary], measure: Measure) -> None:

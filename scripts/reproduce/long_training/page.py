@@ -1,6 +1,7 @@
 """The page and the figure of the experiment, from the summaries of its final runs."""
 
 import json
+from collections.abc import Sequence
 from pathlib import Path
 
 import numpy as np
@@ -10,14 +11,32 @@ from matplotlib.figure import Figure
 from distopt.report.figures.style import PAGE, color
 from distopt.report.table import render
 from distopt.schema.overrides import Overrides
+from scripts.reproduce.long_training.challenge import TRIAL, compute_gain, list_defenders, select_published, select_runs
 from scripts.reproduce.long_training.findings import FINDINGS, PREMISE
-from scripts.reproduce.long_training.protocol import DILOCO, EVERY_STEP, METHODS, ONE_WORKER, SYNCHRONOUS, WINDOW
+from scripts.reproduce.long_training.protocol import (
+    DILOCO,
+    EVERY_STEP,
+    METHODS,
+    ONE_WORKER,
+    SYNCHRONOUS,
+    TARGETS,
+    WINDOW,
+)
+from scripts.tools.challenge import REPLACES
+from scripts.tools.store import Summary
+
+
+def read_summaries(folder: Path) -> list[Summary]:
+    """Return the runs of all studies."""
+    lines = [line for path in sorted(folder.glob("*.jsonl")) for line in path.read_text("utf-8").splitlines()]
+    return [json.loads(line) for line in lines]
 
 
 def read_runs(folder: Path) -> pd.DataFrame:
-    """Return the final runs, each with its speed-up over one worker with the same seed; that of a miss is 0."""
-    lines = (folder / "final.jsonl").read_text("utf-8").splitlines()
-    runs = pd.DataFrame([json.loads(line) for line in lines])
+    """Return the published runs, each with its speed-up over one worker with the same seed; that of a miss is 0."""
+    summaries = read_summaries(folder)
+    published = (select_published(summaries, method, target) for target in TARGETS for method in (*METHODS, EVERY_STEP))
+    runs = pd.DataFrame([run for own in published for run in own])
     runs = runs.fillna(dict.fromkeys(("time_s", "steps", "rounds"), np.inf))
     alone = runs.loc[runs["method"] == ONE_WORKER.label, ["target", "seed", "time_s", "steps"]]
     runs = runs.merge(alone, on=["target", "seed"], suffixes=("", "_alone"))
@@ -61,13 +80,40 @@ def tabulate_findings(runs: pd.DataFrame) -> pd.DataFrame:
     return pd.DataFrame(rows)
 
 
-def render_page(runs: pd.DataFrame) -> str:
+def tabulate_challenge(summaries: Sequence[Summary]) -> pd.DataFrame:
+    """Return the outcome of each challenge as text."""
+    rows = []
+    for target in TARGETS:
+        for method in list_defenders(summaries, target):
+            gain = compute_gain(summaries, method, target)
+            tried = {str(run["setting"]) for run in select_runs(summaries, TRIAL, method, target)}
+            row = {"loss": f"{target:g}", "method": method.label}
+            row |= {
+                "its trials": str(len(select_runs(summaries, "search", method, target))),
+                "challengers": str(len(tried)),
+            }
+            row |= {"gain": f"{gain:.2f}" if gain else "–", "replaced by": ""}
+            if gain >= REPLACES:
+                row["replaced by"] = f"`{Overrides(select_published(summaries, method, target)[0]['setting'])}`"
+            rows.append(row)
+    return pd.DataFrame(rows)
+
+
+def render_page(folder: Path) -> str:
     """Return the text of the page."""
+    runs, challenge = read_runs(folder), tabulate_challenge(read_summaries(folder))
+    alone = runs.loc[(runs["method"] == ONE_WORKER.label) & (runs["target"] == min(TARGETS)), "time_s"]
     template = Path(__file__).with_name("page.md.in").read_text("utf-8")
     return template.format(
         speedups=render(tabulate_speedups(runs), "markdown"),
         windows=render(tabulate_windows(runs), "markdown"),
         findings=render(tabulate_findings(runs), "markdown"),
+        challenge=render(challenge, "markdown"),
+        replaced=(challenge["replaced by"] != "").sum(),
+        challenged=len(challenge),
+        replaces=REPLACES,
+        fastest_s=alone.min(),
+        slowest_s=alone.max(),
     )
 
 
@@ -92,6 +138,5 @@ def draw_speedups(runs: pd.DataFrame) -> Figure:
 
 def write_page(folder: Path) -> None:
     """Write the page and the figure beside the summaries."""
-    runs = read_runs(folder)
-    (folder / "README.md").write_text(render_page(runs), "utf-8")
-    draw_speedups(runs).savefig(folder / "speedup.png", dpi=130)
+    (folder / "README.md").write_text(render_page(folder), "utf-8")
+    draw_speedups(read_runs(folder)).savefig(folder / "speedup.png", dpi=130)

@@ -14,10 +14,10 @@ from distopt.schema.overrides import Overrides
 from distopt.search.benchmark import conditions, cost, protocol, schedule
 from distopt.search.benchmark.definition import read_benchmark
 from distopt.search.benchmark.request import read_request
-from distopt.search.benchmark.stored import read_search
+from distopt.search.benchmark.stored import read_search, write_search
 from distopt.search.tuning.search import Interrupted
 from scripts.benchmark import __main__ as script
-from scripts.benchmark import finalists, placebos
+from scripts.benchmark import challenge, finalists, page, placebos
 from tests.search.benchmark.conftest import BOWL
 
 
@@ -216,6 +216,8 @@ def test_another_inner_optimizer_gets_no_verdict(command, copy, tmp_path):
 
 
 def test_finalists_and_controls_agree_with_the_table(searched, monkeypatch):
+    monkeypatch.setattr(challenge, "count_trials", lambda searches: 1)
+    monkeypatch.setattr(challenge, "REPLACES", float("inf"))  # other tests share these baselines
     monkeypatch.setattr(finalists, "CONDITIONS", finalists.CONDITIONS[1:])
     monkeypatch.setattr(placebos, "CONTROLS", [each for each in placebos.CONTROLS if each.name == "a renamed copy"])
     script.main(["--file", str(searched / "bowl.yaml"), "--results", str(searched), "--processes", "1"])
@@ -225,6 +227,52 @@ def test_finalists_and_controls_agree_with_the_table(searched, monkeypatch):
     (control,) = json.loads((folder / "controls.json").read_text())
     assert control["score"] == pytest.approx(1, rel=0.05)
     assert re.search(r"by a median of 0%.*\| a renamed copy .* yes", (folder / "benchmark.md").read_text(), re.DOTALL)
+
+
+def slow_down(result, factor):
+    return result._replace(curves=[curve._replace(x=[factor * x for x in curve.x]) for curve in result.curves])
+
+
+def test_a_challenger_replaces_a_slow_baseline_once(command, copy, tmp_path, monkeypatch):
+    file, output = Path(copy), f"output={tmp_path}/runs"
+    file.write_text(BOWL.replace("[averaging, diloco]", "[averaging]"))
+    request = read_request([str(file), output, "processes=1"])
+    for searched in schedule.read_baselines(request):
+        write_search(request.benchmark, searched._replace(results=[slow_down(each, 20) for each in searched.results]))
+    before = read_rows(command, file, output, "cluster=homogeneous,stragglers")
+    alone, _ = schedule.read_baselines(request)
+    monkeypatch.setattr(challenge, "count_trials", lambda searches: 3)
+    challenge.challenge_workload(request, "bowl", tmp_path)
+
+    outcome = {row["optimizer"]: row for row in json.loads(challenge.locate_outcome(tmp_path, "bowl").read_text())}
+    after = read_rows(command, file, output, "cluster=homogeneous,stragglers")
+    for label, row in outcome.items():
+        gains = [before[key]["steps"] / after[key]["steps"] for key in before if key[0] == label]
+        assert max(gains) == pytest.approx(max(each["gain"] for each in row["challengers"]), rel=0.01)
+        assert max(gains) >= 1.25
+    assert [*outcome] == ["one worker", "averaging"]
+
+    row = after["averaging", "homogeneous", 30.0]
+    entry = protocol.enter_method(request.benchmark, "bowl", Overrides({"optimizer": "averaging"}), Overrides())
+    run = distopt.run(entry.contender.config(Overrides.parse(row["setting"]), {"output": tmp_path / "again"}))
+    assert run.evals.query(f"update >= {row['rounds']}")["loss"].iloc[0] <= 0.5, "the stored setting has that curve"
+    renewed = schedule.read_baselines(request)
+    assert protocol._make_lead(entry, renewed[0]) == protocol._make_lead(entry, alone), "users start as baselines did"
+    challenge.challenge_workload(request, "bowl", tmp_path)
+    assert schedule.read_baselines(request) == renewed
+
+
+def test_only_leaders_runners_up_and_one_worker_are_challenged():
+    request = read_request(["workload=mnist"])
+    baselines = schedule.read_baselines(request)
+    rows = page.tabulate_baselines(request._replace(clusters=[*request.benchmark.clusters]))
+    placed = rows.sort_values("steps", kind="stable").groupby(["cluster", "ratio"]).head(2)["optimizer"]
+    defenders = challenge.select_defenders(request.benchmark, baselines)
+    assert {searches[0].optimizer for searches in defenders} == {"one worker", *placed} < {*rows["optimizer"]}
+    for searches in defenders:
+        own = rows[rows["optimizer"] == searches[0].optimizer]
+        timed = challenge.time_searches(request.benchmark, searches)
+        assert [each.time for each in timed.values()] == own["steps"].tolist()
 
 
 def test_a_failed_control_stops_before_the_baselines_are_searched(tmp_path, monkeypatch):

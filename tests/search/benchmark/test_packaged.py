@@ -10,7 +10,7 @@ from distopt import datasets
 from distopt.analysis.benchmark.searches import RETIMED
 from distopt.analysis.goal import HOLD
 from distopt.compat import corrections
-from distopt.report.benchmark import list_tables
+from distopt.report.benchmark import list_tables, read_rows
 from distopt.report.figures.benchmark import draw_speedups
 from distopt.schema.overrides import Overrides
 from distopt.search.benchmark import conditions, cost, protocol, schedule
@@ -90,8 +90,8 @@ def test_the_readmes_figure_has_every_method_that_it_names():
     texts = page.draw_overview(read_request(["workload=text"])).findobj(lambda artist: hasattr(artist, "get_text"))
     assert {" ".join(text.get_text().split()) for text in texts} >= {
         "Synchronous SGD",
-        "Synchronous SGD int8",
-        "DiLoCo int8",
+        "Synchronous SGD, int8",
+        "DiLoCo, int8",
     }
 
 
@@ -114,6 +114,16 @@ def test_long_labels_split_no_table(command, tmp_path):
     printed = command("benchmark", "workload=text", "cluster=homogeneous", f"output={tmp_path}")[1]
     (header,) = [line.split() for line in printed.splitlines() if line.startswith("optimizer")]
     assert header == ["optimizer", "0.1", "1", "3", "10", "30", "100"]
+
+
+def test_the_answer_names_its_version_and_no_row_has_a_key(command, tmp_path):
+    printed = command("benchmark", "workload=text", "cluster=homogeneous", f"output={tmp_path}")[1]
+    version = f"benchmark small, version {BENCHMARK.version}"
+    assert version in " ".join(printed.split())
+    assert version in manual.read(tmp_path / "report.html")
+    (section,) = list_tables(read_rows(tmp_path / "benchmark.json"))
+    assert {"DiLoCo, int8", "FedBuff, unbuffered"} < {*section.table["optimizer"]}
+    assert "=" not in "".join([*section.table["optimizer"], *section.statements])
 
 
 def test_a_narrow_terminal_gets_whole_rows_without_intervals():

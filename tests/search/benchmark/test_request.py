@@ -69,6 +69,7 @@ def test_each_method_gets_the_settings_that_it_has():
         ("cluster=stragglers", "cluster.network.up.latency_s=1", "`ratios` gives the links"),
         ("  stragglers:", "  homogeneous:", "has this name too"),
         ("  bowl:", "  ../bowl:", "workloads"),
+        ("searches: 1", "variants: {small: compression=int8}\nsearches: 1", "variants.small: no baseline has"),
         ("workers=4", "workers 4", "workers: cannot be parsed"),
     ],
 )

@@ -54,7 +54,42 @@ def test_a_trained_setting_counts_only_under_its_condition():
     ((title, table, statements, _),) = list_tables(rows)
     assert title == "toy, equal: loss <= 1; one worker takes the time of 1,200 steps"
     assert table.to_numpy().tolist() == [["buffered", "–", "4.0*"]]
-    assert statements == ["Best median: one worker at 1; buffered at 30."]
+    assert statements == ["Ratio 1: One worker wins.", "Ratio 30: buffered leads. Open: one worker may be as fast."]
+
+
+def test_rivals_are_level_open_or_behind_by_the_rule_of_a_tuning():
+    base = np.array([100, 110, 120, 130, 140, 150])
+    factors = {
+        "first": 1,
+        "near": np.linspace(1.02, 1.07, 6),
+        "noisy": np.array([0.5, 0.6, 0.7, 2, 2, 2]),
+        "lucky": np.linspace(1.15, 1.3, 6),  # always slower, but not by more than a search's luck
+        "far": np.linspace(1.5, 1.6, 6),
+        "one worker": 10,
+    }
+    searches = [
+        make_search(label, search, make_result(1, [1, 1], [*(base * factor)]))
+        for label, factor in factors.items()
+        for search in range(2)
+    ]
+    rows = tabulate([*searches, make_search("lost", 0, make_result(1, [1, 1], [None]))])
+    assert rows.query("ratio == 1")["standing"].tolist() == [
+        "leads",
+        "level",
+        "open",
+        "open",
+        "behind",
+        "behind",
+        "behind",
+    ]
+    ((*_, statements, _),) = list_tables(rows.assign(goal=""))
+    assert statements == [
+        "Ratios 1 to 30: first leads. Level, within 25 %: near. Open: lucky and noisy may be as fast."
+    ]
+    ((*_, statements, _),) = list_tables(rows[rows["optimizer"].isin(["first", "far", "one worker"])].assign(goal=""))
+    assert statements == ["Ratios 1 to 30: first wins."]
+    ((*_, statements, _),) = list_tables(rows.assign(goal="", standing=None))
+    assert statements == ["Ratios 1 to 30: first leads."], "the rows of earlier releases claim no more"
 
 
 def test_it_says_whether_the_order_depends_on_the_target():

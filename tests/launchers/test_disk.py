@@ -133,6 +133,13 @@ def test_snapshots_that_may_never_pile_up_refuse_no_run(tmp_path, monkeypatch, s
     assert "TMPDIR" in warning
 
 
+def test_shards_on_a_cluster_divide_the_snapshots_that_must_fit(tmp_path, monkeypatch):
+    sharded = "steps=1000 evaluate.every=1 launcher.servers=4"
+    with pytest.raises(ConfigError, match="1,001 snapshots need"):
+        check(monkeypatch, tmp_path, 10**8, sharded)
+    assert check(monkeypatch, tmp_path, 10**8, f"{sharded} launcher.address=auto")
+
+
 def test_a_killed_run_resumes_in_the_room_that_it_still_holds(tmp_path, monkeypatch):
     (tmp_path / RESERVE).write_bytes(bytes(4 * PARAMETERS))
     monkeypatch.setattr("shutil.disk_usage", lambda _: SimpleNamespace(free=0))

@@ -92,6 +92,12 @@ def test_rivals_are_level_open_or_behind_by_the_rule_of_a_tuning():
     assert statements == ["Ratios 1 to 30: first leads."], "the rows of earlier releases claim no more"
 
 
+def test_a_leader_that_lacks_a_search_is_paired_on_the_other():
+    leader = make_search("first", 0, make_result(1, [1, 1], [100] * 6))
+    alone = [make_search("one worker", search, make_result(1, [1, 1], [x] * 6)) for search, x in enumerate((101, 900))]
+    assert tabulate([leader, *alone])["standing"].tolist() == ["leads", "level"] * 2
+
+
 def test_it_says_whether_the_order_depends_on_the_target():
     sprinter = make_search("sprinter optimizer.rate=2", 0, make_result(1, [1, 1], [1000, 1000, 1000], easy=50))
     searches = [ALONE[0], LOCAL[0], sprinter]

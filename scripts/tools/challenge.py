@@ -13,7 +13,7 @@ from typing import Any, Generic, NamedTuple, TypeVar
 from distopt.config.spaces import Choices, Range
 from distopt.schema.overrides import Overrides
 from distopt.search.tuning.starts import WINDOW
-from distopt.settings import flat
+from distopt.settings import flat, shown
 
 PLACES = 2  # under each condition, so many methods are challenged: the leader and the runner-up
 REPLACES = 1.25  # a challenger that is so many times as fast on fresh seeds replaces the published setting
@@ -37,6 +37,7 @@ class Dimension(NamedTuple):
 
     values: Factor | Range | Choices
     share: float = 1.0  # of the widest trials that draw it; a `Factor` is drawn in every trial
+    needs: str | None = None  # the hyperparameter without which it has no effect
 
 
 DIMENSIONS = {
@@ -54,8 +55,8 @@ DIMENSIONS = {
     "local.clip_norm": Dimension(Range(0.1, 10, log=True), 0.2),
     "local.max_norm": Dimension(Range(1, 10, log=True), 0.1),
     "local.weight_decay": Dimension(Range(1e-3, 1, log=True), 0.2),
-    "local.coupled_decay": Dimension(Choices(("false", "true")), 0.1),
-    "local.decayed": Dimension(Choices(("null", "matrices")), 0.1),
+    "local.coupled_decay": Dimension(Choices(("false", "true")), 0.3, needs="local.weight_decay"),
+    "local.decayed": Dimension(Choices(("null", "matrices")), 0.3, needs="local.weight_decay"),
 }
 
 
@@ -151,17 +152,17 @@ def _draw_valid(
 
 def draw_changes(values: Mapping[str, Any], breadth: float, longest_window: int, random: Random) -> dict[str, str]:
     """Return new values for some hyperparameters. `breadth` scales how many are drawn, and how far factors go."""
-    changes = {}
-    for key, (space, share) in DIMENSIONS.items():
+    changes: dict[str, str] = {}
+    for key, (space, share, needs) in DIMENSIONS.items():
         if key not in values:
             continue
         place = random.random()
         if isinstance(space, Factor):
             number = values[key] * space.most ** (breadth * (2 * place - 1))
             changes[key] = _round_window(number, longest_window) if key == WINDOW else f"{number:.3g}"
-        elif random.random() < breadth * share:
+        elif random.random() < breadth * share and (needs is None or needs in changes or values[needs]):
             changes[key] = _pick_value(space, place)
-    return changes
+    return {key: text for key, text in changes.items() if text != shown(values[key])}
 
 
 def _pick_value(space: Range | Choices, place: float) -> str:

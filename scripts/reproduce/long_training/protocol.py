@@ -92,7 +92,8 @@ def plan_run(
         f"seed={seed}",
     )
     labels = {"method": method.label, "target": target, "setting": dict(setting), "seed": seed}
-    return Planned("search" if seed == SEARCH_SEED else "final", labels, overrides, 0.0, CONFIG_DIR)
+    study = study or ("search" if seed == SEARCH_SEED else "final")
+    return Planned(study, labels, overrides, 0.0, CONFIG_DIR)
 
 
 def list_adjacent(key: str, value: float) -> list[float]:

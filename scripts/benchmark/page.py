@@ -131,7 +131,7 @@ def _describe_outcome(outcome: Row, names: Names) -> Row:
         "random trials": outcome["trials"],
         "largest gain": f"{best['gain']:.2f}" if best else "–",
         "replaced": "yes" if is_replaced else "no",
-        "by": f"`{best['setting']}`" if best and is_replaced else "",
+        "by": best["setting"] if best and is_replaced else "",
     }
 
 

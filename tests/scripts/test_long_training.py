@@ -8,7 +8,7 @@ import pytest
 
 import distopt
 from distopt.schema.overrides import Overrides
-from scripts.reproduce.long_training import page, protocol
+from scripts.reproduce.long_training import challenge, page, protocol
 from scripts.reproduce.long_training.__main__ import measure_run
 from scripts.reproduce.long_training.protocol import RATE, WINDOW
 from scripts.reproduce.published import ROOT
@@ -82,15 +82,38 @@ def test_the_readme_has_the_speed_ups_of_the_page():
 
 def test_the_stored_runs_are_those_of_the_protocol_and_give_the_page():
     summaries = read_summaries()
-    protocol.run_protocol(lambda planned: summaries.pop(" ".join(planned.overrides)))
+
+    def look_up(planned):
+        summary = summaries.pop(" ".join(planned.overrides))
+        assert summary["study"] == planned.study
+        return summary
+
+    protocol.run_protocol(look_up)
+    challenge.run_challenges(page.read_summaries(RESULTS), look_up)
     assert not summaries
-    runs = page.read_runs(RESULTS)
-    assert (RESULTS / "README.md").read_text("utf-8") == page.render_page(runs)
+    assert (RESULTS / "README.md").read_text("utf-8") == page.render_page(RESULTS)
+
+
+@pytest.mark.parametrize(("challenger_s", "study"), [(80, "challenger"), (81, "final"), (None, "final")])
+def test_only_a_challenger_that_is_a_quarter_faster_is_published(challenger_s, study):
+    times = {"final": [90, 100, None], "challenger": [10, challenger_s, None], "challenge": [1]}
+    runs = [
+        {"study": name, "method": "DiLoCo", "target": 2.1, "time_s": time_s} for name in times for time_s in times[name]
+    ]
+    assert {run["study"] for run in challenge.select_published(runs, protocol.DILOCO, 2.1)} == {study}
+
+
+def test_every_leader_and_runner_up_was_challenged_with_as_many_trials_as_it_had():
+    table = page.tabulate_challenge(page.read_summaries(RESULTS))
+    assert (table["challenger's trials"].astype(int) >= table["its trials"].astype(int)).all()
+    runs = page.read_runs(RESULTS).query("method != @protocol.EVERY_STEP.label")
+    for target, own in runs.groupby("target"):
+        placed = own.groupby("method")["time_s"].median().nsmallest(2).index
+        assert {*table.loc[table["loss"] == f"{target:g}", "method"]} == {"one worker", *placed}
 
 
 def test_no_search_was_cut_short_by_its_grid_or_by_its_first_evaluation():
-    runs = page.read_runs(RESULTS)
-    chosen = {pair for setting in runs["setting"] for pair in setting.items()}
+    chosen = {pair for run in read_summaries().values() if run["study"] == "final" for pair in run["setting"].items()}
     at_edge = {(key, value) for key, value in chosen if value not in protocol.GRIDS[key][1:-1]}
     assert at_edge <= {(WINDOW, 1)}, "only that has no value beyond it"
     for summary in read_summaries().values():

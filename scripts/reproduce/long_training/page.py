@@ -90,11 +90,11 @@ def tabulate_challenge(summaries: Sequence[Summary]) -> pd.DataFrame:
             row = {"loss": f"{target:g}", "method": method.label}
             row |= {
                 "its trials": str(len(select_runs(summaries, "search", method, target))),
-                "challengers": str(len(tried)),
+                "challenger's trials": str(len(tried)),
             }
             row |= {"gain": f"{gain:.2f}" if gain else "–", "replaced by": ""}
             if gain >= REPLACES:
-                row["replaced by"] = f"`{Overrides(select_published(summaries, method, target)[0]['setting'])}`"
+                row["replaced by"] = str(Overrides(select_published(summaries, method, target)[0]["setting"]))
             rows.append(row)
     return pd.DataFrame(rows)
 

@@ -7,6 +7,7 @@ from pathlib import Path
 import numpy as np
 import pandas as pd
 from matplotlib.figure import Figure
+from matplotlib.ticker import LogLocator, NullFormatter
 
 from distopt.report.figures.style import PAGE, color
 from distopt.report.table import render
@@ -131,6 +132,9 @@ def draw_speedups(runs: pd.DataFrame) -> Figure:
     axes.axhline(1, color="black", linestyle=":", linewidth=0.8, label=ONE_WORKER.label)
     axes.set(xscale="log", xlabel="length of training (steps of one worker)", ylabel="speed-up of 16 workers")
     axes.set_ylim(bottom=0)
+    axes.xaxis.set_major_locator(LogLocator(subs=(1, 2, 5)))
+    axes.xaxis.set_major_formatter("{x:,.0f}")
+    axes.xaxis.set_minor_formatter(NullFormatter())
     axes.spines[["top", "right"]].set_visible(False)
     axes.legend(frameon=False)
     return figure

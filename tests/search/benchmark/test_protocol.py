@@ -43,7 +43,8 @@ def search(bowl, tmp_path, monkeypatch):
 @pytest.mark.parametrize(
     ("optimizer", "updates", "order"),
     [
-        ("synchronous", {1: 600, 4: 150, 16: 100}, [16, 4, 1]),  # 16 saves too little over 4
+        ("synchronous", {1: 600, 4: 150, 16: 120}, [16, 4, 1]),  # 16 saves too little over 4
+        ("diloco", {1: 600, 4: 150, 16: 100, 64: 90}, [16, 4, 1, 64]),  # a saving of two noisy runs may be too low
         ("averaging", {16: 80, 64: 30, 256: 12}, [16, 4, 64, 256]),  # 4 gains nothing, so 1 will not
         ("averaging", {256: 12}, [16, 4, 1, 64, 256]),  # nobody is given up before a window has worked
         ("agn", {4: 400, 16: 380}, [4, 1, 16]),  # as many steps as workers

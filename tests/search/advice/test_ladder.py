@@ -118,8 +118,8 @@ def test_a_declared_space_is_searched_unless_the_setting_is_fixed(tmp_path):
         ({32: 10}, 8),
         ({32: 10, 8: None}, 128),
         ({32: 2, 8: None}, None),
-        ({32: 10, 8: 15, 2: 50}, None),
-        ({32: 10, 8: 17, 2: 50}, 128),
+        ({32: 10, 8: 12, 2: 50}, None),
+        ({32: 10, 8: 14, 2: 50}, 128),
     ],
 )
 def test_the_next_window_is_one_that_may_gain(updates, expected):

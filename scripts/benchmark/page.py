@@ -1,6 +1,7 @@
 """The page with the packaged benchmark's tables and controls, and the README's figure."""
 
 from collections.abc import Iterator
+from itertools import product
 from pathlib import Path
 
 import numpy as np
@@ -85,10 +86,9 @@ def compose_page(request: Request, folder: Path) -> str:
         parts.append(
             f"**The baselines of {join_names(unchallenged)} have not been challenged,** so their order may fall.\n"
         )
-    for (workload, cluster), rows in every.groupby(["workload", "cluster"], sort=False):
-        if cluster in request.clusters:
-            statements = "".join(f"- {statement}\n" for statement in describe_leaders(rows, names))
-            parts += [f"**{workload}, {cluster}**\n", statements]
+    for name, cluster in product(request.workloads, request.clusters):
+        leaders = describe_leaders(every[(every["workload"] == name) & (every["cluster"] == cluster)], names)
+        parts += [f"**{name}, {cluster}**\n", "".join(f"- {statement}\n" for statement in leaders)]
     parts += _describe_challenge(request, folder, names)
     parts += ["## Speed-ups\n", f"{describe_legend(every)}\n", MARKS.replace("*", r"\*") + "\n"]
     for workload, rows in every.groupby("workload", sort=False):

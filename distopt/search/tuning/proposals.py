@@ -78,7 +78,8 @@ class Proposer:
         for start in starts:
             start = yield from self._drop_momentum(start, momenta)
             bracketed.append((yield from self._bracket_rate(start, stride)))
-        yield from self._search_lines(min(bracketed, key=self._cost))
+        for start in sorted(bracketed, key=self._cost):  # a bracket is too coarse to rule out an inner optimizer
+            yield from self._search_lines(start)
         yield from self._search_lines(self._best)
 
     def _drop_momentum(self, start: Overrides, momenta: Collection[str]) -> Stage:

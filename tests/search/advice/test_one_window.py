@@ -29,12 +29,12 @@ def time_setting(setting):
     return Score((1 + abs(math.log(float(setting["local.learning_rate"]) / 0.004))) * (3 - inner - 2 * outer), "scored")
 
 
-def search_window(overrides, trials=8, neighbour=None):
+def search_window(overrides, trials=8, neighbour=None, score_setting=time_setting):
     (method,) = build_contenders(Overrides.parse(overrides))
     task, made = Task(method.with_worker_momentum(), Settings(trials=trials), TIME), {}
     for setting, _ in propose_settings(task, Starts(4, neighbour, "adam", "0.002", ()), made):
         assert setting not in made
-        made[setting] = Trial(setting, (time_setting(setting),))
+        made[setting] = Trial(setting, (score_setting(setting),))
     return made
 
 
@@ -58,6 +58,17 @@ def test_every_method_searches_the_inner_momentum_within_its_range_and_its_trial
 def test_a_fixed_momentum_stays_and_each_inner_optimizer_gets_its_start():
     assert not any("local.b1" in setting for setting in search_window("optimizer=diloco local.b1=0.1"))
     assert [setting.get("local") for setting in search_window("optimizer=averaging", trials=1)] == [None, "sgd"]
+
+
+@pytest.mark.parametrize(("winner", "best_rate"), [("adam", 0.004), ("sgd", 0.2)])
+def test_an_inner_optimizer_wins_although_its_best_rate_lies_between_two_strides(winner, best_rate):
+    def score_setting(setting):
+        inner, rate = setting.get("local", "adam"), float(setting["local.learning_rate"])
+        least, at = (1.0, best_rate) if inner == winner else (1.5, {"adam": 0.002, "sgd": 0.1}[inner])
+        return Score(least + abs(math.log2(rate / at)), "scored")
+
+    best = ranked(search_window("optimizer=sgp", score_setting=score_setting).values(), TIME)[0].setting
+    assert (best.get("local", "adam"), float(best["local.learning_rate"])) == (winner, best_rate)
 
 
 @pytest.mark.parametrize("is_searched", [False, True])

@@ -37,7 +37,7 @@ from distopt.schema import Affects, affects
 from distopt.system.files import bundle, formats
 from distopt.system.files.bundle import Bundle
 from distopt.system.files.lock import Lock
-from distopt.system.files.untrusted import BROKEN, read_mapping, reason
+from distopt.system.files.untrusted import BROKEN, is_access_failure, read_mapping, reason
 from distopt.training.plan.experiment import Experiment
 
 CHANGED = "resumed with other code or library versions"
@@ -176,6 +176,8 @@ def _add_checkpoint(cut: Cut, config: Mapping[str, Any], info: Mapping[str, Any]
     try:
         tables = {name: read_table(cut.folder / f"{name}.arrow") for name in COLUMNS}
     except BROKEN as error:
+        if is_access_failure(error):
+            raise ResultsError(f"resume={cut.folder}: a table cannot be read ({reason(error)}); try again") from None
         raise ResultsError(f"resume={cut.folder}: a table is damaged ({reason(error)}); start a new run") from None
     rows = {name: table.num_rows for name, table in tables.items() if table is not None}
     run = {"seed": config["seed"], "fingerprint": info["fingerprint"]}

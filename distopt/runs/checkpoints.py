@@ -22,7 +22,7 @@ from distopt.records import Checkpoint
 from distopt.system.files import formats, scratch
 from distopt.system.files.atomic import replacing, write_atomically
 from distopt.system.files.npz import spilled_arrays, write_arrays
-from distopt.system.files.untrusted import BROKEN, read_mapping, reason, regular
+from distopt.system.files.untrusted import BROKEN, is_access_failure, read_mapping, reason, regular
 from distopt.trees import is_key, kind_of, name_of
 
 KEPT = 2
@@ -147,6 +147,9 @@ def latest(
         run: seed and fingerprint that it must have.
         rows: the number of rows in each table; a checkpoint that needs more is not used.
         commits: the most that may precede it; None: any number.
+
+    Raises:
+        ResultsError: this machine cannot read one that may be sound. A resume would delete it as damaged.
     """
     problems: list[str] = []
     for path in _paths(folder):
@@ -157,6 +160,10 @@ def latest(
             if short := [name for name, count in found.rows.items() if rows.get(name, 0) < count]:
                 raise ValueError(f"rows of {', '.join(short)} before it are missing")
         except BROKEN as error:
+            if is_access_failure(error):
+                raise ResultsError(
+                    f"{path}: cannot be read ({reason(error)}); try again, or remove it to resume from an earlier one"
+                ) from None
             problems.append(f"{path}: is damaged ({reason(error)}) and not used")
             continue
         if commits is None or found.rows["commits"] <= commits:
@@ -184,6 +191,8 @@ def read(path: Path) -> Checkpoint:
         arrays = {name: array.view(jnp.dtype(types[name])) for name, array in spilled_arrays(archive).items()}
     except scratch.NoRoom as error:
         raise ResultsError(f"{archive}: cannot be loaded: {error}") from None
+    except MemoryError:
+        raise ResultsError(f"{archive}: cannot be loaded: too little memory is free; end other programs") from None
     arrays |= {name: arrays[other] for name, other in content.pop("same").items()}
     found = Checkpoint(**content | {"arrays": arrays})
     return found if "format" in told else migrated(found)

@@ -11,7 +11,7 @@ import pyarrow as pa
 import pyarrow.parquet as pq
 
 from distopt.system.files.atomic import write_atomically
-from distopt.system.files.untrusted import BROKEN, need, regular
+from distopt.system.files.untrusted import BROKEN, is_access_failure, need, regular
 
 SMALL = 10_000  # rows of a table that fits anyway: to ask how much memory is free takes longer than reading it
 FLUSH_S = 0.5  # a record batch per row would cost more than the row
@@ -134,8 +134,9 @@ def _read_stream(path: Path) -> pa.Table | None:
             try:
                 for batch in pa.ipc.open_stream(file):
                     batches.append(batch)
-            except (*BROKEN, pa.ArrowException):
-                pass
+            except (*BROKEN, pa.ArrowException) as error:
+                if is_access_failure(error):  # a resume would delete the later rows, and their checkpoints
+                    raise
     return pa.Table.from_batches(batches) if batches else None
 
 

@@ -1,6 +1,7 @@
 """Files from others: only regular files are opened; they never fill the memory, and no code in them runs."""
 
 import bz2
+import errno
 import gzip
 import io
 import json
@@ -32,6 +33,7 @@ BROKEN = (
     *(MemoryError, RuntimeError, SyntaxError, struct.error, tokenize.TokenError, yaml.YAMLError),
     *(zipfile.BadZipFile, tarfile.TarError, zlib.error, lzma.LZMAError),
 )
+ACCESS_FAILURES = (errno.EACCES, errno.EIO, errno.EMFILE, errno.ENOMEM, errno.ESTALE, errno.ETIMEDOUT)
 LONGEST = 200  # characters of a reason
 LARGEST = {
     ".json": 64 << 20,
@@ -64,6 +66,11 @@ def reason(error: BaseException) -> str:
     words = (isinstance(error, OSError) and error.strerror) or str(error).strip() or type(error).__name__
     line = words.splitlines()[0]
     return line if len(line) <= LONGEST else f"{line[:LONGEST]} ..."
+
+
+def is_access_failure(error: BaseException) -> bool:
+    """Return whether the system could not read a file, as on a network file system. That is no sign of damage."""
+    return isinstance(error, OSError) and error.errno in ACCESS_FAILURES
 
 
 def regular(name: str | Path) -> Path:

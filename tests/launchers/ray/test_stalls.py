@@ -86,6 +86,7 @@ def test_only_the_worker_that_holds_up_the_others_is_named(monkeypatch, clock, r
     failures = monitor.collect_failures(0)
     assert [team.workers[0] for team, _ in failures] == lost
     assert all(f"(host 10.0.0.{team.workers[0]})" in failure.reason for team, failure in failures)
+    assert monitor.collect_failures(0) == [], "the others only wait for the lost one"
 
 
 def test_the_monitor_knows_when_an_upload_last_advanced(monkeypatch, clock):

@@ -366,6 +366,7 @@ ENGINE_CHOICE = Correction(
     lambda settings: False,
     "few workers and refused commits are not vectorized; evaluations take larger chunks and every replica",
 )
+FUSION_EMITTERS = Correction("0.10", lambda settings: False, "shared programs come from XLA's older code generator")
 CONSTANT_COLUMNS = Correction("0.10", lambda settings: False, "a column that varies only by rounding is standardized")
 CORRECTIONS = (
     PARAMETER_LAYOUT,

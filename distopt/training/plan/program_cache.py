@@ -27,14 +27,12 @@ def quick() -> dict[str, Any] | None:
 
 
 def choose_options(experiment: Experiment, options: dict[str, Any] | None) -> dict[str, Any] | None:
-    """Return a program's compiler options, with those that compile fastest if the experiment is one of many short runs.
-
-    XLA's newer code generator for fused operations takes half as long again, and small models gain nothing from it.
-    """
+    """Return a program's compiler options, with `quick` ones if the experiment is one of many short runs."""
     if not experiment.sizes.shares_programs:
         return options
     name = "xla_cpu_use_fusion_emitters"
-    return (options or {}) | (quick() or {}) | ({name: False} if _has_flag(name) else {})
+    legacy = {name: False} if experiment.sizes.has_legacy_fusions and _has_flag(name) else {}
+    return (options or {}) | (quick() or {}) | legacy
 
 
 def without_copies() -> dict[str, Any] | None:

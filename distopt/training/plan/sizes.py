@@ -6,6 +6,7 @@ from typing import NamedTuple
 import jax
 import numpy as np
 
+from distopt.compat.corrections import FUSION_EMITTERS
 from distopt.datasets.dataset import leaves
 from distopt.training.plan.budget import Budget
 from distopt.training.plan.method import Method
@@ -39,6 +40,7 @@ class ProgramSizes(NamedTuple):
             self.sharding,
             tuple((array.shape, array.dtype) for array in arrays),
             self.shares_programs,
+            self.has_legacy_fusions,
             self.spec.execution.devices.matmul_precision,
             self.spec.inputs.micro_batch_size,
             self.spec.execution.devices.has_legacy_kernels,
@@ -77,6 +79,11 @@ class ProgramSizes(NamedTuple):
     def shares_programs(self) -> bool:
         """Whether few programs matter more than fast ones. Those few have no batches, which a GPU needs."""
         return self.spec.execution.shares_programs and jax.default_backend() == "cpu"
+
+    @property
+    def has_legacy_fusions(self) -> bool:
+        """Whether a stored run keeps XLA's older code generator, which rounds differently and makes slower steps."""
+        return self.shares_programs and not FUSION_EMITTERS.is_in(self.spec.release)
 
     @property
     def resident(self) -> bool:

@@ -4,7 +4,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from functools import cache
 from itertools import product
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
 import numpy as np
 from rich.console import Console
@@ -32,15 +32,15 @@ from distopt.search.tuning.search import Search, Task
 from distopt.search.tuning.starts import WINDOW
 from scripts.benchmark.records import Row, store_rows
 from scripts.tools import challenge
-from scripts.tools.challenge import DIMENSIONS, PLACES, REPLACES, Defender, Timed
+from scripts.tools.challenge import DIMENSIONS, PLACES, PROMISING, REPLACES, Defender, Timed
 
 SEARCH = 100  # the number of a search whose seeds no baseline has
 
 
-def locate_trials(folder: Path, benchmark: Benchmark, workload: str, method: Overrides) -> Path:
-    """Return the file of the trials that challenged a method."""
-    name = locate_search(benchmark, workload, method, 0).name.removesuffix("-1.json")
-    return folder / "challenge" / workload / f"{name}.json"
+def locate_trials(folder: Path, entry: Entry, kind: str) -> Path:
+    """Return the file of the random or the borrowed trials that challenged a method."""
+    name = locate_search(entry.benchmark, entry.workload, entry.method, 0).name.removesuffix("-1.json")
+    return folder / "challenge" / entry.workload / f"{name}-{kind}.json"
 
 
 def locate_outcome(folder: Path, workload: str) -> Path:
@@ -100,7 +100,10 @@ class Trainer:
         return {key: updates * pace for key, pace in paces.items()}
 
     def train_final_runs(self, setting: Overrides, steps: Mapping[Condition, float], searched: Searched) -> Searched:
-        """Return a search that holds only a challenger's runs on its final seeds; `steps` are expected."""
+        """Return a search that holds only a challenger's runs on its final seeds.
+
+        `steps` are expected where it promises a gain. If it cannot be re-timed, it is trained under these conditions.
+        """
         entry, settings = self._entry, self._entry.plan.question.settings
         condition, expected = next(iter(steps.items()))
         expected_s = self._count_seconds(setting, expected / self._compute_paces(setting[WINDOW])[condition])
@@ -116,10 +119,7 @@ class Trainer:
             results = [conditions.time_one_worker(entry.benchmark, entry.plan, rung)]
         else:
             first_seed = entry.plan.experiment.seed + SEARCHES * searched.search
-            clusters = [*entry.benchmark.clusters]
-            results, _ = conditions.time_method(
-                entry.benchmark, entry.plan, [rung], clusters, first_seed, self._console
-            )
+            results, _ = conditions.time_method(entry.benchmark, entry.plan, [rung], steps, first_seed, self._console)
         return searched._replace(attempts=[Attempt(rung.window, 0, "scored", str(setting), inner)], results=results)
 
     def _open_search(self, number: int) -> Search:
@@ -146,39 +146,57 @@ def count_trials(searches: Sequence[Searched]) -> int:
     return sum(attempt.trials for searched in searches for attempt in searched.attempts)
 
 
-def list_trials(entry: Entry, searches: Sequence[Searched], console: Console) -> Iterator[Row]:
-    """Yield a row for each trial. A challenger's has the steps that it is expected to take, by condition."""
+def list_trials(
+    entry: Entry, searches: Sequence[Searched], draws: int, winners: Sequence[Overrides], console: Console
+) -> Iterator[Row]:
+    """Yield a row for each trial: those that borrow from other methods' winners, and so many random ones.
+
+    A challenger's row has the steps that it is expected to take under each condition where it promises a gain.
+    """
     trainer, published = Trainer(entry, searches, console), time_searches(entry.benchmark, searches)
     if not published:
         return
     defender = Defender(published, trainer.read_values, trainer.measure_run, max(entry.benchmark.windows))
-    trials = challenge.run_challenge(defender, count_trials(searches), f"{entry.workload} {searches[0].optimizer}")
+    borrowed = challenge.borrow_settings(defender, winners)
+    trials = challenge.run_challenge(defender, draws, f"{entry.workload} {searches[0].optimizer}", borrowed)
     challengers = challenge.choose_challengers(published, trials)
     for trial in trials:
         gain = max((published[key].time / steps for key, steps in trial.times.items()), default=0.0)
-        expected = [[*key, round(steps)] for key, steps in trial.times.items() if trial.setting in challengers]
+        promising = {key: steps for key, steps in trial.times.items() if PROMISING * steps <= published[key].time}
+        expected = [[*key, round(steps)] for key, steps in promising.items() if trial.setting in challengers]
         yield {"setting": str(trial.setting), "runs": trial.runs, "gain": round(gain, 3), "steps": expected}
 
 
-def measure_challengers(
-    entry: Entry, searches: Sequence[Searched], trials: Sequence[Row], console: Console
-) -> tuple[list[Searched], Row]:
-    """Return a method's searches with the challengers that won on its final seeds, and the row of the outcome."""
-    trainer, published = Trainer(entry, searches, console), time_searches(entry.benchmark, searches)
-    renewed = [*searches]
-    challengers: list[Row] = []
+class ChallengedMethod(NamedTuple):
+    """A baseline, and the outcome of its challenge so far."""
+
+    entry: Entry
+    searches: Sequence[Searched]  # as the protocol left them; all gains are over these
+    renewed: Sequence[Searched]  # the same with the challengers that won
+    trials: int = 0
+    challengers: Sequence[Row] = ()
+
+    @property
+    def winners(self) -> list[Overrides]:
+        """The settings of the challengers that won."""
+        return [Overrides.parse(row["setting"]) for row in self.challengers if row["gain"] >= REPLACES]
+
+
+def measure_challengers(method: ChallengedMethod, trials: Sequence[Row], console: Console) -> ChallengedMethod:
+    """Return a method after the challengers among some further trials have been trained on its final seeds."""
+    benchmark, trainer = method.entry.benchmark, Trainer(method.entry, method.searches, console)
+    published = time_searches(benchmark, method.searches)
+    renewed, challengers = method.renewed, [*method.challengers]
     for trial in (trial for trial in trials if trial["steps"]):
         setting = Overrides.parse(trial["setting"])
         expected = {Condition(cluster, ratio): steps for cluster, ratio, steps in trial["steps"]}
-        finals = [trainer.train_final_runs(setting, expected, searched) for searched in searches]
-        timed = time_searches(entry.benchmark, finals)
+        finals = [trainer.train_final_runs(setting, expected, searched) for searched in method.searches]
+        timed = time_searches(benchmark, finals)
         gains = {key: published[key].time / timed[key].time for key in published if key in timed}
         challengers.append({"setting": trial["setting"], "gain": round(max(gains.values(), default=0.0), 3)})
         if challengers[-1]["gain"] >= REPLACES:
             renewed = [*map(_add_challenger, renewed, finals)]
-    varied = {key for timed in published.values() for key in trainer.read_values(timed.setting) or ()}
-    outcome = {"optimizer": searches[0].optimizer, "had": count_trials(searches), "trials": len(trials)}
-    return renewed, outcome | {"challengers": challengers, "unvaried": sorted(varied - DIMENSIONS.keys())}
+    return method._replace(renewed=renewed, trials=method.trials + len(trials), challengers=challengers)
 
 
 def _add_challenger(searched: Searched, final: Searched) -> Searched:
@@ -187,26 +205,59 @@ def _add_challenger(searched: Searched, final: Searched) -> Searched:
     )
 
 
+def try_random_settings(folder: Path, method: ChallengedMethod, console: Console) -> ChallengedMethod:
+    """Challenge a method with as many random trials as its searches had."""
+    path, draws = locate_trials(folder, method.entry, "random"), count_trials(method.searches)
+    trials = store_rows(path, lambda: list_trials(method.entry, method.searches, draws, [], console))
+    return measure_challengers(method, trials, console)
+
+
+def try_borrowed_settings(
+    folder: Path, method: ChallengedMethod, rivals: Sequence[ChallengedMethod], console: Console
+) -> ChallengedMethod:
+    """Challenge a method with what won for the others, so that no side alone has a lucky draw."""
+    path = locate_trials(folder, method.entry, "borrowed")
+    winners = [winner for rival in rivals if rival is not method for winner in rival.winners]
+    trials = store_rows(path, lambda: list_trials(method.entry, method.renewed, 0, winners, console))
+    return measure_challengers(method, trials, console)
+
+
+def summarize_outcome(method: ChallengedMethod) -> Row:
+    """Return a method's row in the outcome of a workload's challenge."""
+    trainer = Trainer(method.entry, method.searches, Terminal())
+    published = time_searches(method.entry.benchmark, method.searches)
+    hyperparameters = {key for timed in published.values() for key in trainer.read_values(timed.setting) or ()}
+    return {
+        "optimizer": method.searches[0].optimizer,
+        "had": count_trials(method.searches),
+        "trials": method.trials,
+        "challengers": method.challengers,
+        "unvaried": sorted(hyperparameters - DIMENSIONS.keys()),
+    }
+
+
+def enter_defenders(request: Request, workload: str) -> list[ChallengedMethod]:
+    """Return the methods that are challenged on a workload, before any trial."""
+    benchmark, shared = request.benchmark, request.data.merge({"output": str(request.output / workload)})
+    baselines = schedule.read_baselines(request._replace(workloads=[workload]))
+    return [
+        ChallengedMethod(protocol.enter_method(benchmark, workload, searches[0].method, shared), searches, searches)
+        for searches in select_defenders(benchmark, baselines)
+    ]
+
+
 def challenge_workload(request: Request, workload: str, folder: Path) -> None:
     """Challenge a workload's baselines unless that has an outcome, and store them with the challengers that won.
 
     No baseline changes before all have been challenged, so that their order does not decide who is.
     """
-    benchmark, request = request.benchmark, request._replace(workloads=[workload])
     if locate_outcome(folder, workload).exists():
         return
-    shared = request.data.merge({"output": str(request.output / workload)})
-    defenders = select_defenders(benchmark, schedule.read_baselines(request))
-    entries = [protocol.enter_method(benchmark, workload, searches[0].method, shared) for searches in defenders]
-
-    def challenge_method(entry: Entry, searches: Sequence[Searched], console: Console) -> tuple[list[Searched], Row]:
-        path = locate_trials(folder, benchmark, workload, entry.method)
-        trials = store_rows(path, lambda: list_trials(entry, searches, console))
-        return measure_challengers(entry, searches, trials, console)
-
-    with Executor(request.resources, Terminal(), [entry.contender.config() for entry in entries]) as executor:
-        outcomes = executor.map(challenge_method, [*zip(entries, defenders, strict=True)])
-    for renewed, _ in outcomes:
-        for searched in renewed:
-            write_search(benchmark, searched)
-    store_rows(locate_outcome(folder, workload), lambda: [row for _, row in outcomes])
+    methods = enter_defenders(request, workload)
+    with Executor(request.resources, Terminal(), [method.entry.contender.config() for method in methods]) as executor:
+        methods = executor.map(try_random_settings, [(folder, method) for method in methods])
+        methods = executor.map(try_borrowed_settings, [(folder, method, methods) for method in methods])
+    for method in methods:
+        for searched in method.renewed:
+            write_search(request.benchmark, searched)
+    store_rows(locate_outcome(folder, workload), lambda: map(summarize_outcome, methods))

@@ -111,7 +111,8 @@ def _describe_challenge(request: Request, folder: Path, names: Names) -> Iterato
     yield "## Challenge\n"
     rows = pd.DataFrame([_describe_outcome(outcome, names) for outcome in outcomes])
     yield (
-        f"[A wide random search]({REFERENCE}#challenge) tried to beat each leader and runner-up, and one worker. It "
+        f"[A wide random search]({REFERENCE}#challenge) tried to beat each leader and runner-up, and one worker. "
+        "Each then tried what had won for the others. This "
         f"replaced **{(rows['replaced'] == 'yes').sum()} of these {len(rows)} baselines**, with a setting that is at "
         f"least {REPLACES} times as fast on fresh seeds under some condition. A method without a gain had no "
         "challenger that promised one.\n"
@@ -128,7 +129,7 @@ def _describe_outcome(outcome: Row, names: Names) -> Row:
         "workload": outcome["workload"],
         "optimizer": name_method(names, outcome["optimizer"], in_sentence=False),
         "its trials": outcome["had"],
-        "random trials": outcome["trials"],
+        "challenging trials": outcome["trials"],
         "largest gain": f"{best['gain']:.2f}" if best else "–",
         "replaced": "yes" if is_replaced else "no",
         "by": best["setting"] if best and is_replaced else "",

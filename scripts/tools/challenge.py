@@ -111,6 +111,24 @@ def run_challenge(
     return made
 
 
+def borrow_settings(defender: Defender[Condition], winners: Iterable[Overrides]) -> list[Overrides]:
+    """Return settings that give a method what won for other methods, as far as it has those hyperparameters.
+
+    Each winner changes the published setting with the nearest window twice: wholly, and leaving what that has tuned.
+    """
+    published = [timed.setting for timed in defender.published.values()]
+    borrowed = []
+    for winner in winners:
+        distances = [abs(math.log(int(setting[WINDOW]) / int(winner[WINDOW]))) for setting in published]
+        own = published[distances.index(min(distances))]
+        whole = winner.filter((defender.read_values(own) or {}).__contains__)
+        untuned = {key: value for key, value in whole.items() if key == WINDOW or key not in own}
+        borrowed += [own.merge(changes).sort() for changes in (whole, untuned)]
+    known = {setting.sort() for setting in published}
+    new = [setting for setting in dict.fromkeys(borrowed) if setting not in known]
+    return [setting for setting in new if defender.read_values(setting) is not None]
+
+
 def choose_challengers(published: Mapping[Condition, Timed], trials: Sequence[Trial[Condition]]) -> list[Overrides]:
     """Return the fastest trial's setting under each condition, if it promises to replace the published one."""
     challengers = []

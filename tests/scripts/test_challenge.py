@@ -98,3 +98,18 @@ def test_every_hyperparameter_of_a_baseline_is_drawn(method):
         random = Random(0)
         drawn = {key for _ in range(200) for key in challenge.draw_changes(values, 1.0, 256, random)}
         assert drawn == values.keys() & DIMENSIONS.keys()
+
+
+def test_a_method_borrows_a_winner_whole_and_with_its_own_tuned_values():
+    short, long = STUCK.merge({WINDOW: 1}), STUCK.merge({WINDOW: 16, RATE: 0.02})
+    defender = Defender(
+        {"fast": Timed(short, 1.0), "slow": Timed(long, 1.0)},
+        lambda setting: dict.fromkeys([*STUCK, "local.b2"]) if float(setting[RATE]) < 0.05 else None,
+        None,
+        16,
+    )
+    winner = Overrides({WINDOW: 8, RATE: 0.03, "local.b2": 0.9, "optimizer.gamma": 0.1})
+    untuned = long.merge({WINDOW: 8, "local.b2": 0.9}).sort()
+    assert challenge.borrow_settings(defender, [winner, winner]) == [untuned.merge({RATE: 0.03}).sort(), untuned]
+    assert challenge.borrow_settings(defender, [winner.merge({RATE: 0.1})]) == [untuned], "only valid settings"
+    assert challenge.borrow_settings(defender, [short]) == [], "nothing that is published"

@@ -1,7 +1,7 @@
 """From the curves of an ideal cluster to the times under a benchmark's conditions: by re-timing, or by training."""
 
 import shlex
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import suppress
 from typing import NamedTuple
 
@@ -123,13 +123,13 @@ def time_method(
     benchmark: Benchmark,
     plan: Plan,
     rungs: Sequence[Rung],
-    clusters: Sequence[str],
+    wanted: Collection[Condition],
     first_seed: int,
     console: Console,
 ) -> tuple[list[Result], int]:
     """Return the results of a method's windows, and the samples of the runs that this takes.
 
-    A window that cannot be re-timed is trained under those conditions of `clusters` where it promises to be the best.
+    A window that cannot be re-timed is trained under those `wanted` conditions where it promises to be the best.
     """
     paces = {rung.window: compute_paces(benchmark, plan, rung.setting) for rung in rungs}
     timed, samples = [], 0
@@ -141,7 +141,7 @@ def time_method(
             command = shlex.join(repeat_median_run(rung.final or rung.runs, plan.goal))
             timed.append(Result(rung.window, str(rung.setting), RETIMED, table, curves, per_round, command))
     for condition, rung in _list_promising(rungs, paces):
-        if condition.cluster in clusters:
+        if condition in wanted:
             current_progress().title = f"window {rung.window} on {condition.cluster} at ratio {condition.ratio:g}"
             pace = paces[rung.window][condition]
             setting = spell_condition(benchmark, condition, pace)

@@ -251,6 +251,12 @@ def test_a_challenger_replaces_a_slow_baseline_once(command, copy, tmp_path, mon
         assert max(gains) == pytest.approx(max(each["gain"] for each in row["challengers"]), rel=0.01)
         assert max(gains) >= 1.25
     assert [*outcome] == ["one worker", "averaging"]
+    for name, label, rival in ("sequential", "one worker", "averaging"), ("averaging", "averaging", "one worker"):
+        borrowed = json.loads((tmp_path / "challenge" / "bowl" / f"{name}-borrowed.json").read_text())
+        won = [each["setting"] for each in outcome[rival]["challengers"] if each["gain"] >= 1.25]
+        rates = [Overrides.parse(each)["local.learning_rate"] for each in (won[0], borrowed[0]["setting"])]
+        assert rates[0] == rates[1], "each tries what won for the other"
+        assert outcome[label]["trials"] == 3 + len(borrowed)
 
     row = after["averaging", "homogeneous", 30.0]
     entry = protocol.enter_method(request.benchmark, "bowl", Overrides({"optimizer": "averaging"}), Overrides())
@@ -260,6 +266,21 @@ def test_a_challenger_replaces_a_slow_baseline_once(command, copy, tmp_path, mon
     assert protocol._make_lead(entry, renewed[0]) == protocol._make_lead(entry, alone), "users start as baselines did"
     challenge.challenge_workload(request, "bowl", tmp_path)
     assert schedule.read_baselines(request) == renewed
+
+
+def test_a_challenger_is_trained_only_where_it_promises_a_gain(copy, tmp_path, monkeypatch):
+    request, quiet = read_request([copy]), Console(quiet=True)
+    _, stored, _ = schedule.read_baselines(request)
+    method, output = Overrides({"optimizer": "fedbuff"}), Overrides({"output": str(tmp_path / "runs")})
+    entry = protocol.enter_method(request.benchmark, "bowl", method, output)
+    published = challenge.time_searches(request.benchmark, [stored])
+    setting, promising = Overrides.parse(stored.attempts[0].setting), conditions.Condition("homogeneous", 30.0)
+    times = {key: timed.time / (2 if key == promising else 1.1) for key, timed in published.items()}
+    monkeypatch.setattr(challenge.challenge, "run_challenge", lambda *_: [challenge.challenge.Trial(setting, 3, times)])
+    (row,) = challenge.list_trials(entry, [stored], 1, [], quiet)
+    assert row["steps"] == [[*promising, round(times[promising])]]
+    final = challenge.Trainer(entry, [stored], quiet).train_final_runs(setting, {promising: 400}, stored)
+    assert [result.paces for result in final.results] == [{"homogeneous": [None, 1]}]
 
 
 def test_only_leaders_runners_up_and_one_worker_are_challenged():

@@ -134,7 +134,7 @@ def choose_challengers(published: Mapping[Condition, Timed], trials: Sequence[Tr
     challengers = []
     for condition, timed in published.items():
         times = [trial.times.get(condition, math.inf) for trial in trials]
-        if PROMISING * min(times) <= timed.time:
+        if PROMISING * min(times, default=math.inf) <= timed.time:
             challengers.append(trials[times.index(min(times))].setting)
     return [*dict.fromkeys(challengers)]
 

@@ -86,6 +86,7 @@ def test_each_condition_has_its_own_challenger_if_that_is_promising():
         Trial(Overrides(), 3, {"c": 0.95}),
     ]
     assert challenge.choose_challengers(published, trials) == [BEST, STUCK]
+    assert challenge.choose_challengers(published, []) == []
 
 
 @pytest.mark.parametrize("method", read_benchmark().optimizers, ids=str)

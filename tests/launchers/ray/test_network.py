@@ -187,7 +187,10 @@ def test_pushed_gossip_survives_a_cut_line_and_its_registry_and_ends_with_a_work
         network.rate(0)
     made = results.load(folder)
     assert_complete(made.commits, workers=2)
-    assert made.events["kind"].tolist() == ["lost", "orphaned"]
+    lost, orphaned, *late_reports = made.events.itertuples()
+    assert (lost.kind, orphaned.kind) == ("lost", "orphaned")
+    # Rounds are reported in the background, so the killed worker's last reports may arrive after its loss.
+    assert {(event.kind, event.worker) for event in late_reports} <= {("refused", lost.worker)}
     assert made.evals["update"].max() == made.commits["update"].max()
     assert_replayed(tmp_path)
 

@@ -151,7 +151,7 @@ def _print_answer(format: str, rows: "pd.DataFrame") -> None:
             separator = "\n\n" if format == "markdown" else "\n"
             say(separator.join(remarks(format, [line], width) for line in lines) + "\n")
 
-    print_paragraph([benchmark.describe_legend(rows), benchmark.MARKS], WIDTH)
+    print_paragraph([benchmark.describe_legend(rows), benchmark.describe_marks(rows)], WIDTH)
     width = benchmark.TABLE_WIDTH
     for section in (*benchmark.list_tables(rows), *benchmark.list_verdicts(rows)):
         title, table, statements, settings = section.fit(columns(width)) if format == "table" else section

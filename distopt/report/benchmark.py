@@ -32,6 +32,7 @@ LEGEND = (
     "each method at its best window. Times are simulated, and re-timed from learning curves unless marked."
 )
 MARKS = "* trained under that condition, since the setting cannot be re-timed; –: the target is missed."
+CHALLENGER_MARK = "† with a challenger: a setting from a wider, random search, which replaced that of the baseline."
 UNRECORDED = "a release up to 0.9, whose version is in the figure's caption"
 GAINS = "gain (the rival's time over its own) by exchange time / step time"
 #: beginnings of the names of the columns with numbers
@@ -71,7 +72,7 @@ def read_rows(path: Path) -> pd.DataFrame:
         if "command" not in rows:  # nor those before 0.10 this
             rows = rows.assign(command="")
         if "benchmark" not in rows:  # nor these
-            rows = rows.assign(benchmark=UNRECORDED, standing=None, variant=None)
+            rows = rows.assign(benchmark=UNRECORDED, standing=None, variant=None, challenger=False)
         [*list_verdicts(rows), *list_tables(rows), *describe_regimes(rows), collect_findings(rows)]
     except BROKEN as error:
         raise ResultsError(f"{path}: cannot be read ({reason(error)}); repeat the benchmark command") from None
@@ -110,6 +111,11 @@ def read_names(rows: pd.DataFrame) -> Names:
 def describe_legend(rows: pd.DataFrame) -> str:
     """Return what the tables show, and which baselines they have."""
     return f"{LEGEND} The baselines are those of {rows['benchmark'].iloc[0]}."
+
+
+def describe_marks(rows: pd.DataFrame) -> str:
+    """Return what the signs in the tables mean."""
+    return f"{MARKS} {CHALLENGER_MARK}" if rows["challenger"].any() else MARKS
 
 
 def name_method(names: Names, label: Any, *, in_sentence: bool = True) -> str:
@@ -191,7 +197,7 @@ def _pivot_cells(rows: pd.DataFrame, index: str, column: str) -> pd.DataFrame:
 def _spell_cell(row: Mapping[Any, Any], column: str) -> str:
     if not row[column] > 0:
         return "–"
-    return _spell_interval(row, column) + ("*" if row["basis"] == TRAINED else "")
+    return _spell_interval(row, column) + "*" * (row["basis"] == TRAINED) + "†" * row["challenger"]
 
 
 def _spell_interval(row: Mapping[Any, Any], column: str) -> str:

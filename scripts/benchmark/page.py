@@ -10,10 +10,10 @@ import pandas as pd
 from distopt.report.answer.caveats import list_caveats, list_details
 from distopt.report.answer.wording import join_names
 from distopt.report.benchmark import (
-    MARKS,
     collect_findings,
     describe_leaders,
     describe_legend,
+    describe_marks,
     describe_regimes,
     list_tables,
     name_method,
@@ -90,7 +90,7 @@ def compose_page(request: Request, folder: Path) -> str:
         leaders = describe_leaders(every[(every["workload"] == name) & (every["cluster"] == cluster)], names)
         parts += [f"**{name}, {cluster}**\n", "".join(f"- {statement}\n" for statement in leaders)]
     parts += _describe_challenge(request, folder, names)
-    parts += ["## Speed-ups\n", f"{describe_legend(every)}\n", MARKS.replace("*", r"\*") + "\n"]
+    parts += ["## Speed-ups\n", f"{describe_legend(every)}\n", describe_marks(every).replace("*", r"\*") + "\n"]
     for workload, rows in every.groupby("workload", sort=False):
         parts.append(f"### {workload}\n")
         for section in list_tables(rows):

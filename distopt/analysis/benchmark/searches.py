@@ -94,3 +94,14 @@ class Searched(NamedTuple):
     def compresses(self) -> bool:
         """Whether it was asked for with a compression, or has one of its own."""
         return self.has_small_commits or self.method.get("compression", "none") != "none"
+
+    def is_challenger(self, result: Result) -> bool:
+        """Return whether a result has a challenger's setting. A trained one also names its cluster."""
+        challengers = (attempt.setting for attempt in self.attempts if not attempt.trials)
+        return any({*setting.split()} <= {*result.setting.split()} for setting in challengers)
+
+    def drop_challengers(self) -> "Searched":
+        """Return the search as the protocol left it."""
+        attempts = [attempt for attempt in self.attempts if attempt.trials]
+        results = [result for result in self.results if not self.is_challenger(result)]
+        return self._replace(attempts=attempts, results=results)

@@ -22,6 +22,7 @@ class Crossings(NamedTuple):
     result: Result
     x: list[float]
     inner: str = ""  # the name of its inner optimizer, if it reached the benchmark's target
+    is_challenger: bool = False
 
 
 ByMethod = dict[str, list[list[Crossings]]]  # by label, those of each search in order
@@ -133,7 +134,7 @@ def find_crossings(searched: Searched, target: float) -> list[Crossings]:
     crossings = []
     for result in searched.results:
         x = [curve.find_crossing(target, searched.problem.better) for curve in result.curves]
-        crossings.append(Crossings(result, x, inners.get(result.window, "")))
+        crossings.append(Crossings(result, x, inners.get(result.window, ""), searched.is_challenger(result)))
     return crossings
 
 
@@ -160,8 +161,8 @@ def _describe_choices(choices: Sequence[Choice], alone: Sequence[Choice]) -> dic
     typical = sorted(choices, key=lambda choice: choice.steps)[(len(choices) - 1) // 2].crossings
     if typical is None or np.isinf(steps):
         unchosen = dict.fromkeys(("setting", "inner", "command"), "")
-        return columns | {"basis": "missed", "window": np.nan, "rounds": np.nan} | unchosen
+        return columns | {"basis": "missed", "window": np.nan, "rounds": np.nan, "challenger": False} | unchosen
     result = typical.result
     rounds = float(np.median(typical.x)) / result.updates_per_round if result.updates_per_round else np.nan
-    columns |= {"basis": result.basis, "window": result.window, "rounds": rounds}
+    columns |= {"basis": result.basis, "window": result.window, "rounds": rounds, "challenger": typical.is_challenger}
     return columns | {"setting": result.setting, "inner": typical.inner, "command": result.command}

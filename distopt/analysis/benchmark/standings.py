@@ -7,6 +7,7 @@ import numpy as np
 import pandas as pd
 
 from distopt.analysis.benchmark.evidence import GAPS
+from distopt.analysis.benchmark.verdict import KEYS
 from distopt.analysis.easier import find_overtaker
 from distopt.analysis.findings import Finding
 from distopt.analysis.standings import Gap, Standings
@@ -44,6 +45,7 @@ def audit_rows(rows: pd.DataFrame) -> list[Finding]:
     judged = rows[rows["verdict"].notna()]
     for label, duels in judged.groupby("optimizer", sort=False):
         findings += [Finding(kind, str(label), words) for kind, words in _audit_method(duels)]
+        findings += _audit_rivals(str(label), duels, rows)
     for label, duels in judged.groupby("compressing_baseline", sort=False):
         links = listed(duels["links"].unique())
         words = f"it is the best baseline on {links} links, but no rival of a method that does not compress"
@@ -73,6 +75,14 @@ def _audit_method(duels: pd.DataFrame) -> Iterator[tuple[str, str]]:
         yield "cause", f"whether its gain comes from distribution was not checked, which needs {needed}"
     if ((duels["score"] > 0) & duels["detectable"].isna()).any():
         yield "seeds", "an interval needs two runs; raise final_seeds or searches in the benchmark's file"
+
+
+def _audit_rivals(label: str, duels: pd.DataFrame, rows: pd.DataFrame) -> Iterator[Finding]:
+    """Yield a finding if some rivals of a method have a challenger's setting."""
+    challengers = rows.loc[rows["challenger"], KEYS].rename(columns={"optimizer": "best_baseline"})
+    if count := len(duels.merge(challengers)):
+        fact = f"in {count} of {len(duels)} conditions, its rival has a setting from a wider search than its own"
+        yield Finding("trials", label, f"{fact}, so its gain may be understated")
 
 
 def _audit_order(workload: str, rows: pd.DataFrame) -> Iterator[Finding]:

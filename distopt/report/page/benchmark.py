@@ -46,7 +46,7 @@ def render_benchmark(folder: Path) -> str:
         "tables": [*benchmark.list_tables(rows)],
         "regimes": [*benchmark.describe_regimes(rows)],
         "caveats": list_details(list_caveats([benchmark.collect_findings(rows)], benchmark.read_names(rows))),
-        "legend": f"{benchmark.describe_legend(rows)} {benchmark.MARKS}",
+        "legend": f"{benchmark.describe_legend(rows)} {benchmark.describe_marks(rows)}",
         "figure": b64encode(figure.read_bytes()).decode() if figure.is_file() else None,
     }
     return filled("benchmark.html", values, [])

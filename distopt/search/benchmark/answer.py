@@ -30,7 +30,8 @@ def tabulate_answer(
         savings = {target: speedups.compute_step_saving(searches, target) for target in rows["target"].unique()}
         tables.append(rows.assign(workers=searches[0].problem.workers, step_saving=rows["target"].map(savings)))
     rows = pd.concat(tables, ignore_index=True).assign(provisional=provisional)
-    appended = ["inner", *verdict.INEQUALITIES, "targets", "command", "standing"]  # after those of earlier releases
+    # After the columns of earlier releases.
+    appended = ["inner", *verdict.INEQUALITIES, "targets", "command", "standing", "challenger"]
     rows = rows[[*rows.columns.drop(appended), *appended]]
     benchmark = request.benchmark
     variants = {searched.optimizer: benchmark.find_variant(searched.method) for searched in baselines}

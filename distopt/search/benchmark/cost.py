@@ -84,7 +84,7 @@ def _estimate_range(entry: Entry, baselines: Sequence[Searched]) -> tuple[float,
     A time for which no search is stored is NaN.
     """
     distributed_s, slow_s = [], []
-    for searched in baselines:
+    for searched in map(Searched.drop_challengers, baselines):
         if searched.workload != entry.workload:
             continue
         if searched.optimizer == LABEL:

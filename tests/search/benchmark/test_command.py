@@ -240,8 +240,9 @@ def test_a_challenger_replaces_a_slow_baseline_once(command, copy, tmp_path, mon
     for searched in schedule.read_baselines(request):
         write_search(request.benchmark, searched._replace(results=[slow_down(each, 20) for each in searched.results]))
     before = read_rows(command, file, output, "cluster=homogeneous,stragglers")
-    alone, _ = schedule.read_baselines(request)
+    unchallenged = schedule.read_baselines(request)
     monkeypatch.setattr(challenge, "count_trials", lambda searches: 3)
+    monkeypatch.setattr(cost, "timed_step", lambda experiment: 1e-3)
     challenge.challenge_workload(request, "bowl", tmp_path)
 
     outcome = {row["optimizer"]: row for row in json.loads(challenge.locate_outcome(tmp_path, "bowl").read_text())}
@@ -263,7 +264,11 @@ def test_a_challenger_replaces_a_slow_baseline_once(command, copy, tmp_path, mon
     run = distopt.run(entry.contender.config(Overrides.parse(row["setting"]), {"output": tmp_path / "again"}))
     assert run.evals.query(f"update >= {row['rounds']}")["loss"].iloc[0] <= 0.5, "the stored setting has that curve"
     renewed = schedule.read_baselines(request)
-    assert protocol._make_lead(entry, renewed[0]) == protocol._make_lead(entry, alone), "users start as baselines did"
+    assert [searched.drop_challengers() for searched in renewed] == unchallenged
+    assert {key for key in after if after[key]["challenger"]} == {
+        key for key in after if after[key]["setting"] != before[key]["setting"]
+    }
+    assert cost._estimate_range(entry, renewed) == cost._estimate_range(entry, unchallenged)
     challenge.challenge_workload(request, "bowl", tmp_path)
     assert schedule.read_baselines(request) == renewed
 
@@ -281,6 +286,7 @@ def test_a_challenger_is_trained_only_where_it_promises_a_gain(copy, tmp_path, m
     assert row["steps"] == [[*promising, round(times[promising])]]
     final = challenge.Trainer(entry, [stored], quiet).train_final_runs(setting, {promising: 400}, stored)
     assert [result.paces for result in final.results] == [{"homogeneous": [None, 1]}]
+    assert final.is_challenger(final.results[0]), "although its setting also names the cluster"
 
 
 def test_only_leaders_runners_up_and_one_worker_are_challenged():

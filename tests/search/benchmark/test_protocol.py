@@ -69,7 +69,8 @@ def test_a_search_starts_from_one_worker_and_its_special_case(search):
 
     def averaging(problem):
         attempts = [Attempt(window, 1, "scored", f"local.learning_rate={1 / window}", "sgd") for window in (4, 16)]
-        return Searched("bowl", "averaging", 0, problem, 0, attempts, [])
+        challenger = Attempt(16, 0, "scored", "local.learning_rate=0.5", "sgd")  # which no baseline could start from
+        return Searched("bowl", "averaging", 0, problem, 0, [*attempts, challenger], [])
 
     (_, task, known, bounds), *_ = search("diloco", {16: 80}, [one_worker, averaging])
     assert known.lead.setting["local.learning_rate"] == "0.007"

@@ -105,6 +105,25 @@ def test_slower_is_withheld_where_the_rival_has_a_window_that_the_method_lacked(
     assert ("lacked a rival's window 1" in text) == bool(missing)
 
 
+def test_a_challenger_is_marked_where_it_counts_and_a_caveat_says_if_it_is_a_rival(request_of_toy, tmp_path):
+    def add_challenger(searched):
+        result = make_result(2, [3, 6], (100, 200, 400))
+        attempt = Attempt(2, 0, "scored", result.setting, "adam")
+        return searched._replace(attempts=[attempt], results=[*searched.results, result])
+
+    def render_page(challenged):
+        baselines = [add_challenger(each) if each.optimizer == challenged else each for each in BASELINES]
+        write_benchmark(answer.tabulate_answer(request_of_toy, baselines, make_method("mine", [2, 2])), tmp_path, "")
+        return (tmp_path / "report.html").read_text()
+
+    page = render_page("sync")
+    assert "<td>sync</td><td>6.0 [6.0, 6.0]</td><td>2.0 [2.0, 2.0]†</td>" in page
+    assert "† with a challenger" in page
+    assert "mine: in 1 of 2 conditions, its rival has a setting from a wider search" in page
+    assert "its rival has" not in render_page("int8"), "which is no rival"
+    assert "†" not in render_page(None)
+
+
 def test_a_line_names_the_inner_optimizer_and_the_most_frequent_setting(request_of_toy):
     trained = make_result(4, [1, None], [100])._replace(setting="optimizer.window=4 cluster=wan cluster.step.cv=0")
     results = trained, make_result(8, [9, 2], [100])._replace(setting="optimizer.window=8 local=sgd")

@@ -253,7 +253,7 @@ def test_the_server_of_meetings_outlives_a_failed_worker(tmp_path, monkeypatch):
     spread_actors(monkeypatch, 0, 1)
     monkeypatch.setattr(Client, "begin_window", fail)
     run = train(tmp_path, f"{PAIRS} optimizer=adpsgd")
-    assert run.info["reason"].endswith("failed: RuntimeError: broken")
+    assert run.info["reason"].endswith("failed: RuntimeError: broken (host 127.0.0.1)")
     assert run.evals["update"].max() == run.commits["update"].max()
 
 

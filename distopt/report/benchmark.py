@@ -28,7 +28,7 @@ from distopt.system.files.untrusted import BROKEN, read_text, reason
 NAME = "benchmark"  # of its files
 TABLE_WIDTH = 130  # without a terminal; six ratios fit with their intervals
 LEGEND = (
-    "Speed-up over one tuned worker by exchange time / step time: the median over fresh seeds [95 % interval], with "
+    "Speed-up over one tuned worker by exchange time / step time: the median over fresh seeds{interval}, with "
     "each method at its best window. Times are simulated, and re-timed from learning curves unless marked."
 )
 MARKS = "* trained under that condition, since the setting cannot be re-timed; –: the target is missed."
@@ -110,7 +110,8 @@ def read_names(rows: pd.DataFrame) -> Names:
 
 def describe_legend(rows: pd.DataFrame) -> str:
     """Return what the tables show, and which baselines they have."""
-    return f"{LEGEND} The baselines are those of {rows['benchmark'].iloc[0]}."
+    interval = " [95 % interval]" if rows["speedup_low"].notna().any() else ""
+    return f"{LEGEND.format(interval=interval)} The baselines are those of {rows['benchmark'].iloc[0]}."
 
 
 def describe_marks(rows: pd.DataFrame) -> str:

@@ -12,6 +12,7 @@ LEADS = "leads"
 #: the values of the column `standing`, with what they say of the gap to the leader; a miss is behind
 GAPS = {
     "behind": Gap(is_significant=True),
+    "slower": Gap(),  # in each of too few pairs for a test
     "level": Gap(doubt=Doubt.LEVEL),
     "open": Gap(doubt=Doubt.VARIANCE),
     LEADS: Gap(),
@@ -34,15 +35,15 @@ class RandomEffects:
 
 
 def name_standing(times: Array, leader: Array) -> str:
-    """Return whether a method leads, or is level, open or behind, by the rule of a tuning for its paired times."""
+    """Return a key of `GAPS`, by the rule of a tuning for a method's paired times."""
     if np.isinf(np.median(times)):
         return "behind"
     if np.median(times) == np.median(leader):
         return LEADS
     searches = min(len(times), len(leader))
     gap = judge_differences(compute_logarithms(times[:searches], leader[:searches]).ravel(), LUCK, np.log(MARGIN))
-    if gap.is_significant:
-        return "behind"
+    if gap.doubt is None:
+        return "behind" if gap.is_significant else "slower"
     return "level" if gap.doubt is Doubt.LEVEL else "open"
 
 

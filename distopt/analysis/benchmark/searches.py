@@ -96,9 +96,19 @@ class Searched(NamedTuple):
         return self.has_small_commits or self.method.get("compression", "none") != "none"
 
     def is_challenger(self, result: Result) -> bool:
-        """Return whether a result has a challenger's setting. A trained one also names its cluster."""
-        challengers = (attempt.setting for attempt in self.attempts if not attempt.trials)
-        return any({*setting.split()} <= {*result.setting.split()} for setting in challengers)
+        """Return whether a result has a challenger's setting."""
+        return self._find_challenger(result) is not None
+
+    def find_inner(self, result: Result) -> str:
+        """Return the name of a result's inner optimizer, if it reached the target."""
+        of_window = (attempt for attempt in self.attempts if attempt.trials and attempt.window == result.window)
+        attempt = self._find_challenger(result) or next(of_window, None)
+        return attempt.inner if attempt else ""
+
+    def _find_challenger(self, result: Result) -> Attempt | None:
+        """Return the challenger whose setting a result has. A trained result's setting also names its cluster."""
+        challengers = (attempt for attempt in self.attempts if not attempt.trials)
+        return next((each for each in challengers if {*each.setting.split()} <= {*result.setting.split()}), None)
 
     def drop_challengers(self) -> "Searched":
         """Return the search as the protocol left it."""

@@ -130,11 +130,10 @@ def stack_times(choices: Sequence[Choice], runs: int) -> Array:
 
 def find_crossings(searched: Searched, target: float) -> list[Crossings]:
     """Return where the curves of each of a search's settings reach a target."""
-    inners = {attempt.window: attempt.inner for attempt in searched.attempts}
     crossings = []
     for result in searched.results:
         x = [curve.find_crossing(target, searched.problem.better) for curve in result.curves]
-        crossings.append(Crossings(result, x, inners.get(result.window, ""), searched.is_challenger(result)))
+        crossings.append(Crossings(result, x, searched.find_inner(result), searched.is_challenger(result)))
     return crossings
 
 

@@ -24,6 +24,7 @@ from distopt.search.advice.ladder import Rung
 from distopt.search.advice.plan import Plan
 from distopt.search.advice.timing import Network, Timing
 from distopt.search.benchmark.definition import Benchmark
+from distopt.search.tuning.scoring import Scorer
 from distopt.search.tuning.search import Search, Task
 from distopt.training.plan.experiment import Experiment
 
@@ -140,16 +141,18 @@ def time_method(
             table, per_round = _tabulate_paces(benchmark, steps), experiment.workers // experiment.budget.quorum
             command = shlex.join(repeat_median_run(rung.final or rung.runs, plan.goal))
             timed.append(Result(rung.window, str(rung.setting), RETIMED, table, curves, per_round, command))
-    for condition, rung in _list_promising(rungs, paces):
-        if condition in wanted:
-            current_progress().title = f"window {rung.window} on {condition.cluster} at ratio {condition.ratio:g}"
-            pace = paces[rung.window][condition]
-            setting = spell_condition(benchmark, condition, pace)
+    due = [(condition, rung) for condition, rung in _list_promising(rungs, paces) if condition in wanted]
+    progress, seeds = current_progress(), plan.question.settings.final_seeds
+    progress.add_work(seeds * len(due))
+    for condition, rung in due:
+        pace = paces[rung.window][condition]
+        setting = spell_condition(benchmark, condition, pace)
+        with progress.part(f"window {rung.window} on {condition.cluster} at ratio {condition.ratio:g}", seeds):
             runs = train_setting(plan, setting, rung.updates * pace.steps, first_seed, console)
-            curves = read_curves(plan.goal, runs, pace.timing.model.plain_step_s)
-            table, command = _tabulate_paces(benchmark, {condition: 1}), shlex.join(repeat_median_run(runs, plan.goal))
-            timed.append(Result(rung.window, str(setting), TRAINED, table, curves, command=command))
-            samples += sum(run.samples for run in runs)
+        curves = read_curves(plan.goal, runs, pace.timing.model.plain_step_s)
+        table, command = _tabulate_paces(benchmark, {condition: 1}), shlex.join(repeat_median_run(runs, plan.goal))
+        timed.append(Result(rung.window, str(setting), TRAINED, table, curves, command=command))
+        samples += sum(run.samples for run in runs)
     return timed, samples
 
 
@@ -191,5 +194,8 @@ def train_setting(plan: Plan, setting: Overrides, steps: float, first_seed: int,
     method = plan.question.methods[0].add_overrides({"seed": first_seed}, plan.engine, setting)._replace(variants=())
     settings = plan.question.settings
     start = ladder.evaluations(steps * method.config().cluster.step.seconds / ladder.EARLY)
-    search = Search(Task(method, settings, plan.goal), console)
-    return search.measure([start], settings.seeds, settings.final_seeds, "validation")[0].scores
+    task = Task(method, settings, plan.goal)
+    scorer = Scorer(task, console)
+    (final,) = Search(task, console, scorer=scorer).measure([start], settings.seeds, settings.final_seeds, "validation")
+    scorer.count_trials(settings.final_seeds)  # a trial has one run, so each of these takes about as long
+    return final.scores

@@ -9,8 +9,11 @@ import pytest
 from rich.console import Console
 
 import distopt
+from distopt.analysis.goal import Score
+from distopt.runner.progress import ProgressLine
 from distopt.runner.sweep import duration
 from distopt.schema.overrides import Overrides
+from distopt.search.advice.ladder import Rung
 from distopt.search.benchmark import conditions, cost, protocol, schedule
 from distopt.search.benchmark.definition import read_benchmark
 from distopt.search.benchmark.request import read_request
@@ -287,6 +290,19 @@ def test_a_challenger_is_trained_only_where_it_promises_a_gain(copy, tmp_path, m
     final = challenge.Trainer(entry, [stored], quiet).train_final_runs(setting, {promising: 400}, stored)
     assert [result.paces for result in final.results] == [{"homogeneous": [None, 1]}]
     assert final.is_challenger(final.results[0]), "although its setting also names the cluster"
+
+
+def test_the_progress_line_counts_the_runs_that_are_trained_under_a_condition(copy, tmp_path, monkeypatch):
+    request, quiet = read_request([copy]), Console(quiet=True)
+    method, output = Overrides({"optimizer": "fedbuff"}), Overrides({"output": str(tmp_path / "runs")})
+    entry = protocol.enter_method(request.benchmark, "bowl", method, output)
+    rung = Rung(8, (), Overrides({"optimizer.window": 8}), (Score(1.0, "scored", updates=5),), 0)
+    wanted = [conditions.Condition("homogeneous", ratio) for ratio in request.benchmark.ratios]
+    counts, progress = [], ProgressLine(quiet, "trials")
+    monkeypatch.setattr(progress, "_print_occasionally", lambda: counts.append(progress.describe().split()[0]))
+    with progress:
+        conditions.time_method(request.benchmark, entry.plan, [rung], wanted, 0, quiet)
+    assert counts == ["2/4", "4/4"]
 
 
 def test_only_leaders_runners_up_and_one_worker_are_challenged():

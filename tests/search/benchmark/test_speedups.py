@@ -6,9 +6,9 @@ import numpy as np
 import pytest
 
 from distopt.analysis.benchmark import speedups
-from distopt.analysis.benchmark.searches import TRAINED
+from distopt.analysis.benchmark.searches import TRAINED, Attempt
 from distopt.analysis.benchmark.standings import audit_rows
-from distopt.report.benchmark import list_tables
+from distopt.report.benchmark import describe_legend, list_tables
 from distopt.report.figures.benchmark import draw_speedups
 from distopt.schema.overrides import Overrides
 from distopt.search.benchmark import conditions, protocol
@@ -54,7 +54,7 @@ def test_a_trained_setting_counts_only_under_its_condition():
     ((title, table, statements, _),) = list_tables(rows)
     assert title == "toy, equal: loss <= 1; one worker takes the time of 1,200 steps"
     assert table.to_numpy().tolist() == [["buffered", "–", "4.0*"]]
-    assert statements == ["Ratio 1: One worker wins.", "Ratio 30: buffered leads. Open: one worker may be as fast."]
+    assert statements == ["Ratio 1: One worker wins.", "Ratio 30: buffered leads."]
 
 
 def test_rivals_are_level_open_or_behind_by_the_rule_of_a_tuning():
@@ -90,6 +90,25 @@ def test_rivals_are_level_open_or_behind_by_the_rule_of_a_tuning():
     assert statements == ["Ratios 1 to 30: first wins."]
     ((*_, statements, _),) = list_tables(rows.assign(goal="", standing=None))
     assert statements == ["Ratios 1 to 30: first leads."], "the rows of earlier releases claim no more"
+
+
+@pytest.mark.parametrize(("runs", "standing", "verb"), [(5, "slower", "leads"), (6, "behind", "wins")])
+def test_too_few_runs_for_a_test_give_no_win_and_no_interval(runs, standing, verb):
+    times = {"first": 100, "one worker": 1300}
+    rows = tabulate([make_search(label, 0, make_result(1, [1, 1], [x] * runs)) for label, x in times.items()])
+    assert rows["standing"].tolist() == ["leads", standing] * 2
+    ((_, table, statements, _),) = list_tables(rows.assign(goal=""))
+    assert statements == [f"Ratios 1 to 30: first {verb}."]
+    assert ("[" in describe_legend(rows.assign(benchmark="toy"))) == ("[" in table["1"][0]) == (runs == 6)
+
+
+def test_a_challenger_and_a_baseline_of_one_window_keep_their_inner_optimizers():
+    own, challenger = make_result(4, [1, 9], [100]), make_result(4, [2, 3], [100])
+    challenger = challenger._replace(setting="local=sgd optimizer.window=4")
+    attempts = [Attempt(4, 12, "scored", own.setting, "adam"), Attempt(4, 0, "scored", challenger.setting, "sgd")]
+    for ordered in (attempts, attempts[::-1]):
+        rows = tabulate([make_search("one worker", 0, own, challenger)._replace(attempts=ordered)])
+        assert rows[["inner", "challenger"]].to_numpy().tolist() == [["adam", False], ["sgd", True]]
 
 
 def test_a_leader_that_lacks_a_search_is_paired_on_the_other():

@@ -164,7 +164,7 @@ reproduce: $(EXTRAS)  ## published results of others: makes the runs that result
 	$(BIN)/python -m scripts.reproduce
 	$(BIN)/python -m scripts.reproduce.long_training
 
-benchmark: $(READY)  ## the controls, baselines and finalists that the packaged benchmark lacks (all: about 8 hours on two cores); resumable
+benchmark: $(READY)  ## the controls, baselines, challenges and finalists that the packaged benchmark lacks (all: about 15 hours on two cores); resumable
 	$(BIN)/python -m scripts.benchmark
 
 clean:

@@ -1,5 +1,5 @@
 # two small models on 16 workers, with the tuned baselines that distopt ships
-version: 3  # names the folder of the stored baselines; raise it with any change that makes them stale
+version: 4  # names the folder of the stored baselines; raise it with any change that makes them stale
 workloads:  # overrides of `distopt advise`; final_seeds fresh seeds measure each window of a search
   mnist: >-
     dataset=mnist dataset.partition=dirichlet dataset.alpha=0.3 model=mlp model.hidden=[32] batch_size=16
@@ -27,6 +27,7 @@ searches: 2  # of each method on each workload, with different seeds
 windows: [1, 4, 16, 64, 256]
 trials: 12  # at most, at each window
 server_momentum: true  # also search the inner optimizer's momentum where it runs at the server, as in synchronous SGD
+worker_momentum: true  # and where the workers run it
 ratios: [0.1, 1, 3, 10, 30, 100]  # exchange time / step time
 clusters:  # where all machines have equal links, and the shards of a parameter server share those of the workers
   homogeneous: cluster=homogeneous cluster.network.shared=true

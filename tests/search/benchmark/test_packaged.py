@@ -1,6 +1,8 @@
 """The baselines that distopt ships are small, fresh, and were not held back by their budget."""
 
 import json
+import re
+from itertools import product
 
 import numpy as np
 import pytest
@@ -17,9 +19,9 @@ from distopt.search.benchmark import conditions, cost, protocol, schedule
 from distopt.search.benchmark.definition import read_benchmark
 from distopt.search.benchmark.request import read_request
 from distopt.search.benchmark.stored import read_search
-from distopt.search.tuning.contenders import build_contenders
 from scripts.benchmark import page, placebos
 from scripts.benchmark.__main__ import RESULTS
+from scripts.benchmark.challenge import count_trials, locate_outcome, select_defenders
 from scripts.benchmark.finalists import CONDITIONS, choose_finalists
 from scripts.tools import manual, mnist
 
@@ -129,14 +131,14 @@ def test_the_answer_names_its_version_and_no_row_has_a_key(command, tmp_path):
 def test_a_narrow_terminal_gets_whole_rows_without_intervals():
     (section,) = list_tables(page.tabulate_baselines(read_request(["workload=text", "cluster=homogeneous"])))
     assert section.fit(130) is section
-    assert section.fit(100).table["30"].tolist() == [cell.split()[0] for cell in section.table["30"]]
+    assert section.fit(100).table["30"].tolist() == [re.sub(r" \[.*\]", "", cell) for cell in section.table["30"]]
 
 
 def test_a_trained_row_is_no_finalist():
     baselines = schedule.read_baselines(read_request(["workload=text"]))
     finalists = choose_finalists(baselines, BENCHMARK.ratios, CONDITIONS[0])
     with_int8 = "synchronous compression=both compression@compression.commits=int8"
-    assert [*finalists] == [with_int8, "synchronous", "agn"], "ADAG is faster there, but was trained"
+    assert [*finalists] == ["synchronous", with_int8, "agn"], "ADAG is faster there, but was trained"
 
 
 def test_the_cost_of_a_workload_follows_from_its_own_baselines(tmp_path, monkeypatch):
@@ -210,12 +212,25 @@ def test_a_later_correction_warns_of_the_baselines_that_it_concerns(monkeypatch)
     correction = corrections.Correction("next", lambda settings: settings["optimizer.name"] == "agn", "it was wrong")
     monkeypatch.setattr(corrections, "CORRECTIONS", (*corrections.CORRECTIONS, correction))
     (warning,) = schedule.describe_outdated(request)
-    assert "agn on mnist is of release 0.6, where it was wrong" in warning
+    assert "agn on mnist is of release 0.10, where it was wrong" in warning
 
 
 @pytest.mark.parametrize("method", BENCHMARK.optimizers, ids=str)
-def test_a_baseline_with_momentum_at_the_server_has_searched_it(method):
-    (contender,) = build_contenders(method)
-    for workload in BENCHMARK.workloads:
-        for attempt in read_search(BENCHMARK, workload, method, 1).attempts:
-            assert ("local.b1" in attempt.setting) == bool(contender.at_server)
+def test_every_baseline_has_searched_the_momentum_of_its_inner_optimizer(method):
+    for workload, search in product(BENCHMARK.workloads, range(BENCHMARK.searches)):
+        attempts = read_search(BENCHMARK, workload, method, search).drop_challengers().attempts
+        assert all("local.b1" in attempt.setting for attempt in attempts), (workload, search)
+
+
+@pytest.mark.parametrize("workload", BENCHMARK.workloads)
+def test_the_leaders_were_challenged_as_long_as_they_searched_and_hold_the_challengers_that_won(workload):
+    baselines = schedule.read_baselines(read_request([f"workload={workload}"]))
+    outcomes = {row["optimizer"]: row for row in json.loads(manual.read(locate_outcome(FOLDER, workload)))}
+    defenders = select_defenders(BENCHMARK, [searched.drop_challengers() for searched in baselines])
+    assert {searches[0].optimizer for searches in defenders} == outcomes.keys()
+    for searches in defenders:
+        assert outcomes[searches[0].optimizer]["trials"] >= count_trials(searches)
+    for searched in baselines:
+        challengers = outcomes.get(searched.optimizer, {}).get("challengers", [])
+        winners = [challenger["setting"] for challenger in challengers if challenger["gain"] >= 1.25]
+        assert [attempt.setting for attempt in searched.attempts if not attempt.trials] == winners, searched[:3]

@@ -44,7 +44,7 @@ def test_bad_arguments_get_a_remedy(arguments, message):
 
 def test_the_three_searches_of_a_released_command_mean_all_that_are_packaged(bowl, capsys):
     assert read_request(["searches=3"]).searches == 2
-    assert "searches=3: version 3 has 2 searches" in capsys.readouterr().err
+    assert "searches=3: version 4 has 2 searches" in capsys.readouterr().err
     with pytest.raises(ConfigError, match=r"searches=3.*have no more"):
         read_request([str(bowl), "searches=3"])
 

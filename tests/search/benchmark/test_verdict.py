@@ -244,14 +244,14 @@ def packaged():
     return request, baselines, answer.list_grids(request, baselines)[0]
 
 
-def test_left_out_no_baseline_is_faster_than_all_others_or_suspected_of_a_trick(packaged):
+def test_left_out_only_the_leader_on_slow_links_is_faster_and_none_is_suspected_of_a_trick(packaged):
     _, baselines, grid = packaged
     faster = []
     for label in calibration.list_labels(baselines):
         judgement = calibration.leave_out(baselines, label, grid)
         faster += [(label, links) for links, gain in judgement.by_class.items() if gain.verdict == "faster"]
         assert judgement.synchronous.gain.verdict != "faster", label
-    assert faster == []
+    assert faster == [(calibration.find_leaders(baselines, grid)["slow"], "slow")]
 
 
 def test_a_leader_that_is_half_as_fast_again_is_faster_in_its_class(packaged):
@@ -275,7 +275,7 @@ def test_a_gain_on_free_links_is_named_and_the_regime_is_stated(packaged):
     rows, (text,) = judge(request, calibration.copy_baseline(on_mnist, "synchronous", 2), baselines=on_mnist)
     assert "Fast links (ratio 0.1, 1): faster, but perhaps not through distribution" in text
     np.testing.assert_allclose(rows["gain_over_synchronous"], 2)
-    np.testing.assert_allclose(rows["step_saving"], 2170 / 210, rtol=0.02)
+    np.testing.assert_allclose(rows["step_saving"], 1940 / 210, rtol=0.02)
 
 
 def test_a_first_look_calls_no_stored_baseline_slower_on_fast_links(packaged):

@@ -14,6 +14,7 @@ from distopt.analysis.tuning.record import Record
 from distopt.analysis.tuning.study_files import find_workload_name
 from distopt.errors import ResultsError, listed
 from distopt.report.variants import index_variants, list_plain_titles
+from distopt.runs.identity import remove_hashes
 from distopt.runs.results import Run
 from distopt.schema.choices import read_titles
 from distopt.schema.titles import TITLED, Title
@@ -21,7 +22,6 @@ from distopt.schema.titles import TITLED, Title
 _SELF_EVIDENT = re.compile(r"(?<!\S)(?:cluster|dataset|model|(?:dataset\.)?file)=(?!none\b|null\b)")
 _BREAK = "\0"
 _WORKERS = re.compile(r"(?<!\S)workers=\d+")
-_HASH = re.compile(r"@[0-9a-f]{8}$")
 
 
 class Names(NamedTuple):
@@ -120,7 +120,7 @@ def _capitalize(title: str) -> str:
 def choose_names(groups: Sequence[Group], pairs: Sequence[Sequence[str]] = (), headings: Collection[str] = ()) -> Names:
     """Return the names for a comparison; see `own_labels` for the arguments and errors."""
     runs = [(each.optimizer, each.runs[0]) for group in groups for each in group.configurations]
-    unhashed = {setting: _HASH.sub("", setting) for setting in _list_settings(groups) if _HASH.search(setting)}
+    unhashed = {setting: short for setting in _list_settings(groups) if (short := remove_hashes(setting)) != setting}
     counts = Counter(unhashed.values())
     files = {setting: short for setting, short in unhashed.items() if counts[short] == 1}
     aliases = find_aliases(label for group in groups for label in group.optimizers)

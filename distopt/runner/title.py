@@ -30,7 +30,7 @@ def _name_choices(config: Mapping[str, Any], *groups: str) -> str:
 
 
 def _describe_budget(budget: Budget, local_epochs: float | None) -> str:
-    workers = f"{budget.workers} workers"
+    workers = "1 worker" if budget.workers == 1 else f"{budget.workers} workers"
     if budget.workers < budget.clients:
         workers = f"{budget.workers} of {budget.clients} clients per round"
     window = f"window {budget.window}" if local_epochs is None else f"local epochs {local_epochs:g}"

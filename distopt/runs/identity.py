@@ -8,6 +8,7 @@ depend on its own caches, so a read tells two runs apart only if both have it.
 """
 
 import hashlib
+import re
 from collections.abc import Mapping
 from contextlib import suppress
 from pathlib import Path, PurePath
@@ -37,6 +38,7 @@ SOURCES = {
 #: the file that counts where a setting names the folder of a run
 WITHIN = {"teacher": "model.npz", "init_from": "model.npz"}
 SHOWN = 8  # digits of a hash in tables
+_HASHES = re.compile(rf"(@[0-9a-f]{{{SHOWN}}})+(?=,|$)")
 
 
 def list_paths(config: Mapping[str, Any]) -> dict[str, str]:
@@ -139,6 +141,11 @@ def name_files(identified: Mapping[str, str], settings: Mapping[str, str]) -> di
     """Return identified settings for readers, with the name of each file before its hash: `rows.csv@9f2c41d0`."""
     names = {key: PurePath(settings[key]).name for key in (*FILES, PRETRAINED) if key in settings}
     return {key: names.get(key, "") + value if value.startswith("@") else value for key, value in identified.items()}
+
+
+def remove_hashes(value: str) -> str:
+    """Return `rows.csv` for `rows.csv@9f2c41d0`, and an empty text for a hash without a name."""
+    return _HASHES.sub("", value)
 
 
 def find_changes(recorded: Contents, current: Contents) -> list[str]:

@@ -64,7 +64,7 @@ def test_a_run_says_it_once_before_training_and_keeps_it(tmp_path: Path) -> None
     words = io.StringIO()
     config = compose(
         [
-            *("dataset=csv", f"dataset.file={file}", "launcher=sim", "workers=2", "epochs=1", "evaluate.points=1"),
+            *("dataset=csv", f"dataset.file={file}", "launcher=sim", "workers=1", "epochs=1", "evaluate.points=1"),
             f"output={tmp_path}",
         ]
     )
@@ -74,7 +74,7 @@ def test_a_run_says_it_once_before_training_and_keeps_it(tmp_path: Path) -> None
     assert run.info["data"] == list(load("csv", file=file).told)
     assert words.getvalue().count(f"{file}: 60 rows (utf-8, separated by ','), 1 feature: a\n") == 1
     runner.run_together([config], Console(file=(words := io.StringIO()), width=200))  # a sweep prints no title
-    assert words.getvalue().index("60 rows") < words.getvalue().index("2 workers, window 10")
+    assert words.getvalue().index("60 rows") < words.getvalue().index("1 worker, window 10")
 
 
 @pytest.mark.parametrize(

@@ -177,3 +177,24 @@ def test_a_caption_omits_the_recorded_hash_of_the_data(tmp_path):
     caption = str(describe_experiment([results.load(run)]))
     assert "digits" in caption
     assert "78463956" not in caption
+
+
+OWN_DATA = {"name": "object", "factory": "/home/me/task.py:data"}
+
+
+@pytest.mark.parametrize(
+    ("dataset", "key", "phrase"),
+    [
+        ({"name": "csv", "file": "/home/me/rows.csv"}, "dataset.file", "dataset.file=rows.csv"),
+        (OWN_DATA | {"kind": "auto"}, "dataset.factory", "task.py:data"),
+        (OWN_DATA | {"kind": "numbers"}, "dataset.factory", "dataset.kind=numbers"),
+    ],
+    ids=["file", "function", "kind"],
+)
+def test_a_caption_names_files_and_functions_without_hashes(tmp_path, dataset, key, phrase):
+    contents = dict.fromkeys([key, "model.name", "model.name:a.json", "model.name:b.json"], "0123abcd" * 8)
+    model = {"name": "/home/me/net.py:Net"}
+    run = write_run(tmp_path, "agn", dataset=dataset, model=model, facts=folders.info(contents=contents))
+    phrases = describe_experiment([results.load(run)])
+    assert {phrase, "net.py:Net"} <= set(phrases)
+    assert not re.search("@|0123|/home|object|auto|source_code|factory", " ".join(phrases))

@@ -13,9 +13,11 @@ from distopt.analysis.comparison.grouping import (
     explain_short_names,
     flatten,
     settings,
+    with_names,
 )
 from distopt.analysis.names import short_names
 from distopt.errors import listed
+from distopt.runs.identity import remove_hashes
 from distopt.runs.results import Run
 from distopt.schema import BUDGETS, GROUPS, SAMPLE_BUDGETS, SETTINGS
 from distopt.schema.choices import descriptions, list_parents, packaged, read_default_choices
@@ -23,11 +25,11 @@ from distopt.schema.titles import PARTITION, TITLED, find_title, list_titled_key
 
 NameOptimizer = Callable[[str], str]
 Settings = Mapping[str, str]
-WINDOW, INNER, CLUSTER = "optimizer.window", "local.name", "cluster.name"
+WINDOW, INNER, CLUSTER, FACTORY = "optimizer.window", "local.name", "cluster.name", "dataset.factory"
 #: named even at their defaults, in this order
 ALWAYS = ("dataset.name", PARTITION, "model.name", "workers", CLUSTER, INNER, "batch_size", WINDOW, *BUDGETS)
 #: beginnings of the keys that a caption gives in other words, or that a run records without being told
-IMPLIED = ("clock", "optimizer.name", "launcher.name", "held_out", "dataset.content", EXECUTION)
+IMPLIED = ("clock", "optimizer.name", "launcher.name", "held_out", FACTORY, EXECUTION)
 #: beginnings of the keys that concern several workers only
 DISTRIBUTION = ("workers", WINDOW, PARTITION, "dataset.alpha", "budget", "cluster.network.", "cluster.server.")
 #: those that a tuning sets for its runs
@@ -44,7 +46,7 @@ def describe_experiment(
         name_optimizer: returns the title of an optimizer within a sentence.
         searched: the keys whose values were chosen, and so are results.
     """
-    shared = _find_shared(runs)
+    shared = _name_files(_find_shared(runs), runs)
     in_rows = list_titled_keys(map(settings, runs)) - list_titled_keys([shared])
     phrases = describe_settings({key: shared[key] for key in shared if key not in searched and key not in in_rows})
     return phrases if INNER in shared else [*phrases, *_list_inner_optimizers(runs, name_optimizer)]
@@ -52,14 +54,18 @@ def describe_experiment(
 
 def describe_settings(shared: Settings) -> list[str]:
     """Do the same for some settings, by dotted key."""
+    shared = {key: remove_hashes(value) for key, value in shared.items()}
     phrases, titled = {}, set[str]()
+    if FACTORY in shared:  # as typed: `dataset=./task.py:data` also stands for `dataset.kind=auto`
+        phrases["dataset.name"] = remove_code_folders(shared[FACTORY])
+        titled.update(["dataset.kind"] if shared.get("dataset.kind") == "auto" else [])
     for key in TITLED:
         if title := find_title(key, shared):
             phrases[key] = _spell_setting(key, title.text) if key == INNER else title.text
             titled.update(title.keys[1:])
     named = [key for key in ALWAYS if key in shared and (key != PARTITION or not _is_default(key, shared))]
     changed = [key for key in shared if not (key in ALWAYS or key.startswith(IMPLIED) or _is_default(key, shared))]
-    keys = [key for key in (*named, *changed) if key not in titled and shared[key] != "none"]
+    keys = [key for key in (*named, *changed) if key not in titled and shared[key] not in ("", "none")]
     return list(dict.fromkeys(phrases.get(key) or _spell_setting(key, shared[key]) for key in keys))
 
 
@@ -85,6 +91,12 @@ def _find_shared(runs: Sequence[Run]) -> dict[str, str]:
     if runs and all(run.info["workers"] == 1 for run in runs):
         shared["workers"] = "1"
     return shared
+
+
+def _name_files(shared: Settings, runs: Sequence[Run]) -> dict[str, str]:
+    """Return shared settings with the first run's file names before their hashes."""
+    named = with_names(runs[:1])[0] if runs else {}
+    return {key: named.get(key, value) if value.startswith("@") else value for key, value in shared.items()}
 
 
 def is_alone(run: Run) -> bool:

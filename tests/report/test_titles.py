@@ -9,7 +9,7 @@ import pytest
 from omegaconf import OmegaConf
 
 import distopt
-from distopt.analysis.comparison.experiment import describe_experiment
+from distopt.analysis.comparison.experiment import describe_experiment, describe_settings
 from distopt.analysis.comparison.sources import gather
 from distopt.config import compose, validate
 from distopt.report.answer.paper import save_answer
@@ -192,9 +192,18 @@ OWN_DATA = {"name": "object", "factory": "/home/me/task.py:data"}
     ids=["file", "function", "kind"],
 )
 def test_a_caption_names_files_and_functions_without_hashes(tmp_path, dataset, key, phrase):
-    contents = dict.fromkeys([key, "model.name", "model.name:a.json", "model.name:b.json"], "0123abcd" * 8)
+    contents = dict.fromkeys([key, "model.name"], "0123abcd" * 8)
     model = {"name": "/home/me/net.py:Net"}
     run = write_run(tmp_path, "agn", dataset=dataset, model=model, facts=folders.info(contents=contents))
     phrases = describe_experiment([results.load(run)])
     assert {phrase, "net.py:Net"} <= set(phrases)
     assert not re.search("@|0123|/home|object|auto|source_code|factory", " ".join(phrases))
+
+
+def test_a_caption_without_runs_drops_folders_and_hashes_but_no_part_of_a_name():
+    conditions = {
+        "dataset.name": "object",
+        "dataset.factory": "/home/me/task.py:data",
+        "model.read_files": "a.json@0123abcd,me@20270104.json@4567abcd",
+    }
+    assert describe_settings(conditions) == ["task.py:data", "model.read_files=a.json,me@20270104.json"]

@@ -41,8 +41,11 @@ EXCEPTIONS = {
     "eamsgd": (0.03, "a crash loses its replica and its own momentum"),
     "gem": (0.02, "a crash loses the momentum by which it scales its commits"),
 }
-#: without these, outer and inner momentum together oscillate, and amplify any difference
-STABILIZING = {"diloco": "optimizer.momentum=0.5"}
+#: settings without which a run is still far from the minimum at its end
+STABILIZING = {
+    "diloco": "optimizer.momentum=0.5",  # outer and inner momentum together oscillate, and amplify any difference
+    "synchronous": "optimizer.window=1",  # of only 30 updates, the one that makes up for missed steps adds 2 %
+}
 #: one optimizer of each family with a server; in gossip rounds a worker has always kept its state
 FAMILIES = ["averaging", "diloco", "synchronous", "scaffold", "easgd", "downpour", "adag", "aeasgd", "ssp", "fedbuff"]
 FAMILIES += ["ensemble"]

@@ -14,6 +14,7 @@ from distopt.launchers.ray.hosts import recovery
 from distopt.launchers.ray.hosts.layout import Layout
 from distopt.launchers.ray.modes.allreduce.backend import Coordinator
 from distopt.launchers.ray.modes.allreduce.replicated_rule import ReplicatedRule
+from distopt.launchers.ray.modes.regions import Regional
 from distopt.launchers.ray.modes.regions.region_server import RegionServer
 from distopt.launchers.ray.startup import make_server_setup
 from distopt.training.building import build
@@ -199,6 +200,19 @@ def test_the_global_server_names_the_host_of_a_lost_region(tmp_path, monkeypatch
     monkeypatch.setattr(RegionServer, "write_replies", lose_region)
     run = distopt.run(f"{TASK} optimizer=hierarchical optimizer.period=2", output=tmp_path)
     assert "(host 127.0.0.3)" in run.info["reason"]
+
+
+def test_the_driver_names_a_lost_region_that_it_meets_before_the_global_server_does(tmp_path, monkeypatch):
+    def lose_region(mode, checkpointed_update):
+        monkeypatch.setattr(Regional, "fetch_report", fetch_report)
+        mode.servers[2].link.actor.kill()
+        mode.lose_workers([1], 0, "its server is gone")
+
+    fetch_report = Regional.fetch_report
+    monkeypatch.setattr(Regional, "fetch_report", lose_region)
+    run = distopt.run(f"{TASK} optimizer=hierarchical optimizer.period=2", output=tmp_path)
+    assert run.status == "failed"
+    assert "the server of region 1: " in run.info["reason"]
 
 
 def test_the_round_after_a_loss_is_compiled_before_training():

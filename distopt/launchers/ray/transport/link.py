@@ -84,6 +84,7 @@ class Link:
         self.actor = actor
         self.chaos = Chaos(chaos, process) if chaos else None
         self.host: str | None = None  # of an actor on another node than the driver, once it has answered
+        self.role: str | None = None  # what the driver's errors call the actor, unless its caller names it
         self.calls = 0
         self.retries = 0
         self._direct: Caller | None = None
@@ -214,10 +215,14 @@ class DriverLink(Link):
             except ActorUnavailableError as error:
                 deadline = deadline or time.monotonic() + self._timeout_s
                 if time.monotonic() > deadline:
-                    raise Lost(self.name_host(describe_failure(error))) from None
+                    raise Lost(self._describe_loss(error)) from None
                 time.sleep(POLL_S)
             except (RayError, RuntimeError) as error:
-                raise Lost(self.name_host(describe_failure(error))) from None
+                raise Lost(self._describe_loss(error)) from None
+
+    def _describe_loss(self, error: BaseException) -> str:
+        problem = describe_failure(error)
+        return self.name_host(f"{self.role}: {problem}" if self.role else problem)
 
     def _wait_for_ray(self, request: Request, reference: Reference) -> Any:
         """Return a result. One with arrays may take as long as the actor answers other calls."""

@@ -6,7 +6,7 @@ from distopt.launchers.ray.control.client import ClientParts, make_state_wire
 from distopt.launchers.ray.control.mode import Mode, NodeMap, ServerSpec
 from distopt.launchers.ray.hosts.host import RegionHost
 from distopt.launchers.ray.modes.regions.global_server import GlobalServer
-from distopt.launchers.ray.modes.regions.protocol import GlobalServerApi
+from distopt.launchers.ray.modes.regions.protocol import GlobalServerApi, name_region_server
 from distopt.launchers.ray.modes.regions.region_server import RegionServer
 from distopt.launchers.ray.modes.server.client import ServerClient
 from distopt.launchers.ray.modes.server.held_states import list_state_traffic
@@ -48,6 +48,8 @@ class Regional(Mode):
         super().__init__(experiment, servers)
         self._global_server = GlobalServerApi(self.first_server.link)
         self._has_lost_region = False
+        for region, server in enumerate(servers[1:]):
+            server.link.role = name_region_server(region)
 
     @classmethod
     def plan_servers(cls, experiment: Experiment, setup: ServerSetup, nodes: NodeMap) -> list[ServerSpec]:

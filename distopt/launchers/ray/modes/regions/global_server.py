@@ -14,7 +14,7 @@ import jax.numpy as jnp
 import numpy as np
 
 from distopt.launchers.ray.control.backend import Arrays, Backend, Numbers, ServerParts
-from distopt.launchers.ray.modes.regions.protocol import GlobalServerApi, RegionApi
+from distopt.launchers.ray.modes.regions.protocol import GlobalServerApi, RegionApi, name_region_server
 from distopt.launchers.ray.protocol import JournalPosition, ServerSetup
 from distopt.launchers.ray.remote import Result, serves
 from distopt.launchers.ray.transport.link import Actor, Link
@@ -215,7 +215,7 @@ class GlobalServer(Backend):
         try:
             return await call
         except RayActorError:
-            problem = f"the server of region {region} is gone"
+            problem = f"{name_region_server(region)} is gone"
             raise ConnectionError(self._regions[region].link.name_host(problem)) from None
 
 

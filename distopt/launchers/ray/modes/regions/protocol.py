@@ -7,6 +7,11 @@ from distopt.rules import Reply
 from distopt.training.server.messages import Delivery
 
 
+def name_region_server(region: int) -> str:
+    """Return what errors call the server of a region."""
+    return f"the server of region {region}"
+
+
 class GlobalServerApi(ServerApi):
     """What regional servers, and the driver, ask of the global server."""
 

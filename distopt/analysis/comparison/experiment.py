@@ -25,7 +25,8 @@ from distopt.schema.titles import PARTITION, TITLED, find_title, list_titled_key
 
 NameOptimizer = Callable[[str], str]
 Settings = Mapping[str, str]
-WINDOW, INNER, CLUSTER, FACTORY = "optimizer.window", "local.name", "cluster.name", "dataset.factory"
+WINDOW, INNER, CLUSTER = "optimizer.window", "local.name", "cluster.name"
+FACTORY = "dataset.factory"
 #: named even at their defaults, in this order
 ALWAYS = ("dataset.name", PARTITION, "model.name", "workers", CLUSTER, INNER, "batch_size", WINDOW, *BUDGETS)
 #: beginnings of the keys that a caption gives in other words, or that a run records without being told

@@ -48,6 +48,10 @@ def _has_own_model(settings: Settings) -> bool:
     return str(settings.get("model.name")) not in descriptions("model")
 
 
+def _has_own_loss(settings: Settings) -> bool:
+    return _has_own_model(settings) and settings.get("built.has_own_loss", True)
+
+
 def _has_pretrained_model(settings: Settings) -> bool:
     return settings.get("model.name") == "hf"
 
@@ -88,6 +92,11 @@ def _reads_later_file(settings: Settings) -> bool:
     if name == "images":
         return has_trained_model
     return name in ("csv", "jsonl", "parquet", "arrow", "ratings") and (has_trained_model or has_later_table)
+
+
+def _may_inherit_decimal(settings: Settings) -> bool:
+    is_table = settings.get("dataset.name") != "images"
+    return is_table and settings.get("dataset.decimal", "auto") == "auto" and _reads_later_file(settings)
 
 
 def _has_unequal_clients(settings: Settings) -> bool:
@@ -246,7 +255,7 @@ OWN_MODELS = Correction(
     "eagerly, and its training_step may be replaced",
 )
 OWN_LOSSES = Correction(
-    "0.5", _has_own_model, "a loss of your own gets plain tuples and dicts, and its metrics are means over chunks"
+    "0.5", _has_own_loss, "a loss of your own gets plain tuples and dicts, and its metrics are means over chunks"
 )
 RECORDS = Correction(
     "0.5",
@@ -293,7 +302,7 @@ RETURNING_WORKERS = Correction(
 )
 LIGHTNING_SEMANTICS = Correction(
     "0.7",
-    _has_own_model,
+    lambda settings: _has_own_model(settings) and settings.get("built.is_torch", True),
     "all layers of a Lightning module train in training mode, and whatever its validation_step returns is a loss",
 )
 ABSENT_WORKERS = Correction(
@@ -351,8 +360,28 @@ INHERITED_CELLS = Correction(
 )
 OWN_CLASSIFIERS = Correction(
     "0.10",
-    _has_own_model,
-    "the probe of a loss may miss rare classes and their weights, and a module that ends in squeeze() runs eagerly",
+    lambda settings: _has_own_loss(settings) and settings.get("micro_batch_size") is not None,
+    "the probe of a loss may miss rare classes and their weights",
+)
+SQUEEZED_OUTPUTS = Correction(
+    "0.10",
+    lambda settings: _has_own_model(settings) and settings.get("built.is_eager", True),
+    "a module that ends in squeeze() runs eagerly",
+)
+OWN_DIALECT = Correction(
+    "0.11",
+    _may_inherit_decimal,
+    "a later file takes the first table's decimal sign and encoding, even if it has another separator",
+)
+ABSENT_ATTACKERS = Correction(
+    "0.11",
+    lambda settings: settings.get("attack.attackers") in (0, []),
+    "an attack without attackers ends training with the smallest shard, and its commits are not summed",
+)
+RETURN_TRAFFIC = Correction(
+    "0.11",
+    lambda settings: _has_simulated_outages(settings) or bool(settings.get("optimizer.warm_start")),
+    "bytes_down lacks the center that a worker fetches when it returns or starts late",
 )
 #: these change at most the rounding of sound runs, so they are not among the `CORRECTIONS` that warn and set rows apart
 SHORT_RUNS = Correction("0.6", lambda settings: False, "short simulations are vectorized")
@@ -400,6 +429,10 @@ CORRECTIONS = (
     LOOP_GRADIENTS,
     INHERITED_CELLS,
     OWN_CLASSIFIERS,
+    SQUEEZED_OUTPUTS,
+    OWN_DIALECT,
+    ABSENT_ATTACKERS,
+    RETURN_TRAFFIC,
 )
 
 
@@ -416,7 +449,10 @@ def derive_switches(settings: Settings) -> dict[str, Any]:
 
 
 def list_missing(config: Mapping[str, Any]) -> list[Correction]:
-    """Return the corrections that concern a run, and that its release lacks."""
+    """Return the corrections that concern a run, and that its release lacks.
+
+    Under `built` the configuration may say what only the built model shows; without that, all of it may be so.
+    """
     settings, release = flat(config), read_release(config)
     return [each for each in CORRECTIONS if not each.is_in(release) and each.concerns(settings)]
 

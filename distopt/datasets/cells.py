@@ -26,7 +26,7 @@ _AROUND = re.compile(
     rf"(\(?)([-+−]?) ?{_CURRENCY}? ?([-+−]?)([\d.,][\d.,'’ ]*?(?:[eE][-+]?\d+)?) ?(%|{_CURRENCY})?([-)]?)"
 )
 _DIGITS = re.compile(r"(?:(?:[1-9]\d{0,2}(?:[,'’ ]\d{2,3})*[,'’ ]\d{3}|\d+)(?:\.\d*)?|\.\d+)(?:[eE][-+]?\d+)?")
-_SWAPPED, _UNGROUPED = str.maketrans(".,", ",."), str.maketrans("", "", ",'’ ")
+SWAPPED, _UNGROUPED = str.maketrans(".,", ",."), str.maketrans("", "", ",'’ ")
 
 
 def list_gaps(
@@ -53,7 +53,7 @@ def number(text: str, decimal: str = ".") -> float | None:
     if not (match := _AROUND.fullmatch(text if text.isascii() else unicodedata.normalize("NFKC", text))):
         return None
     opening, sign, inner, digits, unit, closing = match.groups()
-    digits = digits.translate(_SWAPPED) if decimal == "," else digits
+    digits = digits.translate(SWAPPED) if decimal == "," else digits
     if not _DIGITS.fullmatch(digits) or bool(opening) != (closing == ")"):
         return None
     value = float(digits.translate(_UNGROUPED)) / (100 if unit == "%" else 1)
@@ -145,7 +145,7 @@ def export_functions() -> str:
     return f"""import re, unicodedata
 _AROUND = re.compile(r"{_AROUND.pattern}")
 _DIGITS = re.compile(r"{_DIGITS.pattern}")
-_SWAPPED, _UNGROUPED = {_SWAPPED}, {_UNGROUPED}
+SWAPPED, _UNGROUPED = {SWAPPED}, {_UNGROUPED}
 {shared}def parse(cell, decimal="."):
     value = number(tidy(cell), "." if isinstance(cell, float) else decimal)
     return {TRUTHS}.get(folded(cell), pd.to_numeric(tidy(cell), "coerce")) if value is None else value

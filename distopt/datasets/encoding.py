@@ -1,6 +1,6 @@
 """How a data set's source became its samples: what new samples and predictions need, without the data."""
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from typing import Any, NamedTuple
 
 import numpy as np
@@ -41,6 +41,7 @@ class Encoding(NamedTuple):
     pixel_range: np.ndarray | None = None  # with the next, see `distopt.datasets.transforms.pictures.ImageDecoder`
     image_shape: np.ndarray | None = None
     charset: np.ndarray | None = None  # the text encoding of a table of delimited text
+    separator: np.ndarray | None = None  # see `read_separator`
 
     @property
     def arrays(self) -> dict[str, np.ndarray]:
@@ -53,11 +54,12 @@ class Encoding(NamedTuple):
         return {name: part.tolist() for name, part in self.arrays.items() if name in CELLS}
 
     def with_cells(
-        self, na_values: Iterable[Any] | None, keep_default_na: bool, decimal: str, charset: str | None = None
+        self, na_values: Iterable[Any] | None, keep_default_na: bool, decimal: str, detected: Mapping[str, Any]
     ) -> "Encoding":
-        """Return it with those of `cells` that it lacks, and with a `charset` if it lacks that."""
+        """Return it with those of `cells` that it lacks, and likewise with what was `detected` of a table's dialect."""
         parts = np.array([*map(str, na_values or ())], str), np.asarray(keep_default_na), np.asarray(decimal)
-        added = dict(zip(CELLS, parts, strict=True)) | ({"charset": np.asarray(charset)} if charset else {})
+        dialect = {"charset": detected.get("encoding"), "separator": read_separator(detected)}
+        added = dict(zip(CELLS, parts, strict=True)) | {name: np.asarray(it) for name, it in dialect.items() if it}
         return Encoding(**added | self.arrays)
 
     @property
@@ -65,6 +67,11 @@ class Encoding(NamedTuple):
         """Return whether it is small, and needs no pickle."""
         parts = self.arrays.values()
         return sum(part.nbytes for part in parts) <= MOST and not any(part.dtype.hasobject for part in parts)
+
+
+def read_separator(detected: Mapping[str, Any]) -> str:
+    """Return what tells a table's dialect from others: its separator, or else its format; empty if it is unknown."""
+    return str(detected.get("sep", detected.get("format", "")))
 
 
 class Source(NamedTuple):

@@ -34,6 +34,7 @@ def read(spec: TableSpec, tokenizer: Tokenizer, source: Source, notes: Notes) ->
         keys.append(table_labels.keys_of(frame, key_column, file, spec.options))
         table_labels.warn_of_unlabelled(unlabelled, label_columns, file, spec, notes)
         notes.detected[file.key] = frame.detected
+        notes.warn(*doubts.describe_inheritance(frame.inherited), about=f"dataset.{file.key}")
     longest = max(int((part != PADDING).sum(axis=1).max(initial=1)) for part in tokens)
 
     description = f"{spec.file.path}: {len(tokens[0]):,} texts in the column {text_column}, of up to {longest} tokens"

@@ -1,10 +1,8 @@
 """Tables that do not fit into memory: their numbers and labels, in files that are made once."""
 
-import errno
 import hashlib
 import json
 import os
-import shutil
 import tempfile
 from collections.abc import Callable, Iterator
 from itertools import accumulate
@@ -22,12 +20,12 @@ from distopt.datasets.tabular.roles import Roles
 from distopt.errors import DataError, unwritten
 from distopt.system.files import digest, memory
 from distopt.system.files.folders import cache
-from distopt.system.files.untrusted import BROKEN, CSV_ROOM, in_words, need, read_mapping, reason, unpacked_size
+from distopt.system.files.untrusted import BROKEN, CSV_ROOM, need, read_mapping, reason, unpacked_size
 
 SHARE = 0.5  # of the free memory; a table that needs more by estimate is converted
 CACHE = "tables"
 NOTES = "notes.json"
-FORM = "3"  # of the files that are made; another one makes them anew
+FORM = "4"  # of the files that are made; another one makes them anew
 #: settings by which a table is read
 SAID = ("encoding", "skip_rows", "header", "sep", "decimal", "na_values", "keep_default_na", "clean", "precedent")
 NUMBER = np.dtype("<f8")
@@ -83,6 +81,7 @@ def convert(file: InputFile, spec: TableSpec, roles: Roles, parts: Iterator[Colu
         if not target.exists():
             _write(parts, target, finish, file.path)
     except OSError as error:
+        error.filename = error.filename or target.parent
         raise DataError(f"{file.setting}: {unwritten(error)} with XDG_CACHE_HOME") from error
     try:
         notes |= read_mapping(target / NOTES)
@@ -96,19 +95,13 @@ def convert(file: InputFile, spec: TableSpec, roles: Roles, parts: Iterator[Colu
 def _write(parts: Iterator[Columns], target: Path, finish: Callable[[Path], None], name: str) -> None:
     """Write a folder, which appears under its name once it is whole, whoever else writes the same."""
     target.parent.mkdir(parents=True, exist_ok=True)
-    room, needed = shutil.disk_usage(target.parent).free, 0
     y, by = _Column(), _Column()
     with tempfile.TemporaryDirectory(dir=target.parent) as above:
         folder = Path(above) / target.name
         folder.mkdir()
         with (folder / "x.bin").open("wb") as file:
             for part in parts:
-                x = np.ascontiguousarray(part.x, NUMBER)
-                needed += x.nbytes + NUMBER.itemsize * part.y.size
-                if needed > room:
-                    words = f"the table needs more than the {in_words(room)} that are free there"
-                    raise OSError(errno.ENOSPC, words, str(target.parent))
-                file.write(x.data)
+                file.write(np.ascontiguousarray(part.x, NUMBER).data)
                 if y and (part.y.dtype.kind == "U") != y.is_text:
                     raise DataError(f"{name}: its labels are numbers in some rows and text in others; fix them")
                 y.add(part.y)

@@ -4,14 +4,15 @@ import csv
 import re
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
-from itertools import pairwise, zip_longest
+from contextlib import suppress
+from itertools import chain, pairwise, zip_longest
 from pathlib import Path
 from typing import Any, NamedTuple
 
 from distopt.datasets.cells import GAPS, decimal_of, folded, number, tidy
 from distopt.datasets.tabular import arff
 from distopt.datasets.tabular.options import TableOptions
-from distopt.datasets.tabular.precedent import Precedent
+from distopt.datasets.tabular.precedent import Precedent, describe_inherited_decimal
 from distopt.system.files import text
 
 SEPARATORS = (",", ";", "\t", "|", "::")
@@ -23,6 +24,7 @@ SUBHEADERS = 2  # most rows below the header that `_is_subheader` skips
 DECLARED = re.compile(r'"?sep=(.)"?\s*')  # Excel's first line
 LABELS = ("label", "labels", "target", "class", "y")  # names by which the label column is found
 Row = list[str]
+Given = Mapping[str, Any]  # the settings other than `auto`
 
 
 class Dialect(NamedTuple):
@@ -39,20 +41,27 @@ class Dialect(NamedTuple):
     skipped: int = 0  # lines before the first sample that look like samples
     arff: bool = False
     subheaders: int = 0  # rows between the header and the first sample, such as units
+    inherited: Sequence[str] = ()  # the settings that come from the first table, and that the file alone would not get
 
     @property
     def settings(self) -> dict[str, Any]:
         """The settings that read a file so."""
-        named = {sep: name for name, sep in reversed(NAMED.items())}
-        return dict(zip(self._fields[:5], self, strict=False)) | {"sep": named.get(self.sep, self.sep)}
+        return dict(zip(self._fields[:5], self, strict=False)) | {"sep": _name_separator(self.sep)}
+
+
+def _name_separator(sep: str) -> str:
+    return next((name for name, each in NAMED.items() if each == sep), sep)
 
 
 def detect(path: Path, options: TableOptions) -> Dialect:
     """Return the dialect of a file; raises one of `untrusted.BROKEN`."""
     given = {key: value for key in Dialect._fields[:5] if (value := getattr(options, key)) != "auto"}
     precedent = options.precedent or Precedent()
+    inherited = []
     if "encoding" not in given and (detected := text.encoding(path)):
         given["encoding"] = precedent.choose_charset(detected)
+        if given["encoding"] != detected:
+            inherited.append(f"dataset.encoding={given['encoding']}")
     encoding = str(text.encoding(path, given.get("encoding", "auto")))
     if given.get("header", True) and not given.get("skip_rows"):
         with text.opened(path, given.get("encoding", "auto")) as file:
@@ -62,6 +71,10 @@ def detect(path: Path, options: TableOptions) -> Dialect:
     if "skip_rows" not in given and lines and (declared := DECLARED.fullmatch(lines[0])):
         given, skipped = {"sep": declared[1]} | given, 1
     sep = NAMED.get(given["sep"], given["sep"]) if "sep" in given else _separator(lines[skipped:])
+    if precedent.has_other_separator(_name_separator(sep)):
+        columns = Precedent(numbers=precedent.numbers, texts=precedent.texts)
+        with suppress(ValueError):  # a file that is ambiguous alone inherits all the same
+            return detect(path, options._replace(precedent=columns))
     rows = {skipped + line: row for line, row in _rows(lines[skipped:], sep).items()}
     if not rows:
         raise ValueError("it holds no rows")
@@ -70,18 +83,23 @@ def detect(path: Path, options: TableOptions) -> Dialect:
         raise ValueError(f"it has {width:,} columns, and at most {WIDEST:,} are read; save it as .npz or SVMlight")
     body = [row for row in rows.values() if len(row) == width]
     decimal = given.get("decimal") or _decimal(body, sep, precedent.decimal)
-    title, first = _layout(rows, body, decimal, given, options)
+    title, first = _layout(rows, body, decimal, given, options, inherited)
     names = _names(rows[title], body, width) if title is not None else [*map(str, range(width))]
     if precedent.decimal and "decimal" not in given:
         samples = [row for line, row in rows.items() if line >= first and len(row) == width]
         decimal = precedent.choose_decimal(dict(zip(names, zip(*samples, strict=True), strict=False)))
+        own = ""
+        with suppress(ValueError):
+            own = _decimal(body, sep, "")
+        inherited += describe_inherited_decimal(chain.from_iterable(samples), decimal, own)
     before = [row for line, row in rows.items() if line < first and line != title and len(row) == width]
     lost = sum(2 * sum(number(cell, decimal) is not None for cell in row) > sum(map(bool, row)) for row in before)
     if len(after := [row for line, row in rows.items() if line >= first]) >= FEWEST:
         regular = _width(after)[1]
     start = first if title is None else title
     subheaders = sum(start < line < first for line in rows)
-    return Dialect(encoding, start, title is not None, sep, decimal, names, first, regular, lost, subheaders=subheaders)
+    dialect = Dialect(encoding, start, title is not None, sep, decimal, names, first, regular, lost)
+    return dialect._replace(subheaders=subheaders, inherited=inherited)
 
 
 def _lines(path: Path, encoding: str) -> list[str]:
@@ -151,9 +169,12 @@ def _decimal(body: Sequence[Row], sep: str, inherited: str) -> str:
 
 
 def _layout(
-    rows: Mapping[int, Row], body: Sequence[Row], decimal: str, given: Mapping[str, Any], options: TableOptions
+    rows: Mapping[int, Row], body: list[Row], decimal: str, given: Given, options: TableOptions, inherited: list[str]
 ) -> tuple[int | None, int]:
-    """Return the line of the header, if there is one, and the first line after it and its subheaders."""
+    """Return the line of the header, if there is one, and the first line after it and its subheaders.
+
+    If the first table overrules this one's guess, the setting is added to `inherited`.
+    """
     width, asked = len(body[0]), _asked(options)
     columns = [
         [cell for cell in column if cell.casefold() not in GAPS] for column in zip(*body[-LINES // 5 :], strict=True)
@@ -179,7 +200,10 @@ def _layout(
     )
     has_header = bool(leading) or _names_columns(rows[top], columns, numeric, asked, decimal)
     if options.precedent and options.precedent.lacks_header(rows[top]) and not any(numeric):  # a rare word is no proof
-        has_header = len(body) >= FEWEST and _is_subheader([row for line, row in rows.items() if line >= top], decimal)
+        is_proven = len(body) >= FEWEST and _is_subheader([row for line, row in rows.items() if line >= top], decimal)
+        if has_header and not is_proven and "header" not in given:
+            inherited.append("dataset.header=false")
+        has_header = is_proven
     if not given.get("header", has_header):
         return None, top
     below = [line for line in rows if line > max([top, *leading])]

@@ -1,7 +1,7 @@
 """Warnings about a table that may not be read as its author meant. None of them changes the samples."""
 
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 
 import numpy as np
 
@@ -40,6 +40,16 @@ def of_table(frame: Frame, values: Columns, roles: Roles, spec: TableSpec) -> It
     yield from of_header(frame, spec.options)
     yield from of_values(values, roles, spec)
     yield from describe_merged_categories(frame, roles, spec.options)
+
+
+def describe_inheritance(inherited: Mapping[str, str]) -> list[str]:
+    """Warn of the files that are read like the first table, and otherwise than alone; see `Frame.inherited`."""
+    if not inherited:
+        return []
+    return [
+        f"{listed([*inherited], MOST)}: read like the first table, with {next(iter(inherited.values()))}, and "
+        "otherwise than alone; set that to confirm it, or save all files in one dialect"
+    ]
 
 
 def of_label(frame: Frame, label: str, options: TableOptions) -> list[str]:

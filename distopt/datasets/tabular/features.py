@@ -44,6 +44,7 @@ def read(frames: Mapping[InputFile, Frame], spec: TableSpec, source: Source, not
         notes.describe(f"{file.path}: {len(table.y):,} rows ({frame.described()})")
         table_labels.warn_of_unlabelled(parser.findings["unlabelled"], roles.labels, file, spec, notes)
         notes.warn(*abridge(parser.describe_strays()), about=f"dataset.{file.key}")
+        notes.warn(*doubts.describe_inheritance(parser.findings["inherited"]), about=f"dataset.{file.key}")
         notes.warn(*doubts.of_table(frame, table, roles, spec), about=f"dataset.{file.key}")
     notes.warn(*abridge(doubts.of_types(training, roles, options)), about="dataset.file")
     notes.warn(*abridge(leaks.found(tables[0], roles, spec)), about="dataset.file")
@@ -76,10 +77,12 @@ def _parse_table(
     decimal = frames[file].decimal
     spec = spec.with_options(precedent=frames[file].precedent)
     parser.findings["unlabelled"] = 0
+    parser.findings["inherited"] = {}
 
     def parse_piece(piece: Frame) -> Columns:
         piece, unlabelled = table_labels.drop_unlabelled(piece, roles.labels, file, spec.options)
         parser.findings["unlabelled"] += unlabelled
+        parser.findings["inherited"] |= piece.inherited
         names = zip(roles.features, piece.find_all(roles.features), strict=True)
         columns = [piece.table[found or piece.column(name, "features", file.path)] for name, found in names]
         piece.require_sound(str(column.name) for column in columns)

@@ -14,6 +14,7 @@ from distopt.datasets.raw import RawSamples
 from distopt.datasets.settings import rating_columns
 from distopt.datasets.spec import InputFile
 from distopt.datasets.tabular import frames
+from distopt.datasets.tabular.doubts import describe_inheritance
 from distopt.datasets.tabular.frames import Frame
 from distopt.datasets.tabular.options import TableOptions, TableSpec, inherit_reading
 from distopt.datasets.transforms.targets import scale_targets
@@ -89,6 +90,7 @@ def _join_ratings(given: Mapping[InputFile, Frame], spec: TableSpec, notes: Note
     for part, (file, frame) in enumerate(given.items()):
         tables.append(_select_columns(frame, file.path, spec).assign(part=part))
         notes.detected[file.key] = frame.detected
+        notes.warn(*describe_inheritance(frame.inherited), about=f"dataset.{file.key}")
     for side in SIDES:
         tables = [table.assign(**{side: _whole(table[side])}) for table in tables]
         if len({table[side].dtype.kind for table in tables}) > 1:  # such as text and whole numbers

@@ -1,5 +1,6 @@
 """Errors a user can cause; one or two lines name the key, the value and the way out."""
 
+import errno
 import re
 from collections.abc import Iterable, Sequence
 
@@ -7,6 +8,7 @@ from collections.abc import Iterable, Sequence
 LACK_OF_MEMORY = re.compile(
     r"RESOURCE_EXHAUSTED|(?i:out.of.memory)|ALLOC_FAILED|MemoryError|of GPU memory|(B|bytes) are (free|left)"
 )
+LACK_OF_ROOM = (errno.ENOSPC, errno.EDQUOT)
 
 
 class DistoptError(Exception):
@@ -38,7 +40,8 @@ def listed(names: Iterable[str], most: int = 20) -> str:
 
 def unwritten(error: OSError) -> str:
     """Return what could not be written or read, why, and the way out: a disk is full, read-only or denies access."""
-    return f"{error.filename or 'output'}: {error.strerror or error}; make room or choose another place"
+    remedy = "make room or choose another place" if error.errno in LACK_OF_ROOM else "choose another place"
+    return f"{error.filename or 'output'}: {error.strerror or error}; {remedy}"
 
 
 def is_lack_of_memory(reason: str) -> bool:

@@ -2,7 +2,6 @@
 
 import hashlib
 import os
-import shutil
 import tempfile
 from collections.abc import Callable, Iterable
 from pathlib import Path
@@ -13,7 +12,6 @@ import numpy as np
 from distopt.datasets.mapped import Mapped
 from distopt.errors import DataError, unwritten
 from distopt.system.files.folders import cache
-from distopt.system.files.untrusted import in_words
 
 CACHE = "documents"
 
@@ -27,25 +25,20 @@ def joined(mark: str, parts: Callable[[], Iterable[Any]], setting: str) -> Mappe
     target = cache(CACHE) / f"{hashlib.blake2b(mark.encode(), digest_size=16).hexdigest()}.bin"
     try:
         if not target.exists():
-            _write(parts(), target, setting)
+            _write(parts(), target)
         return Mapped(target, np.uint8, 0, (target.stat().st_size,))
     except OSError as error:
+        error.filename = error.filename or target.parent
         raise DataError(f"{setting}: {unwritten(error)} with XDG_CACHE_HOME") from error
 
 
-def _write(parts: Iterable[Any], target: Path, setting: str) -> None:
+def _write(parts: Iterable[Any], target: Path) -> None:
     """Write a file, which appears under its name once it is whole, whoever else writes the same."""
     target.parent.mkdir(parents=True, exist_ok=True)
-    room, needed = shutil.disk_usage(target.parent).free, 0
     with tempfile.TemporaryDirectory(dir=target.parent) as folder:
         partial = Path(folder) / target.name
         with partial.open("wb") as file:
             for content in parts:
-                if (needed := needed + len(content)) > room:
-                    raise DataError(
-                        f"{setting}: its content needs more than the {in_words(room)} that are free in "
-                        f"{target.parent}; make room, or choose another folder with XDG_CACHE_HOME"
-                    )
                 file.write(content)
             file.flush()
             os.fsync(file.fileno())

@@ -1,11 +1,9 @@
 """The disk space of a run, in its folder and in scratch files, from shapes alone. See `docs/reference/clusters.md`."""
 
 import os
-import shutil
 from pathlib import Path
 from typing import NamedTuple
 
-from distopt.errors import ConfigError
 from distopt.launchers.inprocess.engine_plan import plan_engine
 from distopt.launchers.ray.control import local_state
 from distopt.launchers.ray.control.snapshots import SNAPSHOT_MEMORY
@@ -15,6 +13,7 @@ from distopt.runs.checkpoints import KEPT
 from distopt.runs.provenance import cores
 from distopt.runs.recorder import RESERVE, RESERVED
 from distopt.system.files import scratch
+from distopt.system.files.folders import count_free_bytes
 from distopt.system.files.untrusted import in_words
 from distopt.training.plan.experiment import Experiment
 from distopt.training.plan.shapes import replies, shapes
@@ -111,30 +110,21 @@ def _count_snapshots(experiment: Experiment, updates: int | None) -> int:
 
 
 def check(experiment: Experiment) -> list[str]:
-    """Return warnings if the estimate exceeds this machine's free space.
-
-    Raises:
-        ConfigError: the model or the snapshots certainly do not fit. Checkpoints may be skipped, so they never refuse.
-    """
+    """Return warnings if the estimate exceeds this machine's free space."""
     setting = f"output={experiment.config['output']}"
     output = _find_existing(Path(experiment.config["output"]).absolute())
-    free = shutil.disk_usage(output).free + _count_reserved_bytes(experiment)
-    if (model_bytes := count_model_bytes(experiment)) > free:
-        raise ConfigError(
-            f"{setting}: the model needs {in_words(model_bytes)}, and its disk has room for {in_words(free)}; "
-            "make room, or choose another folder"
-        )
+    if (free := count_free_bytes(output)) is not None:
+        free += _count_reserved_bytes(experiment)
     space = estimate(experiment, experiment.budget.expected_updates)
     if not any(space.scratch.values()):
         return _warn_of_space(setting, space.output, free, "choose another folder")
-    folder = scratch.folder()
-    free_scratch = shutil.disk_usage(folder).free
-    _require_room_for_snapshots(experiment, free_scratch)
+    folder = _find_existing(scratch.folder())
     if output.stat().st_dev == folder.stat().st_dev:
         both = space.output | {"scratch files": sum(space.scratch.values())}
         return _warn_of_space(f"{setting} and {folder}", both, free, "set output or TMPDIR to another disk")
     warnings = _warn_of_space(setting, space.output, free, "choose another folder")
-    return warnings + _warn_of_space(f"scratch files in {folder}", space.scratch, free_scratch, "set TMPDIR")
+    remedy = "set TMPDIR, or evaluate less often" if space.scratch["snapshots"] else "set TMPDIR"
+    return warnings + _warn_of_space(f"scratch files in {folder}", space.scratch, count_free_bytes(folder), remedy)
 
 
 def _find_existing(folder: Path) -> Path:
@@ -148,26 +138,8 @@ def _count_reserved_bytes(experiment: Experiment) -> int:
     return reserve.stat().st_size if resumed and reserve.is_file() else 0
 
 
-def _require_room_for_snapshots(experiment: Experiment, free: int) -> None:
-    """Raise ConfigError if this machine's part of the snapshots, which shards on a cluster divide, cannot fit."""
-    execution = experiment.spec.execution
-    limits = experiment.spec.limits
-    updates = experiment.budget.expected_updates
-    if _evaluates_meanwhile(experiment) or not updates or limits.stop.seconds or experiment.start:
-        return  # only the run will show how many wait
-    points = _count_snapshots(experiment, updates)
-    needed = points * count_snapshot_bytes(experiment) // (execution.servers if execution.actors.address else 1)
-    if needed > SNAPSHOT_MEMORY + free:
-        key = "every" if limits.evaluation.every else "points"
-        raise ConfigError(
-            f"evaluate.{key}={limits.evaluation.every or limits.evaluation.points}: {points:,} snapshots need "
-            f"{in_words(needed)} until they are evaluated, and {scratch.folder()} has {in_words(free)}; "
-            "evaluate less often, or set TMPDIR"
-        )
-
-
-def _warn_of_space(place: str, parts: dict[str, int], free: int, remedy: str) -> list[str]:
-    if sum(parts.values()) <= free:
+def _warn_of_space(place: str, parts: dict[str, int], free: int | None, remedy: str) -> list[str]:
+    if free is None or sum(parts.values()) <= free:
         return []
     sizes = ", ".join(f"{in_words(size)} for {name}" for name, size in parts.items() if size)
     consequence = "checkpoints without room are skipped; " if parts["checkpoints"] else ""

@@ -1,8 +1,10 @@
 """What is kept of one run: its folder, what `run.json` says, and the trackers that follow it."""
 
 import math
+import shutil
 from collections.abc import Mapping
 from contextlib import ExitStack, suppress
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -14,7 +16,7 @@ from distopt import config as configuration
 from distopt import plugins
 from distopt.datasets import encoding
 from distopt.datasets.absences import read_absences
-from distopt.errors import unwritten
+from distopt.errors import listed, unwritten
 from distopt.launchers import disk, forecast
 from distopt.launchers.workload import pulls_apart
 from distopt.optimizers import read_own_title
@@ -27,11 +29,12 @@ from distopt.runner.resume import Cut
 from distopt.runner.trackers import Tracking
 from distopt.runs import checkpoints, code, trust
 from distopt.runs.provenance import code_of, list_distributions, peak_memory, provenance
-from distopt.runs.recorder import Recorder, make_folder
+from distopt.runs.recorder import Recorder, list_nonfinite, make_folder
 from distopt.system.extras import optional
 from distopt.system.files import hub
 from distopt.system.files.atomic import replacing, write_atomically
 from distopt.system.files.lock import Lock
+from distopt.system.files.rescue import make_refuge, retry_write
 from distopt.training.checks import support
 from distopt.training.checks.schedule_fit import ScheduleWatch
 from distopt.training.checks.small_rounds import SmallRounds
@@ -60,7 +63,9 @@ class ActiveRun:
         self._console, self._said = console, said
         self._cut = cut
         self.outcome: Outcome | None = None  # once the launcher has reported it
-        self.write_error: OSError | None = None  # of a table, for which training must stop
+        self._new_folder: Path | None = None
+        self._has_unwritten_rows = False  # whether a table has ever failed to grow
+        self._move: str | None = None  # why and where the run has moved, if its folder became unusable
         self._skips_checkpoints = False  # whether the last one could not be written
         self._margin, self._nears_end = count_margin(experiment.budget), not checkpoints.wanted(experiment.config)
         self._last_stable_clock = math.inf if self._nears_end else find_last_stable_clock(experiment)
@@ -97,7 +102,8 @@ class ActiveRun:
             folder, lock = cut.folder, cut.lock
         else:
             config = {**config, "resume": None}
-            lock = Lock(folder := make_folder(config, self._info))
+            self._new_folder = folder = make_folder(config, self._info)
+            lock = Lock(folder)
         locks.callback(lock.release)
         if cut and cut.is_extended:
             if cut.start:
@@ -106,15 +112,21 @@ class ActiveRun:
         self._tracking = Tracking(config, self._info, folder, self.experiment.evaluation.every, self.warn)
         for problem in cut.problems if cut else ():
             self.warn(problem)
-        self._keep_code(folder)
+        self._keep_inputs(folder)
         self._recorder = Recorder(folder, self._info, lock, cut and cut.start, disk.count_model_bytes(self.experiment))
         if cut and (cut.start or not cut.is_extended):
             self._undo(cut.reason, **cut.change)
+
+    def discard_new_folder(self) -> None:
+        """Remove the folder that `open` has made, since the run does not start."""
+        if self._new_folder:
+            shutil.rmtree(self._new_folder, ignore_errors=True)
+
+    def _keep_inputs(self, folder: Path) -> None:
+        """Store the preprocessing and the user's code."""
         if (data := self.experiment.problem.dataset) and data.encoding.storable:
             with replacing(folder / encoding.FILE) as file:
                 np.savez(file, allow_pickle=False, **data.encoding.arrays)
-
-    def _keep_code(self, folder: Path) -> None:
         if bundles := plugins.bundles(self.experiment.config):
             trust.keep_code(folder, self.experiment.config, bundles)
         for name, each in bundles.items():
@@ -123,13 +135,13 @@ class ActiveRun:
                 self.warn(f"{plugins.short(name)}: the run's folder gets no copy of it ({why}); {way}")
 
     def _undo(self, reason: str | None, **notes: Any) -> None:
-        lost = self._recorder.undo(reason, **notes)
+        lost = retry_write(partial(self._recorder.undo, reason, **notes))
         self._tracking.undo(lost["update"])
         words = "resumes after update {update}; {lost_updates} later updates ({lost_commits} commits) are undone"
         self._print(f"{f'{reason}: ' if reason else ''}{words.format(**lost)}")
 
     def write(self, news: News) -> None:
-        """Record news. A table that cannot grow sets `write_error`."""
+        """Record news. Rows that cannot be written stay in memory, and training goes on."""
         for warning in (*news.warnings, *self._small_rounds.read_commits(news.commits)):
             self.warn(warning)
         self._schedule.read_commits(news.commits)
@@ -137,11 +149,17 @@ class ActiveRun:
         try:
             self._recorder.write(news)
         except OSError as error:
-            self.write_error = self.write_error or error
+            if not self._has_unwritten_rows:
+                self.warn(f"{error.filename}: {error.strerror}; training goes on, and the write is retried")
+            self._has_unwritten_rows = True
         if news.checkpoint:
             self._write_checkpoint(news.checkpoint)
         if news.undone:
-            self._undo(news.undone)
+            try:
+                self._undo(news.undone)
+            except OSError as error:
+                self._move_folder(error)
+                self._undo(news.undone)
         self._tracking.log(news)
         self.outcome = news.outcome or self.outcome
 
@@ -178,14 +196,10 @@ class ActiveRun:
         center, whole = outcome.center, False
         with optional("model.npz lacks the model state, which `distopt.load` recomputes from the data", self.warn):
             center, whole = center and with_state(self.experiment, center), True
+        if spoilt := list_nonfinite(center or {}):
+            self.warn(f"model.npz is not saved: the final {rules.evaluated_words} is not finite in {listed(spoilt, 3)}")
         told = outcome._replace(center=center, details=details | {"saves_state": whole})
-        finished = self._recorder.finish(
-            told,
-            seconds,
-            pulls=pulls_apart(self.experiment),
-            fetch=rules.synchrony.fetch,
-            evaluated=rules.evaluated_words,
-        )
+        finished = self._record_end(told, seconds)
         recorded = len(self._info["warnings"])
         with optional(f"no {SHOWN}", self.warn):
             self._show(told)
@@ -195,6 +209,34 @@ class ActiveRun:
         self._tracking.finish(finished.status, finished.summary)
         self._recorder.add_warnings(finished, self._info["warnings"][recorded:])
         return finished
+
+    def _record_end(self, outcome: Outcome, seconds: Mapping[str, float]) -> "Run":
+        """Complete the folder, or another one if it stays unusable. The run has then failed, and says where it is."""
+        rules = self.experiment.method.optimizer
+        finish = partial(
+            self._recorder.finish,
+            pulls=pulls_apart(self.experiment),
+            fetch=rules.synchrony.fetch,
+            evaluated=rules.evaluated_words,
+        )
+        if not self._move:
+            try:
+                return retry_write(partial(finish, outcome, seconds, may_lose=False))
+            except OSError as error:
+                self._move_folder(error)
+        if self._move:
+            outcome = outcome._replace(status="failed", reason="; ".join(filter(None, [outcome.reason, self._move])))
+        return finish(outcome, seconds)
+
+    def _move_folder(self, error: OSError) -> None:
+        """Continue in a temporary folder, if one has room for the model."""
+        with optional("no other folder takes the run", self.warn):
+            place = make_refuge(disk.count_model_bytes(self.experiment))
+            settings = {"resume": None, "output": str(place), "name": self._recorder.folder.name}
+            folder = make_folder({**self.experiment.config, **settings}, self._info)
+            self._keep_inputs(folder)
+            self._move = f"{error.filename}: {error.strerror}; the run and its model are saved in {folder}"
+            self._recorder.move(folder, self._move)
 
     def _show(self, outcome: Outcome) -> None:
         """Write what the task shows of the final parameters, beside the other results."""
@@ -252,6 +294,7 @@ def _info(experiment: Experiment, clock: str) -> dict[str, Any]:
         "constant_loss": None,
         "shard_sizes": [len(shard) for shard in experiment.problem.shards] if data else None,
         "local_steps": int(experiment.budget.steps.sum()) if experiment.budget.limited else None,
+        "needs_full_quorum": experiment.budget.synchrony.whole,
         "worker_steps": experiment.budget.steps.tolist() if _can_finish_early(experiment) else None,
         **forecast.describe_fit(experiment.clock),
         "can_share_budget": "sharing" not in support.list_refused(experiment.config, experiment.method.optimizer),

@@ -19,7 +19,7 @@ from distopt.runner.kept import ActiveRun
 from distopt.runner.preparation import BuiltRun, build_runs, check, take_devices, validate_run
 from distopt.runner.resume import earlier_attempt, kept_code
 from distopt.runner.title import describe_runs
-from distopt.runs.stops import ABORTED, SIGNALLED, Cause, Stop
+from distopt.runs.stops import ABORTED, Cause, Stop
 from distopt.system import garbage, gpus, model_errors
 from distopt.system.signals import Interrupt
 from distopt.training.checks import probes
@@ -139,8 +139,14 @@ def _show_inferences(experiment: Experiment, console: Console, said: set[str]) -
 
 
 def _open_folders(runs: Sequence[ActiveRun], watch: Watch, resources: ExitStack) -> None:
+    try:
+        for active in runs:
+            active.open(resources)
+    except (DistoptError, OSError):
+        for active in runs:
+            active.discard_new_folder()
+        raise
     for active in runs:
-        active.open(resources)
         if checkpoint := active.experiment.start:
             watch.add(LoopState.read(checkpoint).seconds)
 
@@ -164,22 +170,13 @@ def _make_display(runs: Sequence[ActiveRun], console: Console, *, shows_title: b
 
 
 def _train_runs(runs: Sequence[ActiveRun], watch: Watch, display: Display, interrupt: Interrupt) -> Stop | None:
-    """Let the launcher train while its news are recorded and shown; return the stop if an exception cuts it short.
-
-    If a table cannot grow, the launcher stops as after a signal, so that it still hands over the center.
-    """
+    """Let the launcher train while its news are recorded and shown; return the stop if an exception cuts it short."""
     garbage.look_as_usual()
     experiments = [active.experiment for active in runs]
-    failure: Stop | None = None
-    training = load_launcher(experiments[0].config).launch(experiments, watch, lambda: interrupt() or bool(failure))
+    training = load_launcher(experiments[0].config).launch(experiments, watch, interrupt)
     try:
         for news in training:
-            active = runs[news.run]
-            if failure and news.outcome and news.outcome.status == SIGNALLED.status:
-                news = news._replace(outcome=failure.make_outcome(news.outcome.center, news.outcome.details))
-            active.write(news)
-            if active.write_error and not failure:
-                failure = Stop(Cause.FAILURE, unwritten(active.write_error))
+            runs[news.run].write(news)
             with suppress(OSError):  # the output may be a file on a full disk
                 display.update(news)
     except DistoptError as error:

@@ -1,6 +1,8 @@
 """A table that grows while a run goes on, and can be read at any moment."""
 
+import errno
 import os
+import shutil
 import time
 from collections.abc import Sequence
 from contextlib import suppress
@@ -30,6 +32,7 @@ class Stream:
         self._schema: pa.Schema | None = None
         self._size = 0  # bytes of the file that hold complete batches
         self._rows: list[dict[str, Any]] = []
+        self._unwritten = bytearray()  # the batches that follow those bytes
         self._flushed = time.monotonic()
 
     def append(self, rows: Sequence[dict[str, Any]]) -> None:
@@ -39,8 +42,23 @@ class Stream:
 
     def flush_if_due(self) -> None:
         """Write the rows in memory, if the last flush was `FLUSH_S` seconds ago."""
-        if self._rows and time.monotonic() - self._flushed >= FLUSH_S:
+        if time.monotonic() - self._flushed >= FLUSH_S:
             self._flush()
+
+    def move(self, folder: Path) -> None:
+        """Continue in another folder, with a copy of the rows in this one if they can be read."""
+        source, self._path = self._path, folder / self._path.name
+        with suppress(OSError):  # if it is closed
+            shutil.copyfile(source.with_suffix(".parquet"), self._path.with_suffix(".parquet"))
+        try:
+            shutil.copyfile(source, self._path)
+            if self._path.stat().st_size >= self._size:
+                return
+        except OSError:
+            pass
+        if self._size and self._schema:
+            self._unwritten[:0] = _serialize(self._schema)
+        self._size = 0
 
     def sync(self) -> None:
         """Write all rows to the disk."""
@@ -71,23 +89,36 @@ class Stream:
 
     def _flush(self) -> None:
         self._flushed = time.monotonic()
-        if not self._rows:
+        if self._rows:
+            self._serialize_rows()
+        if not self._unwritten:
             return
-        if not self._size:  # the first rows decide the columns
+        try:
+            self._append_unwritten()
+        except OSError as error:
+            with suppress(OSError):
+                if self._path.stat().st_size > self._size:
+                    os.truncate(self._path, self._size)  # half a batch takes room
+            raise OSError(error.errno, error.strerror, str(self._path)) from None
+        self._size += len(self._unwritten)
+        self._unwritten = bytearray()
+
+    def _serialize_rows(self) -> None:
+        if not self._size and not self._unwritten:  # the first rows decide the columns
             first = self._rows[0]
             names = [*self._first, *sorted(name for name in first if name not in self._first)]
             self._schema = pa.schema([(name, _kind(first[name])) for name in names])
-        batch = pa.RecordBatch.from_pylist(self._rows, schema=self._schema)
-        content = _serialize(batch) if self._size else _serialize(self._schema, batch)
-        try:
-            with self._path.open("ab" if self._size else "wb") as file:
-                file.write(content)
-        except OSError as error:
-            with suppress(FileNotFoundError):
-                os.truncate(self._path, self._size)  # half a batch would hide all later ones
-            raise OSError(error.errno, error.strerror, str(self._path)) from None
-        self._size += len(content)
+            self._unwritten += _serialize(self._schema)
+        self._unwritten += _serialize(pa.RecordBatch.from_pylist(self._rows, schema=self._schema))
         self._rows = []
+
+    def _append_unwritten(self) -> None:
+        if self._size and (size := self._path.stat().st_size) != self._size:
+            if size < self._size:
+                raise OSError(errno.EIO, "It has lost rows")
+            os.truncate(self._path, self._size)  # half a batch would hide all later ones
+        with self._path.open("ab" if self._size else "wb") as file:
+            file.write(self._unwritten)
 
     def close(self) -> None:
         """Turn the stream into a Parquet file; without a single row there is no file."""
@@ -105,6 +136,7 @@ class Stream:
         finally:
             partial.unlink(missing_ok=True)
         self._path.unlink()
+        self._size = 0
 
 
 def _serialize(*messages: pa.Schema | pa.RecordBatch) -> bytes:

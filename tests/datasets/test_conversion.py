@@ -20,6 +20,7 @@ from distopt.datasets.tabular import conversion, frames
 from distopt.errors import DataError
 from distopt.system.files import memory
 from tests.datasets.tables import load
+from tests.limits import limit_files
 
 PIECE = 13  # rows
 ROWS = 70
@@ -233,9 +234,11 @@ def test_a_row_that_does_not_fit_and_a_full_disk(tmp_path: Path, monkeypatch: py
         converted(monkeypatch, "csv", file=str(file))
     monkeypatch.undo()
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
-    monkeypatch.setattr(conversion.shutil, "disk_usage", lambda _: type("Usage", (), {"free": 1000}))
-    with pytest.raises(DataError, match=r"tables: the table needs more than the 1000 bytes .* there; .*XDG_CACHE_HOME"):
-        converted(monkeypatch, "csv", file=save(table(), tmp_path / "t.csv"))
+    file = save(table(), tmp_path / "t.csv")
+    with limit_files(1000), pytest.raises(DataError, match=r"tables: File too large; .*XDG_CACHE_HOME"):
+        converted(monkeypatch, "csv", file=file)
+    monkeypatch.setattr("shutil.disk_usage", lambda _: type("Usage", (), {"free": 0, "total": 0}))
+    converted(monkeypatch, "csv", file=file)
 
 
 def test_dictionaries_and_decimals_of_parquet(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

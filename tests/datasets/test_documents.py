@@ -19,6 +19,7 @@ from distopt.errors import DataError
 from distopt.system.files import digest
 from tests.datasets.tables import load, save, table
 from tests.launchers.records import center
+from tests.limits import limit_files
 
 TEXTS = ["the owl", "", "and the pussycat é", None, "went to sea\r\n", "x", "in a beautiful pea-green boat"]
 STREAM = b"\0".join(text.encode() for text in TEXTS if text)
@@ -147,25 +148,21 @@ def test_documents_that_are_refused(
 
 def test_a_cache_without_room(tmp_path: Path, cache: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     file = written(tmp_path, "parquet", TEXTS)
-    usage = type("Usage", (), {"free": 30})
-    with monkeypatch.context() as patched:
-        patched.setattr("shutil.disk_usage", lambda path: usage)
-        with pytest.raises(DataError, match=r"content needs more than the \d+ bytes that are free in .*XDG_CACHE_HOME"):
-            load("parquet", file=file, **SETTINGS)
+    with limit_files(30), pytest.raises(DataError, match=r"documents: File too large; choose .* XDG_CACHE_HOME"):
+        load("parquet", file=file, **SETTINGS)
     assert list(cache.iterdir()) == []
     (tmp_path / "file").touch()
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "file"))
-    with pytest.raises(DataError, match=r"dataset.text=text: \S+: Not a directory; make room or choose another place"):
+    with pytest.raises(DataError, match=r"dataset.text=text: \S+: Not a directory; choose another place"):
         load("parquet", file=file, **SETTINGS)
 
 
-def test_a_kilobyte_of_parquet_that_unpacks_to_gigabytes_is_refused(tmp_path: Path, monkeypatch: Any) -> None:
+def test_a_kilobyte_of_parquet_that_unpacks_to_gigabytes_is_refused(tmp_path: Path) -> None:
     texts = pa.DictionaryArray.from_arrays(np.zeros(3000, "i4"), pa.array(["x" * 1_000_000]))
     pq.write_table(pa.table({"text": texts}), tmp_path / "t.parquet")
     file = str(tmp_path / "t.parquet")
     assert os.path.getsize(file) < 100_000
-    monkeypatch.setattr("shutil.disk_usage", lambda path: type("Usage", (), {"free": 10**7}))
-    with pytest.raises(DataError, match=r"more than the 10.0 MB that are free"):
+    with limit_files(10**7), pytest.raises(DataError, match="File too large"):
         load("parquet", file=file, **SETTINGS)
 
 

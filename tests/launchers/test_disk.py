@@ -12,7 +12,6 @@ import pytest
 import distopt
 from distopt.cli import main
 from distopt.config import compose, validate
-from distopt.errors import ConfigError
 from distopt.launchers import disk
 from distopt.launchers.ray.control import snapshots
 from distopt.launchers.ray.transport import shared_memory
@@ -107,42 +106,30 @@ def test_a_number_of_parameters_is_enough_for_a_prediction(capsys):
     assert json.loads(capsys.readouterr().out)["disk_output"] == pytest.approx(model_bytes + 3 * checkpoint_bytes, 1e-3)
 
 
-def check(monkeypatch, folder, free_bytes, settings=""):
-    monkeypatch.setattr("shutil.disk_usage", lambda _: SimpleNamespace(free=free_bytes))
+def check(monkeypatch, folder, free_bytes, settings="", total_bytes=10**12):
+    monkeypatch.setattr("shutil.disk_usage", lambda _: SimpleNamespace(free=free_bytes, total=total_bytes))
     return disk.check(outline(validate(compose(f"{TASK} optimizer=diloco output={folder}/new/results {settings}"))))
 
 
 @pytest.mark.parametrize("launcher", ["sim", "ray"])
-def test_only_a_run_whose_model_cannot_fit_is_refused(tmp_path, monkeypatch, launcher):
+def test_reported_free_space_only_warns(tmp_path, monkeypatch, launcher):
     settings = f"launcher={launcher} checkpoint.every=5"
-    with pytest.raises(ConfigError, match=r"output=.*results: the model needs 307240 bytes, .* choose another folder"):
-        check(monkeypatch, tmp_path, 4 * PARAMETERS - 1, settings)
-    (warning,) = check(monkeypatch, tmp_path, 4 * PARAMETERS, settings)
+    (warning,) = check(monkeypatch, tmp_path, 0, settings)
+    assert "307240 bytes for model" in warning
     assert "checkpoints without room are skipped" in warning
     assert check(monkeypatch, tmp_path, 10**9, settings) == []
 
 
-@pytest.mark.parametrize(
-    "settings", ["checkpoint.every=500", "stop.seconds=1", "launcher.servers=2 launcher.on_worker_loss=replace"]
-)
-def test_snapshots_that_may_never_pile_up_refuse_no_run(tmp_path, monkeypatch, settings):
+def test_a_file_system_without_a_size_has_room(tmp_path, monkeypatch):
     many = "steps=1000 evaluate.every=1"
-    with pytest.raises(ConfigError, match="1,001 snapshots need"):
-        check(monkeypatch, tmp_path, 10**8, many)
-    (warning,) = check(monkeypatch, tmp_path, 10**8, f"{many} {settings}")
+    (warning,) = check(monkeypatch, tmp_path, 10**8, many)
     assert "TMPDIR" in warning
-
-
-def test_shards_on_a_cluster_divide_the_snapshots_that_must_fit(tmp_path, monkeypatch):
-    sharded = "steps=1000 evaluate.every=1 launcher.servers=4"
-    with pytest.raises(ConfigError, match="1,001 snapshots need"):
-        check(monkeypatch, tmp_path, 10**8, sharded)
-    assert check(monkeypatch, tmp_path, 10**8, f"{sharded} launcher.address=auto")
+    assert check(monkeypatch, tmp_path, 0, many, total_bytes=0) == []
 
 
 def test_a_killed_run_resumes_in_the_room_that_it_still_holds(tmp_path, monkeypatch):
     (tmp_path / RESERVE).write_bytes(bytes(4 * PARAMETERS))
-    monkeypatch.setattr("shutil.disk_usage", lambda _: SimpleNamespace(free=0))
+    monkeypatch.setattr("shutil.disk_usage", lambda _: SimpleNamespace(free=0, total=10**12))
     experiment = outline(validate(compose(f"{TASK} launcher=sim output={tmp_path}")))
     (warning,) = disk.check(experiment.with_settings({"resume": str(tmp_path)}))
     assert "the disk has 307240 bytes" in warning

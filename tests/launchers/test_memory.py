@@ -169,7 +169,7 @@ def test_the_object_store_is_one_that_ray_accepts(monkeypatch, tmp_path, free, s
     large = outline(validate(compose(f"launcher.object_store_bytes={given}")), parameters=10**10)
     monkeypatch.setattr(object_store, "sys", SimpleNamespace(platform="linux"))
     monkeypatch.setattr(object_store, "SHARED", tmp_path)
-    monkeypatch.setattr("shutil.disk_usage", lambda _: SimpleNamespace(free=shared * 10**9))
+    monkeypatch.setattr("shutil.disk_usage", lambda _: SimpleNamespace(free=shared * 10**9, total=10**12))
     monkeypatch.setattr(object_store.local_cluster, "read_free_memory", lambda: free * 10**9)
     assert round(object_store.choose_store_bytes(large.with_problem(weights={"loaded": None})) / 1e9) == expected
 

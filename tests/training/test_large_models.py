@@ -2,7 +2,6 @@
 
 import importlib.util
 import weakref
-from types import SimpleNamespace
 
 import jax
 import numpy as np
@@ -57,14 +56,6 @@ def test_a_bounded_run_says_so_and_evaluates_as_planned(monkeypatch, tmp_path):
 def test_a_model_that_cannot_fit_is_refused_with_a_remedy(launcher):
     with pytest.raises(ConfigError, match=r"workers=4: with [\d,]+ trained parameters .* take fewer workers"):
         check([built(*GPT, "model.width=131072", f"launcher={launcher}")])
-
-
-def test_snapshots_that_cannot_fit_on_disk_are_refused_unless_they_are_evaluated_meanwhile(monkeypatch):
-    monkeypatch.setattr("shutil.disk_usage", lambda _: SimpleNamespace(free=10**6))
-    words = "launcher=ray", "workers=2", "epochs=null", "stop.updates=5000", "evaluate.every=1"
-    with pytest.raises(ConfigError, match=r"evaluate.every=1: 5,001 snapshots need .* set TMPDIR"):
-        check([built(*words)])
-    check([built(*words, "checkpoint.every=100")])
 
 
 def test_large_initial_parameters_are_freed_and_made_again():

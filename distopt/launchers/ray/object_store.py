@@ -1,11 +1,10 @@
 """The size of a local cluster's object store. It holds what actors start from; nothing enters it during training."""
 
-import shutil
 import sys
 
 from distopt.datasets.dataset import in_memory
 from distopt.launchers.ray.hosts import local_cluster
-from distopt.system.files.folders import SHARED
+from distopt.system.files.folders import SHARED, count_free_bytes
 from distopt.training.plan.experiment import Experiment
 from distopt.trees import tree_bytes
 
@@ -26,7 +25,7 @@ def count_store_bytes(experiment: Experiment) -> int:
 
 def choose_store_bytes(experiment: Experiment) -> int:
     """Return the same, by default within what Ray accepts on this machine. Beyond its store Ray spills to disk."""
-    shared_bytes = shutil.disk_usage(SHARED).free if SHARED.is_dir() else 0
+    shared_bytes = count_free_bytes(SHARED) or 0
     accepted = MAC_BYTES if sys.platform == "darwin" else max(ON_DISK_BYTES, 0.9 * shared_bytes)
     fitting = min(count_store_bytes(experiment), accepted, 0.9 * local_cluster.read_free_memory())
     return experiment.spec.execution.actors.object_store_bytes or max(LEAST_BYTES, int(fitting))

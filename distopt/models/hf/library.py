@@ -72,5 +72,5 @@ def _save(arrays: dict[str, np.ndarray], file: Path) -> Path:
     try:
         save_file(arrays, file)
     except SafetensorError as error:
-        raise ConfigError(f"{file}: cannot be written ({reason(error)}); make room, or set XDG_CACHE_HOME") from None
+        raise ConfigError(f"{file}: cannot be written ({reason(error)}); set XDG_CACHE_HOME to another place") from None
     return file

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import optuna
 from optuna.storages import BaseStorage, JournalStorage
-from optuna.storages.journal import JournalFileBackend
+from optuna.storages.journal import JournalFileBackend, JournalFileOpenLock
 
 from distopt.analysis.tuning.record import JOURNAL
 from distopt.errors import ResultsError, unwritten
@@ -35,7 +35,8 @@ def journal(folder: Path) -> BaseStorage:
         with turn(folder):
             if path.exists():
                 _repair(path)
-            storage = JournalStorage(JournalFileBackend(str(path.absolute())))  # Optuna's lock is a link to this path
+            lock = JournalFileOpenLock(str(path.absolute()))  # the default one is a symbolic link, which SMB lacks
+            storage = JournalStorage(JournalFileBackend(str(path.absolute()), lock))
             formats.stamp_folder("tuning", folder)
             return storage
     except OSError as error:

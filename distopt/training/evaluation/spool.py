@@ -1,7 +1,6 @@
 """Evaluated samples that are costly to read: they are decoded once, and wait in a temporary file."""
 
 import pickle
-import shutil
 import tempfile
 import weakref
 from collections.abc import Iterator
@@ -9,6 +8,7 @@ from threading import Lock
 from typing import Any
 
 from distopt.datasets.dataset import Samples, length
+from distopt.system.files.folders import count_free_bytes
 from distopt.trees import Chunks, tree_bytes
 
 CHUNK = 4 << 20  # bytes of samples that are evaluated together, at most
@@ -24,7 +24,7 @@ class Spool:
         self._chunks = Chunks(samples, min(at_once, max(least, CHUNK * length(samples) // size)))
         self._starts: list[int] = []
         self._lock = Lock()
-        if size <= SHARE * shutil.disk_usage(tempfile.gettempdir()).free:
+        if size <= SHARE * (count_free_bytes(tempfile.gettempdir()) or 0):
             self._file = tempfile.TemporaryFile()  # noqa: SIM115 - it lives as long as this object
             weakref.finalize(self, self._file.close)
             for chunk in self._chunks:

@@ -74,7 +74,9 @@ def test_a_full_disk_ends_a_run_that_only_this_machine_can_reach(tmp_path: Path)
         taken.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         taken.bind(("127.0.0.1", 6379))
         taken.listen()
-        with Launched(*BOOTH, "stop.seconds=200", cwd=tmp_path, MY_TOKEN=SECRET, WANDB_API_KEY=SECRET) as launched:
+        with Launched(
+            *BOOTH, "stop.seconds=200", cwd=tmp_path, TMPDIR=str(tmp_path), MY_TOKEN=SECRET, WANDB_API_KEY=SECRET
+        ) as launched:
             driver = psutil.Process(launched.process.pid)
             stream = folder / "commits.arrow"
             launched.wait_for(lambda: stream.is_file() and stream.stat().st_size > 10_000)
@@ -83,13 +85,13 @@ def test_a_full_disk_ends_a_run_that_only_this_machine_can_reach(tmp_path: Path)
             assert addresses <= {"127.0.0.1", "::1", "::ffff:127.0.0.1"}
             most = stream.stat().st_size + 100_000
             driver.rlimit(psutil.RLIMIT_FSIZE, (most, most))
+            launched.wait_for(lambda: "training goes on" in launched.output)
+            driver.terminate()
             assert launched.end() == 1
             assert launched.left_over() == []
     run = results.load(folder)
-    assert (run.status, run.info["reason"]) == (
-        "failed",
-        f"{stream}: File too large; make room or choose another place",
-    )
+    assert run.status == "failed"
+    assert run.info["reason"].startswith(f"{stream}: File too large; the run and its model are saved in {tmp_path}")
     assert run.info["reason"] in launched.output
     assert "Traceback" not in launched.output
     assert len(run.commits) > 100

@@ -36,3 +36,8 @@ def test_another_file_is_left_alone(tmp_path):
     with pytest.raises(ResultsError, match="no journal"):
         journal(tmp_path)
     assert (tmp_path / JOURNAL).read_text() == "my notes"
+
+
+def test_a_journal_needs_no_symbolic_links(tmp_path, monkeypatch):
+    monkeypatch.delattr("os.symlink")
+    assert [add_trial(tmp_path), add_trial(tmp_path)] == [1, 2]

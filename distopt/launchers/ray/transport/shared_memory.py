@@ -2,7 +2,6 @@
 
 import mmap
 import os
-import shutil
 import tempfile
 import weakref
 from collections.abc import Sequence
@@ -16,7 +15,7 @@ import numpy as np
 from distopt.rules.message_sizes import list_due
 from distopt.rules.periodic import drop_undue, measure_periodic, restore_undue
 from distopt.system.files import scratch
-from distopt.system.files.folders import SHARED
+from distopt.system.files.folders import SHARED, count_free_bytes
 from distopt.trees import is_key, kind_of
 
 OPEN_FILES = f"/proc/{os.getpid()}/fd/"  # where others find the open files of this process by number
@@ -230,7 +229,7 @@ def _shared(handle: int, size: int) -> np.ndarray:
 
 def _folder(size: int) -> Path:
     """Return shared memory if it has room for so many bytes, else the folder for scratch files."""
-    return SHARED if SHARED.is_dir() and shutil.disk_usage(SHARED).free > 1.1 * size else scratch.folder()
+    return SHARED if (count_free_bytes(SHARED) or 0) > 1.1 * size else scratch.folder()
 
 
 def _file(where: Path, size: int, used: Sequence[tuple[int, int]]) -> str:

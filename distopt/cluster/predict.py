@@ -38,20 +38,16 @@ def predict(
 
     The run ends with its budget, with update number `updates`, or with the first update at or after `seconds`.
     """
-    sent = [0] * load.workers
     staleness: list[int] = []
     begun: set[int] = set()  # workers that have committed
-    version = steps = failures = dropped = pulls = up = down = 0
+    version = steps = failures = dropped = up = down = 0
     late = set(range(1, load.workers)) if load.synchrony.start_after else set[int]()
     wide = dict.fromkeys(("reached", "merged"), 0)
     time_s, computing, waiting, hidden, serving = cluster.start_s, 0.0, 0.0, 0.0, 0.0
     for update in schedule_until_stop(cluster, load, updates, seconds):
         staleness += [commit.staleness for commit in update.commits]
         for commit in (*update.dropped, *update.commits):
-            if commit.traffic:
-                up, down = up + commit.traffic[0], down + commit.traffic[1]
-            else:
-                up, sent[commit.worker] = up + load.bytes_up, sent[commit.worker] + 1
+            up, down = up + commit.traffic[0], down + commit.traffic[1]
             begun.add(commit.worker)
             steps += commit.steps
             computing += commit.compute_s
@@ -62,12 +58,10 @@ def predict(
             wide[trip.kind] += 1
         version += bool(update.commits)
         dropped += len(update.dropped)
-        pulls += 0 if load.peering else len(update.returned)  # neighbours keep what they have
         failures += len(set(update.returned) - late)
         late.difference_update(update.returned)
         time_s = update.time_s
     span = max(time_s - cluster.start_s, np.finfo(float).tiny)
-    down += _bytes_down(load, sent, pulls)
     served = not (cluster.collective or load.peering or load.regions)
     port_up, port_down, port_s = _load_ports(cluster, load.workers, up, down) if served else (0, 0, 0.0)
     commits = len(staleness) + dropped
@@ -113,14 +107,6 @@ def _wide(load: Workload, reached: int, merged: int) -> dict[str, int]:
     if load.regions is None:
         return {}
     return {"wide_up": reached * load.regions.bytes_up, "wide_down": merged * load.regions.bytes_down}
-
-
-def _bytes_down(load: Workload, sent: list[int], pulls: int) -> int:
-    """Return what is sent down for `sent` commits of each worker: replies, centers before commits, and `pulls`."""
-    replies = sum(commits // load.synchrony.fetch for commits in sent)
-    if load.bytes_center is None:
-        return (replies + pulls) * load.bytes_down
-    return replies * load.bytes_down + (sum(sent) + pulls) * load.bytes_center
 
 
 def _staleness(values: NDArray[np.int64]) -> dict[str, Any]:

@@ -102,6 +102,7 @@ class _Simulation:
                 yield from self._serve(now, self._region[who], what.commit)
             elif what is None:
                 self._admissions[self._region[who]].pull(who)
+                self.workers.fetch_center(who)
                 yield Update(now, (), returned=(who,), trips=())
                 self._answer(self._region[who], (who,), now)
             else:

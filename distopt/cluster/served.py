@@ -55,16 +55,11 @@ class _Server:
     """A server's queue and processor, and how long messages occupy its ports."""
 
     def __init__(self, cluster: Cluster, load: Workload) -> None:
-        center = load.bytes_down if load.bytes_center is None else load.bytes_center
-        self.sizes = {"reply": load.bytes_down, "center": center, "nothing": 0}
+        self.sizes = {"reply": load.bytes_down, "center": load.traffic.on_return, "nothing": 0}
         self.up_s = cache(lambda size: cluster.up.split(size, cluster.shared)[1])
         self.down_s = cache(lambda size: cluster.down.split(size, cluster.shared)[1])
-        self._collective, self._size = cluster.collective, load.bytes_up
+        self._collective = cluster.collective
         self.served = cluster.start_s
-
-    def size_of(self, commit: Commit) -> int:
-        """Return the bytes of a commit that has not been added up."""
-        return commit.traffic[0] if commit.traffic else self._size
 
     def serve(self, arrival: float, seconds: float = 0.0) -> None:
         """Work on a commit, or look at a request, which waits its turn and takes no work; `served` is when."""
@@ -74,9 +69,10 @@ class _Server:
         """Let workers add up their commits among themselves if they do; return the commits with their traffic."""
         if self._collective is None or not commits:
             return commits
-        cost = self._collective.cost([commit.worker for commit in commits], self.size_of(commits[0]))
+        cost = self._collective.cost([commit.worker for commit in commits], commits[0].traffic[0])
         self.served += cost.seconds
-        return tuple([commit._replace(traffic=(b, b)) for commit, b in zip(commits, cost.bytes, strict=True)])
+        sizes = zip(commits, cost.bytes, strict=True)
+        return tuple([commit._replace(traffic=(size, size + commit.fetched)) for commit, size in sizes])
 
 
 def _open_ports(cluster: Cluster) -> list[Port]:
@@ -148,7 +144,7 @@ class Simulation:
                 self._fetched.add(worker)
                 self._pull(now, worker, _Answer("center", what))  # the commit follows once the worker has the center
             elif self._ports and not passed:
-                self._ports[0].begin(now, worker, what, self._server.up_s(self._server.size_of(what)))
+                self._ports[0].begin(now, worker, what, self._server.up_s(what.traffic[0]))
             else:
                 yield from self._take(now, what)
             if self._admission.over:
@@ -206,6 +202,7 @@ class Simulation:
     def _send_center(self, workers: Sequence[int]) -> None:
         for worker in workers:
             self._admission.pull(worker)
+            self.workers.fetch_center(worker)
             self._send(worker, _Answer("center"))
 
     def _pull(self, arrival: float, worker: int, answer: _Answer) -> None:
@@ -247,7 +244,7 @@ class Simulation:
     def _size_of(self, worker: int, answer: _Answer) -> int:
         """Return the bytes of an answer to a worker."""
         if self._periodic and answer.what == "reply":
-            return self._load.count_bytes(self.workers.sequence[worker] - 1)[1]
+            return self.workers.traffic.count_reply(self.workers.sequence[worker] - 1)
         return self._server.sizes[answer.what]
 
     def _send(self, worker: int, answer: _Answer) -> None:

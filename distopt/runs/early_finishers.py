@@ -1,4 +1,4 @@
-"""The warning for a run whose last workers trained alone, because the others had used up their own budgets."""
+"""The warnings for a run that left much of its budget unused, or whose last workers trained alone."""
 
 from typing import NamedTuple
 
@@ -7,6 +7,7 @@ import numpy as np
 from distopt.errors import ResultsError
 from distopt.runs.results import Run, read_columns
 
+USED = 0.95  # share of its local steps below which a run has not used its budget
 LONG_TAIL = 0.25  # share of a run's time that distorts its measured times, whatever happens to the loss
 RISE = 0.1  # share by which the loss must rise in a shorter tail
 CLEAR = 2.0  # factor by which that rise must exceed the largest between two late evaluations before the tail
@@ -75,6 +76,22 @@ def describe_early_finishers(run: Run) -> str | None:
     if tail.has_loss_risen:
         effect += f", in which the loss rose from {tail.loss_before:.4g} to {tail.final_loss:.4g}"
     return f"some workers finished early: {effect}; {suggest_common_end(run)}"
+
+
+def describe_unused_budget(run: Run) -> str | None:
+    """Return a warning if a run is done with clearly fewer local steps than its budget, whatever the cause."""
+    budget, summary = run.info.get("local_steps"), run.summary
+    if run.status != "done" or not budget or run.info.get("launcher") == "replay":
+        return None
+    steps = round((summary.get("window_mean") or 0) * summary["commits"])
+    if steps >= USED * budget:
+        return None
+    if run.info.get("needs_full_quorum"):
+        cause = "every update needs its full quorum, so training ended when the first workers had finished"
+    else:
+        cause = "the steps of absent or lost workers were not made up"
+    used = f"{100 * steps / budget:.0f} % of its budget, {steps:,} of {budget:,} local steps"
+    return f"the run has used only {used}: {cause}; {suggest_common_end(run)}"
 
 
 def suggest_common_end(run: Run) -> str:

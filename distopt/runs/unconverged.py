@@ -1,6 +1,11 @@
 """The warnings for a run that did not converge, each with its remedy."""
 
-from distopt.runs.early_finishers import describe_early_finishers, measure_tail, suggest_common_end
+from distopt.runs.early_finishers import (
+    describe_early_finishers,
+    describe_unused_budget,
+    measure_tail,
+    suggest_common_end,
+)
 from distopt.runs.health import Diagnosis, Health, diagnose_run
 from distopt.runs.participation import (
     describe_clipping,
@@ -23,6 +28,7 @@ PARTICIPATION = {
     "departed": describe_departures,
     "dropped": describe_ignored_workers,
     "clipped": describe_clipping,
+    "unused": describe_unused_budget,
     "end": describe_early_finishers,
 }
 

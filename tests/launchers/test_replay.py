@@ -13,6 +13,8 @@ from distopt.errors import ResultsError
 from distopt.launchers.replay import differences
 from distopt.launchers.trace import Trace
 from distopt.records import Event
+from distopt.rules import ASYNCHRONOUS
+from distopt.rules.message_sizes import Traffic
 from distopt.runs.results import Run
 from tests.launchers.records import REPEATED, assert_same, center
 from tests.marks import repetition
@@ -124,7 +126,7 @@ def test_windows_that_workers_took_over_are_repeated_as_such() -> None:
     lost = Event(1, 0.0, 1, "orphaned", owner=1, first_step=30)
     taken = Event(1, 0.0, 0, "taken over", sequence=1, owner=1, first_step=30)
     events = pd.DataFrame([lost.row(), taken.row()])
-    first, second = Trace(frame, events).updates(pull=False)
+    first, second = Trace(frame, events).updates(Traffic(8, 8, 0, ASYNCHRONOUS), pull=False)
     assert (first.left, first.joined, first.commits[0].share) == ((), (), None)
     assert (second.left, second.joined, second.commits[0].share) == ((1,), ((0, 1, 30),), (1, 30))
 

@@ -137,6 +137,7 @@ class InParts(Single):
         if commit.kept:
             self._kept.add(worker)
         message = cut(made.message, self._parts[0])
+        made = made._replace(bytes_up=commit.traffic[0], bytes_down=commit.traffic[1])
         return made._replace(message=message, compute_s=commit.compute_s, server_s=commit.server_s)
 
     def _count(self, worker: int, sequence: int) -> None:

@@ -37,6 +37,7 @@ class WorkerLoop:
         self._rule = parts.experiment.method.optimizer.worker
         self._traffic = traffic(shapes(parts.experiment), parts.experiment.method.optimizer.synchrony)
         self._has_failed = threading.Event()
+        self._fetched_bytes: dict[int, int] = {}  # by worker, of the center from which it has just started
         timeout_s = parts.setup.spec.execution.faults.timeout_s
         self._timers = {worker: StallTimer(worker, timeout_s, compile_s) for worker in parts.setup.workers}
         #: of the workers that do not train right now; in a variable, an old state would stay alive during a window
@@ -88,6 +89,9 @@ class WorkerLoop:
         waited_s = 0.0
         if self._sender.is_restarted or starts_late:
             assignment, waited_s = self._request_assignment(worker, NO_COMMIT)
+            has_returned = self._sender.incarnation or (starts_late and assignment and not assignment.sequence)
+            if has_returned and not self._experiment.method.peering:
+                self._fetched_bytes[worker] = self._traffic.on_return
         while assignment is not None:
             self.idle_states[worker] = self._restore_state(worker, assignment)
             assignment = assignment._replace(center=None, local_state=None)  # frees their memory
@@ -163,6 +167,7 @@ class WorkerLoop:
     ) -> Delivery:
         """Return what the server is told of a window, without its message and its seconds."""
         budget = self._experiment.budget
+        bytes_up, bytes_down = self._traffic.count_bytes(sequence)
         columns = fetched(self._replica.measure_window(finished))
         if budget.synchrony.overlap:
             columns["hidden_s"] = late_reply.hidden_s if late_reply else 0.0
@@ -175,8 +180,8 @@ class WorkerLoop:
             measured={name: float(value) for name, value in finished.measured.items()},
             compute_s=0.0,
             exchange_s=0.0,
-            bytes_up=self._traffic.sent(sequence),
-            bytes_down=self._traffic.down(sequence),
+            bytes_up=bytes_up,
+            bytes_down=bytes_down + self._fetched_bytes.pop(worker, 0),
             last=itinerary.remaining <= 0,
             columns=columns,
             incarnation=self._sender.incarnation,

@@ -3,7 +3,7 @@
 from typing import Any, NamedTuple
 
 from distopt.rules import Message, Params, Reply
-from distopt.rules.message_sizes import PeriodicBytes, count_bytes_due
+from distopt.rules.message_sizes import PeriodicBytes, Traffic
 from distopt.rules.periodic import measure_periodic
 from distopt.rules.synchrony import Synchrony
 from distopt.training.pipeline.debugging import find_shapes
@@ -70,25 +70,6 @@ def _trace(experiment: Experiment) -> tuple[Shapes, bool]:
     periodic = measure_periodic(own.message), measure_periodic(own.reply)
     layout = layout._replace(periodic=periodic, replaces_local=own.local is not None)
     return layout, traced.told is not None
-
-
-class Traffic(NamedTuple):
-    """Bytes of what travels between a worker and the server."""
-
-    up: int  # a commit, with all its parts
-    reply: int
-    center: int  # fetched before a commit; 0 if workers do not pull
-    synchrony: Synchrony
-    periodic: tuple[PeriodicBytes, PeriodicBytes] = ((), ())  # see `Shapes`
-
-    def sent(self, sequence: int) -> int:
-        """Return what a worker sends with its commit number `sequence`."""
-        return count_bytes_due(self.up, self.periodic[0], sequence)
-
-    def down(self, sequence: int) -> int:
-        """Return what the server sends for a worker's commit number `sequence`: the center before it, and its reply."""
-        reply = count_bytes_due(self.reply, self.periodic[1], sequence)
-        return self.center + (reply if self.synchrony.answered(sequence) else 0)
 
 
 def traffic(layout: Shapes, synchrony: Synchrony) -> Traffic:

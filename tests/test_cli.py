@@ -10,7 +10,7 @@ import numpy as np
 import pandas as pd
 import pytest
 
-from distopt.cli import COMMANDS
+from distopt.cli import COMMANDS, main
 from distopt.config import GROUPS
 from distopt.runs import results
 from scripts.tools.processes import EXECUTABLE, LIMIT_S, distopt
@@ -200,12 +200,24 @@ def test_a_run_goes_on_when_nobody_reads_what_it_prints(tmp_path: Path) -> None:
     assert (tmp_path / "run" / "plots" / "loss_accuracy.png").is_file()
 
 
-def test_help_begins_with_examples_and_the_list_fits_100_columns(tmp_path: Path) -> None:
+def test_help_begins_with_examples_and_the_list_fits_100_columns(tmp_path: Path, monkeypatch, capsys) -> None:
     shown = distopt("--help", cwd=tmp_path).stdout
     assert [line.split()[:2] for line in shown.splitlines()[4:7]] == [
         ["distopt", name] for name in ("run", "run", "tune")
     ]
-    listed = distopt("list", cwd=tmp_path).stdout
+    monkeypatch.setattr("sys.stdout.isatty", lambda: True)
+    monkeypatch.setenv("COLUMNS", "150")
+    assert main(["list"]) == 0
+    listed = capsys.readouterr().out
     assert max(map(len, (shown + listed).splitlines())) <= 100
     local_steps = listed.partition(" local steps:\n")[2].partition(" staleness-aware:\n")[0]
     assert ("  diloco " in local_steps, "  adag " in local_steps) == (True, False)
+
+
+def test_a_list_in_a_pipe_has_one_line_for_each_entry(capsys) -> None:
+    assert main(["list", "--format", "json"]) == 0
+    kinds = json.loads(capsys.readouterr().out)
+    assert main(["list"]) == 0
+    first_words = [line.split()[0] for line in capsys.readouterr().out.splitlines()]
+    expected = [word for kind, entries in kinds.items() for word in (kind, *entries)]
+    assert [word for word in first_words if word != "FILE.py"] == expected

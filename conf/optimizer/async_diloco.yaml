@@ -12,6 +12,8 @@ tune:
   learning_rate: tag(log,interval(0.05,1))
   momentum: interval(0,0.95)
   min_rounds: 30
+  at_null:
+    period: ${workers_times:1}
   includes:
     downpour: optimizer.period=1 optimizer.momentum=0 optimizer.learning_rate=1
   unsearched:

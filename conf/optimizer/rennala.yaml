@@ -6,3 +6,5 @@ batch: null  # S; null: the number of workers, with which even equally fast work
 tune:
   window: tag(log,interval(1,25))
   batch: tag(log,interval(${workers_times:0.25,1},${workers_times:4}))
+  at_null:
+    batch: ${workers_times:1}

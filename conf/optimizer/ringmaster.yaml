@@ -6,5 +6,7 @@ threshold: null  # R; null: the number of workers; drops nothing in round robin,
 tune:
   window: tag(log,interval(1,25))
   threshold: tag(log,interval(${workers_times:0.25,1},${workers_times:4}))
+  at_null:
+    threshold: ${workers_times:1}
   includes:
     downpour: optimizer.threshold=1000000

@@ -1,6 +1,7 @@
 """`distopt list`: list the available choices, with one line of explanation each."""
 
 import argparse
+import sys
 from collections.abc import Iterable
 
 from distopt.commands import columns
@@ -44,13 +45,15 @@ def main(args: argparse.Namespace) -> int:
     if args.format == "json":
         say(json.dumps(found[args.kind] if args.kind else found, indent=2))
         return 0
-    if not args.kind:
+    is_terminal = sys.stdout.isatty()  # a script in a pipe gets one line for each entry
+    if is_terminal and not args.kind:
         say(*wrapped(f"kinds, which `distopt list KIND` shows alone: {', '.join(KINDS)}", WIDTH, "  "), sep="\n")
     for kind, entries in found.items():
         if not args.kind:
-            say(f"\n{kind} ({KINDS[kind]}=...)")
+            say("\n" * is_terminal + f"{kind} ({KINDS[kind]}=...)")
         width = max(map(len, entries), default=0)
-        for heading, names in _group_choices(kind, entries).items():
+        groups = _group_optimizers(entries) if is_terminal and kind == "optimizers" else {"": list(entries)}
+        for heading, names in groups.items():
             if heading and names:
                 say(f" {heading}:")
             for name in names:
@@ -61,10 +64,8 @@ def main(args: argparse.Namespace) -> int:
     return 0
 
 
-def _group_choices(kind: str, names: Iterable[str]) -> dict[str, list[str]]:
-    """Return the choices by their heading: optimizers by family, and all others under none."""
-    if kind != "optimizers":
-        return {"": list(names)}
+def _group_optimizers(names: Iterable[str]) -> dict[str, list[str]]:
+    """Return optimizers by their family."""
     families: dict[str, list[str]] = {}
     for name in sorted(descriptions("optimizer"), key=read_family):
         families.setdefault(read_family(name), []).append(name)
@@ -73,7 +74,8 @@ def _group_choices(kind: str, names: Iterable[str]) -> dict[str, list[str]]:
 
 def _print_choice(name: str, description: str, name_width: int) -> None:
     line = f"  {name:<{name_width}}  {description}"
-    say(*wrapped(line, min(columns(None) or WIDTH, WIDTH), " " * (name_width + 4)), sep="\n")
+    width = columns(None)
+    say(*(wrapped(line, min(width, WIDTH), " " * (name_width + 4)) if width else [line]), sep="\n")
 
 
 def _third_party() -> dict[str, str]:

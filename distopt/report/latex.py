@@ -1,7 +1,9 @@
 """Tables in LaTeX that compile with pdflatex and the package booktabs."""
 
 import re
+import unicodedata
 from collections.abc import Collection, Sequence
+from itertools import groupby
 
 _GREEK = (
     "αalpha βbeta γgamma δdelta εvarepsilon ζzeta ηeta θtheta ιiota κkappa λlambda μmu νnu ξxi πpi ρrho σsigma τtau "
@@ -12,6 +14,8 @@ _ESCAPES = {"\\": r"\textbackslash{}", "~": r"\textasciitilde{}", "^": r"\textas
 _ESCAPES |= {sign: f"\\{sign}" for sign in "&%$#_{}"} | {sign: f"${sign}$" for sign in "<>|"} | {"\n": " "}
 _ESCAPES |= {'"': r"\texttt{\char34}", "`": r"\textasciigrave{}"}  # else they become typographic quotes
 _ESCAPES |= {each[0]: f"$\\{each[1:]}$" for each in f"{_GREEK} {_SYMBOLS}".split()}
+_PLAIN = "ßæÆøØœŒłŁı°µ§£€©®…—‘’“”²³½¼¾¡¿\u00a0"  # which pdflatex knows
+_OGONEK = "\u0328"
 _LIGATURE = re.compile(r"(?<=-)(?=-)|(?<=')(?=')|(?<=,)(?=,)")  # between two signs that TeX would set as one
 
 
@@ -46,7 +50,21 @@ def _signed(number: str) -> str:
 
 
 def _escaped(text: str) -> str:
-    return "{}".join("".join(_ESCAPES.get(sign, sign) for sign in part) for part in _LIGATURE.split(text))
+    escaped = "{}".join("".join(_ESCAPES.get(sign, sign) for sign in part) for part in _LIGATURE.split(text))
+    runs = groupby(unicodedata.normalize("NFC", escaped), _is_latin)
+    return "".join("".join(signs) if is_latin else _guard_script("".join(signs)) for is_latin, signs in runs)
+
+
+def _is_latin(sign: str) -> bool:
+    """Return whether pdflatex sets a sign with its default fonts."""
+    parts = unicodedata.normalize("NFD", sign)
+    return sign in _PLAIN or (sign < "\u0180" and parts[0].isascii() and _OGONEK not in parts)
+
+
+def _guard_script(text: str) -> str:
+    """Return text for XeLaTeX and LuaLaTeX, which becomes its code points where it would stop pdflatex."""
+    code_points = " ".join(f"U+{ord(sign):04X}" for sign in text)
+    return rf"\ifdefined\Umathcode{{}}{text}\else({code_points})\fi{{}}"
 
 
 def _row(values: Sequence[str]) -> str:

@@ -1,6 +1,8 @@
 """Sweeps through a Hydra launcher plugin, such as submitit or joblib: one job for each run that is not finished."""
 
 import json
+import signal
+import sys
 import tempfile
 from collections.abc import Mapping, Sequence
 from contextlib import chdir
@@ -75,12 +77,17 @@ class Plugin(NamedTuple):
 
 
 def _run(place: str, working: str, code: Mapping[str, Bundle], config: DictConfig) -> None:
-    """Make one run in a job. If a signal stops it, the launcher may requeue the job, which then resumes."""
-    with signals.passed_on(), plugins.frozen(code):
-        _attempt(place, working, config)
+    """Make one run in a job. If a signal stops it, the launcher may requeue the job, which then resumes.
+
+    After SIGTERM the scheduler decides on that. The job then leaves no result, so the launcher asks the scheduler.
+    """
+    with signals.passed_on() as received, plugins.frozen(code):
+        made = _attempt(place, working, config)
+    if made.interrupted and signal.SIGTERM in received:
+        sys.exit(128 + signal.SIGTERM)
 
 
-def _attempt(place: str, working: str, config: DictConfig) -> None:
+def _attempt(place: str, working: str, config: DictConfig) -> Made:
     """Make the run, and write down how it ended."""
     process.set_up()
     label, settings = json.loads(Path(place, f"{config.job}.json").read_text())
@@ -90,6 +97,7 @@ def _attempt(place: str, working: str, config: DictConfig) -> None:
     told = {"reason": run} if isinstance(run, str | None) else {"folder": str(run.folder)}
     ended = told | {"seconds": made.seconds, "elsewhere": made.elsewhere}
     write_atomically(Path(place, f"{config.job}.end.json"), json.dumps(ended).encode())
+    return made
 
 
 def _made(path: Path, otherwise: str | None) -> Made:

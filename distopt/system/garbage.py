@@ -1,6 +1,8 @@
 """How often Python looks for garbage: rarely while a process gets ready, and then not in what it got ready with."""
 
+import atexit
 import gc
+import sys
 from collections.abc import Callable
 
 RARELY = 100_000  # more objects than before: importing JAX makes a million, and none of them is garbage
@@ -10,8 +12,16 @@ _held = 0  # the fewest bytes of arrays since the last such look
 
 
 def look_rarely() -> None:
-    """Save a tenth of the time to start."""
+    """Save a tenth of the time to start, and a fifth of a second to end."""
     gc.set_threshold(RARELY)
+    atexit.register(_prepare_exit)
+
+
+def _prepare_exit() -> None:
+    if "torch" in sys.modules:  # whose extensions report each object that is not freed as a leak
+        gc.unfreeze()
+    else:
+        gc.freeze()
 
 
 def look_as_usual() -> None:

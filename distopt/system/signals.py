@@ -55,10 +55,10 @@ def blocked(numbers: Iterable[signal.Signals]) -> Iterator[None]:
 
 
 @contextmanager
-def passed_on() -> Iterator[None]:
-    """After a block, give the stop signals that it handled to the program's own handlers: submitit's requeues a job."""
+def passed_on() -> Iterator[list[int]]:
+    """Collect the stop signals that a block handles; then give them to the program's handlers, as submitit's."""
     _received.clear()
-    yield
+    yield _received
     for number in dict.fromkeys(_received):
         if number != signal.SIGINT and callable(handler := signal.getsignal(number)):
             handler(number, None)

@@ -79,3 +79,28 @@ def test_max_norm_of_a_stored_run_bounds_only_arrays_named_kernel():
     params = {"dense": {"kernel": np.zeros((3, 2)), "weight": np.zeros((2, 3))}}
     guessed = guess_for_max_norm(params)["dense"]
     assert (guessed["kernel"].role, guessed["kernel"].inputs, guessed["weight"].role) == ("hidden", (0,), "other")
+
+
+FLAX_MODEL = """
+import flax.linen as nn
+import optax
+
+class Net(nn.Module):
+    @nn.compact
+    def __call__(self, x):
+        return nn.Dense(10)(x.reshape(len(x), -1))
+
+def loss(model, batch):
+    return optax.softmax_cross_entropy_with_integer_labels(model(batch[0]), batch[1]).mean()
+"""
+
+
+@pytest.mark.parametrize(("settings", "count"), [("", 0), ("micro_batch_size=8", 0), ("micro_batch_size=8 LOSS", 1)])
+def test_an_old_run_warns_only_of_what_concerns_its_model(tmp_path, settings, count):
+    (tmp_path / "net.py").write_text(FLAX_MODEL)
+    settings = settings.replace("LOSS", f"model.loss={tmp_path}/net.py:loss")
+    run = distopt.run(
+        f"launcher=sim model={tmp_path}/net.py:Net workers=1 steps=1 release=0.9 {settings}", output=tmp_path
+    )
+    warnings = [each for each in run.info["warnings"] if "0.10 corrects" in each]
+    assert ["the probe of a loss" in each for each in warnings] == [True] * count

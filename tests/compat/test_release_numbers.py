@@ -38,7 +38,7 @@ def write(folder, name, text):
 
 @pytest.mark.parametrize("word", ["release=0.10", "release='0.10'", "++release=0.10"])
 def test_an_override(word):
-    assert compose([word]) == compose()
+    assert compose([word]).release == "0.10"
 
 
 @pytest.mark.parametrize("sweep", ["0.9,0.10", "choice(0.9, 0.10)", "sort(0.10,0.9)", "sort(choice(0.10,0.9))"])
@@ -87,15 +87,15 @@ def test_a_study_file(tmp_path):
 
 
 @pytest.mark.parametrize("value", [0.10, np.float64(0.10), [0.9, 0.10]])
-def test_an_ambiguous_python_number_is_refused(value):
-    with pytest.raises(ConfigError, match=r'could mean "0\.1" or "0\.10"'):
-        python.command([{"release": value}], several=True)
+def test_an_ambiguous_python_number_is_the_earlier_release(value):
+    with pytest.warns(UserWarning, match=r'taken as "0\.1"; for "0\.10", give that text'):
+        assert list_releases(*python.command([{"release": value}], several=True))[-1] == "0.1"
 
 
 def test_other_python_values():
     assert list_releases(*python.command([{"release": ["0.1", 0.9, "0.10"]}], several=True)) == ["0.1", "0.9", "0.10"]
-    with pytest.raises(ConfigError, match="could mean"):
-        validate(from_plain(validate(compose()) | {"release": 0.10}))
+    with pytest.warns(UserWarning, match="is taken as"):
+        assert validate(from_plain(validate(compose()) | {"release": 0.10}))["release"] == "0.1"
 
 
 @pytest.mark.parametrize("text", ["release: 0.10\nseed: 0", "{release: 0.10, seed: 0}"])
@@ -110,7 +110,7 @@ def test_a_single_run_names_the_releases_as_they_were_given():
 
 
 def test_a_printed_configuration(capsys):
-    assert main(["run", "--cfg", "job"]) == 0
+    assert main(["run", "release=0.10", "--cfg", "job"]) == 0
     assert yaml.safe_load(capsys.readouterr().out)["release"] == "0.10"
 
 

@@ -8,6 +8,7 @@ import re
 import shutil
 import subprocess
 import sys
+import textwrap
 from pathlib import Path
 from xml.etree import ElementTree
 
@@ -20,7 +21,7 @@ from markdown_it import MarkdownIt
 from rich.cells import cell_len
 
 from distopt.cli import main
-from distopt.report import figures, markdown
+from distopt.report import figures, latex, markdown
 from distopt.report.figures.literal import Figure
 from distopt.report.table import render
 from distopt.runner.display import Display, RunProgress, Terminal
@@ -145,3 +146,17 @@ def test_figures_need_no_backend_of_a_notebook(tmp_path: Path, module: str) -> N
     notebook = os.environ | {"MPLBACKEND": "module://matplotlib_inline.backend_inline"}
     subprocess.run([sys.executable, "-c", program], cwd=tmp_path, env=notebook, check=True)
     assert (tmp_path / "a.png").stat().st_size
+
+
+@pytest.mark.skipif(not shutil.which("pdflatex"), reason="needs LaTeX")
+def test_pdflatex_sets_any_caption(tmp_path: Path) -> None:
+    codes = [*range(0xA0, 0x250), *range(0x370, 0x460), *range(0x2010, 0x2030), 0x20AC, 0x1F600]
+    names = ["数据", "Łódź", *textwrap.wrap("".join(map(chr, codes)), 12)]
+    table = latex.add_caption(render(pd.DataFrame({"name": names}), "latex"), "данные.csv")
+    assert r"{}数据\else(U+6570 U+636E)" in table
+    assert "\nŁódź " in table
+    (tmp_path / "a.tex").write_text(
+        rf"\documentclass{{article}}\usepackage{{booktabs}}\begin{{document}}{table}\listoftables\end{{document}}"
+    )
+    for _ in range(2):  # the second pass reads the caption from the list of tables
+        subprocess.run(["pdflatex", "-interaction=nonstopmode", "a.tex"], cwd=tmp_path, capture_output=True, check=True)

@@ -3,6 +3,7 @@
 import signal
 import time
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import nullcontext
 
 import psutil
 import pytest
@@ -10,7 +11,10 @@ import pytest
 import distopt
 from distopt.config import combine
 from distopt.errors import ConfigError
+from distopt.runner import plugin
+from distopt.runner.attempts import Made
 from distopt.runs.results import load_all
+from distopt.system import signals
 from scripts.tools.processes import distopt as command
 from tests.marks import repetition
 
@@ -57,3 +61,18 @@ def test_a_preempted_job_is_requeued_and_resumes(tmp_path):
     assert sweep.result().returncode == 0, sweep.result().stderr
     run = distopt.load(tmp_path / "results" / "job")
     assert (run.summary["updates"], len(run.info["resumed"])) == (3000, 1)
+
+
+@pytest.mark.parametrize(("number", "has_result"), [(signal.SIGTERM, False), (signal.SIGUSR1, True), (None, True)])
+def test_a_terminated_job_leaves_the_launcher_no_result(monkeypatch, number, has_result):
+    """With one, submitit would stop waiting for a job that Slurm has requeued."""
+
+    def attempt(*_):
+        with signals.Interrupt(listens=True) as interrupt:
+            if number:
+                signal.raise_signal(number)
+            return Made([None], signalled=interrupt())
+
+    monkeypatch.setattr(plugin, "_attempt", attempt)
+    with nullcontext() if has_result else pytest.raises(SystemExit, match="143"):
+        plugin._run("", "", {}, None)

@@ -93,7 +93,8 @@ def _read_defaults(contender: Contender) -> Overrides:
     config = contender.config()
     values = {}
     for key, dimension in contender.space.items():
-        default = OmegaConf.select(config, key)
+        if (default := OmegaConf.select(config, key)) is None:
+            default = contender.null_values.get(key)
         is_movable = number(0, above=True).accepts(default) and default < INFINITE
         if isinstance(dimension, Range) and key not in contender.given and is_movable:
             values[key] = dimension.word(default)

@@ -3,11 +3,11 @@
 import signal
 
 import pytest
-from ray.exceptions import ActorDiedError, ActorUnavailableError, RayTaskError
+from ray.exceptions import ActorDiedError, ActorUnavailableError, GetTimeoutError, RayTaskError
 
 from distopt.launchers.ray.hosts import liveness
 from distopt.launchers.ray.remote import Location
-from distopt.launchers.ray.transport.link import describe_failure
+from distopt.launchers.ray.transport.link import DriverLink, Lost, describe_failure
 from tests.launchers.ray.fake_actors import TIMEOUT, FakeActor, replace_ray, watch_teams
 
 
@@ -74,3 +74,12 @@ def test_an_actor_that_could_not_be_made_says_why():
     error = ActorDiedError(RayTaskError("WorkerHost.__init__", told, KeyError("x"), pid=1, ip="host"))
     assert describe_failure(error) == 'KeyError: "x"'
     assert describe_failure(ActorDiedError()).startswith("ActorDiedError: The actor died")
+
+
+def test_a_frozen_server_names_the_timeout(monkeypatch):
+    def wait_in_vain(*_):
+        raise GetTimeoutError("Get timed out")
+
+    monkeypatch.setattr(DriverLink, "_call_once", wait_in_vain)
+    with pytest.raises(Lost, match=r"no answer within launcher\.timeout=7 seconds"):
+        DriverLink(None, 7).call(None)

@@ -34,7 +34,8 @@ def test_a_number_has_a_range_or_a_reason(name):
     [
         ("optimizer=backup workers=16", "backups", Range(0, 8, whole=True), "1"),
         ("optimizer=ringmaster workers=16", "threshold", Range(4, 64, True, True), "16"),
-        ("optimizer=rennala workers=2", "batch", Range(1, 8, True, True), "3"),
+        ("optimizer=rennala workers=2", "batch", Range(1, 8, True, True), "2"),
+        ("optimizer=ringmaster workers=3", "threshold", Range(1, 12, True, True), "3"),
     ],
 )
 def test_ranges_follow_the_workers(overrides, key, space, first):

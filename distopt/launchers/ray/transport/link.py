@@ -221,7 +221,8 @@ class DriverLink(Link):
                 raise Lost(self._describe_loss(error)) from None
 
     def _describe_loss(self, error: BaseException) -> str:
-        problem = describe_failure(error)
+        silence = f"no answer within launcher.timeout={self._timeout_s:g} seconds; raise that if it is only slow"
+        problem = silence if isinstance(error, TimeoutError) else describe_failure(error)
         return self.name_host(f"{self.role}: {problem}" if self.role else problem)
 
     def _wait_for_ray(self, request: Request, reference: Reference) -> Any:

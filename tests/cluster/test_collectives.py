@@ -142,7 +142,8 @@ def test_a_failed_worker_gets_the_center_from_another_and_the_others_wait():
     found = predict(cluster, load)
     assert found["failures"] > 0
     assert found["bytes_up"] == 30 * 4 * 150
-    assert found["bytes_down"] == found["bytes_up"] + 100 * found["failures"]
+    returns = sum(len(update.lost) for update in schedule(cluster, load))  # of which several may precede one update
+    assert found["bytes_down"] == found["bytes_up"] + 100 * returns
     whole = predict(cluster._replace(failure_s=float("inf")), load)
     assert whole["time_s"] == pytest.approx(30 * (1 + 6 * 0.25 + 1.5))
     assert found["time_s"] >= whole["time_s"] + 2 + 0.25 + 1.25

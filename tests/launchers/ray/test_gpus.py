@@ -136,6 +136,6 @@ def test_the_drivers_node_of_a_joined_cluster_must_hold_the_server_and_its_snaps
     with pytest.raises(ConfigError, match="of memory"):
         check("workers=3")
     assert check("workers=3 launcher.servers=2") == []
-    monkeypatch.setattr("shutil.disk_usage", lambda _: SimpleNamespace(free=10**6))
-    with pytest.raises(ConfigError, match="snapshots need"):
-        disk.check(build(validate(compose("model=logistic launcher.address=auto steps=100000 evaluate.every=1"))))
+    monkeypatch.setattr("shutil.disk_usage", lambda _: SimpleNamespace(free=10**6, total=10**12))
+    many = build(validate(compose("model=logistic launcher.address=auto steps=100000 evaluate.every=1")))
+    assert "TMPDIR" in disk.check(many)[-1]

@@ -45,6 +45,7 @@ from distopt.testing.rules import (
 )
 from distopt.training import building
 from distopt.training.plan.experiment import Experiment
+from distopt.training.plan.shapes import shapes, traffic
 from distopt.training.server.admission import Admission
 from distopt.training.worker.worker_programs import Replica
 
@@ -81,15 +82,17 @@ def train(experiment: Experiment, order: Iterable[int | tuple[int, Sequence[int]
     Raises:
         AssertionError: training diverged.
     """
+    (experiment,) = building.add_teacher_outputs([experiment])
+    sizes = traffic(shapes(experiment), experiment.method.optimizer.synchrony)
     updates, sequence = [], Counter[int]()
     for i, each in enumerate(order, start=1):
         worker, pulled = (each, ()) if isinstance(each, int) else each
         sequence[worker] += 1
-        commit = cluster.Commit(worker, 0, 0.0, 0.0, 0.0, partner=_partner(experiment, worker, sequence[worker]))
+        partner = _partner(experiment, worker, sequence[worker])
+        commit = cluster.Commit(worker, 0, 0.0, 0.0, 0.0, traffic=sizes.count_bytes(sequence[worker]), partner=partner)
         updates.append(cluster.Update(float(i), (commit,), pulled=tuple(pulled)))
     trained, outcomes = Trained([], [], {}), []
 
-    (experiment,) = building.add_teacher_outputs([experiment])
     replica = Replica(experiment)
     engine = Single(experiment, replica)
 

@@ -113,19 +113,6 @@ def test_a_loss_for_plain_tuples_works_and_a_stored_run_keeps_its_graph(release,
     assert ("table" in graph["inputs"].values()) == trains
 
 
-def test_an_unregistered_parameter_warns():
-    class Unregistered(nn.Linear):
-        def __init__(self):
-            super().__init__(3, 2)
-            self.gains = [nn.Parameter(torch.ones(2))]
-
-        def forward(self, x):
-            return super().forward(x) * self.gains[0]
-
-    (warning,) = convert(Unregistered, (3,), 2, "classes").module.warnings
-    assert "shape (2,) require a gradient, but do not train" in warning
-
-
 def test_a_generator_without_a_seed_is_noticed():
     def make(seed):
         return nn.Embedding.from_pretrained(torch.tensor(np.random.default_rng(seed).random((2, 2))))

@@ -15,7 +15,6 @@ class Aliases:
     """Maps references to a module's tensors to the traced ones; it must be made before the export begins."""
 
     def __init__(self, module: torch.nn.Module) -> None:
-        self.untrained: dict[int, str] = {}  # the shapes of other tensors that require a gradient, by their storage
         self._module = module
         self._tensors = held(module)
         self._names = {id(tensor): name for name, tensor in self._tensors.items()}
@@ -31,9 +30,7 @@ class Aliases:
             return attrgetter(self._names[id(value)])(self._module)
         storage = _locate_storage(value)
         if storage and storage in self._names_by_storage:
-            value = self._trace_view(value, self._names_by_storage[storage])
-        if _locate_storage(value) and value.requires_grad:
-            self.untrained[storage] = str(tuple(value.shape))
+            return self._trace_view(value, self._names_by_storage[storage])
         return value
 
     def _trace_view(self, view: torch.Tensor, name: str) -> torch.Tensor:

@@ -97,12 +97,23 @@ def reference(wrapped: Wrapped, point: Point, *, training: bool) -> Reference:
         return Reference(Result(to_numpy(y), gradients, buffers), _custom(y.grad_fn), written)
 
 
-def _custom(last: Any) -> list[str]:
+def list_leaves(wrapped: Wrapped, x: Any) -> list[torch.Tensor]:
+    """Return the leaves of the autograd graph of a pass in training mode: the tensors that would get a gradient."""
+    with _running(wrapped, {}, training=True), torch.enable_grad():
+        last = wrapped(jax.tree.map(torch.clone, x)).grad_fn
+    return [node.variable for node in _collect_nodes(last) if hasattr(node, "variable")]
+
+
+def _collect_nodes(last: Any) -> set[Any]:
     seen, nodes = {None}, {last}
     while nodes := nodes - seen:
         seen |= nodes
         nodes = {earlier for node in nodes for earlier, _ in node.next_functions}
-    functions = filter(None, (getattr(node, "_forward_cls", None) for node in seen))
+    return seen
+
+
+def _custom(last: Any) -> list[str]:
+    functions = filter(None, (getattr(node, "_forward_cls", None) for node in _collect_nodes(last)))
     return sorted({plugins.line_of(each.backward) for each in functions})
 
 

@@ -16,7 +16,7 @@ from distopt import plugins
 from distopt.adapters.pytorch import side_effects
 from distopt.adapters.pytorch.executor import FORWARD, Executor, without_compiler
 from distopt.adapters.pytorch.float16 import Float16Watch
-from distopt.adapters.pytorch.modules import Wrapped, to_numpy
+from distopt.adapters.pytorch.modules import NO_GRADIENT, Wrapped, to_numpy
 from distopt.adapters.pytorch.sketch import sketch_layout
 from distopt.adapters.pytorch.survey import Survey
 from distopt.adapters.pytorch.variables import Variable, is_variable, list_assigned, list_variables
@@ -66,7 +66,7 @@ class Trial:
         self._variables = variables = list_variables(wrapped.module)
         self.trained = [name for name, each in wrapped.module.named_parameters() if each.requires_grad]
         if not self.trained:
-            raise ValueError("no parameter gets a gradient; unfreeze some")
+            raise ValueError(NO_GRADIENT)
         batch = jax.tree.map(lambda field: field.numpy(), x)
         self._batches = [batch, side_effects.another(batch), batch]
         self.arrays = {name: variable.read() for name, variable in variables.items() if _fits_array(variable)}
@@ -151,7 +151,7 @@ class Trial:
                     outputs.sum().backward()
                 self._wrapped.zero_grad()
         if training and not outputs.requires_grad:
-            raise ValueError("no parameter gets a gradient; unfreeze some")
+            raise ValueError(NO_GRADIENT)
         return _ForwardPass(survey, tuple(outputs.shape), survey.find_activation(outputs), is_random)
 
     def _has_changed(self, name: str) -> bool:

@@ -11,9 +11,10 @@ from typing import Any
 
 import numpy as np
 import torch
+from torch.utils._pytree import tree_leaves
 
 from distopt.adapters.pytorch import eager, lines
-from distopt.adapters.pytorch.modules import Wrapped, to_numpy
+from distopt.adapters.pytorch.modules import Wrapped, held, to_numpy
 from distopt.system import randomness
 
 GENERATORS = random.Random, np.random.Generator, np.random.RandomState
@@ -119,6 +120,16 @@ def another(x: Any) -> Any:
 def checksum(tensor: torch.Tensor) -> int:
     """Return a hash of a tensor's values."""
     return 0 if tensor.is_meta else zlib.crc32(np.ravel(to_numpy(tensor.to_dense())).view(np.uint8).data)
+
+
+def name_holders(wrapped: Wrapped) -> dict[int, str]:
+    """Return the attribute or global variable that holds a tensor, also in a list or a layer, by the tensor's id."""
+    names = {id(tensor): f"self.{name}" for name, tensor in held(wrapped.module).items()}
+    for name, (space, key) in _places(wrapped.module, *wrapped.beside).items():
+        for item in tree_leaves(space[key]):
+            for tensor in item.parameters() if isinstance(item, torch.nn.Module) else [item]:
+                names.setdefault(id(tensor), name)
+    return names
 
 
 def _global_generators() -> bytes:

@@ -23,6 +23,7 @@ LOSSES: dict[Callable[..., Any], str] = {
     tokens.measure: "cross-entropy of the next token",
 }
 POSITIVE_CLASS = "positive class"  # the note of a model with one output for two classes
+UNREACHABLE = "cannot reach targets standardized to mean 0"
 FLOOR = 1e-30  # of a probability, so that its logarithm has a finite gradient
 INVERSES: dict[str, Callable[[jax.Array], jax.Array]] = {
     "softmax": lambda p: jnp.log(jnp.maximum(p, FLOOR)),
@@ -53,7 +54,7 @@ def as_logits(task: Task, name: str, request: ModelRequest) -> Task:
         is_bounded = request.adapter.outputs == "probabilities" and task.measure is not numbers.measure
         activations = dict.fromkeys(activations, "softmax" if is_bounded else "")
     if task.measure is numbers.measure:
-        bounded = f"the model ends in a {activations[False]}, and cannot reach targets standardized to mean 0"
+        bounded = f"the model ends in a {activations[False]}, and {UNREACHABLE}"
         return task.noting(f"dataset.kind=numbers: {bounded}; remove it") if activations[False] else task
 
     task = task.noting(outputs="probabilities" if activations[False] else "logits")

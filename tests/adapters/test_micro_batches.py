@@ -1,0 +1,97 @@
+"""Micro-batches of a user's loss give the gradient of the whole batch, or the run warns."""
+
+import flax.linen as nn
+import jax
+import jax.numpy as jnp
+import numpy as np
+import optax
+import pytest
+
+from distopt.config import compose, validate
+from distopt.tasks.accumulation import value_and_grad
+from distopt.training.building import build
+from distopt.training.checks import probes
+
+SIZE = 6000
+X = np.random.default_rng(0).standard_normal((SIZE, 3), np.float32)
+Y = np.arange(SIZE) % 12
+Y[Y == 11] = 0
+Y[100:400:100] = np.arange(12, 15)  # single samples, so that the probe's eight leave others out
+Y[[400, 500, 600, 700, 800, 801]] = [15, 16, 17, 18, 11, 11]
+
+
+class Dense(nn.Module):
+    is_zero: bool = False
+
+    @nn.compact
+    def __call__(self, x):
+        return nn.Dense(19, kernel_init=nn.initializers.zeros if self.is_zero else nn.initializers.normal(1))(x)
+
+
+def samples():
+    return list(zip(X, Y.tolist(), strict=True)), [(X[0], 0)]
+
+
+def compute_losses(model, batch):
+    return optax.softmax_cross_entropy_with_integer_labels(model(batch[0]), batch[1])
+
+
+def mean(model, batch):
+    return compute_losses(model, batch).mean()
+
+
+def summed(model, batch):
+    return compute_losses(model, batch).sum()
+
+
+def by_class(model, batch):
+    return jnp.average(compute_losses(model, batch), weights=1 + 9 * (batch[1] == 7))
+
+
+def by_rare_class(model, batch):
+    return jnp.average(compute_losses(model, batch), weights=1 + 9 * (batch[1] == 11))
+
+
+def by_feature(model, batch):
+    return jnp.average(compute_losses(model, batch), weights=1 + 9 * (batch[0][:, 0] > 2.2))
+
+
+def with_weight(model, batch):
+    return {"loss": by_class(model, batch), "weight": (1 + 9 * (batch[1] == 7)).sum()}
+
+
+def noisy(model, batch, key):
+    return mean(model, (batch[0] + jax.random.normal(key, batch[0].shape), batch[1]))
+
+
+def build_with(loss, more="micro_batch_size=2"):
+    code = f"model={__name__}:Dense model.loss={__name__}:{loss} dataset={__name__}:samples"
+    return build(validate(compose(f"launcher=sim batch_size=16 {code} {more}")))
+
+
+@pytest.mark.parametrize("loss", ["mean", "summed", "with_weight", "by_class", "by_rare_class", "by_feature"])
+def test_a_run_warns_exactly_if_micro_batches_change_the_gradient(loss):
+    experiment = build_with(loss)
+    task = experiment.problem.model
+    assert task.reduction.separable, "eight samples must not show it"
+    given = *task.init(jax.random.key(0)), (X[:1000], Y[:1000]), jax.random.key(0)
+    whole, split = (jax.tree.leaves(jax.jit(value_and_grad(task, micro))(*given)[1]) for micro in (None, 2))
+    differs = not np.allclose(whole[0], split[0], rtol=1e-3, atol=1e-5)
+    assert differs == loss.startswith("by_")
+    assert ["micro_batch_size=2 changes" in each for each in probes.warnings(experiment)] == [True] * differs
+
+
+@pytest.mark.parametrize(
+    ("loss", "more", "warns"),
+    [
+        ("by_class", "micro_batch_size=1", True),
+        ("by_class", "micro_batch_size=8 model.is_zero=true", True),
+        ("by_class", "micro_batch_size=2 model.precision=bf16", True),
+        ("mean", "micro_batch_size=2 model.precision=bf16", False),
+        ("noisy", "micro_batch_size=2", False),
+        ("by_class", "micro_batch_size=16", False),
+        ("by_class", "", False),
+    ],
+)
+def test_the_verification_follows_the_settings(loss, more, warns):
+    assert any("changes its training" in each for each in probes.warnings(build_with(loss, more))) == warns

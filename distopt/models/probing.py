@@ -162,12 +162,12 @@ def _suggest_alternatives(message: str, request: ModelRequest) -> str:
     if example is None or request.loss_function or example.collate:
         return ""
     if request.kind == "arrays":
-        targets = [(field.dtype, math.prod(field.shape)) for field in example.structure.fields[1:]]
-        if targets != [("float32", 1)]:
+        if [math.prod(field.shape) for field in example.structure.fields[1:]] != [1]:
             return ""
-        if np.isin(example.batch[1], (0, 1)).all():
+        if len(np.unique(example.batch[1])) <= 2:
             return ". For binary classification without a loss of your own set dataset.kind=classes"
-        return ". For regression without a loss of your own set dataset.kind=numbers"
+        classification = "" if (example.batch[1] % 1).any() else ", and for classification dataset.kind=classes"
+        return f". For regression without a loss of your own set dataset.kind=numbers{classification}"
     if binding.FUNCTION in message:
         return ""
     if example.structure.unchanged:

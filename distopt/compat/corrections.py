@@ -397,6 +397,7 @@ ENGINE_CHOICE = Correction(
 )
 FUSION_EMITTERS = Correction("0.10", lambda settings: False, "shared programs come from XLA's older code generator")
 CONSTANT_COLUMNS = Correction("0.10", lambda settings: False, "a column that varies only by rounding is standardized")
+WRAPPED_CONFIGURATIONS = Correction("0.11", lambda settings: False, "num_labels of transformers keeps its default")
 CORRECTIONS = (
     PARAMETER_LAYOUT,
     CLIENT_CLOCK,

@@ -76,6 +76,15 @@ class Balancing(Plain):
         return logits, logits.square().mean()
 
 
+class Hooking(Plain):
+    """Installs a hook in its first call, as `transformers` does for hidden states."""
+
+    def forward(self, x):
+        if not hasattr(self, "is_hooked"):
+            self.is_hooked = bool(self[0].register_forward_hook(lambda _, __, hidden: 2 * hidden))
+        return super().forward(x)
+
+
 def synchronized():
     return nn.Sequential(nn.SyncBatchNorm(6), Plain())
 

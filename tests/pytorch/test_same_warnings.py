@@ -28,6 +28,7 @@ EXPECTED = {
     f"{DOUBTFUL}:Clamping": probes.NORMALIZED,
     f"{DOUBTFUL}:Mixing": probes.MIXES,
     f"{DOUBTFUL}:Balancing": "its output [1] is not added",
+    f"{DOUBTFUL}:Hooking": None,
     f"{DOUBTFUL}:synchronized": "is not synchronized",
 }
 CLASSES = [name for name, each in vars(dynamic).items() if inspect.isclass(each) and issubclass(each, nn.Module)]

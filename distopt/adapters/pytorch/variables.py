@@ -114,6 +114,7 @@ class Snapshot:
         containers = []
         for layer in module.modules():
             containers += [vars(layer), layer._parameters, layer._buffers]
+            containers += [layer._forward_hooks, layer._forward_pre_hooks]  # which an attribute may say are installed
             attributes = (value for key, value in vars(layer).items() if key not in INTERNAL)
             containers += [value for value in attributes if type(value) in CONTAINERS and len(value) <= LONGEST]
         self._contents = [(container, container.copy()) for container in containers]

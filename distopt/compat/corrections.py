@@ -99,6 +99,15 @@ def _may_inherit_decimal(settings: Settings) -> bool:
     return is_table and settings.get("dataset.decimal", "auto") == "auto" and _reads_later_file(settings)
 
 
+def _may_declare_categories(settings: Settings) -> bool:
+    """Return whether features may come from ARFF, Parquet or Arrow, which any reader of tables takes."""
+    is_table = settings.get("dataset.name") in ("csv", "jsonl", "parquet", "arrow") and settings.get("dataset.clean")
+    has_features = settings.get("dataset.text") is None and not _has_pretrained_model(settings)
+    suffixes = PurePath(str(settings.get("dataset.file")).lower()).suffixes
+    has_schema = not {".csv", ".tsv", ".txt", ".data", ".json", ".jsonl"}.intersection(suffixes)
+    return bool(is_table and has_features and has_schema and settings.get("built.has_numeric_codes", True))
+
+
 def _has_unequal_clients(settings: Settings) -> bool:
     carried = settings.get("model.statistics", "recompute") != "recompute"
     return settings.get("clients.epochs") is not None or (carried and settings.get("clients.weighting") == "samples")
@@ -383,6 +392,9 @@ RETURN_TRAFFIC = Correction(
     lambda settings: _has_simulated_outages(settings) or bool(settings.get("optimizer.warm_start")),
     "bytes_down lacks the center that a worker fetches when it returns or starts late",
 )
+DECLARED_CATEGORIES = Correction(
+    "0.11", _may_declare_categories, "a column that its file declares categorical is read as numbers if it has codes"
+)
 #: these change at most the rounding of sound runs, so they are not among the `CORRECTIONS` that warn and set rows apart
 SHORT_RUNS = Correction("0.6", lambda settings: False, "short simulations are vectorized")
 UNBATCHED_CHAINS = Correction("0.6", lambda settings: False, "short windows of large replicas are computed one by one")
@@ -434,6 +446,7 @@ CORRECTIONS = (
     OWN_DIALECT,
     ABSENT_ATTACKERS,
     RETURN_TRAFFIC,
+    DECLARED_CATEGORIES,
 )
 
 

@@ -3,6 +3,7 @@ name: parquet
 file: null  # path of the table, or a folder or pattern of shards; required
 kind: classes  # what to predict: classes; numbers, which are scaled to mean 0 and standard deviation 1; or labels of 0 and 1
 features: null  # list of columns; null: all but the label, identifiers and free text
+categorical: null  # list of further columns to one-hot encode; false: not even those that the file declares categorical
 label: null  # name or position of the column with the class; with kind=labels also a list; null: label, target, class, y, or the only one that can be
 index_col: null  # column that only names the rows; null: a first column without a name; false: there is none
 clean: true  # impute missing values, one-hot encode categories, read formatted numbers, merge spellings; false: numeric columns only

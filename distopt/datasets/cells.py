@@ -108,7 +108,8 @@ def _masked(values: np.ndarray, gaps: frozenset[str]) -> np.ndarray:
 @lru_cache(maxsize=8)
 def _sentinels(gaps: frozenset[str]) -> list[float]:
     """Return the numbers, such as -999, that stand for a missing value."""
-    return [value for value in map(number, gaps) if value is not None]
+    infinite = [float(gap) for gap in gaps if re.fullmatch(r"[-+]?inf(inity)?", gap)]
+    return [value for value in map(number, gaps) if value is not None] + infinite
 
 
 def places(given: Iterable[Any], names: Iterable[Any], *, cased: bool = False) -> np.ndarray:

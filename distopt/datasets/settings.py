@@ -69,6 +69,8 @@ def check_settings(settings: Mapping[str, Any], *, tokenized: bool = False) -> l
 def _for_pretrained(settings: Mapping[str, Any], keys: list[str]) -> list[str]:
     if settings.get("size") is not None:
         return [f"dataset.size={settings['size']}: the image processor of model=hf chooses the size; leave it out"]
+    if settings.get("categorical") is not None:
+        return ["dataset.categorical: model=hf reads texts, and no features; leave it out"]
     if "context" in keys or "size" in keys:
         return []
     return [
@@ -86,6 +88,8 @@ def _contradictions(settings: Mapping[str, Any]) -> list[str]:
         problems += [
             f"dataset.label={each}: is also one of dataset.features" for each in labels if each in map(str, features)
         ]
+    if settings.get("categorical") and settings.get("clean") is False:
+        problems.append("dataset.categorical: dataset.clean=false takes only numbers; leave one of them out")
     if len(labels) > 1 and settings.get("kind") != "labels":
         problems.append(f"dataset.label=[{','.join(labels)}]: several labels need dataset.kind=labels")
     if settings["name"] == "ratings":
@@ -112,8 +116,8 @@ def _of_documents(settings: Mapping[str, Any]) -> list[str]:
     """Return what contradicts a column of documents."""
     told = f"dataset.text={settings['text']}"
     problems = []
-    if settings.get("features") is not None:
-        problems.append(f"{told}: documents have no features; leave out dataset.features")
+    for key in ("features", "categorical"):
+        problems += [f"{told}: documents have no features; leave out dataset.{key}"] * (settings.get(key) is not None)
     if settings.get("kind", "classes") != "classes":
         problems.append(f"{told}: the next byte is predicted; leave out dataset.kind")
     if find_scheme(settings).is_by_label and settings.get("key") is None:

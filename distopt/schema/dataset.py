@@ -8,6 +8,7 @@ from distopt.settings import FLAG, NAMED, TEXT, WORD, Check, list_of, number, on
 
 each = dict.fromkeys
 TABLES, DELIMITED = ("csv", "parquet"), ("csv", "ratings")
+ALL_TABLES = (*TABLES, "arrow", "jsonl")
 BUILTIN_IMAGES = ("digits", "mnist", "fashion_mnist", "cifar10")
 IMAGES = ("npz", *BUILTIN_IMAGES)
 
@@ -153,6 +154,13 @@ SETTINGS = {
         or_null(COLUMNS)._replace(words="a list of different column names, or null for all"),
         text=Text.LIST | Text.POSITION,
         check_by_choice={"svmlight": or_null(whole(1)), "zipf": whole(1)},
+    ),
+    "dataset.categorical": Setting(
+        PROBLEM,
+        Check("a list of different column names, false, or null", lambda v: v is False or or_null(COLUMNS).accepts(v)),
+        by_choice=each(ALL_TABLES),
+        null_is_absent=ALL_TABLES,
+        text=Text.LIST | Text.POSITION,
     ),
     "dataset.label": Setting(
         PROBLEM,

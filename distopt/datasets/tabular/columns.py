@@ -1,8 +1,10 @@
 """Files of columns, read whole or batch by batch: Parquet, and folders in which Hugging Face's library saves data."""
 
+import base64
 import json
 import struct
 from collections.abc import Iterator, Sequence
+from contextlib import suppress
 from pathlib import Path, PurePath
 from typing import TYPE_CHECKING, Any
 
@@ -31,6 +33,8 @@ class Parquet:
         with pq.ParquetFile(self._path) as opened:
             self.schema: pa.Schema = _distinct(opened.schema_arrow)
             self.rows: int = opened.metadata.num_rows
+            written = (opened.metadata.metadata or {}).get(b"ARROW:schema")  # only it has dictionaries of numbers
+        self.categorical = _list_categorical(_decode_schema(written) if written else self.schema)
 
     def table(self, names: Sequence[str]) -> "pa.Table":
         """Return columns by name; raises one of `BROKEN`."""
@@ -82,6 +86,7 @@ class Saved:
             if not schema.equals(schemas[0]):
                 raise ValueError(f"{each.name} has other columns than {self._paths[0].name}")
         self.schema: pa.Schema = _distinct(schemas[0])
+        self.categorical = _list_categorical(self.schema)
 
     def table(self, names: Sequence[str]) -> "pa.Table":
         """Return columns by name; raises one of `BROKEN`."""
@@ -140,6 +145,25 @@ def _kind(type: Any) -> str | None:
         return "encoded number" if value == "number" else value if value == "text" else None
     text = kinds.is_string(type) or kinds.is_large_string(type) or kinds.is_string_view(type)
     return "text" if text else None
+
+
+def _decode_schema(written: bytes) -> "pa.Schema":
+    import pyarrow as pa
+
+    return pa.ipc.read_schema(pa.py_buffer(base64.b64decode(written)))
+
+
+def _list_categorical(schema: "pa.Schema") -> set[str]:
+    """Return the categoricals of pandas, the class labels of Hugging Face, and dictionaries other than of floats."""
+    from pyarrow.types import is_dictionary, is_floating
+
+    names = {field.name for field in schema if is_dictionary(field.type) and not is_floating(field.type.value_type)}
+    with suppress(AttributeError, KeyError, TypeError, ValueError):  # metadata are optional, and may be anything
+        names |= {it["name"] for it in schema.pandas_metadata["columns"] if it["pandas_type"] == "categorical"}
+    with suppress(AttributeError, KeyError, TypeError, ValueError):
+        features = json.loads(schema.metadata[b"huggingface"])["info"]["features"]
+        names |= {name for name, it in features.items() if isinstance(it, dict) and it.get("_type") == "ClassLabel"}
+    return names
 
 
 def _distinct(schema: "pa.Schema") -> "pa.Schema":

@@ -42,6 +42,7 @@ class Dialect(NamedTuple):
     arff: bool = False
     subheaders: int = 0  # rows between the header and the first sample, such as units
     inherited: Sequence[str] = ()  # the settings that come from the first table, and that the file alone would not get
+    categories: Mapping[str, list[str]] = {}  # of ARFF's nominal attributes; none of its strings
 
     @property
     def settings(self) -> dict[str, Any]:
@@ -66,7 +67,7 @@ def detect(path: Path, options: TableOptions) -> Dialect:
     if given.get("header", True) and not given.get("skip_rows"):
         with text.opened(path, given.get("encoding", "auto")) as file:
             if attributes := arff.header(iter(lambda: file.readline(LONGEST), "")):
-                return Dialect(encoding, 0, True, ",", ".", *attributes, 1.0, arff=True)
+                return Dialect(encoding, 0, True, ",", ".", *attributes[:2], 1.0, arff=True, categories=attributes[2])
     lines, skipped = _lines(path, given.get("encoding", "auto")), given.get("skip_rows", 0)
     if "skip_rows" not in given and lines and (declared := DECLARED.fullmatch(lines[0])):
         given, skipped = {"sep": declared[1]} | given, 1

@@ -25,6 +25,7 @@ from distopt.datasets.tabular.roles import (
 from distopt.errors import listed
 
 MOST = 3  # examples in a warning
+NUMERIC_CODES = "is categories or text by its file's schema, but is read as numbers"
 FOOTER = 5  # last rows, among which a summary is sought
 OUTLIER, MANY = 0.9, 50  # share of the target's variance that one row may have, among at least so many
 SENTINELS = (-99, -999, -9999, -99999, 999, 9999, 99999, 999999)  # customary codes of a missing value
@@ -180,6 +181,16 @@ def of_types(frame: Frame, roles: Roles, options: TableOptions) -> list[str]:
                 f"such as {word[:40]!r}; write plain numbers, or name the words in dataset.na_values"
             )
     return found
+
+
+def describe_numeric_codes(frame: Frame, roles: Roles, options: TableOptions) -> list[str]:
+    """Warn of features of numbers that their file declares as categories, or as text if that has few values."""
+    texts = [] if "sep" in frame.detected else [name for name in frame.texts if has_classes(frame.table[name])]
+    numeric = frame.find_all([name for name, role in roles.features.items() if role == NUMBERS])
+    declared = {*frame.categorical, *texts} if options.categorical is not False and options.clean else ()
+    names = [str(name) for name in numeric if name in declared]
+    remedy = f"for one-hot features set 'dataset.categorical=[{','.join(names[:MOST])}]', and otherwise false"
+    return [f"column {listed(names, MOST)} {NUMERIC_CODES}; {remedy}"] if names else []
 
 
 def describe_merged_categories(frame: Frame, roles: Roles, options: TableOptions) -> list[str]:

@@ -1,5 +1,6 @@
 """A table with one sample per row: columns of features, and labels."""
 
+import json
 from collections.abc import Mapping
 from dataclasses import replace
 
@@ -47,6 +48,7 @@ def read(frames: Mapping[InputFile, Frame], spec: TableSpec, source: Source, not
         notes.warn(*doubts.describe_inheritance(parser.findings["inherited"]), about=f"dataset.{file.key}")
         notes.warn(*doubts.of_table(frame, table, roles, spec), about=f"dataset.{file.key}")
     notes.warn(*abridge(doubts.of_types(training, roles, options)), about="dataset.file")
+    notes.warn(*doubts.describe_numeric_codes(training, roles, options), about="dataset.file")
     notes.warn(*abridge(leaks.found(tables[0], roles, spec)), about="dataset.file")
     notes.warn(*doubts.of_label(training, roles.labels[0], options))
 
@@ -88,7 +90,7 @@ def _parse_table(
         piece.require_sound(str(column.name) for column in columns)
         x = parser.parse(columns, decimal, file.path)
         for name, values in zip(roles.features, x.T, strict=True):
-            _check_column(values, f"{file.path}: column {name}", is_imputed=spec.options.clean)
+            _check_column(values, f"{file.path}: column {name}", spec)
         y = table_labels.labels_of(piece, frames[spec.file], roles.labels, file, spec)
         return Columns(x, y, table_labels.keys_of(piece, roles.key, file, spec.options))
 
@@ -102,8 +104,11 @@ def _parse_table(
     return table
 
 
-def _check_column(values: np.ndarray, where: str, *, is_imputed: bool) -> None:
+def _check_column(values: np.ndarray, where: str, spec: TableSpec) -> None:
     if (huge := np.abs(values) > np.finfo(np.float32).max).any():
-        raise DataError(f"{where} has {values[huge][0]:g}, which is beyond float32; scale it, or leave the cell empty")
-    if not is_imputed and np.isnan(values).any():
+        infinite = ",".join(map(json.dumps, np.unique(values[np.isinf(values)]).tolist()))
+        gaps = f"to impute it, set {'dataset=csv ' * (spec.name != 'csv')}'dataset.na_values=[{infinite}]'"
+        remedy = gaps if infinite else "scale it, or leave the cell empty"
+        raise DataError(f"{where} has {values[huge][0]:g}, which is beyond float32; {remedy}")
+    if not spec.options.clean and np.isnan(values).any():
         raise DataError(f"{where} has missing values; set dataset.clean=true to impute them")

@@ -18,7 +18,7 @@ from distopt.errors import DataError, listed
 if TYPE_CHECKING:
     import pandas as pd
 
-ONE_CATEGORY = "one text in several spellings"  # why a column is left out
+ONE_TEXT, ONE_CATEGORY = "one text", "one text in several spellings"  # why a column is left out
 FEW = 10  # different values up to which a column of numbers and words may be categories
 CLASSES = 30  # most different values of a column that is taken for the label unasked
 COUNTING = 10  # rows from which a column that counts them is no accident
@@ -42,7 +42,11 @@ def roles_of(frame: Frame, spec: TableSpec, source: Source) -> Roles:
     if chosen is None and not trained:  # any column may be a feature
         frame.require_sound(frame.faults)
     labels, key = labels_in(frame, spec, source), key_in(frame, spec)
+    categorical = [frame.column(name, "categorical", file) for name in spec.options.categorical or ()]
     if trained:
+        types = dict(zip(frame.find_all(trained.types), trained.types.values(), strict=True))
+        if others := [name for name in categorical if types.get(name) != CATEGORIES]:
+            raise source.refusal(f"has no categorical feature {others[0]}", "leave it out of dataset.categorical")
         return _as_trained(frame, spec, source, Roles(trained.types, labels, key, {}))
     if chosen is not None:
         names = [frame.column(name, "features", file) for name in chosen]
@@ -52,6 +56,13 @@ def roles_of(frame: Frame, spec: TableSpec, source: Source) -> Roles:
         names = _besides(frame, *labels, key, *frame.apart)
     decimal = frame.decimal
     found = {name: _type(frame.table[name], decimal, spec.options, named=chosen is not None) for name in names}
+    for name in found.keys() & {*categorical, *(frame.categorical if spec.options.follows_schema else ())}:
+        is_named = chosen is not None or name in categorical
+        if found[name] not in (ONE_TEXT, ONE_CATEGORY) and _fits_one_hot(frame.table[name], spec.options, is_named):
+            found[name] = CATEGORIES
+    if others := [name for name in categorical if found.get(name) != CATEGORIES]:
+        cause = f"is no feature with 2 to {NAMED_LEVELS:,} different values in {file}"
+        raise DataError(f"dataset.categorical={others[0]}: {cause}; leave it out")
     features = {name: what for name, what in found.items() if what in (NUMBERS, CATEGORIES)}
     left_out = {name: what for name, what in found.items() if name not in features}
     if left_out and chosen is not None:
@@ -64,6 +75,12 @@ def roles_of(frame: Frame, spec: TableSpec, source: Source) -> Roles:
         way = "; to classify texts, set model=hf" * ("text" in has)
         raise DataError(f"dataset.file={file}: no feature besides the label {', '.join(labels)}; others: {has}{way}")
     return Roles(features, labels, key, left_out)
+
+
+def _fits_one_hot(column: "pd.Series", options: TableOptions, is_named: bool) -> bool:
+    """Return whether a column that is said to be categorical has few enough values; an identifier has too many."""
+    levels = len({*map(folded, distinct(column)[1])} - options.list_gaps())
+    return options.clean and 0 < levels <= min(NAMED_LEVELS, NAMED_LEVELS if is_named else max(FEW, len(column) / 2))
 
 
 def _as_trained(frame: Frame, spec: TableSpec, source: Source, roles: Roles) -> Roles:
@@ -178,7 +195,7 @@ def _type(column: "pd.Series", decimal: str, options: TableOptions, *, named: bo
     spellings = {text for text in distinct(column)[1] if folded(text) not in gaps}
     levels = len({*map(folded, spellings)})
     if levels == 1 and present == len(column):
-        return "one text" if len(spellings) == 1 else ONE_CATEGORY
+        return ONE_TEXT if len(spellings) == 1 else ONE_CATEGORY
     return (
         CATEGORIES if levels <= (NAMED_LEVELS if named else min(LEVELS, present / 2)) else f"{levels:,} different texts"
     )

@@ -61,7 +61,7 @@ def roles_of(frame: Frame, spec: TableSpec, source: Source) -> Roles:
         if found[name] not in (ONE_TEXT, ONE_CATEGORY) and _fits_one_hot(frame.table[name], spec.options, is_named):
             found[name] = CATEGORIES
     if others := [name for name in categorical if found.get(name) != CATEGORIES]:
-        cause = f"is no feature with 2 to {NAMED_LEVELS:,} different values in {file}"
+        cause = f"is the label, or no feature with 2 to {NAMED_LEVELS:,} different values in {file}"
         raise DataError(f"dataset.categorical={others[0]}: {cause}; leave it out")
     features = {name: what for name, what in found.items() if what in (NUMBERS, CATEGORIES)}
     left_out = {name: what for name, what in found.items() if name not in features}

@@ -1,5 +1,7 @@
 """Micro-batches of a user's loss give the gradient of the whole batch, or the run warns."""
 
+import re
+
 import flax.linen as nn
 import jax
 import jax.numpy as jnp
@@ -8,6 +10,7 @@ import optax
 import pytest
 
 from distopt.config import compose, validate
+from distopt.datasets.examples import draw_rows
 from distopt.tasks.accumulation import value_and_grad
 from distopt.training.building import build
 from distopt.training.checks import probes
@@ -16,8 +19,8 @@ SIZE = 6000
 X = np.random.default_rng(0).standard_normal((SIZE, 3), np.float32)
 Y = np.arange(SIZE) % 12
 Y[Y == 11] = 0
-Y[100:400:100] = np.arange(12, 15)  # single samples, so that the probe's eight leave others out
-Y[[400, 500, 600, 700, 800, 801]] = [15, 16, 17, 18, 11, 11]
+UNDRAWN = np.setdiff1d(np.arange(100, 900), draw_rows(SIZE, probes.VERIFIED))
+Y[UNDRAWN[:9]] = [*range(12, 19), 11, 11]  # seven classes are rarer than 11, and fill the probe's eight samples
 
 
 class Dense(nn.Module):
@@ -95,3 +98,10 @@ def test_a_run_warns_exactly_if_micro_batches_change_the_gradient(loss):
 )
 def test_the_verification_follows_the_settings(loss, more, warns):
     assert any("changes its training" in each for each in probes.warnings(build_with(loss, more))) == warns
+
+
+def test_the_warning_gives_both_losses():
+    (warning,) = probes.warnings(build_with("by_class", "micro_batch_size=4 model.is_zero=true"))
+    together, apart = map(float, re.findall(r"\d+\.\d+", warning))
+    assert together != apart
+    assert [together, apart] == pytest.approx([np.log(19)] * 2, rel=0.2)

@@ -7,7 +7,6 @@ import numpy as np
 import pytest
 
 import distopt
-from distopt.adapters import HASTY
 from distopt.adapters.linen import linen_task
 from distopt.config import compose, validate
 from distopt.errors import ConfigError
@@ -16,6 +15,7 @@ from distopt.optimizers import compression, local
 from distopt.optimizers.parts.fragments import Cut
 from distopt.records import LOSS
 from distopt.rules.layout import Layout, Parameter
+from distopt.system.compiler import choose_hasty_options
 from distopt.tasks import Task
 from distopt.tasks.layers import trace_layout
 from distopt.training.building import build
@@ -142,7 +142,9 @@ def test_stacked_layers_are_treated_as_separate_ones():
         results = method.update(tree, method.init(tree), tree)[0], encoder.decode(code, tree)
         return results, Cut(tree, 3, strided=False, layout=layout).apart(tree)
 
-    expected, actual = map(jax.jit(apply_methods, static_argnums=0, compiler_options=HASTY), tasks, trees)
+    expected, actual = map(
+        jax.jit(apply_methods, static_argnums=0, compiler_options=choose_hasty_options()), tasks, trees
+    )
     np.testing.assert_array_equal(actual[1], expected[1])
     for one, other in zip(expected[0], actual[0], strict=True):
         for name, array in restacked(named(one)).items():

@@ -9,7 +9,8 @@ import jax.numpy as jnp
 from distopt.tasks import Key
 
 
-def _dropout(key: Key, x: Any, p: float, train: bool | None) -> tuple[Any, Any]:
+def dropout(key: Key, x: Any, p: float, train: bool | None) -> tuple[Any, Any]:
+    """Return the scaled values that are kept, and which these are."""
     if key is None or train is False or p == 0:
         return x, jnp.ones(x.shape, bool)
     kept = jax.random.bernoulli(key, 1 - p, x.shape)
@@ -67,7 +68,7 @@ def _dirichlet(key: Key, alpha: Any) -> Any:
 
 
 OPERATORS: dict[str, Callable[..., Any]] = {
-    "native_dropout": _dropout,
+    "native_dropout": dropout,
     "bernoulli": _bernoulli,
     "rand": _rand,
     "randn": _randn,

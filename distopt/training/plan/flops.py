@@ -12,7 +12,7 @@ import jax.numpy as jnp
 import numpy as np
 from jax.extend.core import jaxprs_in_params
 
-from distopt.adapters import HASTY
+from distopt.system.compiler import choose_hasty_options
 from distopt.system.extras import optional
 from distopt.tasks.accumulation import value_and_grad
 from distopt.training.plan.experiment import Experiment
@@ -63,7 +63,7 @@ def step_bytes(experiment: Experiment) -> int:
     """Return the memory that the gradient of one batch needs, activations included, by XLA's analysis."""
 
     def analyse() -> tuple[int]:
-        options = HASTY if jax.default_backend() == "cpu" else None  # it changes no buffer
+        options = choose_hasty_options()  # it changes no buffer
         found = _gradient(experiment, rewritten).lower().compile(options).memory_analysis()
         return (found.temp_size_in_bytes + found.output_size_in_bytes,)
 

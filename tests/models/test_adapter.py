@@ -141,7 +141,8 @@ def test_a_packaged_network_computes_the_same_of_images_in_either_layout():
     def outputs(x):
         task = models.build({"name": "cnn", "features": 2, "hidden": 8}, x.shape[1:], 2)
         return jax.jit(
-            lambda x: task.forward(*task.init(jax.random.key(0)), (x,), None)[0], compiler_options=probes.HASTY
+            lambda x: task.forward(*task.init(jax.random.key(0)), (x,), None)[0],
+            compiler_options=probes.choose_hasty_options(),
         )(x)
 
     np.testing.assert_allclose(outputs(np.moveaxis(x, -1, 1)), outputs(x), atol=1e-6)

@@ -239,7 +239,7 @@ class _Meetings(_Simulation):
             self.push(self._meet(now, worker, what.commit), worker, _Met(what.commit))
         else:
             self._sequence[worker] += 1
-            present = sorted(self._admission.active)
+            present = self._admission.active
             commit = what._replace(partner=self.peering.partner(worker, self._sequence[worker], present))
             asking_s = self.ports.latency_s(worker, commit.partner) if commit.partner >= 0 else 0.0
             self.push(now + asking_s, worker, _Request(commit))

@@ -20,6 +20,11 @@ def migrated(checkpoint: Checkpoint) -> Checkpoint:
     return checkpoint._replace(arrays=arrays, numbers=_with_meetings(checkpoint.numbers))
 
 
+def name_before_in_place(name: str) -> str:
+    """Return the name that an array of a table with a row for each worker had up to 0.10, before it was `InPlace`."""
+    return re.sub(r"/rows(?=/|$)", "", name, count=1)
+
+
 def _with_meetings(numbers: Mapping[str, Any]) -> dict[str, Any]:
     """Add the counts of gossip meetings to every record of admission; format 1 had no gossip."""
     found = {key: _with_meetings(value) if isinstance(value, Mapping) else value for key, value in numbers.items()}

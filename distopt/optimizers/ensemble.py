@@ -34,29 +34,29 @@ from distopt.rules import (
     Update,
     Window,
 )
-from distopt.trees import norms, repeated
+from distopt.trees import InPlace, norms, repeated
 
 
 def ensemble() -> DistributedOptimizer:
     """Build ensemble training with one member per worker."""
 
-    def init(center: Params, workers: int) -> Params:
-        return repeated(center, workers)
+    def init(center: Params, workers: int) -> InPlace:
+        return InPlace(repeated(center, workers))
 
-    def update(commits: Commits, members: Params, center: Params) -> Update:
+    def update(commits: Commits, members: InPlace, center: Params) -> Update:
         norm = norms(commits.message)
 
         def put(member: jax.Array, message: jax.Array) -> jax.Array:
             there = jnp.where(jnp.isfinite(norm), commits.worker, len(member))  # beyond the end: `at` drops the write
             return member.at[there].set(message, mode="drop")
 
-        return Update(center, jax.tree.map(put, members, commits.message), replies=(), norm=norm)
+        return Update(center, InPlace(jax.tree.map(put, members.rows, commits.message)), replies=(), norm=norm)
 
     worker = PARAMETERS._replace(adopt=_go_on)
     return DistributedOptimizer(
         worker,
         ServerRule(init, update).declare(mean_only=False, elementwise=True),
-        result=Result(lambda members: members, members=True),
+        result=Result(lambda members: members.rows, members=True),
         after_loss="its unfinished member stays in the ensemble",
     ).declare_per_client(True)
 

@@ -3,7 +3,7 @@
 No JAX: virtual time, predictions and processes read it as they read `distopt.rules.synchrony`.
 """
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Container, Mapping, Sequence
 from math import lcm
 from typing import Any, NamedTuple
 
@@ -117,11 +117,10 @@ class Peering(NamedTuple):
                     found[sender].append(own)
         return {k: [*(j for j in hearers if j > k), *(j for j in hearers if j < k)] for k, hearers in found.items()}
 
-    def partner(self, worker: int, sequence: int, present: Sequence[int]) -> int:
+    def partner(self, worker: int, sequence: int, present: Container[int]) -> int:
         """Return whom a worker meets with its commit number `sequence`; −1: none of its neighbours is present."""
-        there = np.isin(np.arange(self.topology.workers), list(present))
-        neighbours = np.flatnonzero(there & self.topology.ever[worker])
-        if not len(neighbours):
+        neighbours = [other for other in np.flatnonzero(self.topology.ever[worker]).tolist() if other in present]
+        if not neighbours:
             return -1
         draw = np.random.default_rng((self.seed, DRAWS, worker, sequence)).integers(len(neighbours))
         return int(neighbours[draw])

@@ -1,18 +1,27 @@
 """A server neither copies a table with a row for each worker or client, nor holds it twice."""
 
+import re
 import weakref
+from collections import OrderedDict
 
 import jax
 import jax.numpy as jnp
 import numpy as np
+import pandas as pd
 import pytest
 
+import distopt
+from distopt.config import choices, compose, validate
 from distopt.optimizers.adpsgd import adpsgd
 from distopt.optimizers.downpour import downpour
 from distopt.rules import Links, ServerRule, Update
+from distopt.runs import checkpoints
+from distopt.training.building import build
+from distopt.training.plan import program_cache
+from distopt.training.server import bundles
 from distopt.training.server.server import Server
-from distopt.training.server.update import compile_fold, fold_lists, state_first
-from distopt.trees import InPlace, owned
+from distopt.training.server.update import compile_fold
+from distopt.trees import InPlace, name_of, owned
 
 ONE = np.ones(1, np.int32)
 
@@ -45,11 +54,49 @@ def describe_meeting(delta, partner):
     return [delta], ONE, 0 * ONE, ONE, None, Links(np.array([[1, partner]]), np.full((1, 2), 0.5, np.float32))
 
 
-def test_a_meeting_copies_no_values_of_others():
-    center, values = jnp.zeros(1000), jnp.zeros((100, 1000))
-    program = jax.jit(state_first(fold_lists(adpsgd(order="paper"))), donate_argnums=1)
-    compiled = program.lower(center, values, *describe_meeting(center, 2)).compile()
-    assert compiled.memory_analysis().temp_size_in_bytes < values.nbytes / 10
+#: whose update is defined by a mean over a table with a row for each worker
+AVERAGE_A_TABLE = {"ace", "iag", "ringleader", "ca2fl"}
+WORKERS, PARAMETERS = 37, 11
+ONES = str([1.0] * PARAMETERS).replace(" ", "")
+TASK = f"launcher=sim model=quadratic model.start={ONES} model.curvatures={ONES} dataset=none workers={WORKERS} steps=8"
+ENGINES = {"one by one": "launcher.width=1", "batched": "launcher.width=4", "chained": "launcher.share_programs=true"}
+
+
+def is_asynchronous(name):
+    return name not in AVERAGE_A_TABLE and build(validate(compose(f"{TASK} optimizer={name}"))).budget.quorum == 1
+
+
+def list_whole_table_operations(words, monkeypatch, folder):
+    """Return the instructions of a run's updates that copy or select a row for each worker."""
+    texts, compile_program = [], jax.stages.Lowered.compile
+
+    def note_text(lowered, *given, **options):
+        texts.append((compiled := compile_program(lowered, *given, **options)).as_text())
+        return compiled
+
+    def jit_and_compile(function, **options):
+        program = jit(function, **options)
+        if "donate_argnums" not in options or getattr(function, "__name__", "") != "function":
+            return program
+        return lambda *arguments: program.lower(*arguments).compile()(*arguments)
+
+    jit = jax.jit
+    monkeypatch.setattr(jax.stages.Lowered, "compile", note_text)
+    monkeypatch.setattr(program_cache, "_programs", OrderedDict())
+    monkeypatch.setattr(jax, "jit", jit_and_compile)
+    distopt.run(words, "stop.updates=2", output=folder)
+    updates = [text for text in texts if re.match(r"HloModule jit_+(function|serve|take_chain)", text)]
+    assert updates
+    table = rf"= f32\[(1,)?{WORKERS},{PARAMETERS}\]\S* (copy\(|select\(.*where)"
+    return [line for text in updates for line in text.splitlines() if re.search(table, line)]
+
+
+@pytest.mark.parametrize("engine", ENGINES)
+@pytest.mark.parametrize("settings", [*sorted(choices("optimizer")), "downpour compression=both"])
+def test_no_update_of_one_commit_copies_the_rows_of_all_workers(tmp_path, monkeypatch, settings, engine):
+    if is_asynchronous(settings):
+        words = f"{TASK} optimizer={settings} {ENGINES[engine]}"
+        assert list_whole_table_operations(words, monkeypatch, tmp_path) == []
 
 
 @pytest.mark.parametrize(
@@ -57,6 +104,33 @@ def test_a_meeting_copies_no_values_of_others():
 )
 def test_a_meeting_writes_its_two_rows_unless_the_commit_is_not_finite(delta, partner, expected):
     values, meeting = jnp.array([[0.0], [2.0], [4.0]]), describe_meeting(jnp.full(1, delta, jnp.float32), partner)
-    update = compile_fold(adpsgd(order="paper"))(jnp.zeros(1), values, *meeting).update
-    np.testing.assert_array_equal(update.state[:, 0], expected)
+    update = compile_fold(adpsgd(order="paper"))(jnp.zeros(1), InPlace(values), *meeting).update
+    np.testing.assert_array_equal(update.state.rows[:, 0], expected)
     assert update.replies[0] == expected[1]
+
+
+@pytest.mark.parametrize("optimizer", ["synchronous", "scaffold", "diloco quorum.size=150"])
+def test_an_update_of_many_commits_takes_few_arguments(tmp_path, monkeypatch, optimizer):
+    words = f"{TASK} model.noise=0.1 workers=160 optimizer={optimizer} optimizer.window=2 launcher.width=1"
+    bundled = distopt.run(words, "cluster=heterogeneous", output=tmp_path)
+    assert len(jax.tree.leaves(bundles.bundle([np.ones(3)] * 1000))) == 16
+    listed = distopt.run(words, "cluster=heterogeneous release=0.10", output=tmp_path)
+    np.testing.assert_array_equal(bundled.params["x"], listed.params["x"])
+    np.testing.assert_array_equal(bundled.commits["distance"], listed.commits["distance"])
+    pd.testing.assert_frame_equal(bundled.commits, listed.commits, rtol=1e-5, atol=0)
+    monkeypatch.setattr(bundles, "LONG", 160)
+    assert distopt.run(words, "cluster=heterogeneous", output=tmp_path).commits.equals(listed.commits)
+
+
+@pytest.mark.parametrize("engine", ENGINES)
+@pytest.mark.parametrize("settings", ["adpsgd", "ensemble", "downpour compression=both"])
+def test_a_checkpoint_with_the_former_names_of_a_table_resumes(tmp_path, monkeypatch, settings, engine):
+    words = f"{TASK} model.noise=0.1 workers=5 optimizer={settings} optimizer.window=1 {ENGINES[engine]}"
+    with monkeypatch.context() as patch:
+        patch.setattr(checkpoints, "name_of", lambda path: name_of(path).replace("/rows", ""))
+        whole = distopt.run(words, "checkpoint.every=15", output=tmp_path)
+    expected = whole.params
+    (whole.folder / "summary.json").unlink()
+    resumed = distopt.run(f"resume={whole.folder}")
+    assert resumed.info["resumed"][0]["update"] > 0
+    np.testing.assert_array_equal(resumed.params["x"], expected["x"])

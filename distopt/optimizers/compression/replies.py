@@ -18,7 +18,7 @@ import jax.numpy as jnp
 
 from distopt.optimizers.compression.rules import Compressor
 from distopt.rules import Commits, DistributedOptimizer, Message, Params, Reply, ServerRule, State, Update, Window
-from distopt.trees import norms, repeated
+from distopt.trees import InPlace, norms, repeated
 
 
 class Told(NamedTuple):
@@ -41,7 +41,7 @@ class Speaker(NamedTuple):
     """State of the server."""
 
     rule: State
-    known: Params  # w of each worker, with a leading axis n
+    known: InPlace  # w of each worker, with a leading axis n
 
 
 def with_replies(optimizer: DistributedOptimizer, method: Compressor) -> DistributedOptimizer:
@@ -85,8 +85,7 @@ def with_replies(optimizer: DistributedOptimizer, method: Compressor) -> Distrib
         return params, Listener(rule, known, state.first)
 
     def begin(center: Params, workers: int) -> Speaker:
-        known = repeated(center, workers)
-        return Speaker(server.init(center, workers), known)
+        return Speaker(server.init(center, workers), InPlace(repeated(center, workers)))
 
     def encode(difference: Params, key: Any) -> Any:
         key = jax.random.wrap_key_data(key) if method.random else jax.random.key(0)
@@ -99,16 +98,16 @@ def with_replies(optimizer: DistributedOptimizer, method: Compressor) -> Distrib
             known = table.at[commits.worker].get(mode="clip")
             return jnp.where(first.reshape(-1, *[1] * (known.ndim - 1)), pulled, known)
 
-        before = jax.tree.map(had, state.known, commits.pulled)
+        before = jax.tree.map(had, state.known.rows, commits.pulled)
         inner = server.update(commits._replace(message=message, pulled=before), state.rule, center)
         if inner.replies is not None:  # then w stands for a reply, and not for the center that was pulled
             inner = server.update(commits._replace(message=message), state.rule, center)
         replies = inner.center if inner.replies is None else inner.replies  # the center broadcasts
         codes = jax.vmap(encode)(jax.tree.map(jnp.subtract, replies, before), keys)
         known = jax.tree.map(jnp.add, before, jax.vmap(lambda code: method.decode(code, center))(codes))
-        table = jax.tree.map(lambda t, w: t.at[commits.worker].set(w, mode="drop"), state.known, known)
+        table = jax.tree.map(lambda t, w: t.at[commits.worker].set(w, mode="drop"), state.known.rows, known)
         norm = norms(message) if inner.norm is None else inner.norm
-        return inner._replace(state=Speaker(inner.state, table), replies=codes, norm=norm)
+        return inner._replace(state=Speaker(inner.state, InPlace(table)), replies=codes, norm=norm)
 
     inside = worker.steps.within(lambda state: state.rule)
     listener = worker._replace(commit=commit, adopt=adopt, init=init, rejoin=rejoin, steps=inside, sends="encoded")

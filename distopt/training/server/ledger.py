@@ -257,7 +257,7 @@ class MeetingLedger(Ledger):
     """Meetings of two. Each commit is an update at once, whose delivery names the partner."""
 
     def _take(self, delivery: Delivery) -> Delivery:
-        partner = self.peering.partner(delivery.worker, delivery.sequence, sorted(self.active))
+        partner = self.peering.partner(delivery.worker, delivery.sequence, self.active)
         return delivery._replace(partner=partner)
 
     def forget(self, worker: int) -> None:

@@ -154,7 +154,7 @@ def test_both_sides_know_the_same_of_each_worker() -> None:
         reply = jax.tree.map(lambda leaf: leaf[0], update.replies)
         positions[k], workers[k] = rule.worker.adopt(reply, window, kept)
         pulled[k] = center
-        np.testing.assert_array_equal(flat(positions[k]), flat(state.known["w"][k]))
+        np.testing.assert_array_equal(flat(positions[k]), flat(state.known.rows["w"][k]))
         np.testing.assert_allclose(flat(positions[k]), flat(center), atol=0.05)
 
 

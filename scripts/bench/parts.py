@@ -5,7 +5,21 @@ from functools import partial
 from pathlib import Path
 from typing import NamedTuple
 
-from scripts.bench import augmented, cnn_run, converted, exchange, memory, readers, scan, sim, team, tuning, waiting
+from scripts.bench import (
+    augmented,
+    cnn_run,
+    converted,
+    exchange,
+    layers,
+    memory,
+    own_model_run,
+    readers,
+    scan,
+    sim,
+    team,
+    tuning,
+    waiting,
+)
 from scripts.bench.networks.rounds import measure_rounds
 from scripts.bench.peers import compare, work
 from scripts.bench.tools import Measure
@@ -32,7 +46,7 @@ PARTS = {
         each(waiting.command, waiting.COMMANDS)
         | {"folders": waiting.many_folders, "first_sweep": waiting.measure_first_sweep, "nodes": waiting.two_nodes}
         | {"round_sizes": waiting.measure_round_sizes, "own_loss": waiting.measure_own_loss}
-        | {"cnn": cnn_run.measure_run, "tuning": tuning.measure_tuning},
+        | {"cnn": cnn_run.measure_run, "own_model": own_model_run.measure_run, "tuning": tuning.measure_tuning},
     ),
     "sim": Part(
         "Simulation",
@@ -55,6 +69,7 @@ PARTS = {
         {"tuned_tcp": partial(measure_rounds, tunes_tcp=True), "default_tcp": partial(measure_rounds, tunes_tcp=False)},
     ),
     "pytorch": Part("PyTorch models", each(converted.step, converted.MODELS) | {"augmented": augmented.augmented}),
+    "layers": Part("Converted layers, forward and backward", {"all": layers.measure_layers}),
     "estimates": Part("Peak memory", each(memory.estimate, memory.RUNS)),
     "readers": Part("Reading data", {"files": readers.readers}),
 }

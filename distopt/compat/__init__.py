@@ -2,7 +2,8 @@
 
 `rules`, `models` and `functions` translate old spellings, with a DeprecationWarning that names the new one. `settings`
 and `checkpoints` migrate stored files as they are read. `modules` imports old paths, and `corrections` says which
-behaviour a stored run keeps. `spaces` has the former search spaces, by which old studies are recognized.
+behaviour a stored run keeps. `spaces` has the former search spaces, by which old studies are recognized. `labels`
+reads the keys of stored searches and tables.
 """
 
 import functools

@@ -27,7 +27,7 @@ MOVES = (
     ("distopt.search.study", "distopt.analysis.study", "clusters outcome"),
     ("distopt.report", "distopt.analysis", "tuning"),
     ("distopt.analysis.tuning", "distopt.analysis", "goal names"),
-    ("distopt.report.comparison", "distopt.analysis.comparison", "code_names concealed contenders contention grid"),
+    ("distopt.report.comparison", "distopt.analysis.comparison", "concealed contenders contention grid"),
     ("distopt.report.comparison", "distopt.analysis.comparison", "grouping inputs momentum presets reference rows"),
     ("distopt.report.comparison", "distopt.analysis.comparison", "samples sources target tuned untuned varied"),
     ("distopt.datasets", "distopt.datasets.builtin", "austen blank cifar10 digits idx matrix quadratics sources zipf"),

@@ -9,13 +9,14 @@ from pathlib import Path
 
 import pandas as pd
 
+from distopt.analysis.comparison.grouping import Group
 from distopt.analysis.goal import HOLD
 from distopt.analysis.standings import Ranking
 from distopt.analysis.study.clusters import Workloads, group_by_cluster, rank_cluster
 from distopt.analysis.study.outcome import Outcome, tabulate_study
 from distopt.analysis.study.workload import StudiedWorkload
 from distopt.analysis.tuning import study_files
-from distopt.analysis.tuning.result import assembled
+from distopt.analysis.tuning.result import TuningResult, assembled
 from distopt.report.answer.caption import write_caption
 from distopt.report.answer.caveats import list_caveats, list_details
 from distopt.report.answer.statements import describe_standings, list_statements
@@ -29,7 +30,7 @@ from distopt.report.figures.plots import save
 from distopt.report.figures.profile import profile_figure
 from distopt.report.figures.style import styled
 from distopt.report.figures.tuned import scaling_of, scalings
-from distopt.report.labels import Names, find_aliases, index_special_cases
+from distopt.report.labels import Names, choose_names
 from distopt.report.markdown import code, escaped
 from distopt.report.table import ENDS, render
 from distopt.system.extras import optional
@@ -86,8 +87,9 @@ def write_study(folder: Path, question: str, workloads: Workloads, planned: int)
     for name, file in study_files.TABLES.items():
         file.write(folder, to_csv(getattr(outcome, name), "%.6g").encode())
 
-    special_cases = index_special_cases({workload.name: workload.record for workload in workloads})
-    names = Names(aliases=find_aliases(outcome.workloads["optimizer"]), special_cases=special_cases)
+    records = {workload.name: workload.record for workload in workloads}
+    tuning = TuningResult(folder, list(records.values()), names=tuple(records))
+    names = choose_names([Group((), {}, tuning=tuning)])._replace(only_optimizer=None)
     figures = []
     with optional("no figures"), styled(), using(Options(names=names)):
         figures = _draw_figures(folder, workloads, outcome)

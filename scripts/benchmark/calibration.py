@@ -76,7 +76,7 @@ def tabulate_left_out(baselines: Sequence[Searched], grid: Grid) -> pd.DataFrame
     rows = []
     for label in list_labels(baselines):
         judgement = leave_out(baselines, label, grid)
-        row = {"left out": shorten_label(label)}
+        row = {"left out": str(shorten_label(label))}
         row |= {f"{links} links": _spell_gain(gain) for links, gain in judgement.by_class.items()}
         rows.append(row | {"over the strongest baseline": _spell_gain(judgement.strongest.gain)})
     return pd.DataFrame(rows)

@@ -33,8 +33,8 @@ def configurations(runs):
 
 def test_labels_replace_whole_words_once():
     labels = {"diloco": "agn", "agn": "AGN", "agn workers=4": "ours", "workers=8": "(n = 8)"}
-    texts = ("diloco workers=8", "async_diloco", "agn workers=4", "agn workers=40", "agn, ring")
-    wanted = ["agn (n = 8)", "async_diloco", "ours", "AGN workers=40", "AGN, ring"]
+    texts = ("diloco workers=8", "async_diloco", "agn workers=4", "agn workers=40", "agn (yours)")
+    wanted = ["agn (n = 8)", "async_diloco", "ours", "AGN workers=40", "AGN (yours)"]
     assert [relabel(text, labels) for text in texts] == wanted
 
 

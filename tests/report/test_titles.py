@@ -4,14 +4,18 @@ import json
 import re
 import shutil
 import subprocess
+from dataclasses import replace
 
 import pytest
 from omegaconf import OmegaConf
 
 import distopt
-from distopt.analysis.comparison.experiment import describe_experiment, describe_settings
+from distopt.analysis.comparison.experiment import caption, describe_experiment, describe_group, describe_settings
 from distopt.analysis.comparison.sources import gather
+from distopt.analysis.tuning.record import Record, read_request
+from distopt.analysis.tuning.result import TuningResult
 from distopt.config import compose, validate
+from distopt.report.answer.caption import write_caption
 from distopt.report.answer.paper import save_answer
 from distopt.report.answer.screen import render_screen
 from distopt.report.comparison.compare import compare_runs
@@ -22,6 +26,7 @@ from distopt.schema.dataset import SCHEMES
 from distopt.schema.titles import PARTITION, TITLED
 from scripts.tools import folders
 from tests.report.comparison.curves import read_statements, read_table, write_run
+from tests.search.tuning.made_up import FINAL, score, search
 
 
 def write_composed(folder, overrides, **options):
@@ -158,10 +163,40 @@ def test_the_table_of_the_screen_is_saved_with_its_caption_and_compiles(tmp_path
     subprocess.run(["pdflatex", "-halt-on-error", "paper.tex"], cwd=tmp_path, check=True, capture_output=True)
 
 
-def test_a_caption_omits_what_a_tuning_has_set_for_its_runs(tmp_path):
-    of_search = "evaluate.average=polynomial stop.metric=accuracy stop.target=0.9 stop.hold=1.5"
-    assert describe(tmp_path, f"held_out=test {of_search}") == describe(tmp_path, "")
-    assert "polynomial weight averaging" in describe(tmp_path, of_search)
+@pytest.mark.parametrize("held_out", ["test", "null"])
+def test_a_caption_has_the_request_and_not_what_a_search_has_set_for_its_runs(tmp_path, held_out):
+    of_search = f"held_out={held_out} evaluate.average=polynomial stop.metric=accuracy stop.target=0.9 stop.hold=1.5"
+    folder = write_composed(tmp_path, of_search)
+
+    def caption_tuning(request):
+        record = Record(tmp_path, {"workers": "4", "launcher.name": "sim"}, FINAL, [], request=read_request(request))
+        searches = [search("synchronous", 0.9, final=(score(0.9, folder=folder.name),))]
+        comparison = compare_runs(gather([TuningResult(tmp_path, [replace(record, searches=searches)])]))
+        (group,) = comparison.groups
+        return write_caption(comparison.rank(), Names()), describe_group(group), caption(group.runs, records=[record])
+
+    assert [text for text in caption_tuning(validate(compose([]))) if re.search(r"averag|stop\.", text)] == []
+    assert all("polynomial weight averaging" in text for text in caption_tuning(results.load(folder).config))
+    assert "polynomial weight averaging" in describe_experiment([results.load(folder)])
+
+
+def test_versions_of_a_file_are_told_apart_by_as_few_folders_as_possible(tmp_path):
+    for path in ("/home/me/v1/src/mine.py", "/home/me/v2/src/mine.py", "/home/me/old/mine.py"):
+        write_run(tmp_path, f"{path}:mine", facts=folders.info(contents={"optimizer.name": path}))
+    comparison = compare_runs(gather([tmp_path]))
+    save_answer(comparison, tmp_path)
+    table = (tmp_path / "answer.md").read_text()
+    assert re.findall(r"\| (\S+)/mine.py:mine ", table) == ["old", "v1/src", "v2/src"]
+    assert "home" not in table
+    assert comparison.rows["optimizer"][0] == "/home/me/old/mine.py:mine", "the keys stay"
+
+
+@pytest.mark.parametrize(("workload", "title"), [({"optimizer.window": "2"}, ""), ({}, " optimizer.window=2")])
+def test_a_row_of_a_study_omits_a_setting_that_all_share(tmp_path, workload, title):
+    searches = [search("agn", 0.9), search("local_sgd optimizer.window=2", 0.8)]
+    record = Record(tmp_path, {"workers": "4", "launcher.name": "sim", **workload}, FINAL, searches)
+    names = choose_names(compare_runs(gather([TuningResult(tmp_path, [record])])).groups)
+    assert names.name_contender(searches[1].label) == f"Local SGD{title}"
 
 
 def test_a_title_gives_no_share_that_is_chosen_among_several(tmp_path):

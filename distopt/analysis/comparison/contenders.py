@@ -6,6 +6,7 @@ settings are hyperparameters, of which the best count.
 
 from collections.abc import Mapping, Sequence
 
+from distopt.analysis.labels import Label
 from distopt.schema.choices import read_default_choices
 from distopt.schema.overrides import Overrides
 from distopt.settings import TUNED
@@ -19,13 +20,14 @@ METHOD_GROUPS = tuple(group for group in TUNED if group != "attack")
 CHOICES = tuple(f"{group}.name" for group in METHOD_GROUPS)
 
 
-def label_contenders(contenders: Sequence[Overrides]) -> list[str]:
+def label_contenders(contenders: Sequence[Overrides]) -> list[Label]:
     """Return what sets the choices of each contender apart from those of the others, its optimizer at least."""
     shared = contenders[0].intersect(*contenders)
     labels = []
     for choices in contenders:
         distinct = choices.filter(lambda key: key == "optimizer" or key not in shared)
-        labels.append(" ".join(argument.removeprefix("optimizer=") for argument in distinct.to_args()))
+        text = " ".join(argument.removeprefix("optimizer=") for argument in distinct.to_args())
+        labels.append(Label(choices.get("optimizer", ""), distinct.without("optimizer"), text=text))
     return labels
 
 
@@ -34,7 +36,7 @@ def is_method_setting(key: str) -> bool:
     return key == CODE or key.partition(".")[0] in METHOD_GROUPS
 
 
-def name_contenders(configurations: Sequence[Settings]) -> list[str]:
+def name_contenders(configurations: Sequence[Settings]) -> list[Label]:
     """Return the contender of each configuration, given its settings.
 
     A choice is not named if it follows from the optimizer, as that of a preset does.
@@ -54,7 +56,7 @@ def name_contenders(configurations: Sequence[Settings]) -> list[str]:
     return label_contenders(contenders)
 
 
-def name_rivals(configurations: Sequence[Settings], varied: Sequence[Settings]) -> list[str]:
+def name_rivals(configurations: Sequence[Settings], labels: Sequence[Label]) -> list[Label]:
     """Return the name under which each configuration races: its contender, unless there is only one optimizer.
 
     All variants of an only optimizer race each other, each at its best learning rate. If nothing else of the method
@@ -62,20 +64,19 @@ def name_rivals(configurations: Sequence[Settings], varied: Sequence[Settings]) 
 
     Args:
         configurations: the settings of each.
-        varied: the settings in which each differs from others, by key and in words, such as `window=4`.
+        labels: with the settings in which each differs from others.
     """
-    optimizer, *others = {settings[OPTIMIZER] for settings in configurations}
-    workloads = [frozenset(words for key, words in each.items() if not is_method_setting(key)) for each in varied]
-    if others or len(set(workloads)) == len(workloads):  # variants that never meet are no rivals
+    workloads = {label.omit_settings(list_method_keys([label])) for label in labels}
+    if len({label.optimizer for label in labels}) > 1 or len(workloads) == len(labels):  # or they never meet
         return name_contenders(configurations)
-    keys = list_method_keys(varied)
+    keys = list_method_keys(labels)
     keys = keys - {LEARNING_RATE} or keys
-    return [" ".join([optimizer, *(words for key, words in each.items() if key in keys)]) for each in varied]
+    return [label.omit_settings(label.settings.keys() - keys) for label in labels]
 
 
-def list_method_keys(varied: Sequence[Settings]) -> set[str]:
-    """Return the keys of the method among the settings of some configurations."""
-    return {key for settings in varied for key in settings if is_method_setting(key)}
+def list_method_keys(labels: Sequence[Label]) -> set[str]:
+    """Return the keys of the method among the settings of some labels."""
+    return {key for label in labels for key in label.settings if is_method_setting(key)}
 
 
 def is_plain(key: str, value: str) -> bool:

@@ -5,19 +5,18 @@ from typing import NamedTuple
 
 import numpy as np
 
-from distopt.analysis.comparison.contenders import CODE, is_method_setting, name_rivals
+from distopt.analysis.comparison.contenders import CODE, OPTIMIZER, is_method_setting, name_rivals
 from distopt.analysis.comparison.edges import find_edges
 from distopt.analysis.comparison.grid import Key, identify_workload
 from distopt.analysis.comparison.grouping import (
     Configuration,
     Group,
     differing,
+    label_settings,
     rank_configuration,
     rank_values,
     shortened,
-    spell_settings,
     split_name,
-    words,
 )
 from distopt.analysis.comparison.rows import measure
 from distopt.analysis.comparison.target import choose_harder_target
@@ -26,6 +25,7 @@ from distopt.analysis.contest import Contest, Entry, Measure, Selection
 from distopt.analysis.evidence import PairedFinals, PairedTimes, Seeds
 from distopt.analysis.findings import Finding
 from distopt.analysis.goal import Goal
+from distopt.analysis.labels import Label
 from distopt.analysis.referee import choose_easier_target, question_target
 from distopt.analysis.standings import Standings, rank
 from distopt.runs.health import has_failed
@@ -35,8 +35,8 @@ from distopt.runs.results import Run
 class Method(NamedTuple):
     """What a configuration trains with, in words that mean the same in all groups."""
 
-    rival: str
-    setting: Mapping[str, str]  # those of its settings that the rival's name lacks, by key and in words
+    rival: Label
+    setting: Label  # those of its settings that the rival's name lacks
 
 
 Methods = Mapping[tuple[Run, ...], Method]  # by the runs of each configuration, in the order of a table's rows
@@ -49,7 +49,7 @@ def rank_sweep(group: Group, goal: Goal, methods: Methods) -> Iterator[Standings
         findings = list(_question_targets(standings, configurations, goal, methods))
         findings += find_edges(standings, configurations)
         conditions = dict(identify_workload(configurations[0]))
-        yield standings._replace(workload=f"{group.name} {title}".strip(), conditions=conditions, findings=findings)
+        yield standings._replace(workload=group.name.add_settings(title), conditions=conditions, findings=findings)
 
 
 def _rank_workload(configurations: Sequence[Configuration], goal: Goal, methods: Methods) -> Standings:
@@ -121,36 +121,35 @@ def name_methods(groups: Sequence[Group]) -> Methods:
         return {}
     settings = list_row_settings(groups)
     for configuration, setting in zip(configurations, settings, strict=True):
-        if CODE in dict(configuration.varied):
+        if CODE in configuration.label.settings:
             setting[CODE] = str(configuration.runs[0].info.get(CODE, "unknown"))[:8]
     distinctions = differing(settings)
     short_keys = shortened(key for distinction in distinctions for key in distinction)
-    varied = [spell_settings(distinction, short_keys) for distinction in distinctions]
-    rivals = name_rivals(settings, varied)
+    labels = [label_settings(row[OPTIMIZER], own, short_keys) for row, own in zip(settings, distinctions, strict=True)]
+    rivals = name_rivals(settings, labels)
     methods = {}
     for i in sorted(range(len(settings)), key=lambda i: rank_configuration(distinctions[i] | settings[i])):
-        runs = configurations[i].runs
-        of_method = {key: text for key, text in varied[i].items() if is_method_setting(key)}
-        unnamed = {key: text for key, text in of_method.items() if f" {text} " not in f" {rivals[i]} "}
-        methods[runs] = Method(rivals[i], unnamed)
+        label, rival = labels[i], rivals[i]
+        told = [key for key in label.settings if not is_method_setting(key) or label.spell_setting(key) in rival.words]
+        methods[configurations[i].runs] = Method(rival, label.omit_settings(told).replace_optimizer(""))
     return methods
 
 
 def _describe_selection(method: Method, entered: Sequence[Method]) -> Selection:
-    tried = [other.setting for other in entered if other.rival == method.rival]
+    tried = [other.setting.settings for other in entered if other.rival == method.rival]
     keys = dict.fromkeys(key for setting in tried for key in setting)
     searched = [name_setting(key) for key in keys if len({setting.get(key) for setting in tried}) > 1]
-    return Selection(" ".join(method.setting.values()), len(tried), tuple(searched))
+    return Selection(method.setting, len(tried), tuple(searched))
 
 
-def _split_workloads(group: Group) -> dict[str, list[Configuration]]:
+def _split_workloads(group: Group) -> dict[Label, list[Configuration]]:
     """Return a sweep's configurations by the title of their workload, such as `workers=8`."""
     workloads: dict[Key, list[Configuration]] = {}
     for configuration in group.configurations:
         workloads.setdefault(identify_workload(configuration), []).append(configuration)
     distinctions = differing([dict(workload) for workload in workloads])
     ordered = sorted(zip(distinctions, workloads.values(), strict=True), key=lambda pair: rank_values(pair[0]))
-    titled: dict[str, list[Configuration]] = {}
+    titled: dict[Label, list[Configuration]] = {}
     for distinction, configurations in ordered:
-        titled.setdefault(words(distinction, group.names), []).extend(configurations)
+        titled.setdefault(Label("", distinction, group.names), []).extend(configurations)
     return titled

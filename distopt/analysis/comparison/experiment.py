@@ -3,11 +3,9 @@
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from functools import cache
 
-from distopt.analysis.comparison.code_names import remove_code_folders
 from distopt.analysis.comparison.contention import describe_sharing
 from distopt.analysis.comparison.grouping import (
     EXECUTION,
-    Configuration,
     Group,
     describe_unequal,
     explain_short_names,
@@ -16,7 +14,9 @@ from distopt.analysis.comparison.grouping import (
     with_names,
 )
 from distopt.analysis.names import short_names
+from distopt.analysis.tuning.record import Record, is_set_by_search
 from distopt.errors import listed
+from distopt.runs.code import remove_folder
 from distopt.runs.identity import remove_hashes
 from distopt.runs.results import Run
 from distopt.schema import BUDGETS, GROUPS, SAMPLE_BUDGETS, SETTINGS
@@ -33,12 +33,13 @@ ALWAYS = ("dataset.name", PARTITION, "model.name", "workers", CLUSTER, INNER, "b
 IMPLIED = ("clock", "optimizer.name", "launcher.name", "held_out", FACTORY, EXECUTION)
 #: beginnings of the keys that concern several workers only
 DISTRIBUTION = ("workers", WINDOW, PARTITION, "dataset.alpha", "budget", "cluster.network.", "cluster.server.")
-#: those that a tuning sets for its runs
-OF_SEARCH = ("stop.metric", "stop.target", "stop.hold", "stop.deadline", "evaluate.")
 
 
 def describe_experiment(
-    runs: Sequence[Run], name_optimizer: NameOptimizer = str, searched: Collection[str] = ()
+    runs: Sequence[Run],
+    name_optimizer: NameOptimizer = str,
+    searched: Collection[str] = (),
+    request: Settings | None = None,
 ) -> list[str]:
     """Return a phrase for each setting that runs share, that has an effect, and that is basic or not at its default.
 
@@ -46,8 +47,12 @@ def describe_experiment(
         runs: whose settings are read.
         name_optimizer: returns the title of an optimizer within a sentence.
         searched: the keys whose values were chosen, and so are results.
+        request: if a search has made runs, what the user asked for; it replaces what the search has set for itself.
     """
     shared = _name_files(_find_shared(runs), runs)
+    if request is not None:
+        shared = {key: value for key, value in shared.items() if not is_set_by_search(key)}
+        shared |= {key: value for key, value in request.items() if is_set_by_search(key)}
     in_rows = list_titled_keys(map(settings, runs)) - list_titled_keys([shared])
     phrases = describe_settings({key: shared[key] for key in shared if key not in searched and key not in in_rows})
     return phrases if INNER in shared else [*phrases, *_list_inner_optimizers(runs, name_optimizer)]
@@ -58,7 +63,7 @@ def describe_settings(shared: Settings) -> list[str]:
     shared = {key: remove_hashes(value) for key, value in shared.items()}
     phrases, titled = {}, set[str]()
     if FACTORY in shared:  # as typed: `dataset=./task.py:data` also stands for `dataset.kind=auto`
-        phrases["dataset.name"] = remove_code_folders(shared[FACTORY])
+        phrases["dataset.name"] = remove_folder(shared[FACTORY])
         titled.update(["dataset.kind"] if shared.get("dataset.kind") == "auto" else [])
     for key in TITLED:
         if title := find_title(key, shared):
@@ -71,7 +76,7 @@ def describe_settings(shared: Settings) -> list[str]:
 
 
 def _spell_setting(key: str, value: str) -> str:
-    value = remove_code_folders(value)
+    value = remove_folder(value)
     if key in ("dataset.name", "model.name"):
         return value
     title = SETTINGS[key].title if key in SETTINGS else ""
@@ -118,8 +123,6 @@ def _list_idle(run: Run) -> tuple[str, ...]:
         idle.append("dataset.alpha")
     if is_alone(run):
         idle += DISTRIBUTION
-    if run.config.get("held_out"):
-        idle += OF_SEARCH
     return tuple(idle)
 
 
@@ -181,21 +184,27 @@ def _list_inner_optimizers(runs: Sequence[Run], name_optimizer: NameOptimizer) -
     for inner, optimizers in users.items():
         title = find_title(INNER, {INNER: inner})
         names = listed(map(name_optimizer, short_names(list(optimizers))), 4)
-        clauses.append(f"{title.text if title else remove_code_folders(inner)} ({names})")
+        clauses.append(f"{title.text if title else remove_folder(inner)} ({names})")
     return [f"inner optimizer {' or '.join(clauses)}"] if clauses else []
 
 
-def list_searched(configurations: Iterable[Configuration]) -> set[str]:
-    """Return the keys that the tunings of some configurations have searched."""
-    searches = [search for each in configurations if each.record for search in each.record.searches]
-    return {key for search in searches for trial in search.trials for key in trial.setting}
+def _describe_tuned(runs: Sequence[Run], name_optimizer: NameOptimizer, records: Sequence[Record]) -> list[str]:
+    """Return the experiment that some tunings were asked for, given their final runs."""
+    searched = set().union(*(record.searched for record in records))
+    request = dict(set.intersection(*(set(record.request.items()) for record in records)))
+    return describe_experiment(runs, name_optimizer, searched, request)
 
 
-def caption(runs: Sequence[Run], name_optimizer: NameOptimizer = str, searched: Collection[str] = ()) -> str:
-    """Return one line with the experiment, the settings in which the optimizers differ, the clock and the seeds."""
-    parts = describe_experiment(runs, name_optimizer, searched)
-    parts.append(listed(describe_unequal(runs, name_optimizer), 2))
-    parts += explain_short_names(runs)
+def caption(runs: Sequence[Run], name_optimizer: NameOptimizer = str, records: Sequence[Record] = ()) -> str:
+    """Return one line with the experiment, the clock and the seeds; `records` are those of the tunings among the runs.
+
+    For a sweep, it also has the settings in which the optimizers differ.
+    """
+    if records:
+        parts = _describe_tuned(runs, name_optimizer, records)
+    else:
+        unequal = listed(describe_unequal(runs, name_optimizer), 2)
+        parts = [*describe_experiment(runs, name_optimizer), unequal, *explain_short_names(runs)]
     parts += _describe_clock(runs)
     seeds = sorted({run.seed for run in runs})
     parts.append(f"{len(seeds)} seeds" if len(seeds) > 1 else f"seed {seeds[0]}")
@@ -208,7 +217,7 @@ def describe_group(group: Group, name_optimizer: NameOptimizer = str) -> str:
         return caption(group.runs, name_optimizer)
     if not group.runs:
         return group.tuning.caption
-    parts = describe_experiment(group.runs, name_optimizer, list_searched(group.configurations))
+    parts = _describe_tuned(group.runs, name_optimizer, group.tuning.records)
     parts += _describe_clock(group.runs)
     parts.append("tuned separately for each point" if group.tuning.records[1:] else "tuned")
     return " · ".join(filter(None, parts))

@@ -15,9 +15,9 @@ from distopt.analysis.comparison.grouping import (
     rank_values,
     settings,
     shortened,
-    words,
 )
 from distopt.analysis.comparison.rows import FINAL_ORDER, HELD, TIME_ORDER
+from distopt.analysis.labels import Label
 from distopt.metrics.profiles import performance_ratios, score
 
 TOLERANCES = (0.005, 0.01, 0.05)
@@ -111,7 +111,7 @@ def split_by_workload(configurations: Sequence[Configuration]) -> dict[str, list
     varied = differing([dict(key) for key in members])
     names = shortened(key for setting in varied for key in setting)
     pairs = sorted(zip(varied, members.values(), strict=True), key=lambda pair: rank_values(pair[0]))
-    return {words(setting, names): [each.omit_settings(setting) for each in some] for setting, some in pairs}
+    return {Label("", setting, names): [each.omit_settings(setting) for each in some] for setting, some in pairs}
 
 
 def cells(parts: Sequence[Part]) -> dict[Key, dict[str, list[float]]]:
@@ -186,10 +186,10 @@ def grids(group: Group, rows: pd.DataFrame) -> Iterator[Grid]:
             if len(members) > 1:
                 varied = differing([every[i] for i in members])
                 finished = np.array([bool(group.configurations[i].finished) for i in members])
-                own = placed.iloc[members].assign(tuned=[words(each, group.names) for each in varied])
+                own = placed.iloc[members].assign(tuned=[str(Label("", each, group.names)) for each in varied])
                 own = own.assign(final=own["final"].where(finished)) if finished.any() else own
                 values = pd.DataFrame(varied).apply(pd.to_numeric, errors="coerce")
-                yield Grid(optimizer, words(name, group.names), own, values.where(np.isfinite(values)))
+                yield Grid(optimizer, Label("", name, group.names), own, values.where(np.isfinite(values)))
 
 
 def _is_hyperparameter(key: str, value: str) -> bool:

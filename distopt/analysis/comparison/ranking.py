@@ -26,7 +26,7 @@ def rank_groups(groups: Sequence[Group], goals: Sequence[Goal]) -> Ranking:
         swept = [standings for standings in workloads if standings.places[0].entry.runs in methods]
         shared_findings += audit_budget(_list_runs(swept), [run for group in sweeps for run in group.runs])
     workloads = [standings.add_findings(shared_findings) for standings in workloads]
-    rows = [method.rival for method in methods.values()]
+    rows: list[str] = [method.rival for method in methods.values()]
     rows += [each.name for group in groups for each in group.configurations if each.runs not in methods]
     return Ranking.join(workloads, rows)
 

@@ -63,10 +63,11 @@ def _describe_conditions(ranking: Ranking, names: Names) -> str:
     """Return the experiment of the runs in the table; without these, as far as the workloads tell it."""
     runs = [run for place in ranking.places for run in place.entry.runs]
     searched = {key for place in ranking.places for key in place.entry.selection.keys}
-    if runs:
-        phrases = describe_experiment(runs, names.name_in_sentence, searched)
-    else:
-        phrases = describe_settings(dict(sorted(_find_shared_conditions(ranking).items())))
+    conditions = dict(sorted(_find_shared_conditions(ranking).items()))
+    request = conditions if any(place.entry.selection.searches for place in ranking.places) else None
+    phrases = (
+        describe_experiment(runs, names.name_in_sentence, searched, request) if runs else describe_settings(conditions)
+    )
     return ", ".join(filter(None, [names.name_contender(names.only_optimizer or ""), *phrases]))
 
 

@@ -4,6 +4,7 @@ import pandas as pd
 
 from distopt.analysis.comparison.grouping import Group
 from distopt.analysis.comparison.varied import list_row_settings
+from distopt.analysis.labels import Label
 from distopt.report.figures.literal import Figure
 from distopt.report.figures.over_setting import Panel, draw_over_setting, read_result, select_best
 
@@ -21,7 +22,7 @@ def attackers_figure(group: Group, rows: pd.DataFrame) -> Figure | None:
     optimizers = [each.optimizer for each in group.configurations]
     lines = [row.get("fold.name", "mean") for row in settings]
     if len(set(optimizers)) > 1:
-        lines = [f"{optimizer}, {fold}" for optimizer, fold in zip(optimizers, lines, strict=True)]
+        lines = [Label(optimizer, remark=f", {fold}") for optimizer, fold in zip(optimizers, lines, strict=True)]
     result, points = read_result(rows, "final", group.configurations)
     points = points.assign(x=counts, line=lines, rival=[each.contender for each in group.configurations])
     panels = [

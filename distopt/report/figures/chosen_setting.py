@@ -10,9 +10,10 @@ import numpy as np
 import pandas as pd
 
 from distopt.analysis.comparison.contenders import OPTIMIZER, name_contenders
-from distopt.analysis.comparison.grouping import Configuration, differing, shortened, words
+from distopt.analysis.comparison.grouping import Configuration, differing, shortened
 from distopt.analysis.comparison.rows import seed_means
 from distopt.analysis.comparison.varied import list_row_settings, name_setting
+from distopt.analysis.labels import Label
 from distopt.errors import ResultsError
 from distopt.metrics.statistics import mean_interval
 from distopt.report.columns import NEED_TARGET
@@ -139,7 +140,7 @@ def _label_lines(
     for row, method, baseline in zip(varied, methods, is_baseline, strict=True):
         omitted = {OPTIMIZER} if baseline else {OPTIMIZER, key, *tied[method]}
         others = {other: value for other, value in row.items() if other not in omitted}
-        labels.append(f"{method} {words(others, names)}".strip() or "_")
+        labels.append(Label(method, others, names) or "_")
     return labels, sorted({names[other] for keys in tied.values() for other in keys})
 
 

@@ -76,10 +76,10 @@ def _arrange_panels(shown: Sequence[Configuration], every: Sequence[Configuratio
 
     Panels that form no such table, or one that is too wide both ways, fill the rows in their order.
     """
-    headings = {}
+    headings: dict[tuple[Run, ...], tuple[str, str]] = {}
     for title, members in split_by_workload(every).items():
         for member in members:
-            variant = member.label.removeprefix(member.optimizer)
+            variant = member.label.replace_optimizer("")
             headings[member.runs] = (member.label, title) if title else (member.optimizer, variant)
     pairs = [headings[configuration.runs] for configuration in shown]
     rows = list(dict.fromkeys(row for row, _ in pairs))

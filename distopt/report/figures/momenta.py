@@ -44,7 +44,6 @@ def _by_variant(
     """Group configurations that differ only in their number of workers, with a label and a look for each group."""
     variants: dict[str, list[int]] = {}
     for i, configuration in enumerate(chosen):
-        words = [word for word in configuration.label.split() if not word.startswith("workers=")]
-        variants.setdefault(" ".join(words), []).append(i)
+        variants.setdefault(configuration.label.omit_settings(["workers"]), []).append(i)
     looks = appearance([chosen[members[0]] for members in variants.values()])
     return [(members, label) for label, members in variants.items()], list(looks)

@@ -24,7 +24,7 @@ def rates_figure(configurations: Sequence[Configuration]) -> Figure | None:
     axes = figure.subplots()
     for i, (configuration, shade, mark) in enumerate(shown):
         run = configuration.runs[0]
-        commits, label = run.commits.iloc[:: max(1, len(run.commits) // POINTS)], configuration.label
+        commits, label = run.commits.iloc[:: max(1, len(run.commits) // POINTS)], str(configuration.label)
         for _, of_worker in commits.groupby("worker"):
             times, rates, spacing = of_worker["time_s"], of_worker["rate"], space_markers(i, len(shown))
             axes.plot(times, rates, color=shade, marker=mark, markevery=spacing, linewidth=0.8, label=label)

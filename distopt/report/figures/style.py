@@ -16,7 +16,7 @@ from matplotlib.axes import Axes
 from matplotlib.colors import to_hex, to_rgb
 from matplotlib.ticker import FuncFormatter, LogLocator, MaxNLocator, NullFormatter
 
-from distopt.analysis.comparison.experiment import caption, list_searched
+from distopt.analysis.comparison.experiment import caption
 from distopt.analysis.comparison.grouping import Configuration
 from distopt.analysis.names import resolved, short_name
 from distopt.errors import ResultsError
@@ -257,7 +257,8 @@ def add_caption(figure: Figure, configurations: Sequence[Configuration], note: s
     letters = int(figure.get_figwidth() * 18)
     lines = [""]
     names = current().names
-    experiment = caption(runs, names.name_in_sentence, list_searched(configurations)) if runs else ""
+    records = [configuration.record for configuration in configurations if configuration.record]
+    experiment = caption(runs, names.name_in_sentence, records) if runs else ""
     parts = [names.name_contender(names.only_optimizer or ""), experiment, note]
     for part in " · ".join(filter(None, parts)).split(" · "):
         longer = f"{lines[-1]} · {part}" if lines[-1] else part

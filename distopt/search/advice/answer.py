@@ -188,4 +188,5 @@ def write_record(found: Measured, standings: Standings) -> None:
     searches, asked = [each.stored for each in found.finals.values()], plan.question.settings.tuned_for()
     described = plan.folder, record.workload_of(configs), plan.goal, searches, standings.findings, special
     with turn(plan.folder):
-        record.write(record.Record(*described, f"advice {asked}", contents=hash_inputs(configs[0])))
+        inputs, request = hash_inputs(configs[0]), record.read_request(configs[0])
+        record.write(record.Record(*described, f"advice {asked}", contents=inputs, request=request))

@@ -6,6 +6,7 @@ import pandas as pd
 
 from distopt.analysis.benchmark import speedups, verdict
 from distopt.analysis.benchmark.searches import Searched
+from distopt.analysis.labels import Label
 from distopt.analysis.names import tell_apart
 from distopt.cluster.settings import Cluster
 from distopt.config import compose, validate
@@ -81,5 +82,7 @@ def _compute_speedups(
 def _label_searches(searches: Sequence[Searched], taken: Sequence[str] = ()) -> list[Searched]:
     """Return searches whose labels are equal only for one method, and are none of the baselines' `taken` ones."""
     labels = tell_apart([(searched.optimizer, searched.method["optimizer"]) for searched in searches])
-    labels = [f"{label} (yours)" if label in taken else label for label in labels]
+    labels = [
+        Label(label.optimizer, label.settings, remark=" (yours)") if label in taken else label for label in labels
+    ]
     return [searched._replace(optimizer=label) for searched, label in zip(searches, labels, strict=True)]

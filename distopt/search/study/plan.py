@@ -46,7 +46,7 @@ class Study(NamedTuple):
     def labels(self) -> dict[str, str]:
         """What tables call each optimizer."""
         long_labels = [name_function(entry, method, self.folder) for entry, method in self.methods.items()]
-        return dict(zip(self.asked.optimizers, short_names(long_labels), strict=True))
+        return dict(zip(self.asked.optimizers, map(str, short_names(long_labels)), strict=True))
 
     def settings(self, name: str) -> Settings:
         """Return what decides the number of runs on a workload."""

@@ -6,7 +6,7 @@ from typing import NamedTuple
 
 from distopt import plugins
 from distopt.analysis.goal import Goal
-from distopt.analysis.tuning.record import OWN, workload_of
+from distopt.analysis.tuning.record import OWN, read_request, workload_of
 from distopt.config import contents, request, validate
 from distopt.errors import ConfigError, DistoptError
 from distopt.runner.contents import hash_inputs
@@ -42,6 +42,7 @@ class Workload(NamedTuple):
     shared: Mapping[str, str] = {}  # what all contenders have in common, by which tunings are told apart
     folder: Path = Path()  # of its runs
     contents: Mapping[str, str] = {}  # of the first contender's inputs
+    request: Mapping[str, str] = {}  # see `read_request`
     # The rest describes it in the tables of a study.
     cluster: str = ""  # with the number of workers, for readers
     cluster_id: str = ""  # equal for workloads with the same cluster and workers
@@ -90,8 +91,8 @@ def build_workload(
         return build_workload(remaining, settings, name, overrides)
     contenders = entrants.contenders
     config, shared = validate(contenders[0].config()), _collect_shared(contenders)
-    folder = Path(config["output"])
-    return Workload(name, overrides, contenders, settings, goal, entrants.unfit, shared, folder, hash_inputs(config))
+    described = shared, Path(config["output"]), hash_inputs(config), read_request(config)
+    return Workload(name, overrides, contenders, settings, goal, entrants.unfit, *described)
 
 
 def _drop_unfit(entrants: Entrants, settings: Settings) -> Entrants:

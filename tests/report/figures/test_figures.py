@@ -9,6 +9,7 @@ import pytest
 
 from distopt.analysis.comparison.grid import cells, profiles
 from distopt.analysis.comparison.grouping import group
+from distopt.analysis.labels import Label
 from distopt.report.comparison.compare import Comparison, compare_runs
 from distopt.report.figures.attackers import attackers_figure
 from distopt.report.figures.bandwidth import bandwidth_figure
@@ -50,6 +51,9 @@ def found(tmp_path_factory) -> Comparison:
                     folders.write(folder / f"{name}{workers}-{window}-{seed}", settings=settings, **tables)
     folders.write(folder / "lone", settings=folders.config("easgd", workers=4))
     return compare_runs([load(each) for each in sorted(folder.iterdir())], reference="agn", target=0.7)
+
+
+MANY_SETTINGS = Label("", {f"some.setting{i}": "value" for i in range(9)})
 
 
 def configurations(tmp_path, **tables):
@@ -224,7 +228,7 @@ def test_remarks_in_a_legend_take_nothing_from_the_panel(tmp_path):
 def test_long_labels_are_seen_whole_and_leave_room_for_the_panels(draw, tmp_path):
     scales = dict.fromkeys(("scale_mean", "scale_q05", "scale_min"), 0.5)
     short = configurations(tmp_path, commit_rows=folders.commits().assign(hidden_s=0.0, **scales))
-    long = [replace(each, label=f"{each.label} {'some.setting=value ' * 9}".strip()) for each in short]
+    long = [replace(each, label=each.label.add_settings(MANY_SETTINGS)) for each in short]
     with matplotlib.rc_context(STYLE):
         figure = draw(long)
         figure.draw_without_rendering()
@@ -238,7 +242,7 @@ def test_long_labels_are_seen_whole_and_leave_room_for_the_panels(draw, tmp_path
 
 def test_a_map_of_all_pairs_numbers_its_columns_where_labels_are_long(tmp_path):
     short = configurations(tmp_path)
-    long = [replace(each, label=f"{each.label} {'some.setting=value ' * 9}".strip()) for each in short]
+    long = [replace(each, label=each.label.add_settings(MANY_SETTINGS)) for each in short]
     axes = efficiency_figure(long, np.ones((2, 2)), "accuracy").axes[0]
     assert [tick.get_text() for tick in axes.get_xticklabels()] == ["1", "2"]
     assert [tick.get_text()[:7] for tick in axes.get_yticklabels()] == ["1: ADAG", "2: AGN "]

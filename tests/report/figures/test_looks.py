@@ -11,7 +11,7 @@ import distopt
 from distopt.errors import ResultsError
 from distopt.optimizers.agn import agn
 from distopt.report.figures.looks import choose_looks
-from distopt.report.labels import Names, find_aliases, index_titles
+from distopt.report.labels import Names, index_titles
 from distopt.schema.choices import descriptions, read_titles, resolve
 from tests.report.comparison.curves import write_run
 
@@ -40,7 +40,7 @@ def test_every_packaged_optimizer_has_a_title_that_chooses_it():
 
 def test_titles_are_capitalized_unless_they_are_the_users():
     own = index_titles({"a": "signSGD", "b window=2": "DiLoCo"})
-    names = Names({"agn": "averaging"}, own, aliases=find_aliases(["local_sgd window=2"]))
+    names = Names({"agn": "averaging"}, own, aliases={"local_sgd": "averaging"})
     shown = map(names.name_contender, ["a", "b", "agn", "local_sgd window=2"])
     assert [*shown] == ["signSGD", "DiLoCo (b)", "averaging", "Local SGD window=2"]
     assert names.name_contender("averaging", in_sentence=True) == "local SGD"

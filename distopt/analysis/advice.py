@@ -1,4 +1,4 @@
-"""Advice with a target: the standings of some methods and of one worker, and the table that follows from them."""
+"""Advice with a target: the record of some methods and of one worker, and the table that follows from it."""
 
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
@@ -6,15 +6,14 @@ from typing import Any, NamedTuple
 import numpy as np
 import pandas as pd
 
-from distopt.analysis.contest import Contest, Entry, Measure, Selection
 from distopt.analysis.easier import find_overtaker
-from distopt.analysis.evidence import PairedTimes, Seeds
 from distopt.analysis.findings import Finding
-from distopt.analysis.goal import Goal
 from distopt.analysis.names import ONE_WORKER_LABEL
-from distopt.analysis.standings import Place, Standings, rank
+from distopt.analysis.standings import Place, Standings
 from distopt.analysis.tabulated import rank_tabulated
+from distopt.analysis.tuning.contest import choose_evidence
 from distopt.analysis.tuning.outcome import TIME
+from distopt.analysis.tuning.record import Record
 from distopt.errors import listed
 from distopt.metrics.statistics import UNKNOWN
 from distopt.schema.overrides import Overrides
@@ -23,30 +22,14 @@ SPEEDUP = "speedup"
 MEASURED, RETIMED, MISSED, UNTRIED = "measured", "re-timed", "missed", "not tried"
 #: of a row: why its setting is only simulated, or nothing; the method's best setting on Ray; how good that one is
 ON_RAY = ("simulated_only", "ray_setting", "ray_utilisation", "ray_time_s")
-COARSE = Finding("screening", None, "each method had one coarse search; distopt tune searches more thoroughly")
-NO_SEED = -1  # of a time that is paired with no run
-
-
-class Timed(NamedTuple):
-    """A method at its best setting, or one worker."""
-
-    label: str
-    basis: str
-    times: Sequence[float] = (np.inf,)  # of its final runs, or else a single one
-    selection: Selection = Selection()
-    updates: float = np.nan
-    rounds: float = np.nan
-    best_value: float = np.nan  # of the metric in any run
-    on_ray: Mapping[str, Any] = {}
 
 
 class Advice(NamedTuple):
     """All that the command shows and stores."""
 
     overrides: Overrides  # of the question
-    goal: Goal
-    standings: Standings
-    rows: pd.DataFrame  # see `tabulate_methods`
+    record: Record
+    contenders: pd.DataFrame  # see `tabulate_contenders`
     easier: pd.DataFrame  # the times to easier targets
     networks: pd.DataFrame  # re-timed for other bandwidths and latencies
     network: tuple[float, float]  # the user's bytes per second and latency
@@ -60,73 +43,51 @@ class Advice(NamedTuple):
     commands: Mapping[str, str]  # of each best setting that has reached the target, by label
     ray_commands: Mapping[str, str]  # the same for the best setting on Ray, where that is another one
 
-
-def rank_methods(methods: Sequence[Timed], goal: Goal) -> Standings:
-    """Return the standings of those that were tried. Of equal times, one worker's leads, and then the best value."""
-    entries = []
-    for method in (method for method in methods if method.basis != UNTRIED):
-        is_measured = method.basis == MEASURED
-        times = dict(enumerate(method.times)) if is_measured else {NO_SEED: method.times[0]}
-        tie_break = method.label != ONE_WORKER_LABEL, float(np.nan_to_num(goal.sign * method.best_value, nan=np.inf))
-        entries.append(
-            Entry(method.label, Seeds(times, tie_break=tie_break), method.selection, len(times) * is_measured)
-        )
-    measure = Measure(goal.measure, goal.metric.better, goal.target)
-    return rank(Contest(measure, entries, findings=[COARSE] if entries[1:] else []), PairedTimes())
+    @property
+    def rows(self) -> pd.DataFrame:
+        """Those of the methods, without one worker."""
+        return select_methods(self.contenders)
 
 
-def tabulate_methods(methods: Sequence[Timed], standings: Standings, budget_s: float) -> pd.DataFrame:
-    """Return a row per method in the order of the standings. `budget_s` bounds the time of a worker that missed."""
-    places = {place.name: place for place in standings.places}
-    alone = places.pop(ONE_WORKER_LABEL, None)
-    by_label = {method.label: method for method in methods}
-    rows = []
-    for label in dict.fromkeys([*places, *by_label]):
-        method, place = by_label[label], places.get(label)
+def tabulate_contenders(record: Record, details: Mapping[str, Mapping[str, Any]], budget_s: float) -> pd.DataFrame:
+    """Return a row per contender in the order of the standings, and then those of the methods that were not tried.
+
+    Args:
+        record: of the advice.
+        details: by label, the columns that only the search knows.
+        budget_s: bounds the time of one worker if that has missed the target.
+    """
+    standings, rows = record.standings, []
+    for label in dict.fromkeys([*(place.name for place in standings.places), *details]):
+        place = standings.find_place(label)
+        time = place.estimate.interval if place else UNKNOWN
         rows.append(
-            {
-                "optimizer": label,
-                **(place.estimate.interval if place else UNKNOWN).columns(TIME),
-                **_compute_speedup(place, alone, budget_s),
-                "basis": method.basis,
-                "success_rate": np.isfinite(method.times).mean() if method.basis == MEASURED else np.nan,
-                "updates": method.updates,
-                "best_value": method.best_value,
-                "special_case": " and ".join(method.selection.special_cases),
-                "setting": method.selection.setting,
-                "slowdown": np.nan,
-                "rounds": method.rounds,
-                **method.on_ray,
-            }
+            {"optimizer": label, **time.columns(TIME), **_compute_speedup(place, record, budget_s), **details[label]}
         )
-    table = pd.DataFrame(rows)
-    return table.assign(slowdown=table[TIME] / table[TIME][0]) if 0 < table[TIME][0] < np.inf else table
+    of_method = next(row for row in rows if row["optimizer"] != ONE_WORKER_LABEL)  # which has all columns
+    table = pd.DataFrame(rows, columns=list(of_method))
+    fastest_s = select_methods(table)[TIME][0]
+    return table.assign(slowdown=table[TIME] / fastest_s) if 0 < fastest_s < np.inf else table
 
 
-def _compute_speedup(place: Place | None, alone: Place | None, budget_s: float) -> dict[str, float]:
+def select_methods(contenders: pd.DataFrame) -> pd.DataFrame:
+    """Return the rows of all but one worker."""
+    return contenders[contenders["optimizer"] != ONE_WORKER_LABEL].reset_index(drop=True)
+
+
+def _compute_speedup(place: Place | None, record: Record, budget_s: float) -> dict[str, float]:
     speedup, bound = UNKNOWN, np.nan
-    if place and alone and 0 < place.estimate.cost < np.inf:
-        if alone.estimate.can_lead:
-            speedup = PairedTimes().compare(alone.entry.scores, place.entry.scores).interval
+    alone = record.standings.find_place(ONE_WORKER_LABEL)
+    if place and alone and 0 < place.estimate.interval.value < np.inf:
+        if place is alone:
+            speedup = UNKNOWN._replace(value=1.0)
+        elif alone.estimate.can_lead:
+            speedup = (
+                choose_evidence(record.goal, record.searches).compare(alone.entry.scores, place.entry.scores).interval
+            )
         else:
-            bound = budget_s / place.estimate.cost
+            bound = budget_s / place.estimate.interval.value
     return {**speedup.columns(SPEEDUP), f"{SPEEDUP}_bound": bound}
-
-
-def tabulate_one_worker(standings: Standings) -> list[dict[str, Any]]:
-    """Return the row of one worker, if it was measured."""
-    if (place := standings.find_place(ONE_WORKER_LABEL)) is None:
-        return []
-    has_reached = place.estimate.can_lead
-    row = {
-        "optimizer": ONE_WORKER_LABEL,
-        **place.estimate.interval.columns(TIME),
-        "basis": MEASURED if has_reached else MISSED,
-        "success_rate": np.isfinite(list(place.entry.scores.values.values())).mean(),
-        SPEEDUP: 1.0 if has_reached else np.nan,
-        "setting": place.entry.selection.setting if has_reached else "",
-    }
-    return [row]
 
 
 def judge_gain(standings: Standings, *, is_short_proxy: bool = False) -> list[Finding]:

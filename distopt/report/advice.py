@@ -6,7 +6,7 @@ from typing import Any
 import numpy as np
 import pandas as pd
 
-from distopt.analysis.advice import MEASURED, RETIMED, SPEEDUP, Advice, tabulate_one_worker
+from distopt.analysis.advice import MEASURED, RETIMED, SPEEDUP, Advice
 from distopt.analysis.names import ONE_WORKER_LABEL
 from distopt.analysis.standings import Standings
 from distopt.analysis.tabulated import rank_tabulated
@@ -44,23 +44,15 @@ def tabulate_utilisation(rows: Sequence[Mapping[str, Any]], names: Names) -> pd.
     return table.map(lambda share: text("useful_share", share).rjust(len("window"))).reset_index()
 
 
-def order_rows(advice: Advice) -> pd.DataFrame:
-    """Return the rows of the methods and of one worker, in the order of the standings."""
-    every: list[dict[Any, Any]] = [*advice.rows.to_dict("records"), *tabulate_one_worker(advice.standings)]
-    rows = {row["optimizer"]: row for row in every}
-    ranked = [rows.pop(place.name) for place in advice.standings.places]
-    return pd.DataFrame([*ranked, *rows.values()], columns=advice.rows.columns)
-
-
 def tabulate_times(advice: Advice, names: Names) -> tuple[list[str], pd.DataFrame]:
     """Return the lines above the table of times to the target, and its columns that say something."""
-    rows = order_rows(advice)
+    rows = advice.contenders
     proxy = " of the proxy" if advice.proxy_for else ""
     interval = " [95 % interval]" if rows[f"{TIME}_low"].notna().any() else ""
-    lines = [f"Simulated {advice.goal.words}{proxy}; median{interval} of fresh seeds"]
+    lines = [f"Simulated {advice.record.goal.words}{proxy}; median{interval} of fresh seeds"]
     if (rows["basis"] == RETIMED).any():
         lines.append("Re-timed: what the updates of the search would take there, without compression or overlap")
-    if advice.goal.lasting:
+    if advice.record.goal.lasting:
         lines.append(LASTING)
     is_shown = {
         "optimizer": True,
@@ -71,7 +63,7 @@ def tabulate_times(advice: Advice, names: Names) -> tuple[list[str], pd.DataFram
         "updates": rows["updates"].notna().any(),
         "best_value": np.isinf(advice.rows[TIME]).any(),
     }
-    rows = rows.assign(optimizer=[name_row(label, [advice.standings], names) for label in rows["optimizer"]])
+    rows = rows.assign(optimizer=[name_row(label, [advice.record.standings], names) for label in rows["optimizer"]])
     return lines, rows.filter([key + end for key in is_shown if is_shown[key] for end in ("", *ENDS)])
 
 
@@ -86,7 +78,7 @@ def list_best_settings(advice: Advice) -> Iterator[str]:
     """Yield headings and indented commands: of one worker if it leads, of the best method, and of the best on Ray."""
     rows = {row["optimizer"]: row for row in advice.rows.to_dict("records")}
     heading = "Best setting"
-    if (alone := advice.standings.find_place(ONE_WORKER_LABEL)) and alone.is_leader:
+    if (alone := advice.record.standings.find_place(ONE_WORKER_LABEL)) and alone.is_leader:
         yield from (heading, f"  {advice.commands[ONE_WORKER_LABEL]}")
         heading = "Best distributed setting"
     best = next(iter(rows.values()))
@@ -97,7 +89,7 @@ def list_best_settings(advice: Advice) -> Iterator[str]:
         yield f"This setting is only simulated ({best['simulated_only']})."
         for place in rank_tabulated(rows, advice.rows["ray_time_s"]).leaders[:1]:
             command = advice.ray_commands.get(place.name) or advice.commands[place.name]
-            yield from (f"Best setting on Ray ({place.estimate.cost:.3g} s)", f"  {command}")
+            yield from (f"Best setting on Ray ({place.estimate.interval.value:.3g} s)", f"  {command}")
 
 
 def describe_simulated(rows: pd.DataFrame, names: Names) -> Iterator[str]:
@@ -117,13 +109,13 @@ def describe_simulated(rows: pd.DataFrame, names: Names) -> Iterator[str]:
 
 def list_notes(advice: Advice, names: Names) -> list[str]:
     """Return the statement, and after it all caveats, the assumptions and the regime."""
-    statement, standings = state_advice(advice.standings, names)
+    statement, standings = state_advice(advice.record.standings, names)
     regime = [
         describe_step_saving(advice.step_saving, advice.workers),
         *describe_rounds(use_titles(advice.rows, names)),
     ]
     caveats = list_details(list_caveats([standings], names))
-    if advice.goal.lasting:
+    if advice.record.goal.lasting:
         caveats.append(f"{LASTING}.")
     return [statement, *caveats, *advice.assumptions, *regime, *describe_simulated(advice.rows, names)]
 

@@ -7,6 +7,7 @@ from typing import Any
 
 import numpy as np
 
+from distopt.analysis.advice import select_methods
 from distopt.runner.display import Terminal
 from distopt.runs import results
 from distopt.search.advice import answer, ladder
@@ -30,7 +31,7 @@ def rows(folder: Path) -> Iterator[dict[str, Any]]:
         step_s = (pilot.commits["compute_s"] / pilot.commits["steps"]).median()
         cluster = [f"cluster.step.seconds={step_s:.2g}", *LINKS.list_overrides()]
         planned = plan(ask([*PROBLEM, *QUESTION, *cluster, f"output={folder / 'advice'}"], str(folder)))
-        _, advice = answer.rank_measured(measure(planned, Terminal()))
+        advice = select_methods(answer.rank_measured(measure(planned, Terminal()))[1])
         seeds = f"seed={','.join(map(str, final_seeds(planned)))}"
         network.set_links(*LINKS)
         for row in advice.nsmallest(BEST, "ray_time_s").to_dict("records"):

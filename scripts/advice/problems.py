@@ -36,7 +36,7 @@ def rows(folder: Path) -> Iterator[dict[str, Any]]:
         found = measure(plan(ask([*words, f"output={folder / name}"])), Terminal())
         collected = answer.collect_advice(found)
         table = collected.rows
-        answer.write_record(found, collected.standings)
+        answer.write_record(collected.record)
         write_advice(collected, found.plan.folder, Names())
         advised, between, runs = table.iloc[0], time.process_time(), _runs(folder / name)
         tuned = tune([*words, f"optimizer={','.join(found.ladders)}", f"output={folder / name}-tuned"])

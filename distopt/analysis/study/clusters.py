@@ -99,7 +99,7 @@ def _stratify(workloads: Workloads, label: str) -> Strata:
 
 
 def _is_solved(workload: StudiedWorkload) -> bool:
-    return any(np.isfinite(workload.record.goal.value(search.final)) for search in workload.record.searches)
+    return any(np.isfinite(workload.record.goal.value(search.reported)) for search in workload.record.searches)
 
 
 def _measure_round(workloads: Workloads) -> float:

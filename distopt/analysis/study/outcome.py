@@ -113,7 +113,9 @@ def _list_finals(record: Record, name: str) -> list[float]:
 def _list_times(record: Record, name: str) -> Array:
     """Return each search's median time. There is no target if no trial of anybody finished."""
     has_target = record.goal.target is not None
-    return np.array([record.goal.value(search.final) if has_target else np.inf for search in record.contenders[name]])
+    return np.array(
+        [record.goal.value(search.reported) if has_target else np.inf for search in record.contenders[name]]
+    )
 
 
 def _list_median_times(record: Record) -> dict[str, list[float]]:

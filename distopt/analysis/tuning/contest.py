@@ -68,7 +68,7 @@ def _enter_contender(searches: Sequence[Tuned], goal: Goal, special: SpecialCase
         median.label,
         list_scores(searches, goal),
         selection,
-        seeds=len(reported),
+        seeds=sum(score.ending != "re-timed" for score in reported),
         final=float(np.mean([score.last for score in finals])) if finals else np.nan,
         has_failed=any(score.unstable or score.ending == "failed" for score in reported),
     )

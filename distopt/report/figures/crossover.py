@@ -27,7 +27,7 @@ def crossover_figure(advice: Advice, alone_s: float) -> Figure:
 
     `alone_s`, the time of one worker, gives the right axis its unit if it is finite.
     """
-    grid, own, goal = advice.networks, advice.network, advice.goal.words
+    grid, own, goal = advice.networks, advice.network, advice.record.goal.words
     measured = advice.rows[advice.rows["basis"] == MEASURED]
     caption = f"{advice.workers} workers · {advice.step_s:.3g} s per step"
     caption += f" · a proxy for {advice.proxy_for:,.0f} parameters" if advice.proxy_for else ""

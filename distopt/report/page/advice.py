@@ -3,11 +3,9 @@
 import json
 from pathlib import Path
 
-import numpy as np
-import pandas as pd
-
-from distopt.analysis.advice import MEASURED, SPEEDUP, Advice, tabulate_one_worker
-from distopt.report.advice import list_notes, order_rows, tabulate_times, use_titles
+from distopt.analysis.advice import MEASURED, SPEEDUP, Advice
+from distopt.analysis.names import ONE_WORKER_LABEL
+from distopt.report.advice import list_notes, tabulate_times, use_titles
 from distopt.report.figures import plots
 from distopt.report.figures.crossover import TIME, bits, crossover_figure, looks
 from distopt.report.figures.options import current, using
@@ -21,21 +19,22 @@ from distopt.system.files.generated import GeneratedFile
 
 ADVICE_PAGE = GeneratedFile("advice.html", SIGNATURE)  # beside the runs
 ADVICE_DATA = GeneratedFile("advice.json", r'\{\n "format": 1,\n "overrides": ')
+OF_ONE_WORKER = ["optimizer", TIME, f"{TIME}_low", f"{TIME}_high", "basis", "success_rate", SPEEDUP, "setting"]
 
 
 def write_advice(advice: Advice, folder: Path, names: Names) -> dict[str, Path]:
     """Write the files, and return them by what they are."""
-    alone = tabulate_one_worker(advice.standings)
-    alone_s = alone[0][TIME] if alone else np.nan
+    alone = advice.contenders.loc[advice.contenders["optimizer"] == ONE_WORKER_LABEL, OF_ONE_WORKER]
+    alone_s = alone[TIME].min()  # NaN without one
     stored = {
         "format": formats.VERSIONS["advice"],
         "overrides": advice.overrides.to_args(),
-        "goal": advice.goal.words,
+        "goal": advice.record.goal.words,
         "notes": list_notes(advice, names),
         "rows": records(advice.rows),
         "updates": advice.searched,
         "networks": records(advice.networks),
-        "one_worker": records(pd.DataFrame(alone))[0] if alone else None,
+        "one_worker": next(iter(records(alone)), None),
         "targets": records(advice.easier),
     }
     data = ADVICE_DATA.write(folder, json.dumps(stored, indent=1).encode())
@@ -55,16 +54,16 @@ def _render_page(advice: Advice, alone_s: float, names: Names) -> str:
     rates, latencies = (sorted({*grid[column]}) for column in ("bytes_per_s", "latency_s"))
     drawn = sorted({*grid["optimizer"], *advice.rows["optimizer"][advice.rows["basis"] == MEASURED]})
     data = {
-        "goal": advice.goal.words,
+        "goal": advice.record.goal.words,
         "grid": records(use_titles(grid, names)),
         "own": plain(own_rate),
         "alone": plain(alone_s),
         "colors": {names.name_contender(label): css(look["color"]) for label, look in looks(drawn).items()},
     }
     statement, *notes = list_notes(advice, names)
-    rows = use_titles(order_rows(advice), names).to_dict("records")
+    rows = use_titles(advice.contenders, names).to_dict("records")
     values = {
-        "goal": advice.goal.words,
+        "goal": advice.record.goal.words,
         "about": str(advice.overrides.subtract({"launcher": "sim"})),
         "legend": ". ".join(tabulate_times(advice, names)[0]),
         "statement": statement,

@@ -1,21 +1,23 @@
-"""What was measured for a question with a target, as the data of an answer and as a tuning's record."""
+"""What was measured for a question with a target, as a tuning's record and as the data of an answer."""
 
 import shlex
 from collections.abc import Iterator
+from dataclasses import replace
+from typing import Any
 
 import numpy as np
 import pandas as pd
 
 from distopt.analysis import advice
-from distopt.analysis.advice import MEASURED, MISSED, RETIMED, UNTRIED, Advice, Timed
-from distopt.analysis.contest import Selection
+from distopt.analysis.advice import MEASURED, MISSED, RETIMED, UNTRIED, Advice
 from distopt.analysis.findings import Finding
+from distopt.analysis.goal import Score
 from distopt.analysis.names import ONE_WORKER_LABEL
 from distopt.analysis.repeat import repeat_median_run, spell_command
 from distopt.analysis.standings import Standings
-from distopt.analysis.tuning import record
 from distopt.analysis.tuning.audit import audit, list_instabilities
 from distopt.analysis.tuning.outcome import TIME
+from distopt.analysis.tuning.record import Record, read_request, workload_of, write
 from distopt.analysis.tuning.tuned import Tuned
 from distopt.config import validate
 from distopt.errors import listed
@@ -24,6 +26,7 @@ from distopt.records import AVERAGE
 from distopt.runner.contents import hash_inputs
 from distopt.schema.overrides import Overrides
 from distopt.search.advice import crossover, ladder, on_ray, regime, targets
+from distopt.search.advice.baseline import Baseline
 from distopt.search.advice.measure import Measured, final_seeds
 from distopt.search.advice.one_window import select_searched
 from distopt.search.advice.plan import Plan
@@ -31,13 +34,18 @@ from distopt.search.advice.timing import describe_servers
 from distopt.search.tuning.contenders import Contender
 from distopt.search.tuning.journal import turn
 
+COARSE = Finding("screening", None, "each method had one coarse search; distopt tune searches more thoroughly")
+
 
 def collect_advice(found: Measured) -> Advice:
-    """Return the standings with their findings, and the times to easier targets and on other networks."""
+    """Return the record with its findings, and the times to easier targets and on other networks."""
     plan, question, timing = found.plan, found.plan.question, next(iter(found.plan.timings.values()))
-    standings, rows = rank_measured(found)
+    record, contenders = rank_measured(found)
+    rows = advice.select_methods(contenders)
     easier = targets.table(found)
-    findings = [*_audit_search(found, standings, rows), *advice.compare_leaders(easier, rows["optimizer"][0])]
+    findings = [COARSE] if record.standings.is_contested else []
+    findings += _audit_search(found, record.standings, rows)
+    findings += advice.compare_leaders(easier, rows["optimizer"][0])
     searched = [
         {"optimizer": label, "setting": str(question.spell_method(each.method, each.setting)), "updates": each.updates}
         for label, own in found.candidates.items()
@@ -47,9 +55,8 @@ def collect_advice(found: Measured) -> Advice:
     has_other_on_ray = (rows["simulated_only"] != "") & (rows["ray_setting"] != "")
     return Advice(
         overrides=question.overrides,
-        goal=plan.goal,
-        standings=standings.add_findings(findings + audit_scoring(found)),
-        rows=rows,
+        record=replace(record, findings=findings + audit_scoring(found)),
+        contenders=contenders,
         easier=easier,
         networks=crossover.grid(question, timing, found.candidates, final_seeds(plan)),
         network=crossover.own_network(timing),
@@ -65,38 +72,84 @@ def collect_advice(found: Measured) -> Advice:
     )
 
 
-def rank_measured(found: Measured) -> tuple[Standings, pd.DataFrame]:
-    """Return the standings, with one worker, and the table of the methods."""
-    methods = [_time_method(found, method) for method in found.plan.question.methods]
-    baseline = found.baseline
-    alone = [Timed(ONE_WORKER_LABEL, MEASURED, baseline.times, Selection(str(baseline.setting)))] if baseline else []
-    standings = advice.rank_methods(methods + alone, found.plan.goal)
-    return standings, advice.tabulate_methods(methods, standings, baseline.budget_s if baseline else np.nan)
+def rank_measured(found: Measured) -> tuple[Record, pd.DataFrame]:
+    """Return the record without findings, and its table. Of equal times, one worker's leads, then the best value."""
+    plan, baseline = found.plan, found.baseline
+    searches, details = [], {}
+    if baseline:
+        searches.append(baseline.tuned)
+        details[ONE_WORKER_LABEL] = _describe_one_worker(baseline)
+    special = {}
+    for method in sorted(plan.question.methods, key=lambda method: _find_lowest_cost(found, method)):
+        tuned = _conclude_search(found, method)
+        details[method.label] = _describe_method(found, method, tuned)
+        if tuned:
+            searches.append(tuned.stored)
+            special[method.label] = dict.fromkeys(
+                method.reduces_to(tuned.chosen) if tuned.chosen is not None else (), 1
+            )
+    configs = [validate(method.config()) for method in plan.question.methods]
+    asked = f"advice {plan.question.settings.tuned_for()}"
+    record = Record(plan.folder, workload_of(configs), plan.goal, searches, special=special, asked=asked)
+    record = replace(record, contents=hash_inputs(configs[0]), request=read_request(configs[0]))
+    return record, advice.tabulate_contenders(record, details, baseline.budget_s if baseline else np.nan)
 
 
-def _time_method(found: Measured, method: Contender) -> Timed:
-    """Return the times of a method's final runs on the user's cluster, or else its best re-timed one."""
-    sign, label = found.plan.goal.sign, method.label
-    own = [each for each in found.candidates.get(label, ()) if each.accuracy != "unknown"]
-    if tuned := found.finals.get(label):
-        updates = float(np.median(np.nan_to_num([each.updates for each in tuned.final], nan=np.inf)))
-        setting, timed = tuned.chosen, Timed(label, MEASURED, [each.value for each in tuned.final], updates=updates)
-    elif own:
+def _conclude_search(found: Measured, method: Contender) -> Tuned | None:
+    """Return a method's final runs on the user's cluster, or its best re-timed setting; None if it was not tried."""
+    label = method.label
+    if label in found.finals:
+        return found.finals[label]
+    if own := [each for each in found.candidates.get(label, ()) if each.accuracy != "unknown"]:
         best = min((each.retimed(final_seeds(found.plan)) for each in own), key=lambda each: each.seconds)
-        setting, timed = best.setting, Timed(label, RETIMED, [best.seconds], updates=best.candidate.updates)
-    elif found.ladders[label] and (found.whole or label not in found.candidates):
-        setting, timed = None, Timed(label, MISSED)
-    else:
-        setting, timed = None, Timed(label, UNTRIED, [np.nan])
+        return Tuned(
+            label, 0, chosen=best.setting, final=(Score(best.seconds, "re-timed", updates=best.candidate.updates),)
+        )
+    has_missed = found.ladders[label] and (found.whole or label not in found.candidates)
+    return Tuned(label, 0) if has_missed else None
+
+
+def _find_lowest_cost(found: Measured, method: Contender) -> float:
+    """Return the best value of the metric in any trial of a method, as a cost."""
+    scores = [score for rung in found.ladders[method.label] for trial in rung.trials for score in trial.scores]
+    return min((found.plan.goal.sign * score.best for score in scores if np.isfinite(score.best)), default=np.inf)
+
+
+def _describe_method(found: Measured, method: Contender, tuned: Tuned | None) -> dict[str, Any]:
+    """Return the columns of a method that its standing does not give."""
+    goal, cost = found.plan.goal, _find_lowest_cost(found, method)
+    setting, finals = (tuned.chosen, tuned.final) if tuned else (None, ())
+    columns = {
+        "basis": MISSED if tuned else UNTRIED,
+        "success_rate": np.nan,
+        "updates": np.nan,
+        "best_value": goal.sign * cost if np.isfinite(cost) else np.nan,
+        "special_case": "",
+        "setting": "",
+        "slowdown": np.nan,
+        "rounds": np.nan,
+    }
     if setting is not None:
-        spelled = str(found.plan.question.spell_method(method, setting))
-        selection = Selection(spelled, special_cases=tuple(method.reduces_to(setting)))
-        timed = timed._replace(selection=selection, rounds=regime.count_rounds(found, method, setting, timed.updates))
-    seen = [score.best for rung in found.ladders[label] for trial in rung.trials for score in trial.scores]
-    return timed._replace(
-        best_value=sign * min((sign * each for each in seen if np.isfinite(each)), default=np.nan),
-        on_ray=on_ray.find_real_setting(found, method, setting, float(np.median(timed.times))),
-    )
+        is_measured = method.label in found.finals
+        updates = float(np.median(np.nan_to_num([score.updates for score in finals], nan=np.inf)))
+        columns |= {
+            "basis": MEASURED if is_measured else RETIMED,
+            "success_rate": np.mean([score.ending == "scored" for score in finals]) if is_measured else np.nan,
+            "updates": updates,
+            "special_case": " and ".join(method.reduces_to(setting)),
+            "setting": str(found.plan.question.spell_method(method, setting)),
+            "rounds": regime.count_rounds(found, method, setting, updates),
+        }
+    return columns | on_ray.find_real_setting(found, method, setting, goal.value(finals) if tuned else np.nan)
+
+
+def _describe_one_worker(baseline: Baseline) -> dict[str, Any]:
+    has_reached = np.isfinite(baseline.seconds)
+    return {
+        "basis": MEASURED if has_reached else MISSED,
+        "success_rate": np.isfinite(baseline.times).mean(),
+        "setting": str(baseline.setting) if has_reached else "",
+    }
 
 
 def _audit_search(found: Measured, standings: Standings, rows: pd.DataFrame) -> list[Finding]:
@@ -177,16 +230,7 @@ def _spell_unstored(plan: Plan, rows: pd.DataFrame, column: str) -> dict[str, st
     return commands
 
 
-def write_record(found: Measured, standings: Standings) -> None:
-    """Write the finalists, if there are any, as a tuning's record, which `compare` and `report` read."""
-    if not found.finals:
-        return
-    plan = found.plan
-    configs = [validate(each.config()) for each in plan.question.methods]
-    cases = {place.name: " and ".join(place.entry.selection.special_cases) for place in standings.places}
-    special = {label: {case: 1} for label, case in cases.items() if case}
-    searches, asked = [each.stored for each in found.finals.values()], plan.question.settings.tuned_for()
-    described = plan.folder, record.workload_of(configs), plan.goal, searches, standings.findings, special
-    with turn(plan.folder):
-        inputs, request = hash_inputs(configs[0]), record.read_request(configs[0])
-        record.write(record.Record(*described, f"advice {asked}", contents=inputs, request=request))
+def write_record(record: Record) -> None:
+    """Write the record beside the runs, where `compare` and `report` read it."""
+    with turn(record.folder):
+        write(record)

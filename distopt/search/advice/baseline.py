@@ -9,6 +9,7 @@ from rich.console import Console
 
 from distopt.analysis.goal import Score
 from distopt.analysis.names import ONE_WORKER_LABEL
+from distopt.analysis.tuning.tuned import Tuned
 from distopt.config import validate
 from distopt.config.request import reset_groups
 from distopt.schema.choices import packaged
@@ -57,6 +58,13 @@ class Baseline(NamedTuple):
     def seconds(self) -> float:
         """The median of `times`."""
         return float(np.median(self.times))
+
+    @property
+    def tuned(self) -> Tuned:
+        """It as a contender on the user's cluster. Its scores name no runs, since those have another clock."""
+        pairs = zip(self.scores, self.times, strict=True)
+        final = tuple(score._replace(value=time_s, time_s=np.nan, folder=None) for score, time_s in pairs)
+        return Tuned(LABEL, 0, chosen=self.setting, final=final, samples=self.samples)
 
     @property
     def budget_s(self) -> float:

@@ -11,9 +11,10 @@ from rich.console import Console
 
 import distopt
 from distopt.analysis import advice
-from distopt.analysis.advice import MEASURED, MISSED, RETIMED, UNTRIED, Timed
 from distopt.analysis.easier import choose_targets
 from distopt.analysis.goal import Goal, Score
+from distopt.analysis.tuning.record import Record
+from distopt.analysis.tuning.tuned import Tuned
 from distopt.cluster import Cluster, Law, Workload, predict
 from distopt.config import compose, validate
 from distopt.metrics.convergence import Curve
@@ -26,6 +27,7 @@ from distopt.search.advice.baseline import Baseline
 from distopt.search.advice.ladder import Rung
 from distopt.search.advice.plan import plan
 from distopt.search.advice.question import ask
+from tests.search.tuning.made_up import search
 
 TIME = "time_to_target_s"
 BOWL = "model=booth dataset=none local=sgd cluster=regions cluster.step.law=deterministic cluster.step.seconds=0.02"
@@ -102,9 +104,10 @@ def test_default_targets_skip_a_plateau(sign):
     assert chosen == [-sign * accuracy for accuracy in (0.9451, 0.922, 0.853)]
 
 
-def rank(alone, *methods):
-    standings = advice.rank_methods([*methods, Timed("one worker", MEASURED, alone.times)], Goal(LOSS, "train", 1.0))
-    return standings, advice.tabulate_methods(methods, standings, alone.budget_s)
+def rank(alone, *methods, untried=()):
+    record = Record(Path(), {}, Goal(LOSS, "train", 1.0), [alone.tuned, *methods])
+    details = {label: {"slowdown": np.nan} for label in (*untried, *record.contenders)}
+    return record.standings, advice.select_methods(advice.tabulate_contenders(record, details, alone.budget_s))
 
 
 def make_baseline(*steps):
@@ -117,37 +120,33 @@ def make_baseline(*steps):
     [
         ([5.0] * 6, None),
         ([5.0] * 5 + [12.0], "distributing may not pay"),
+        ([10.0] * 6, "distributing may not pay"),
         ([11.0] * 6, "distributing does not pay"),
         ([12.0] * 6, "distributing does not pay"),
         ([np.inf] * 6, "within this budget"),
     ],
 )
-def test_distributing_pays_if_the_whole_interval_is_above_one(runs, verdict):
+def test_distributing_pays_if_one_worker_is_behind(runs, verdict):
     alone = make_baseline(*[20] * 6)
     assert alone.seconds == 1 + 20 * 0.5
-    standings, _ = rank(alone, Timed("agn", MEASURED, runs))
+    standings, _ = rank(alone, search("agn", *runs))
     assert [verdict in finding.words for finding in advice.judge_gain(standings)] == ([True] if verdict else [])
 
 
 def test_a_worker_that_misses_the_target_gives_a_lower_bound():
-    _, rows = rank(make_baseline(np.inf), Timed("agn", MEASURED, [3.0]))
+    _, rows = rank(make_baseline(np.inf), search("agn", 3.0))
     assert np.isnan(rows["speedup"][0])
     assert "> 17.0" in render(rows, "table")
 
 
-def test_rows_follow_the_standings_and_one_coarse_search_names_no_winner():
+def test_rows_follow_the_standings_and_a_retimed_time_has_no_seeds():
+    guess = Tuned("guess", 0, chosen=NO_OVERRIDES, final=(Score(5.5, "re-timed"),))
     standings, rows = rank(
-        make_baseline(*[20] * 6),
-        Timed("late", UNTRIED, [np.nan]),
-        Timed("far", MISSED, best_value=9),
-        Timed("near", MISSED, best_value=2),
-        Timed("guess", RETIMED, [5.5]),
-        fast := Timed("fast", MEASURED, [2.2] * 6),
+        make_baseline(*[20] * 6), Tuned("far", 0), guess, search("fast", *[2.2] * 6), untried=["late"]
     )
-    assert rows["optimizer"].tolist() == ["fast", "guess", "near", "far", "late"]
+    assert rows["optimizer"].tolist() == ["fast", "guess", "far", "late"]
     np.testing.assert_allclose(rows[["speedup", "speedup_low", "slowdown"]][:2], [[5, 5, 1], [2, np.nan, 2.5]])
-    assert [place.name for place in standings.leaders] == ["fast"]
-    assert rank(make_baseline(*[20] * 6), fast)[0].winner is None
+    assert [place.entry.seeds for place in standings.places] == [6, 0, 6, 0]
 
 
 def test_the_mean_step_has_stragglers_and_downtime():

@@ -9,11 +9,10 @@ import pandas as pd
 from distopt.analysis.easier import find_overtaker
 from distopt.analysis.findings import Finding
 from distopt.analysis.names import ONE_WORKER_LABEL
-from distopt.analysis.standings import Place, Standings
-from distopt.analysis.tabulated import rank_tabulated
-from distopt.analysis.tuning.contest import choose_evidence
+from distopt.analysis.standings import Place, Standings, rank_tabulated
 from distopt.analysis.tuning.outcome import TIME
 from distopt.analysis.tuning.record import Record
+from distopt.analysis.verdicts import Verdict
 from distopt.errors import listed
 from distopt.metrics.statistics import UNKNOWN
 from distopt.schema.overrides import Overrides
@@ -82,21 +81,21 @@ def _compute_speedup(place: Place | None, record: Record, budget_s: float) -> di
         if place is alone:
             speedup = UNKNOWN._replace(value=1.0)
         elif alone.estimate.can_lead:
-            speedup = (
-                choose_evidence(record.goal, record.searches).compare(alone.entry.scores, place.entry.scores).interval
-            )
+            speedup = alone.compare(place).interval
         else:
             bound = budget_s / place.estimate.interval.value
     return {**speedup.columns(SPEEDUP), f"{SPEEDUP}_bound": bound}
 
 
 def judge_gain(standings: Standings, *, is_short_proxy: bool = False) -> list[Finding]:
-    """Return a finding unless one worker is clearly behind the leader.
+    """Return a finding if one worker leads, is level or is open.
 
     `is_short_proxy`: the model stands for a larger one, and some method had too few rounds to show its effect.
     """
     alone = standings.find_place(ONE_WORKER_LABEL)
-    if not (alone and alone.estimate.can_lead and alone.gap.doubt and standings.is_contested):
+    if not (alone and alone.estimate.can_lead and standings.is_contested):
+        return []
+    if not alone.is_leader and alone.gap.verdict in (Verdict.BEHIND, Verdict.UNTESTED):
         return []
     if not any(place.estimate.can_lead for place in standings.places if place is not alone):
         words = "distributing does not pay within this budget"

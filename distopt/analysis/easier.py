@@ -3,6 +3,7 @@
 from math import floor, log10
 
 from distopt.analysis.standings import Standings
+from distopt.analysis.verdicts import Verdict
 from distopt.metrics.convergence import Curve
 
 SHARES = (1 / 2, 1 / 4, 1 / 8, 1 / 16, 1 / 32)  # of a run's time, at which default targets are read from its curve
@@ -24,7 +25,15 @@ def choose_targets(values: Curve, end: float, target: float, sign: int) -> list[
     return targets[:DEFAULT_TARGETS]
 
 
-def find_overtaker(easier: Standings, leader: str) -> str | None:
-    """Return who leads at an easier target, if the leader at the hardest one is clearly behind there."""
-    place = easier.find_place(leader)
-    return easier.places[0].name if place and place.gap.interval.value > CLEAR else None
+def find_overtaker(other: Standings, leader: str) -> str | None:
+    """Return who leads at another target, if the leader is clearly slower there.
+
+    A sweep has no luck, so any gap counts that its evaluations resolve, unless its seeds leave that open or level.
+    """
+    place = other.find_place(leader)
+    if place is None or place.is_leader or not other.leaders:
+        return None
+    first, times = other.places[0], place.entry.scores
+    is_certain = not times.luck and place.gap.verdict in (Verdict.BEHIND, Verdict.UNTESTED)
+    is_slower = place.estimate.cost > CLEAR * first.estimate.cost or (is_certain and times.is_later(first.entry.scores))
+    return first.name if is_slower else None

@@ -1,24 +1,18 @@
-"""The statistics behind a ranking. They differ in their unit of observation, and in what a miss counts as.
+"""The scores of a contender, whatever made its runs: `Times`, `PooledTimes` over workloads, or `Finals`.
 
-| evidence | unit | test | a miss counts as |
-|---|---|---|---|
-| `PairedTimes` | seed | sign test | infinite |
-| `PairedFinals` | seed | paired t-test | |
-| `SearchedTimes`, `SearchedFinals` | final run | signed-rank test, beyond the searches' luck | over the budget |
-| `PooledWorkloads` | search, over workloads | rank test | the budget, a lower bound |
+Each gives its `estimate`, and can `compare` itself with a leader's. A sweep counts as one search without luck.
 """
 
 import math
 from collections.abc import Mapping, Sequence
+from enum import Enum, auto
 from typing import NamedTuple
 
 import numpy as np
 
-from distopt.analysis.goal import SPAN, Goal
-from distopt.analysis.standings import Doubt, Estimate, Gap, Setback
-from distopt.metrics import efficiency, looks, tiers
+from distopt.analysis.verdicts import Gap, Verdict, judge_differences
+from distopt.metrics import efficiency, tiers
 from distopt.metrics.statistics import (
-    FEWEST,
     ROUNDING,
     UNKNOWN,
     Array,
@@ -31,215 +25,220 @@ from distopt.metrics.statistics import (
 
 LUCK = math.log(1.2)  # by which the search alone may lengthen a method's time, as a logarithm
 MARGIN = 1.25  # ratio within which two times are level
+TIER = 1.1  # ratio of the times in one tier; evaluations are 7 % apart
 MISS = 1.25  # times the budget, with which a run counts that misses the target
+INSTANT_S, NEVER_S = float(np.finfo(np.float32).eps), 1e30  # stand for 0 and ∞, whose logarithms have no differences
+SMALL = 0.01  # share of a final value that the margin of level does not exceed
+
 BySeed = Mapping[int, float]
-Searches = Sequence[Sequence[float]]  # the scores of each search's final runs; the worst if it chose no setting
 
 
-class Seeds(NamedTuple):
-    """A score for each seed."""
+class Setback(Enum):
+    """Why an estimate cannot be taken at face value."""
 
-    values: BySeed
-    setback: Setback | None = None  # by how the runs ended
-    resolution_s: float = 0.0  # by which a time may be late
+    PARTLY_DIVERGED = auto()  # some runs did, and their last values may flatter
+    PARTLY_MISSED = auto()  # some runs hold the target, but too few
+    MISSED = auto()
+    DIVERGED = auto()
+    NO_RESULT = auto()
+
+
+class Estimate(NamedTuple):
+    """What a contender's own scores say."""
+
+    interval: Interval
+    cost: float  # the lower the better
+    demotion: int = 0  # orders before the cost, as the number of missed searches does
+    setback: Setback | None = None
+    bound: float = math.nan  # after a miss, a time that the true one exceeds
+    tier_limit: float = -math.inf  # the highest cost in a tier that this entry opens
     tie_break: tuple[float, ...] = ()
 
-    @classmethod
-    def number(cls, values: Sequence[float]) -> "Seeds":
-        """Return scores that are paired by their positions."""
-        return cls(dict(enumerate(values)))
+    @property
+    def order(self) -> tuple[float, ...]:
+        """The key that sorts the best first."""
+        return self.demotion, self.cost, *self.tie_break
+
+    @property
+    def can_lead(self) -> bool:
+        """Whether it is a result at all."""
+        return self.setback in (None, Setback.PARTLY_DIVERGED)
+
+    def equals(self, other: "Estimate") -> bool:
+        """Return whether two estimates differ by rounding at most."""
+        return self.demotion == other.demotion and math.isclose(self.cost, other.cost, rel_tol=ROUNDING)
 
 
-class PairedTimes:
-    """Median times. With too few common seeds for a test, a lead is clear if it holds with each of them."""
+class Times(NamedTuple):
+    """The seconds to a target on one workload. Intervals are over searches, or over the seeds of an only one."""
 
-    def estimate(self, scores: Seeds) -> Estimate:
-        """Return the median time."""
-        times = list(scores.values.values())
-        median = median_interval(times)
-        if math.isfinite(median.value):
-            return Estimate(median, median.value, tie_break=scores.tie_break)
-        return Estimate(median, math.inf, setback=scores.setback or _classify_miss(times), tie_break=scores.tie_break)
+    by_search: Sequence[BySeed]  # empty for a search that chose no setting, which misses with every seed
+    luck: float = LUCK
+    budget_s: float = math.inf  # a miss proves no more than this
+    least_s: float = INSTANT_S  # of the first evaluation
+    resolution_s: float = 0.0  # by which a time may be late
+    setback: Setback | None = None  # by how the runs ended
+    tie_break: tuple[float, ...] = ()
 
-    def compare(self, scores: Seeds, leader: Seeds) -> Gap:
-        """Return the ratio of the median times, with an interval from the common seeds."""
-        time_s, leader_s = self.estimate(scores).cost, self.estimate(leader).cost
-        if not (scores.values and leader.values):
-            return Gap()
-        paired = divide_medians(scores.values, leader.values)
-        gap = Gap(paired._replace(value=efficiency.ratio(time_s, leader_s)), is_significant=paired.low > 1)
-        is_tested = len(scores.values.keys() & leader.values.keys()) >= FEWEST
-        is_clear = gap.is_significant if is_tested else _is_always_worse(scores.values, leader.values, sign=1)
-        is_within_resolution = time_s - scores.resolution_s < leader_s
-        if is_within_resolution and (is_clear or time_s == leader_s):
-            return gap._replace(doubt=Doubt.EVALUATIONS)
-        is_level = paired.low > 1 / MARGIN and paired.high < MARGIN
-        return gap if is_clear else gap._replace(doubt=Doubt.LEVEL if is_level else Doubt.VARIANCE)
+    @property
+    def seconds(self) -> list[list[float]]:
+        """The times of each search."""
+        return [list(search.values()) or [math.inf] for search in self.by_search]
+
+    @property
+    def misses(self) -> int:
+        """How many searches give only a lower bound."""
+        return sum(not np.isfinite(np.median(times)) for times in self.seconds)
+
+    @property
+    def log_medians(self) -> Array:
+        """The logarithm of each search's median time, in which a miss counts as the budget."""
+        return np.log([np.median(np.clip(times, self.least_s, self.budget_s)) for times in self.seconds])
+
+    def estimate(self) -> Estimate:
+        """Return the median over seeds, and its geometric mean over searches."""
+        times = np.concatenate(self.seconds)
+        estimate = PooledTimes([[self]]).estimate()._replace(tie_break=self.tie_break)
+        if len(self.by_search) == 1 and math.isnan(estimate.bound):
+            estimate = estimate._replace(interval=median_interval(times))
+        if not self.misses:
+            return estimate
+        miss = Setback.PARTLY_MISSED if np.isfinite(times).any() else Setback.MISSED
+        return estimate._replace(setback=self.setback or miss)
+
+    def compare(self, leader: "Times") -> Gap:
+        """Return the ratio of the times. A rival is not behind by less than the spacing of its evaluations."""
+        gap = PooledTimes([[self]]).compare(PooledTimes([[leader]]))
+        if self.misses or leader.misses:
+            return gap
+        if gap.verdict is Verdict.BEHIND and not self.is_later(leader):
+            gap = gap._replace(verdict=Verdict.OPEN)
+        if self.by_search == leader.by_search:
+            return gap._replace(interval=Interval(1.0, 1.0, 1.0))
+        if len(self.by_search) > 1:
+            return gap
+        ratio = efficiency.ratio(float(np.median(self.seconds)), float(np.median(leader.seconds)))
+        return gap._replace(interval=divide_medians(*self.by_search, *leader.by_search)._replace(value=ratio))
+
+    def is_later(self, leader: "Times") -> bool:
+        """Return whether the spacing of its evaluations does not explain that it comes after another."""
+        return not self.estimate().cost - self.resolution_s < leader.estimate().cost * (1 - ROUNDING)
+
+    def subtract_logarithms(self, leader: "Times") -> dict[tuple[int, int], float]:
+        """Return the logarithm of its time over the leader's, by search and common seed."""
+        longest_s = min(MISS * self.budget_s, NEVER_S)
+        differences = {}
+        for run, pair in _pair_runs(self.by_search, leader.by_search).items():
+            log_time, leader_log_time = np.log(np.clip(pair, self.least_s, longest_s))
+            differences[run] = log_time - leader_log_time
+        return differences
 
 
-class PairedFinals(NamedTuple):
-    """Mean final values. An entry with a diverged run comes after all without one."""
+class PooledTimes(NamedTuple):
+    """Geometric means over workloads and searches. Contenders with fewer missed searches come first."""
 
-    sign: int  # turns a value into a cost
+    strata: Sequence[Sequence[Times]]  # the workloads; those in one stratum are not independent, and count as one
 
-    def estimate(self, scores: Seeds) -> Estimate:
-        """Return the mean final value."""
-        mean = mean_interval(list(scores.values.values()))
-        cost = self.sign * mean.value if math.isfinite(mean.value) else math.inf
-        if scores.setback in (Setback.DIVERGED, Setback.NO_RESULT):
-            return Estimate(mean, cost, demotion=2, setback=scores.setback)
-        if math.isinf(cost):
-            return Estimate(mean, cost, demotion=2, setback=Setback.NO_RESULT)
-        return Estimate(mean, cost, demotion=1 if scores.setback else 0, setback=scores.setback)
+    @property
+    def log_medians(self) -> list[Array]:
+        """Those of each stratum, for the searches that all its workloads have."""
+        by_search = [zip(*(times.log_medians for times in stratum), strict=False) for stratum in self.strata]
+        return [np.mean(list(searches), axis=1) for searches in by_search]
 
-    def compare(self, scores: Seeds, leader: Seeds) -> Gap:
-        """Return the difference of the means, with an interval from the common seeds."""
-        mean, leader_mean = self.estimate(scores).interval.value, self.estimate(leader).interval.value
-        if scores is leader or not math.isfinite(mean + leader_mean):
-            return Gap()
-        paired, p_value = subtract_paired(scores.values, leader.values)
-        if scores.values.keys() != leader.values.keys():
-            paired = paired._replace(value=mean - leader_mean)
-        is_significant = min(self.sign * paired.low, self.sign * paired.high) > 0
-        is_tested = math.isfinite(paired.low)
-        is_clear = is_significant if is_tested else _is_always_worse(scores.values, leader.values, self.sign)
-        return Gap(paired, None if is_clear else Doubt.VARIANCE, is_significant, p_value=p_value)
+    @property
+    def missed_share(self) -> float:
+        """The share of all searches that give only a lower bound."""
+        return self.misses / sum(len(times.by_search) for stratum in self.strata for times in stratum)
 
+    @property
+    def misses(self) -> int:
+        """Their number."""
+        return sum(times.misses for stratum in self.strata for times in stratum)
 
-class Strata(NamedTuple):
-    """The logarithm of each search's time, on each of some independent workloads."""
-
-    log_times: Sequence[Array]
-    misses: int  # how many searches give only a lower bound
-    searches: int
-
-
-class PooledWorkloads:
-    """Geometric means over workloads and searches. Entries with fewer missed searches come first."""
-
-    def estimate(self, scores: Strata) -> Estimate:
+    def estimate(self) -> Estimate:
         """Return the geometric mean; after a miss it is a bound, and the time is infinite if half have missed."""
-        cost = float(np.mean([np.mean(stratum) for stratum in scores.log_times]))
-        estimate = Estimate(UNKNOWN, cost, scores.misses, tier_limit=cost + tiers.MARGIN)
-        if not scores.misses:
-            return estimate._replace(interval=_average_logarithms(scores.log_times))
-        bound = float(np.exp(cost))
+        mean_s = float(np.exp(np.mean([stratum.mean() for stratum in self.log_medians])))
+        cost = math.inf if math.isnan(mean_s) else mean_s
+        estimate = Estimate(UNKNOWN, cost, self.misses, tier_limit=TIER * cost)
+        if not self.misses:
+            return estimate._replace(interval=_average_logarithms(self.log_medians))
         return estimate._replace(
-            interval=UNKNOWN._replace(value=bound if 2 * scores.misses < scores.searches else math.inf),
-            setback=Setback.PARTLY_MISSED if scores.misses < scores.searches else Setback.MISSED,
-            bound=bound if math.isfinite(bound) else math.nan,
+            interval=UNKNOWN._replace(value=cost if self.missed_share < 0.5 else math.inf),
+            setback=Setback.PARTLY_MISSED if self.missed_share < 1 else Setback.MISSED,
+            bound=cost if math.isfinite(cost) else math.nan,
         )
 
-    def compare(self, scores: Strata, leader: Strata) -> Gap:
+    def compare(self, leader: "PooledTimes") -> Gap:
         """Return the ratio of the times. After a miss it is a bound, and unknown if that would say nothing."""
-        units, leader_units = average_strata(scores.log_times), average_strata(leader.log_times)
-        is_significant = tiers.beats(leader_units, units)
-        is_clear = is_significant if len(units) >= tiers.FEWEST_UNITS else (units - leader_units > LUCK).all()
-        gap = Gap(UNKNOWN, None if is_clear else Doubt.VARIANCE, is_significant)
-        if leader.misses or not np.isfinite(np.concatenate(scores.log_times)).all():
+        margin = math.log(MARGIN)
+        gap = judge_differences(self._subtract_logarithms(leader), self.strata[0][0].luck, margin, lead=margin)
+        if leader.misses or not np.isfinite(np.concatenate(self.log_medians)).all():
             return gap
-        ratio = _average_logarithms(list(map(np.subtract, scores.log_times, leader.log_times)))
-        if not scores.misses:
-            is_level = is_clear and math.log(ratio.value) <= tiers.MARGIN
-            return gap._replace(interval=ratio, doubt=Doubt.LEVEL if is_level else gap.doubt)
+        ratio = _average_logarithms(list(map(np.subtract, self.log_medians, leader.log_medians)))
+        if not self.misses:
+            return gap._replace(interval=ratio)
         bound = ratio.value if ratio.value >= 1 else math.nan
         return gap._replace(interval=UNKNOWN._replace(value=bound), bound=bound)
 
+    def _subtract_logarithms(self, leader: "PooledTimes") -> Array:
+        """Return the mean over the strata for each search and seed that all workloads have."""
+        strata = []
+        for own, of_leader in zip(self.strata, leader.strata, strict=True):
+            strata.append(_average_runs(list(map(Times.subtract_logarithms, own, of_leader))))
+        return np.array(list(_average_runs(strata).values()))
 
-class SearchedTimes(NamedTuple):
-    """The times of a tuning on one workload. With a single search, intervals are over its final seeds."""
 
-    goal: Goal
+class Finals(NamedTuple):
+    """The final values on one workload. A contender with a diverged run comes after all without one."""
+
+    by_search: Sequence[BySeed]
+    sign: int  # turns a value into a cost
+    luck: float | None = None  # by which a search may miss its method's best value; None: there was no search
+    setback: Setback | None = None  # by how the runs ended
 
     @property
-    def _least_s(self) -> float:
-        return (self.goal.horizon or 0.0) / SPAN or float(np.finfo(np.float32).eps)
+    def units(self) -> BySeed:
+        """The independent values: the mean of each search, or with an only search one per seed."""
+        if len(self.by_search) == 1:
+            return self.by_search[0]
+        return {i: float(np.mean(list(search.values()))) for i, search in enumerate(self.by_search)}
 
-    def stratify(self, searches: Searches) -> Strata:
-        """Return each search's median time, in which a miss counts as the budget."""
-        medians = [np.median(np.clip(times, self._least_s, self.goal.within or np.inf)) for times in searches]
-        misses = sum(not math.isfinite(median_interval(times).value) for times in searches)
-        return Strata([np.log(medians)], misses, len(searches))
+    def estimate(self) -> Estimate:
+        """Return the mean over the units. A tier reaches to the worst unit of its best contender."""
+        values = list(self.units.values())
+        mean = mean_interval(values)
+        cost = self.sign * mean.value if math.isfinite(mean.value) else math.inf
+        if self.setback in (Setback.DIVERGED, Setback.NO_RESULT):
+            return Estimate(mean, cost, demotion=2, setback=self.setback)
+        if math.isinf(cost):
+            return Estimate(mean, cost, demotion=2, setback=Setback.NO_RESULT)
+        worst = max(self.sign * value for value in values)
+        return Estimate(mean, cost, demotion=1 if self.setback else 0, setback=self.setback, tier_limit=worst)
 
-    def estimate(self, scores: Searches) -> Estimate:
-        """Return the median over seeds, and its geometric mean over searches."""
-        estimate = PooledWorkloads().estimate(self.stratify(scores))
-        if estimate.setback:
-            return estimate._replace(setback=_classify_miss(np.concatenate(scores)))
-        return estimate._replace(interval=median_interval(scores[0])) if len(scores) == 1 else estimate
-
-    def compare(self, scores: Searches, leader: Searches) -> Gap:
-        """Return the ratio of the times, with the verdict of all paired runs."""
-        paired = np.array(_pair_runs(scores, leader))
-        longest_s = self.goal.within or paired[np.isfinite(paired)].max(initial=self.goal.horizon or 1.0)
-        log_times, leader_log_times = np.log(np.clip(paired, self._least_s, MISS * longest_s))
-        gap = judge_differences(log_times - leader_log_times, LUCK, math.log(MARGIN))
-        strata, leader_strata = self.stratify(scores), self.stratify(leader)
-        pooled = PooledWorkloads().compare(strata, leader_strata)
-        if strata.misses or leader_strata.misses:
-            return gap._replace(interval=pooled.interval, bound=pooled.bound)
-        if list_units(scores, self.goal) == list_units(leader, self.goal):
-            return gap._replace(interval=Interval(1.0, 1.0, 1.0))
-        if len(scores) > 1:
-            return gap._replace(interval=pooled.interval)
-        return gap._replace(interval=PairedTimes().compare(Seeds.number(scores[0]), Seeds.number(leader[0])).interval)
-
-
-class SearchedFinals(NamedTuple):
-    """The final values of a tuning on one workload. A tier reaches to the worst unit of its best entry."""
-
-    goal: Goal
-    trial_seeds: int = 2
-
-    def estimate(self, scores: Searches) -> Estimate:
-        """Return the mean over the units."""
-        units = list_units(scores, self.goal)
-        estimate = PairedFinals(self.goal.sign).estimate(Seeds.number(units))
-        return estimate._replace(tier_limit=max(self.goal.sign * value for value in units))
-
-    def compare(self, scores: Searches, leader: Searches) -> Gap:
-        """Return the paired difference, with the verdict of all paired runs.
-
-        Luck and margin are the noise of a search: the standard deviation of the difference between two trials.
-        """
-        units, leader_units = list_units(scores, self.goal), list_units(leader, self.goal)
-        if scores is leader or not np.isfinite(leader_units).all():
+    def compare(self, leader: "Finals") -> Gap:
+        """Return the paired difference. Only the leader sets luck and margin, so that no bad run widens them."""
+        mean, leader_mean = self.estimate().interval.value, leader.estimate().interval.value
+        if self is leader or not math.isfinite(leader_mean):
             return Gap()
-        if not np.isfinite(units).all():
-            return Gap(is_significant=True)
-        values, leader_values = _pair_runs(scores, leader)
-        variance = sum(np.mean([np.var(runs, ddof=len(runs) > 1) for runs in own]) for own in (scores, leader))
-        noise = max(math.sqrt(variance / self.trial_seeds), ROUNDING * float(np.abs(leader_values).max()))
-        verdict = judge_differences(self.goal.sign * (values - leader_values), noise, noise)
-        gap = PairedFinals(self.goal.sign).compare(Seeds.number(units), Seeds.number(leader_units))
-        return verdict._replace(interval=gap.interval, p_value=gap.p_value, margin=noise)
+        if not math.isfinite(mean):
+            return judge_differences(np.full(sum(map(len, leader.by_search)), np.inf), 0.0, 0.0)
+        pairs = _pair_runs(self.by_search, leader.by_search).values()
+        differences = np.array([self.sign * (value - leader_value) for value, leader_value in pairs])
+        margin = choose_margin(leader_mean)
+        luck = ROUNDING * abs(leader_mean) if leader.luck is None else max(leader.luck, margin)
+        gap = judge_differences(differences, luck, margin)
+        if gap.verdict is Verdict.LEVEL and abs(differences.mean()) >= margin:  # a rank test overlooks a few collapses
+            gap = gap._replace(verdict=Verdict.OPEN)
+        paired, _ = subtract_paired(self.units, leader.units)
+        return gap._replace(interval=paired if pairs else UNKNOWN._replace(value=mean - leader_mean), margin=margin)
 
 
-def judge_differences(differences: Array, luck: float, margin: float) -> Gap:
-    """Return whether a rival is behind, level or open, given its paired costs less the leader's.
-
-    With too few pairs for a test, a rival is behind if each of them says so, but not significantly.
-    """
-    is_tested = differences.size >= FEWEST
-    if looks.exceeds(differences, luck):
-        return Gap(is_significant=is_tested)
-    is_level = is_tested and looks.exceeds(differences, -margin) and looks.exceeds(-differences, -margin)
-    return Gap(doubt=Doubt.LEVEL if is_level else Doubt.VARIANCE)
-
-
-def _pair_runs(scores: Searches, leader: Searches) -> tuple[Array, Array]:
-    """Return the scores of two contenders on their common seeds. A search without a setting misses with every seed."""
-    pairs: list[tuple[float, float]] = []
-    for own, of_leader in zip(scores, leader, strict=False):
-        has_setting = len(own) > 1 or math.isfinite(own[0])
-        pairs += zip(own if has_setting else [own[0]] * len(of_leader), of_leader, strict=False)
-    values, leader_values = np.array(pairs, np.float64).T
-    return values, leader_values
-
-
-def list_units(searches: Searches, goal: Goal) -> list[float]:
-    """Return a contender's independent values: one per search, or with a single search one per final seed."""
-    return [goal.interval(values).value for values in searches] if len(searches) > 1 else list(searches[0])
+def choose_margin(value: float) -> float:
+    """Return the largest round number, such as 0.001, 0.002 or 0.005, that is a `SMALL` share of a value at most."""
+    if not value:
+        return 0.0
+    digit, _, exponent = f"{SMALL * abs(value):e}".partition("e")
+    return float(f"{max(step for step in (1, 2, 5) if step <= float(digit))}e{exponent}")
 
 
 def divide_medians(above: BySeed, below: BySeed) -> Interval:
@@ -256,22 +255,20 @@ def subtract_paired(values: BySeed, others: BySeed) -> tuple[Interval, float]:
     return paired_difference([values[seed] for seed in common], [others[seed] for seed in common])
 
 
-def average_strata(strata: Sequence[Array]) -> Array:
-    """Return the mean of each repetition that all strata have."""
-    return np.asarray(np.mean(list(zip(*strata, strict=False)), axis=1))
+def _pair_runs(rival: Sequence[BySeed], leader: Sequence[BySeed]) -> dict[tuple[int, int], tuple[float, float]]:
+    """Return the scores of two contenders by search and common seed."""
+    pairs = {}
+    for search, (own, of_leader) in enumerate(zip(rival, leader, strict=False)):
+        for seed, leader_score in of_leader.items():
+            if seed in own or not own:
+                pairs[search, seed] = own.get(seed, math.inf), leader_score
+    return pairs
+
+
+def _average_runs(workloads: Sequence[Mapping[tuple[int, int], float]]) -> dict[tuple[int, int], float]:
+    common = [run for run in workloads[0] if all(run in workload for workload in workloads)]
+    return {run: sum(workload[run] for workload in workloads) / len(workloads) for run in common}
 
 
 def _average_logarithms(strata: Sequence[Array]) -> Interval:
-    mean, _ = tiers.estimate(strata)
-    return Interval(*np.exp(mean).tolist())
-
-
-def _is_always_worse(values: BySeed, others: BySeed, sign: int) -> bool:
-    """Return whether values are worse than others with each common seed, or without any in every pair."""
-    if common := values.keys() & others.keys():
-        return all(sign * values[seed] > sign * others[seed] for seed in common)
-    return min(sign * value for value in values.values()) > max(sign * value for value in others.values())
-
-
-def _classify_miss(times: Sequence[float] | Array) -> Setback:
-    return Setback.PARTLY_MISSED if np.isfinite(times).any() else Setback.MISSED
+    return Interval(*np.exp(tiers.estimate(strata)).tolist())

@@ -1,11 +1,14 @@
 """Rivals against each other: the gap of every pair, and letters that sum these up."""
 
-from collections.abc import Iterator
+import math
 from itertools import combinations
 from string import ascii_lowercase
 from typing import NamedTuple
 
-from distopt.analysis.standings import Doubt, Gap, Place, Standings
+from distopt.analysis.standings import Place, Standings
+from distopt.analysis.verdicts import Gap, Verdict
+from distopt.metrics.looks import LEVEL
+from distopt.metrics.statistics import holm
 
 MOST_PLACES = 12  # that get letters; more would need too many
 
@@ -18,41 +21,26 @@ class Pair(NamedTuple):
     gap: Gap
 
 
-def list_pairs(standings: Standings) -> Iterator[Pair]:
-    """Yield all pairs of the contenders with a result, by the evidence that has ranked them."""
-    if standings.evidence is None:
-        return
-    for ahead, behind in combinations(_select_ranked(standings), 2):
-        if ahead is standings.places[0]:
-            yield Pair(ahead, behind, behind.gap)
-            continue
-        gap = standings.evidence.compare(behind.entry.scores, ahead.entry.scores)
-        if behind.estimate.equals(ahead.estimate) and not gap.doubt:
-            gap = gap._replace(doubt=Doubt.VARIANCE)
-        yield Pair(ahead, behind, excuse_special_case(gap, ahead, behind))
-
-
-def excuse_special_case(gap: Gap, ahead: Place, behind: Place) -> Gap:
-    """Return a gap that calls no method behind a special case that it contains."""
-    is_decided = gap.doubt is not Doubt.VARIANCE
-    if ahead.reduces_to(behind) or behind.reduces_to(ahead) or (is_decided and behind.contains(ahead)):
-        return gap._replace(doubt=Doubt.SPECIAL_CASE)
-    return gap
+def list_pairs(standings: Standings) -> list[Pair]:
+    """Return all pairs of the contenders with a result."""
+    return [Pair(ahead, behind, behind.compare(ahead)) for ahead, behind in combinations(_select_ranked(standings), 2)]
 
 
 def assign_letters(standings: Standings) -> dict[str, str]:
-    """Return a compact letter display, by contender: two have no letter in common exactly if one is behind the other.
+    """Return a compact letter display, by contender: two share no letter if one is behind, after Holm's correction.
 
-    There are none where they would add nothing to the statement on the leader, or rest on a single seed.
+    There are none without a test of every pair, nor where they would say less than the statement on the leader.
     """
-    places = _select_ranked(standings)
-    if not 2 < len(places) <= MOST_PLACES or min(place.entry.seeds for place in places) < 2:
+    names = [place.name for place in _select_ranked(standings)]
+    pairs = list_pairs(standings) if 2 < len(names) <= MOST_PLACES else []
+    if any(math.isnan(pair.gap.p_value) for pair in pairs):
         return {}
-    names = [place.name for place in places]
     groups = [frozenset(names)]
-    for ahead, behind, gap in list_pairs(standings):
-        if gap.doubt is None:
+    for (ahead, behind, gap), p_value in zip(pairs, holm([pair.gap.p_value for pair in pairs]), strict=True):
+        if gap.verdict is Verdict.BEHIND and p_value <= LEVEL:
             groups = _split_groups(groups, ahead.name, behind.name)
+        elif gap.verdict is Verdict.BEHIND and ahead is standings.places[0]:
+            return {}
     if not 1 < len(groups) <= len(ascii_lowercase):
         return {}
     groups.sort(key=lambda group: sorted(map(names.index, group)))

@@ -8,9 +8,9 @@ from distopt.analysis.easier import choose_targets, find_overtaker
 from distopt.analysis.evidence import LUCK
 from distopt.analysis.findings import Finding
 from distopt.analysis.goal import Goal
-from distopt.analysis.standings import Doubt, Place, Standings
-from distopt.analysis.tuning.contest import choose_evidence
+from distopt.analysis.standings import Place, Standings
 from distopt.analysis.tuning.record import Record
+from distopt.analysis.verdicts import Verdict
 from distopt.metrics.convergence import curve
 from distopt.records import AVERAGE
 from distopt.runs.results import Run
@@ -35,7 +35,7 @@ def question_target(
     assert measure.target is not None
     other = rank_at(target)
     rival = standings.find_place(find_overtaker(other, leader.name))
-    if rival and rival.gap.doubt is not Doubt.SPECIAL_CASE:
+    if rival and rival.gap.verdict is not Verdict.SPECIAL_CASE:
         side = "easier" if (target < measure.target) == (measure.better == "higher") else "harder"
         fact = f"the order changes: {rival.name} leads at the {side} target {target:g}"
         yield Finding("target", None, f"{fact}; {remedy.format(f'{target:g}')}")
@@ -82,15 +82,16 @@ def _describe_change(standings: Standings, averaged: Record) -> str | None:
     if leader is None or not first.estimate.can_lead:
         return None
     is_timed = standings.measure.is_timed
-    is_overtaken = find_overtaker(averaged.standings, leader.name) if is_timed else leader.gap.doubt is None
-    evidence = choose_evidence(averaged.goal, averaged.searches)
+    is_overtaken = find_overtaker(averaged.standings, leader.name) if is_timed else leader.gap.verdict is Verdict.BEHIND
     for place in averaged.standings.places:
         before = standings.find_place(place.name)
-        if before is None or before.is_leader or before.gap.doubt is Doubt.SPECIAL_CASE or place.estimate.setback:
+        if before is None or before.is_leader or before.gap.verdict is Verdict.SPECIAL_CASE or place.estimate.setback:
             continue
-        place = place._replace(gap=evidence.compare(place.entry.scores, leader.entry.scores))
+        place = place._replace(gap=place.compare(leader))
         limit = max(_measure_gap(before, averaged.goal) / 2, LUCK if is_timed else 0.0)
-        has_closed = before.gap.doubt is None and _measure_gap(place, averaged.goal) < limit
+        has_closed = (
+            before.gap.verdict in (Verdict.BEHIND, Verdict.UNTESTED) and _measure_gap(place, averaged.goal) < limit
+        )
         if place.name == first.name and (is_overtaken or has_closed):
             return f"with averaged weights, {place.name} leads"
         if has_closed:

@@ -8,8 +8,7 @@ import pandas as pd
 
 from distopt.analysis.advice import MEASURED, RETIMED, SPEEDUP, Advice
 from distopt.analysis.names import ONE_WORKER_LABEL
-from distopt.analysis.standings import Standings
-from distopt.analysis.tabulated import rank_tabulated
+from distopt.analysis.standings import Standings, rank_tabulated
 from distopt.analysis.tuning.outcome import TIME
 from distopt.report.answer.caveats import list_caveats, list_details
 from distopt.report.answer.statements import describe_standings

@@ -12,6 +12,7 @@ import numpy as np
 from distopt.analysis.goal import Goal, Score
 from distopt.analysis.tuning.contest import rank_searches
 from distopt.analysis.tuning.tuned import Tuned
+from distopt.analysis.verdicts import Verdict
 from distopt.metrics.looks import LOOKS
 from distopt.records import ACCURACY
 from distopt.schema.overrides import NO_OVERRIDES
@@ -40,7 +41,7 @@ def measure_claims(methods: Mapping[str, MeasuredSearches], gap: float, searches
     for fast, slow in [*permutations(methods, 2)] * draws:
         factors = {fast: 1.0, slow: gap * methods[fast].best_s / methods[slow].best_s}
         last = rank_searches(_draw_tuning(methods, factors, searches, random), GOAL).places[1]
-        claims.append(last.gap.doubt is None and (gap == 1 or last.name == slow))
+        claims.append(last.gap.verdict is Verdict.BEHIND and (gap == 1 or last.name == slow))
     return float(np.mean(claims))
 
 

@@ -3,9 +3,8 @@
 import numpy as np
 import pytest
 
-from distopt.analysis.contest import Contest, Entry, Measure
-from distopt.analysis.evidence import PooledWorkloads, Strata
-from distopt.analysis.standings import rank
+from distopt.analysis.evidence import PooledTimes, Times
+from distopt.analysis.standings import Entry, Measure, rank
 from distopt.metrics import tiers as module
 from distopt.metrics.tiers import estimate
 
@@ -14,14 +13,14 @@ from distopt.metrics.tiers import estimate
 def test_the_interval_keeps_its_level_with_three_searches(spreads, monkeypatch):
     monkeypatch.setattr(module, "RESAMPLES", 500)
     rng = np.random.default_rng(1)
-    found = [estimate([rng.normal(0, spread, 3) for spread in spreads])[0] for _ in range(600)]
+    found = [estimate([rng.normal(0, spread, 3) for spread in spreads]) for _ in range(600)]
     assert 0.92 <= np.mean([each.low <= 0 <= each.high for each in found]) <= 0.99
 
 
 def test_one_search_has_no_interval():
-    interval, p_value = estimate([np.array([1.0]), np.array([3.0])])
+    interval = estimate([np.array([1.0]), np.array([3.0])])
     assert interval.value == 2
-    assert np.isnan([interval.low, interval.high, p_value]).all()
+    assert np.isnan([interval.low, interval.high]).all()
 
 
 def test_a_tier_ends_before_the_first_that_is_a_tenth_slower():
@@ -30,8 +29,9 @@ def test_a_tier_ends_before_the_first_that_is_a_tenth_slower():
     entries = []
     for name, mean in means.items():
         log_times = [mean + offset + rng.permutation([-0.1, 0, 0.1]) for offset in (0, 10, 20)]
-        entries.append(Entry(name, Strata(log_times, misses=0, searches=9)))
-    standings = rank(Contest(Measure("loss", "lower", 1), entries), PooledWorkloads())
+        strata = [[Times([{0: time} for time in np.exp(workload)])] for workload in log_times]
+        entries.append(Entry(name, PooledTimes(strata)))
+    standings = rank(Measure("loss", "lower", 1), entries)
     found = {place.name: place for place in standings.places}
     assert {name: each.tier for name, each in found.items()} == {
         "best": 1,

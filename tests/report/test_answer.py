@@ -168,10 +168,10 @@ def test_a_collapse_is_named(tmp_path):
 
 
 def test_a_collapse_with_one_seed_is_not_called_level(tmp_path):
-    for seed, final in enumerate([0.1, 0.89, 0.91]):
+    for seed, final in enumerate([0.1, *[0.9] * 23]):
         write_run(tmp_path, "agn", 0.9, seed=seed)
         write_run(tmp_path, "adag", final, seed=seed)
-    assert read_statements(tmp_path, False) == ["AGN leads. ADAG has unstable or failed runs, ending at 0.633."]
+    assert read_statements(tmp_path, False) == ["AGN leads. Open: ADAG may be as good."]
 
 
 def test_the_full_tables_of_several_groups_offer_one_longer_budget(tmp_path, capsys):
@@ -181,10 +181,11 @@ def test_the_full_tables_of_several_groups_offer_one_longer_budget(tmp_path, cap
 
 
 def test_a_lead_within_one_evaluation_may_be_none(tmp_path):
-    for name, step_s in (("adag", 0.1), ("agn", 0.102)):
+    for (name, step_s), seed in product((("adag", 0.1), ("agn", 0.102)), range(6)):
         rows = folders.evals(points=11, step_s=step_s)
-        folders.write(tmp_path / name, settings=folders.config(name), eval_rows=rows)
+        folders.write(tmp_path / f"{name}{seed}", settings=folders.config(name, seed=seed), eval_rows=rows)
     assert read_statements(tmp_path) == ["ADAG leads. Open: AGN may be as fast."]
+    assert "resolution" in read_caveats(tmp_path)
 
 
 def test_runs_with_different_budgets_get_no_common_longer_one(tmp_path):

@@ -68,7 +68,7 @@ def test_an_attack_is_a_workload(tmp_path):
 
 def test_all_variants_of_one_optimizer_race(ablation):
     (statement,) = read_statements(ablation)
-    assert statement.startswith("Top-k 1 % leads. Behind: uncompressed takes 2.0 times as long,")
+    assert statement.startswith("Top-k 1 % leads. Too few seeds for a verdict: uncompressed takes 2.0 times as long,")
 
 
 def test_variants_have_hues_and_labels_without_their_optimizer(ablation):
@@ -147,23 +147,27 @@ def test_a_run_that_explodes_after_the_target_is_neither_winner_nor_reference(tm
     assert table["time_to_hold_s"].tolist() == [9.5, np.inf, 5]
     assert set(table["reference"]) == {"adag learning_rate=0.01"}
     assert table[["te_target", "lost_target"]].iloc[1].tolist() == [0, True]
-    assert read_statements(tmp_path, **goal) == ["AGN leads. Behind: ADAG takes 1.9 times as long."]
+    assert read_statements(tmp_path, **goal) == [
+        "AGN leads. Too few seeds for a verdict: ADAG takes 1.9 times as long."
+    ]
     assert "unhealthy" not in read_caveats(tmp_path, **goal), "nothing is said of a setting that lost"
 
 
-def test_a_tie_names_who_is_behind(tmp_path):
+def test_a_tie_names_who_is_slower(tmp_path):
     for name, arrival_s in {"adag": 4, "agn": 4, "downpour": 12}.items():
         write_run(tmp_path, name, arrival_s=arrival_s)
-    assert read_statements(tmp_path) == ["ADAG and AGN are tied. Behind: Downpour SGD takes 3.0 times as long."]
+    assert read_statements(tmp_path) == [
+        "ADAG and AGN are tied. Too few seeds for a verdict: Downpour SGD takes 3.0 times as long."
+    ]
 
 
 def test_final_values_are_compared_on_each_workload(tmp_path):
-    for seed in range(3):
+    for seed in range(6):
         for workers, name, final in ((4, "adag", 0.95), (4, "agn", 0.95), (8, "adag", 0.8), (8, "agn", 0.89)):
             write_run(tmp_path, name, final + 0.002 * seed * (1 + (final == 0.89)), seed=seed, workers=workers)
     assert read_statements(tmp_path, is_timed=False) == [
         "workers=4: ADAG and AGN are tied.",
-        "workers=8: AGN wins. Behind: ADAG ends 0.092 lower.",
+        "workers=8: AGN wins. Behind: ADAG ends 0.095 lower.",
     ]
 
 

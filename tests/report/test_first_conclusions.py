@@ -62,7 +62,8 @@ def test_the_table_explains_what_it_shows_and_nothing_else(raced, capsys):
 def test_the_report_and_the_profile_crown_no_spike(raced):
     comparison = compare_runs(gather([raced]))
     assert content(comparison, [], raced)["answers"][0]["statements"] == [
-        "AGN leads. Behind: ADAG takes 2.0 times as long. Downpour SGD misses the target, ending at 0.4."
+        "AGN leads. Too few seeds for a verdict: ADAG takes 2.0 times as long. "
+        "Downpour SGD misses the target, ending at 0.4."
     ]
     assert comparison.profile["fastest_share"].tolist() == [0, 1, 0]
 

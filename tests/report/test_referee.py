@@ -25,6 +25,14 @@ def test_a_weak_rival_that_lowers_the_target_is_noticed(tmp_path):
     assert read_statements(tmp_path, target=0.85)[0].startswith("ADAG leads")
 
 
+@pytest.mark.parametrize(("steady_s", "is_said"), [(12, True), (13.9, False)])
+def test_a_sweep_has_no_luck_so_a_small_change_of_the_order_is_said(tmp_path, steady_s, is_said):
+    curves = {"adag": draw_curve([0, 1, 14], [0.1, 0.8, 0.9]), "agn": draw_curve([0, steady_s], [0.1, 0.9])}
+    for name, rows in curves.items():
+        folders.write(tmp_path / name, settings=folders.config(name), eval_rows=rows)
+    assert ("AGN leads at the harder target 0.9" in read_caveats(tmp_path, target=0.8).get("target", "")) == is_said
+
+
 def draw_curve(times, values, **others):
     columns = {
         name: np.repeat(np.interp(TIMES, times, each), 2) for name, each in {"accuracy": values, **others}.items()

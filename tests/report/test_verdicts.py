@@ -100,12 +100,11 @@ def test_the_winner_is_named_with_its_setting(race):
     ("arrivals", "statement"),
     [
         ([9.8], "ADAG and AGN are tied."),
-        ([5, 5, 12], "AGN leads. Open: ADAG may be as fast."),
         ([5] * 5 + [12], "AGN leads. Open: ADAG may be as fast."),
         ([5] * 9 + [12], "AGN wins. Behind: ADAG takes 2.0 times as long."),
-        ([5, 5, 5], "AGN leads. Behind: ADAG takes 2.0 times as long."),
+        ([5] * 5, "AGN leads. Too few seeds for a verdict: ADAG takes 2.0 times as long."),
     ],
-    ids=range(5),
+    ids=range(4),
 )
 def test_no_winner_is_named_where_evaluations_or_seeds_cannot_tell(tmp_path, arrivals, statement):
     for seed, arrival_s in enumerate(arrivals):

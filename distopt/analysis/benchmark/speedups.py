@@ -7,10 +7,12 @@ from typing import Any, NamedTuple
 import numpy as np
 import pandas as pd
 
-from distopt.analysis.benchmark.evidence import name_standing
 from distopt.analysis.benchmark.searches import SYNCHRONOUS, TRAINED, Problem, Result, Searched
 from distopt.analysis.easier import choose_targets
+from distopt.analysis.evidence import Times
 from distopt.analysis.names import ONE_WORKER_LABEL
+from distopt.analysis.standings import ANY_TIME, Entry, rank
+from distopt.analysis.verdicts import Verdict
 from distopt.errors import ConfigError
 from distopt.metrics.convergence import Curve
 from distopt.metrics.statistics import UNKNOWN, Array, median_ratio_interval
@@ -84,9 +86,12 @@ def tabulate_speedups(
 def _name_standings(choices: Mapping[str, Sequence[Choice]]) -> dict[str, str]:
     """Return each method's standing under one condition. A method that lacks a search is paired on the others."""
     runs = max(len(choice.times) for own in choices.values() for choice in own)
-    times = {label: stack_times(own, runs) for label, own in choices.items()}
-    leader = min(times.values(), key=lambda own: float(np.median(own)))
-    return {label: name_standing(own, leader) for label, own in times.items()}
+    entries = [Entry(label, Times([dict(enumerate(stack_times(own, runs).flat))])) for label, own in choices.items()]
+    standings = dict.fromkeys(choices, str(Verdict.BEHIND))  # as a miss is
+    for place in rank(ANY_TIME, entries).places:
+        if place.estimate.can_lead:
+            standings[place.name] = "leads" if place.is_leader else str(place.gap.verdict)
+    return standings
 
 
 def compute_step_saving(baselines: Sequence[Searched], target: float) -> float:

@@ -6,12 +6,11 @@ from collections.abc import Iterator
 import numpy as np
 import pandas as pd
 
-from distopt.analysis.benchmark.evidence import GAPS
 from distopt.analysis.benchmark.verdict import KEYS
 from distopt.analysis.easier import find_overtaker
 from distopt.analysis.findings import Finding
-from distopt.analysis.standings import Gap, Standings
-from distopt.analysis.tabulated import rank_tabulated
+from distopt.analysis.standings import Standings, rank_tabulated
+from distopt.analysis.verdicts import Gap, Verdict
 from distopt.errors import listed
 from distopt.metrics.gains import FASTER
 from distopt.records import AVERAGE
@@ -25,12 +24,12 @@ def rank_ratios(rows: pd.DataFrame) -> list[Standings]:
 
 
 def _rank_condition(rows: pd.DataFrame, name: str) -> Standings:
-    """Return standings with the gaps of the column `standing`; without a value, nothing is known of a gap."""
-    standings = rank_tabulated(rows["optimizer"], rows["steps"], name)
-    gaps = {
-        label: GAPS.get(standing, Gap()) for label, standing in zip(rows["optimizer"], rows["standing"], strict=True)
-    }
-    return standings._replace(places=[place._replace(gap=gaps[place.name]) for place in standings.places])
+    """Return standings with the verdicts of the column `standing`, as far as it has them."""
+    stored = rows.set_index("optimizer")["standing"]
+    gaps = {label: Gap(verdict) for verdict in Verdict for label in stored.index[stored == verdict]}
+    standings = rank_tabulated(rows["optimizer"], rows["steps"])
+    places = [place._replace(gap=gaps.get(place.name, Gap())) for place in standings.places]
+    return standings._replace(workload=name, places=places)
 
 
 def rank_overall(rows: pd.DataFrame) -> Standings:

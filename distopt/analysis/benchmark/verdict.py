@@ -7,13 +7,9 @@ from typing import Any, NamedTuple
 import numpy as np
 import pandas as pd
 
-from distopt.analysis.benchmark.evidence import RandomEffects, compute_logarithms
 from distopt.analysis.benchmark.searches import SYNCHRONOUS, Searched
 from distopt.analysis.benchmark.speedups import Choice, choose_settings, collect_crossings, stack_times
-from distopt.analysis.contest import Contest, Entry
 from distopt.analysis.names import ONE_WORKER_LABEL
-from distopt.analysis.standings import rank
-from distopt.analysis.tabulated import ANY_TIME
 from distopt.metrics.gains import SLOWER, UNDECIDED, Gain, estimate_gain
 from distopt.metrics.statistics import UNKNOWN, Array
 
@@ -24,10 +20,11 @@ LINK_CLASSES = FAST, MEDIUM, SLOW = "fast", "medium", "slow"
 FAST_UP_TO = 1  # exchange time / step time
 SLOW_FROM = 30
 NEARLY_FREE = 0.1
+PENALTY = 2  # a run that misses counts as this many times the slowest run of both methods
 
 
 class Duel(NamedTuple):
-    """A method under one condition, against its rival: the first comparable baseline in its standings."""
+    """A method under one condition, against its rival: the fastest comparable baseline."""
 
     workload: str
     cluster: str
@@ -94,14 +91,22 @@ def list_duels(method: Sequence[Searched], baselines: Sequence[Searched], grid: 
             choices = choose_settings(crossings, cluster, index)
             times = {label: stack_times(by_search, runs) for label, by_search in choices.items()}
             entered = times.pop(method[0].optimizer)
-            entries = [Entry(label, each) for label, each in times.items() if each.shape == entered.shape]
-            standings = rank(Contest(ANY_TIME, entries), RandomEffects())
-            reached = [place.name for place in standings.places if place.estimate.can_lead]
+            medians = {label: float(np.median(own)) for label, own in times.items() if own.shape == entered.shape}
+            reached = [label for label in sorted(medians, key=medians.__getitem__) if medians[label] < np.inf]
             if rival := next((label for label in reached if label not in left_out), None):
                 logarithms = compute_logarithms(times[rival], entered)
                 windows = [] if rival == ONE_WORKER_LABEL else _list_missing_windows(method[0], choices[rival])
                 compressing = None if reached[0] == rival else reached[0]
                 yield Duel(workload, cluster, ratio, target, rival, logarithms, windows, compressing)
+
+
+def compute_logarithms(baseline: Array, method: Array) -> Array:
+    """Return the logarithms of paired ratios of times; −∞ if the method's median run misses the target."""
+    if np.isinf(np.median(method)):
+        return np.full(method.shape, -np.inf)
+    times = np.stack([baseline, method])
+    times = np.minimum(times, PENALTY * times[np.isfinite(times)].max())
+    return np.asarray(np.log(times[0] / times[1]))
 
 
 def _list_missing_windows(method: Searched, rival: Sequence[Choice]) -> list[int]:

@@ -11,8 +11,9 @@ from distopt.analysis.comparison.presets import warn_of_group
 from distopt.analysis.comparison.untuned import list_untuned
 from distopt.analysis.findings import Finding
 from distopt.analysis.goal import Goal
-from distopt.analysis.standings import Doubt, Place, Standings
+from distopt.analysis.standings import Place, Standings
 from distopt.analysis.tuning.recovered import stored_audit
+from distopt.analysis.verdicts import Verdict
 from distopt.errors import ResultsError, listed
 from distopt.metrics.order import is_round_robin
 from distopt.metrics.statistics import FEWEST
@@ -35,9 +36,8 @@ def audit_workload(standings: Standings, goal: Goal) -> Iterator[Finding]:
     if goal.target is not None:
         yield from _check_resolution(standings)
     seeds = min(place.entry.seeds for place in standings.places)
-    if standings.is_contested and standings.leaders and seeds < (2 if goal.target is None else FEWEST):
-        needs = "the values need several" if goal.target is None else f"the times need {FEWEST}"
-        yield Finding("seeds", None, f"{needs} seeds for confidence intervals and a test of their order")
+    if standings.is_contested and standings.leaders and seeds < FEWEST:
+        yield Finding("seeds", None, f"a verdict needs {FEWEST} seeds")
 
 
 def audit_group(group: Group) -> Iterator[Finding]:
@@ -114,9 +114,10 @@ def _has_lost_workers(run: Run) -> bool:
 def _check_resolution(standings: Standings) -> Iterator[Finding]:
     """Yield a finding if evaluations are too far apart for a time, or if they alone leave the order open."""
     for place in standings.places:
-        time_s = place.estimate.interval.value
-        is_coarse = 0 < time_s < math.inf and place.entry.scores.resolution_s > COARSE * time_s
-        if is_coarse or (place.gap.doubt is Doubt.EVALUATIONS and place is not standings.places[0]):
+        first, times, time_s = standings.places[0], place.entry.scores, place.estimate.interval.value
+        is_coarse = 0 < time_s < math.inf and times.resolution_s > COARSE * time_s
+        is_undecided = place is not first and (place.is_leader or place.gap.verdict is not Verdict.LEVEL)
+        if is_coarse or (is_undecided and not times.is_later(first.entry.scores)):
             remedy = _suggest_evaluations(place.entry.runs[0])
             yield Finding("resolution", None, f"evaluations are too far apart for these times; set {remedy}")
             return

@@ -21,13 +21,12 @@ from distopt.analysis.comparison.grouping import (
 from distopt.analysis.comparison.rows import measure
 from distopt.analysis.comparison.target import choose_harder_target
 from distopt.analysis.comparison.varied import list_row_settings, name_setting
-from distopt.analysis.contest import Contest, Entry, Measure, Selection
-from distopt.analysis.evidence import PairedFinals, PairedTimes, Seeds
+from distopt.analysis.evidence import BySeed
 from distopt.analysis.findings import Finding
 from distopt.analysis.goal import Goal
 from distopt.analysis.labels import Label
 from distopt.analysis.referee import choose_easier_target, question_target
-from distopt.analysis.standings import Standings, rank
+from distopt.analysis.standings import Entry, Measure, Selection, Standings, rank
 from distopt.runs.health import has_failed
 from distopt.runs.results import Run
 
@@ -87,31 +86,30 @@ def select_best(
     return [by_runs[place.entry.runs] for place in rank_entries(entries, goal).places]
 
 
-def enter_configuration(configuration: Configuration, goal: Goal, name: str, selection: Selection) -> Entry[Seeds]:
+def enter_configuration(configuration: Configuration, goal: Goal, name: str, selection: Selection) -> Entry:
     """Return a configuration's scores, with the run of the median seed."""
     measured = measure(configuration, goal.metric, goal.split)
-    scores = measured.score_finals()
-    final = PairedFinals(goal.sign).estimate(scores)
-    if goal.target is not None:
-        scores = measured.score_times(goal.target)
+    finals = measured.score_finals()
+    scores = finals if goal.target is None else measured.score_times(goal.target)
     runs = configuration.runs
     is_sound = all(run.finished and not has_failed(run) and not goal.is_lost_by(run) for run in runs)
-    selection = selection._replace(run=_find_median_run(runs, scores, goal))
-    return Entry(name, scores, selection, len(configuration.seeds), runs, final.interval.value, not is_sound)
+    selection = selection._replace(run=_find_median_run(runs, scores.by_search[0], goal))
+    return Entry(
+        name, scores, selection, len(configuration.seeds), runs, finals.estimate().interval.value, not is_sound
+    )
 
 
-def _find_median_run(runs: Sequence[Run], scores: Seeds, goal: Goal) -> Run:
-    costs = [goal.worse(scores.values.get(run.seed, goal.worst), 0.0) for run in runs]
+def _find_median_run(runs: Sequence[Run], scores: BySeed, goal: Goal) -> Run:
+    costs = [goal.worse(scores.get(run.seed, goal.worst), 0.0) for run in runs]
     return runs[int(np.argsort(costs, kind="stable")[(len(runs) - 1) // 2])]
 
 
-def rank_entries(entries: Sequence[Entry[Seeds]], goal: Goal) -> Standings:
+def rank_entries(entries: Sequence[Entry], goal: Goal) -> Standings:
     """Return the standings of entries whose runs are paired by seed."""
     runs = [run for entry in entries for run in entry.runs]
     is_simulated = all(run.info["clock"] == "virtual" for run in runs)
     metric = f"{split_name(runs, goal.split)} {goal.metric.name}"
-    contest = Contest(Measure(metric, goal.metric.better, goal.target, is_simulated), entries)
-    return rank(contest, PairedFinals(goal.sign) if goal.target is None else PairedTimes())
+    return rank(Measure(metric, goal.metric.better, goal.target, is_simulated), entries)
 
 
 def name_methods(groups: Sequence[Group]) -> Methods:

@@ -11,9 +11,8 @@ import numpy as np
 
 from distopt.analysis.comparison.grouping import Configuration, split_name
 from distopt.analysis.comparison.momentum import measured as measured_momentum
-from distopt.analysis.evidence import PairedFinals, PairedTimes, Seeds, divide_medians, subtract_paired
+from distopt.analysis.evidence import Finals, Setback, Times, divide_medians, subtract_paired
 from distopt.analysis.goal import HOLD, Goal
-from distopt.analysis.standings import Setback
 from distopt.metrics import convergence, efficiency, statistics
 from distopt.metrics.convergence import Curve
 from distopt.metrics.statistics import Interval
@@ -78,15 +77,15 @@ class Measured(NamedTuple):
         goal = Goal(self.metric, self.split, target)
         return self.by_seed(dict(enumerate(map(goal.measure_time_to_hold, self.configuration.runs))))
 
-    def score_finals(self) -> Seeds:
+    def score_finals(self) -> Finals:
         """Return each seed's final value, for a ranking."""
-        return Seeds(self.finals, self._find_setback())
+        return Finals([self.finals], self.metric.sign, setback=self._find_setback())
 
-    def score_times(self, target: float) -> Seeds:
+    def score_times(self, target: float) -> Times:
         """Return each seed's time to hold a target, for a ranking. The final value decides between equal times."""
         setback = None if self.configuration.finished else self._find_setback()
-        final = PairedFinals(self.metric.sign).estimate(self.score_finals())
-        return Seeds(self.time_holding(target), setback, self.measure_resolution(target), final.order)
+        times = Times([self.time_holding(target)], luck=0.0, resolution_s=self.measure_resolution(target))
+        return times._replace(setback=setback, tie_break=self.score_finals().estimate().order)
 
     def _find_setback(self) -> Setback | None:
         has_diverged = any(run.status == "diverged" for run in self.configuration.runs)
@@ -202,7 +201,7 @@ def judge_configuration(measured: Measured, target: float) -> dict[str, Any]:
 
 def order_configuration(measured: Measured, target: float) -> dict[str, tuple[float, ...]]:
     """Return the columns `ORDERS`."""
-    by_time = PairedTimes().estimate(measured.score_times(target))
+    by_time = measured.score_times(target).estimate()
     return {FINAL_ORDER: by_time.tie_break, TIME_ORDER: by_time.order}
 
 

@@ -8,18 +8,16 @@ from typing import Any
 import numpy as np
 import pandas as pd
 
-from distopt.analysis.contest import Contest, Entry, Measure
-from distopt.analysis.evidence import PooledWorkloads, SearchedTimes, Strata, average_strata
-from distopt.analysis.standings import Place, Standings, rank
+from distopt.analysis.evidence import PooledTimes
+from distopt.analysis.standings import ANY_TIME, Entry, Place, Standings, rank
 from distopt.analysis.study.workload import StudiedWorkload
-from distopt.analysis.tuning.contest import list_scores
+from distopt.analysis.tuning.contest import collect_scores
 from distopt.analysis.tuning.outcome import tabulate_slowdown
 from distopt.analysis.tuning.record import in_words
-from distopt.metrics.statistics import Array
+from distopt.analysis.verdicts import Verdict
 
 COLUMNS = ["cluster", "optimizer", "tier", "slowdown", "slowdown_low", "slowdown_high", "reached_share", "findings"]
 COLUMNS += ["family", "window", "workloads", "round_steps", "searches", "slowdown_bound", "beaten", "special_case"]
-OWN_TARGETS = Measure("each workload's metric", "lower", target=np.nan)
 Workloads = Sequence[StudiedWorkload]
 
 
@@ -42,7 +40,7 @@ def rank_cluster(workloads: Workloads) -> Standings:
     appearances = Counter(label for workload in timed for label in workload.record.contenders)
     entries = [Entry(label, _stratify(timed, label)) for label, count in appearances.items() if count == len(timed)]
     findings = [finding for workload in timed for finding in workload.standings.findings]
-    return rank(Contest(OWN_TARGETS, entries, findings=findings), PooledWorkloads())
+    return rank(ANY_TIME, entries).add_findings(findings)
 
 
 def tabulate_tiers(workloads: Workloads) -> pd.DataFrame:
@@ -72,30 +70,25 @@ def _tabulate_place(place: Place, workloads: Workloads) -> dict[str, Any]:
         windows += [each.chosen.get("optimizer.window", "") for each in record.contenders[place.name] if each.chosen]
         special.update(record.special.get(place.name, {}))
     lengths = [int(window) for window in windows if window.isdecimal()]
-    strata: Strata = place.entry.scores
     return {
         "optimizer": place.name,
         **tabulate_slowdown(place),
-        "beaten": place.gap.is_significant,
-        "reached_share": 1 - strata.misses / strata.searches,
+        "beaten": place.gap.verdict is Verdict.BEHIND,
+        "reached_share": 1 - place.entry.scores.missed_share,
         "findings": ", ".join(dict.fromkeys(kinds)),
         "family": workloads[0].families.get(place.name, ""),
         "window": median_low(lengths) if lengths else None,
-        "special_case": in_words(special, strata.searches),
+        "special_case": in_words(special, sum(workload.record.repetitions for workload in workloads)),
     }
 
 
-def _stratify(workloads: Workloads, label: str) -> Strata:
+def _stratify(workloads: Workloads, label: str) -> PooledTimes:
     """Return independent strata; workloads that transfer has linked share one."""
-    linked: dict[frozenset[str], list[Array]] = {}
-    misses = searches = 0
+    linked: dict[frozenset[str], list[Any]] = {}
     for workload in workloads:
-        goal = workload.record.goal
-        strata = SearchedTimes(goal).stratify(list_scores(workload.record.contenders[label], goal))
-        linked.setdefault(workload.linked, []).extend(strata.log_times)
-        misses += strata.misses
-        searches += strata.searches
-    return Strata(list(map(average_strata, linked.values())), misses, searches)
+        times = collect_scores(workload.record.contenders[label], workload.record.goal)
+        linked.setdefault(workload.linked, []).append(times)
+    return PooledTimes(list(linked.values()))
 
 
 def _is_solved(workload: StudiedWorkload) -> bool:

@@ -7,13 +7,14 @@ import numpy as np
 import pandas as pd
 
 from distopt.analysis.comparison.grid import Profiles, profiles
+from distopt.analysis.evidence import BySeed, Finals, subtract_paired
 from distopt.analysis.findings import Finding
 from distopt.analysis.standings import Place
 from distopt.analysis.study.clusters import Workloads, tabulate_tiers
 from distopt.analysis.study.workload import StudiedWorkload
 from distopt.analysis.tuning.outcome import TIME, measure_success, score_defaults, tabulate_searches, tabulate_slowdown
 from distopt.analysis.tuning.record import Record, in_words
-from distopt.metrics.statistics import UNKNOWN, Array, Interval, holm, mean_interval, paired_difference, sign_test
+from distopt.metrics.statistics import UNKNOWN, Array, Interval, holm, mean_interval, sign_test
 
 SPEED = ["speed_ratio", "speed_ratio_low", "speed_ratio_high", "p_value"]
 
@@ -98,16 +99,20 @@ def _tabulate_place(workload: StudiedWorkload, place: Place, reference: str) -> 
 def _compare_finals(record: Record, name: str, reference: str) -> dict[str, float]:
     """Return a contender's final value and its difference from the reference's, as far as all their runs finished."""
     finals, of_reference = _list_finals(record, name), _list_finals(record, reference)
-    is_known = name != reference and finals and of_reference
-    difference, p_value = paired_difference(finals, of_reference) if is_known else (UNKNOWN, np.nan)
-    return mean_interval(finals).columns("final") | difference.columns("difference") | {"p_value": p_value}
+    difference, p_value = subtract_paired(finals, {} if name == reference else of_reference)
+    return (
+        mean_interval(list(finals.values())).columns("final") | difference.columns("difference") | {"p_value": p_value}
+    )
 
 
-def _list_finals(record: Record, name: str) -> list[float]:
+def _list_finals(record: Record, name: str) -> BySeed:
     """Return a final value per search, or with a single search per seed; none if one is missing."""
-    by_search = [[score.last for score in search.final] or [np.nan] for search in record.contenders.get(name, ())]
-    finals = by_search[0] if len(by_search) == 1 else [float(np.mean(values)) for values in by_search]
-    return finals if np.isfinite(finals).all() else []
+    by_search = []
+    for search in record.contenders.get(name, ()):
+        whole_runs = search.reported if record.goal.target is None else search.final
+        by_search.append(dict(enumerate(score.last for score in whole_runs)) or {0: np.nan})
+    finals = Finals(by_search, record.goal.sign).units
+    return finals if np.isfinite(list(finals.values())).all() else {}
 
 
 def _list_times(record: Record, name: str) -> Array:

@@ -54,7 +54,7 @@ def audit_evidence(searches: Sequence[Tuned], goal: Goal) -> Iterator[Finding]:
     contenders = by_label(searches)
     most = max(sum(len(search.reported) for search in own) for own in contenders.values())
     if len(contenders) > 1 and 0 < most < FEWEST:
-        yield Finding("seeds", None, f"a test of the order needs {FEWEST} final runs; leave out final_seeds")
+        yield Finding("seeds", None, f"a verdict needs {FEWEST} final runs; leave out final_seeds")
     for label, own in contenders.items():
         finals = [score for search in own for score in search.reported]
         if unfinished := sum(score.ending == "failed" and not score.unstable for score in finals):

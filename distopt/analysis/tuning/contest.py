@@ -1,15 +1,14 @@
 """A tuning as a contest: each contender with the final runs of its searches."""
 
+import math
 from collections.abc import Mapping, Sequence
 
 import numpy as np
 
-from distopt.analysis.contest import Contest, Entry, Measure, Selection
-from distopt.analysis.evidence import SearchedFinals, SearchedTimes, Searches
+from distopt.analysis.evidence import INSTANT_S, LUCK, Finals, Times
 from distopt.analysis.findings import Finding
-from distopt.analysis.goal import Goal
-from distopt.analysis.pairs import excuse_special_case
-from distopt.analysis.standings import Evidence, Standings, rank
+from distopt.analysis.goal import SPAN, Goal
+from distopt.analysis.standings import Entry, Measure, Selection, Standings, rank
 from distopt.analysis.tuning.audit import audit_evidence
 from distopt.analysis.tuning.tuned import Tuned, by_label
 
@@ -26,24 +25,16 @@ def rank_searches(
     """Return the standings of all searches on one workload, given their audit and each contender's special cases."""
     contenders = by_label(searches)
     entries = [_enter_contender(contenders[label], goal, (special or {}).get(label, {})) for label in contenders]
-    measure = Measure(goal.measure, goal.metric.better, goal.target)
-    contest = Contest(measure, entries, findings=[*findings, *audit_evidence(searches, goal)])
-    standings = rank(contest, choose_evidence(goal, searches))
-    leader, *rivals = standings.places
-    rivals = [rival._replace(gap=excuse_special_case(rival.gap, leader, rival)) for rival in rivals]
-    return standings._replace(places=[leader, *rivals])
+    standings = rank(Measure(goal.measure, goal.metric.better, goal.target), entries)
+    return standings.add_findings([*findings, *audit_evidence(searches, goal)])
 
 
-def choose_evidence(goal: Goal, searches: Sequence[Tuned]) -> Evidence[Searches]:
-    """Return the statistics for a goal."""
-    if goal.target is not None:
-        return SearchedTimes(goal)
-    return SearchedFinals(goal, max(1, *(len(search.scores) for search in searches)))
-
-
-def list_scores(searches: Sequence[Tuned], goal: Goal) -> Searches:
-    """Return the scores of each search's final runs."""
-    return [[score.value for score in search.reported] or [goal.worst] for search in searches]
+def collect_scores(searches: Sequence[Tuned], goal: Goal) -> Times | Finals:
+    """Return the scores of a contender's final runs, which are paired with others by their positions."""
+    by_search = [dict(enumerate(score.value for score in search.reported)) for search in searches]
+    if goal.target is None:
+        return Finals([values or {0: goal.worst} for values in by_search], goal.sign, luck=0.0)
+    return Times(by_search, LUCK, goal.within or math.inf, (goal.horizon or 0.0) / SPAN or INSTANT_S)
 
 
 def find_median_search(searches: Sequence[Tuned], goal: Goal) -> Tuned:
@@ -52,7 +43,7 @@ def find_median_search(searches: Sequence[Tuned], goal: Goal) -> Tuned:
     return ordered[(len(ordered) - 1) // 2]
 
 
-def _enter_contender(searches: Sequence[Tuned], goal: Goal, special: SpecialCases) -> Entry[Searches]:
+def _enter_contender(searches: Sequence[Tuned], goal: Goal, special: SpecialCases) -> Entry:
     median = find_median_search(searches, goal)
     finals = [score for search in searches for score in search.final]
     reported = [score for search in searches for score in search.reported]
@@ -66,7 +57,7 @@ def _enter_contender(searches: Sequence[Tuned], goal: Goal, special: SpecialCase
     )
     return Entry(
         median.label,
-        list_scores(searches, goal),
+        collect_scores(searches, goal),
         selection,
         seeds=sum(score.ending != "re-timed" for score in reported),
         final=float(np.mean([score.last for score in finals])) if finals else np.nan,

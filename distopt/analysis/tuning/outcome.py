@@ -10,9 +10,10 @@ import numpy as np
 import pandas as pd
 
 from distopt.analysis.goal import Goal
-from distopt.analysis.standings import Doubt, Place, Standings
+from distopt.analysis.standings import Place, Standings
 from distopt.analysis.tuning.contest import find_median_search
 from distopt.analysis.tuning.tuned import Tuned, by_label
+from distopt.analysis.verdicts import Verdict
 from distopt.errors import listed
 
 TIME = "time_to_target_s"
@@ -33,7 +34,7 @@ def tabulate_standings(standings: Standings, searches: Sequence[Tuned], goal: Go
         row["default"] = score_defaults(contenders[place.name], goal)
         if goal.target is not None:
             row |= tabulate_slowdown(place) | {"success_rate": measure_success(place)}
-        rows.append(row | {"beaten": place.gap.is_significant})
+        rows.append(row | {"beaten": place.gap.verdict is Verdict.BEHIND})
     return pd.DataFrame(rows)
 
 
@@ -45,7 +46,9 @@ def tabulate_slowdown(place: Place) -> dict[str, float]:
 
 def measure_success(place: Place) -> float:
     """Return the share of final runs that have a score, as the mean over searches."""
-    return float(np.mean([np.isfinite(scores).mean() for scores in place.entry.scores]))
+    return float(
+        np.mean([np.isfinite(list(search.values()) or [np.inf]).mean() for search in place.entry.scores.by_search])
+    )
 
 
 def score_defaults(searches: Sequence[Tuned], goal: Goal) -> float:
@@ -94,8 +97,7 @@ def give_verdict(standings: Standings) -> tuple[str | None, str]:
 
 
 def _classify_undecided(standings: Standings) -> str:
-    words = {Doubt.LEVEL: "level", Doubt.SPECIAL_CASE: "related as a special case", None: "behind, but untested"}
     by_word: dict[str, list[str]] = {}
     for place in standings.undecided:
-        by_word.setdefault(words.get(place.gap.doubt, "open"), []).append(place.name)
+        by_word.setdefault(place.gap.verdict, []).append(place.name)
     return "; ".join(f"{word}: {listed(labels)}" for word, labels in by_word.items())

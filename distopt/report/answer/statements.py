@@ -3,17 +3,15 @@
 import math
 from collections.abc import Iterator, Sequence
 
-from distopt.analysis.contest import Measure
-from distopt.analysis.evidence import MARGIN
+from distopt.analysis.evidence import MARGIN, Setback
 from distopt.analysis.pairs import list_pairs
-from distopt.analysis.standings import Doubt, Place, Setback, Standings
+from distopt.analysis.standings import Measure, Place, Standings
+from distopt.analysis.verdicts import Verdict
 from distopt.report.answer.wording import join_clauses, join_names, name_workload
 from distopt.report.decimals import format_means, format_medians
 from distopt.report.labels import Names
 
 NAMED = 4  # contenders whose gaps a statement gives one by one
-OPEN = (Doubt.VARIANCE, Doubt.EVALUATIONS)
-VERDICTS = {None: "behind", Doubt.LEVEL: "level", Doubt.SPECIAL_CASE: "special case"}
 #: what is said of one contender, and of several
 SETBACKS = {
     Setback.PARTLY_DIVERGED: ("diverges with some seeds", "diverge with some seeds"),
@@ -36,13 +34,10 @@ def list_statements(workloads: Sequence[Standings], names: Names) -> list[str]:
 
 def describe_standings(standings: Standings, names: Names) -> str:
     """Return the statement on one workload; empty for a single contender with a result."""
-    erratic = [place for place in _list_rivals(standings, *OPEN) if _is_erratic(place, standings)]
     sentences = describe_top(standings, names)
-    if behind := _list_rivals(standings, None):
-        sentences.append(f"Behind: {_describe_gaps(behind, standings.measure, names)}")
-    if erratic:
-        verb = "has" if len(erratic) == 1 else "have"
-        sentences.append(f"{_name_places(erratic, names)} {verb} unstable or failed runs{_describe_ends(erratic)}")
+    for verdict, heading in ((Verdict.BEHIND, "Behind"), (Verdict.UNTESTED, "Too few seeds for a verdict")):
+        if rivals := _list_rivals(standings, verdict):
+            sentences.append(f"{heading}: {_describe_gaps(rivals, standings.measure, names)}")
     sentences += _describe_setbacks(standings, names)
     return " ".join(f"{sentence}." for sentence in sentences)
 
@@ -53,25 +48,20 @@ def describe_top(standings: Standings, names: Names) -> list[str]:
     if standings.is_contested and standings.leaders:
         sentences.append(_describe_lead(standings, names))
         sentences += _describe_special_cases(standings, names)
-    if level := _list_rivals(standings, Doubt.LEVEL):
+    if level := _list_rivals(standings, Verdict.LEVEL):
         margin = f"{max(place.gap.margin for place in level):.2g}"
         margin = f"{100 * (MARGIN - 1):.0f} %" if standings.measure.is_timed else margin
         sentences.append(f"Level, within {margin}: {_name_places(level, names, in_sentence=True)}")
-    if still_open := [place for place in _list_rivals(standings, *OPEN) if not _is_erratic(place, standings)]:
+    if still_open := _list_rivals(standings, Verdict.OPEN):
         quality = "fast" if standings.measure.is_timed else "good"
         sentences.append(f"Open: {_name_places(still_open, names, in_sentence=True)} may be as {quality}")
     return sentences
 
 
-def _list_rivals(standings: Standings, *doubts: Doubt | None) -> list[Place]:
-    """Return the places after the leaders that have a result, and a gap with one of some doubts."""
+def _list_rivals(standings: Standings, verdict: Verdict) -> list[Place]:
+    """Return the places after the leaders that have a result, and some verdict."""
     others = [place for place in standings.places if not place.is_leader and not place.estimate.setback]
-    return [place for place in others if place.gap.doubt in doubts]
-
-
-def _is_erratic(place: Place, standings: Standings) -> bool:
-    """Return whether failed runs widen the interval of a mean, so that even a collapse need not be significant."""
-    return place.entry.has_failed and not standings.measure.is_timed
+    return [place for place in others if place.gap.verdict is verdict]
 
 
 def _describe_lead(standings: Standings, names: Names) -> str:
@@ -91,7 +81,7 @@ def _describe_special_cases(standings: Standings, names: Names) -> Iterator[str]
     first = standings.places[0]
     containers: dict[str, list[str]] = {}
     for place in standings.places[1:]:
-        if place.gap.doubt is Doubt.SPECIAL_CASE and not place.estimate.setback:
+        if place.gap.verdict is Verdict.SPECIAL_CASE and not place.estimate.setback:
             container, simpler = (first, place) if first.reduces_to(place) else (place, first)
             containers.setdefault(simpler.name, []).append(container.name)
     for simpler_name, labels in containers.items():
@@ -118,7 +108,7 @@ def list_pair_verdicts(workloads: Sequence[Standings], names: Names) -> Iterator
         for ahead, behind, gap in list_pairs(standings):
             (size,) = (format_medians if standings.measure.is_timed else format_means)([gap.interval])
             rivals = [names.name_contender(place.name) for place in (ahead, behind)]
-            yield [name_workload(standings, names), *rivals, size, VERDICTS.get(gap.doubt, "open")]
+            yield [name_workload(standings, names), *rivals, size, str(gap.verdict)]
 
 
 def format_gap(place: Place, measure: Measure) -> str:

@@ -3,8 +3,7 @@
 import math
 from collections.abc import Iterable, Sequence
 
-from distopt.analysis.contest import Measure
-from distopt.analysis.standings import Ranking, Standings
+from distopt.analysis.standings import Measure, Ranking, Standings
 from distopt.report.labels import Names
 
 

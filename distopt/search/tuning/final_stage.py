@@ -6,9 +6,9 @@ from collections.abc import Callable, Hashable, Sequence
 from rich.console import Console
 
 from distopt.analysis.goal import Score
-from distopt.analysis.standings import Doubt
 from distopt.analysis.tuning.contest import rank_searches
 from distopt.analysis.tuning.tuned import Tuned
+from distopt.analysis.verdicts import Verdict
 from distopt.metrics.looks import LOOKS
 from distopt.search.tuning.search import Search, Task
 
@@ -71,6 +71,6 @@ def _plan_next_look(searches: Sequence[Tuned], task: Task) -> dict[str, int]:
         return wanted
     for rival in rivals:
         common = min(seeds[leader.name], seeds[rival.name])  # 0 if one of its searches chose no setting
-        if rival.gap.doubt is Doubt.VARIANCE and 0 < common < LOOKS[-1]:
+        if rival.gap.verdict is Verdict.OPEN and 0 < common < LOOKS[-1]:
             wanted[rival.name] = next(look for look in LOOKS if look > common)
     return wanted | {leader.name: max(wanted.values(), default=0)}

@@ -61,7 +61,7 @@ def test_a_window_that_only_some_ran_is_theirs(tmp_path):
         settings = folders.config("adag") | {"optimizer": {"name": "adag", "window": window}}
         folders.write(tmp_path / f"w{window}", settings=settings, eval_rows=straight(slope))
     by_time, _ = answers(tmp_path)
-    assert by_time["statements"] == ["ADAG leads. Behind: AGN takes 2.5 times as long."]
+    assert by_time["statements"] == ["ADAG leads. Too few seeds for a verdict: AGN takes 2.5 times as long."]
     ((title, command),) = by_time["settings"]
     assert (title, command.split()[:4]) == ("ADAG", ["distopt", "run", "optimizer=adag", "optimizer.window=20"])
 
@@ -70,7 +70,9 @@ def test_settings_that_one_optimizer_ran_alone_do_not_count(tmp_path):
     make(tmp_path, {("agn", 4): [0.08], ("agn", 16): [0.04]})
     assert [answer["statements"] for answer in answers(tmp_path)] == [[], []]
     make(tmp_path, {("adag", 4): [0.04]})
-    assert answers(tmp_path)[0]["statements"] == ["workers=4: AGN leads. Behind: ADAG takes 2.0 times as long."]
+    assert answers(tmp_path)[0]["statements"] == [
+        "workers=4: AGN leads. Too few seeds for a verdict: ADAG takes 2.0 times as long."
+    ]
 
 
 def test_nobody_arrives_and_somebody_fails(tmp_path):

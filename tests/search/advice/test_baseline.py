@@ -58,7 +58,8 @@ def test_a_speedup_is_over_a_plain_run_of_one_tuned_worker(advised, tmp_path):
     assert row["speedup"] == pytest.approx(alone[TIME] / row[TIME])
     answer = out[out.index("Simulated time") :]
     assert (
-        f"Distributing does not pay. One worker leads. Behind: local SGD takes {1 / row['speedup']:.1f} times" in answer
+        f"does not pay. One worker leads. Too few seeds for a verdict: local SGD takes {1 / row['speedup']:.1f}"
+        in answer
     )
     assert answer.index("\nOne worker ") < answer.index("\nLocal SGD ")
     commands = re.search(r"Best setting\n  distopt run (.*)\nBest distributed setting\n  distopt run (.*)", answer)

@@ -92,7 +92,7 @@ def test_rivals_are_level_open_or_behind_by_the_rule_of_a_tuning():
     assert statements == ["Ratios 1 to 30: first leads."], "the rows of earlier releases claim no more"
 
 
-@pytest.mark.parametrize(("runs", "standing", "verb"), [(5, "slower", "leads"), (6, "behind", "wins")])
+@pytest.mark.parametrize(("runs", "standing", "verb"), [(5, "untested", "leads"), (6, "behind", "wins")])
 def test_too_few_runs_for_a_test_give_no_win_and_no_interval(runs, standing, verb):
     times = {"first": 100, "one worker": 1300}
     rows = tabulate([make_search(label, 0, make_result(1, [1, 1], [x] * runs)) for label, x in times.items()])

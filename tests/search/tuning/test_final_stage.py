@@ -6,9 +6,8 @@ from itertools import cycle, islice
 import numpy as np
 import pytest
 
-from distopt.analysis.standings import Doubt
 from distopt.analysis.tuning.contest import rank_searches
-from distopt.analysis.tuning.tuned import Trial
+from distopt.analysis.verdicts import Verdict
 from distopt.report.answer.statements import describe_standings
 from distopt.report.labels import Names
 from distopt.schema.overrides import NO_OVERRIDES, Overrides
@@ -16,7 +15,7 @@ from distopt.search.tuning.contenders import Contender
 from distopt.search.tuning.final_stage import add_seeds
 from distopt.search.tuning.scoring import Task
 from distopt.search.tuning.settings import Settings, read_settings
-from tests.search.tuning.made_up import FINAL, TIME, WORDS, score, search
+from tests.search.tuning.made_up import TIME, score, search
 
 SWING = [0.7, 1.4, 0.85, 1.2, 1.0, 1.0]
 
@@ -64,9 +63,9 @@ def test_only_open_rivals_and_the_leader_get_seeds():
 
 
 def test_a_certain_gap_that_the_luck_of_a_search_explains_is_not_behind():
-    for time_s, doubt in ((11.9, Doubt.LEVEL), (12.1, None)):
+    for time_s, verdict in ((11.9, "level"), (12.1, "behind")):
         standings = rank_searches([search("a", *[10] * 6), search("b", *[time_s] * 6)], TIME)
-        assert (standings.places[1].gap.doubt, bool(standings.winner)) == (doubt, doubt is None)
+        assert (standings.places[1].gap.verdict, bool(standings.winner)) == (verdict, verdict == "behind")
 
 
 def test_a_new_leader_meets_its_rivals_again():
@@ -97,15 +96,6 @@ def test_a_shared_search_has_one_result():
     assert (count_seeds(fast), count_seeds(slow)) == ({"a": 6, "one": 48}, {"a": 48, "one": 48})
 
 
-@pytest.mark.parametrize(("gap", "doubt"), [(0, Doubt.LEVEL), (0.01, Doubt.VARIANCE), (0.03, None)])
-def test_final_values_have_the_noise_of_a_search_as_their_margin(gap, doubt):
-    noise = np.random.default_rng(0).normal(0, 0.01, (2, 48))
-    trials = (Trial(WORDS, (score(0.9),) * 2),)
-    searches = [search("a", *0.9 + noise[0], trials=trials), search("b", *0.9 - gap + noise[1], trials=trials)]
-    rival = rank_searches(searches, FINAL).places[1]
-    assert (rival.gap.doubt, rival.gap.margin) == (doubt, pytest.approx(0.01, rel=0.15))
-
-
 @pytest.mark.parametrize("searches", [1, 3])
 def test_equal_methods_are_seldom_separated_although_their_searches_have_luck(searches):
     rng = np.random.default_rng(0)
@@ -114,7 +104,7 @@ def test_equal_methods_are_seldom_separated_although_their_searches_have_luck(se
         luck = np.abs(rng.normal(0, 0.15, (2, searches, 1)))
         times = 10 * np.exp(luck + rng.normal(0, 0.2, (2, searches, 48)))
         found = [search(label, *times[i, n], number=n) for i, label in enumerate("ab") for n in range(searches)]
-        claims.append(rank_searches(found, TIME).places[1].gap.doubt is None)
+        claims.append(rank_searches(found, TIME).places[1].gap.verdict is Verdict.BEHIND)
     assert np.mean(claims) <= 0.05
 
 

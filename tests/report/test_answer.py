@@ -171,7 +171,7 @@ def test_a_collapse_with_one_seed_is_not_called_level(tmp_path):
     for seed, final in enumerate([0.1, *[0.9] * 23]):
         write_run(tmp_path, "agn", 0.9, seed=seed)
         write_run(tmp_path, "adag", final, seed=seed)
-    assert read_statements(tmp_path, False) == ["AGN leads. Open: ADAG may be as good."]
+    assert read_statements(tmp_path, False) == ["AGN leads. Open: ADAG (0.033 lower) may be as good."]
 
 
 def test_the_full_tables_of_several_groups_offer_one_longer_budget(tmp_path, capsys):

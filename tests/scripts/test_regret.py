@@ -6,6 +6,7 @@ import jax
 import numpy as np
 import pytest
 
+from scripts.regret import finals
 from scripts.regret.curves import PROBLEMS, Curves, snap_to_grid
 from scripts.regret.errors import MeasuredSearches, measure_claims
 from scripts.regret.searches import make_searches
@@ -52,3 +53,12 @@ def test_claims_are_counted_against_the_scaled_truth(regret, claims):
 
     methods = {"a": measure("a", 1, 1), "b": measure("b", 7, regret)}
     assert [measure_claims(methods, gap, searches=1, draws=2) for gap in (1, 1.5)] == claims
+
+
+def test_copies_on_a_quadratic_are_seldom_behind_and_a_collapsing_one_is_never_level():
+    _, problem = next(finals.list_problems())
+    copies = list(finals.search_copies(problem, trials=30, count=3))
+    assert len({copy.final[0].value for copy in copies}) == 3, "their units differ"
+    equal, *_, collapsing = finals.measure_errors(copies, problem.goal, draws=10)
+    assert equal["behind"] <= 0.1
+    assert collapsing["level"] == 0

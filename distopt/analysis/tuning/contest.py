@@ -21,10 +21,17 @@ def rank_searches(
     goal: Goal,
     findings: Sequence[Finding] = (),
     special: Mapping[str, SpecialCases] | None = None,
+    *,
+    is_rescored: bool = False,
 ) -> Standings:
-    """Return the standings of all searches on one workload, given their audit and each contender's special cases."""
+    """Return the standings of all searches on one workload, given their audit and each contender's special cases.
+
+    If the final runs are rescored for other final values, the trials say nothing about the luck of their search.
+    """
     contenders = by_label(searches)
     entries = [_enter_contender(contenders[label], goal, (special or {}).get(label, {})) for label in contenders]
+    if is_rescored and goal.target is None:
+        entries = [entry._replace(scores=entry.scores._replace(luck=0.0)) for entry in entries]
     standings = rank(Measure(goal.measure, goal.metric.better, goal.target), entries)
     return standings.add_findings([*findings, *audit_evidence(searches, goal)])
 
@@ -33,8 +40,21 @@ def collect_scores(searches: Sequence[Tuned], goal: Goal) -> Times | Finals:
     """Return the scores of a contender's final runs, which are paired with others by their positions."""
     by_search = [dict(enumerate(score.value for score in search.reported)) for search in searches]
     if goal.target is None:
-        return Finals([values or {0: goal.worst} for values in by_search], goal.sign, luck=0.0)
+        return Finals([values or {0: goal.worst} for values in by_search], goal.sign, measure_luck(searches, goal))
     return Times(by_search, LUCK, goal.within or math.inf, (goal.horizon or 0.0) / SPAN or INSTANT_S)
+
+
+def measure_luck(searches: Sequence[Tuned], goal: Goal) -> float:
+    """Return the resolution of a search for final values: the spread of the best third of its trials, or of three.
+
+    Trials share their seeds, so what a seed does to all of them does not count.
+    """
+    spreads = []
+    for search in searches:
+        costs = sorted({goal.sign * goal.value(trial.scores) for trial in search.trials} - {math.inf})
+        best = costs[: max(3, 1 + len(costs) // 3)]
+        spreads.append(best[-1] - best[0] if best else 0.0)
+    return float(np.median(spreads))
 
 
 def find_median_search(searches: Sequence[Tuned], goal: Goal) -> Tuned:

@@ -51,10 +51,10 @@ def describe_top(standings: Standings, names: Names) -> list[str]:
     if level := _list_rivals(standings, Verdict.LEVEL):
         margin = f"{max(place.gap.margin for place in level):.2g}"
         margin = f"{100 * (MARGIN - 1):.0f} %" if standings.measure.is_timed else margin
-        sentences.append(f"Level, within {margin}: {_name_places(level, names, in_sentence=True)}")
+        sentences.append(f"Level, within {margin}: {_name_rivals(level, standings.measure, names)}")
     if still_open := _list_rivals(standings, Verdict.OPEN):
         quality = "fast" if standings.measure.is_timed else "good"
-        sentences.append(f"Open: {_name_places(still_open, names, in_sentence=True)} may be as {quality}")
+        sentences.append(f"Open: {_name_rivals(still_open, standings.measure, names)} may be as {quality}")
     return sentences
 
 
@@ -92,14 +92,22 @@ def _describe_special_cases(standings: Standings, names: Names) -> Iterator[str]
 
 def _describe_gaps(places: Sequence[Place], measure: Measure, names: Names) -> str:
     gaps = [format_gap(place, measure) for place in places]
-    worse = "higher" if measure.better == "lower" else "lower"
-    verb, unit, short_unit = ("take", "times as long", "times") if measure.is_timed else ("end", worse, worse)
+    verb, unit = ("take", " as long") if measure.is_timed else ("end", "")
     if len(places) > NAMED:
-        return f"{_name_places(places, names, in_sentence=True)} {verb} {gaps[0]} to {gaps[-1]} {unit}"
-    clauses = [f"{_name_places(places[:1], names, in_sentence=True)} {verb}s {gaps[0]} {unit}"]
+        least = gaps[0].removesuffix(" times")
+        return f"{_name_places(places, names, in_sentence=True)} {verb} {least} to {gaps[-1]}{unit}"
+    clauses = [f"{_name_places(places[:1], names, in_sentence=True)} {verb}s {gaps[0]}{unit}"]
     for place, gap in zip(places[1:], gaps[1:], strict=True):
-        clauses.append(f"{_name_places([place], names, in_sentence=True)} {gap} {short_unit}")
+        clauses.append(f"{_name_places([place], names, in_sentence=True)} {gap}")
     return join_clauses(clauses)
+
+
+def _name_rivals(places: Sequence[Place], measure: Measure, names: Names) -> str:
+    """Return the names of level or open rivals; a few final values get their gaps, which the table does not show."""
+    if measure.is_timed or len(places) > NAMED:
+        return _name_places(places, names, in_sentence=True)
+    titles = [_name_places([place], names, in_sentence=True) for place in places]
+    return join_names([f"{title} ({format_gap(place, measure)})" for title, place in zip(titles, places, strict=True)])
 
 
 def list_pair_verdicts(workloads: Sequence[Standings], names: Names) -> Iterator[list[str]]:
@@ -112,15 +120,20 @@ def list_pair_verdicts(workloads: Sequence[Standings], names: Names) -> Iterator
 
 
 def format_gap(place: Place, measure: Measure) -> str:
-    """Return the size of a gap with about two digits."""
-    size = abs(place.gap.interval.value)
-    if math.isinf(size):
-        return "∞"
+    """Return a gap with about two digits: `2.1 times`, or with its interval `0.020 ± 0.004 lower`."""
+    gap = place.gap.interval
+    size = abs(gap.value)
     if 10 <= size < 1e6:
-        return f"{size:,.0f}"
-    if not measure.is_timed:
-        return f"{size:.2g}"
-    return f"{size:.2f}" if size < 1.1 else f"{size:.1f}"
+        text = f"{size:,.0f}"
+    elif measure.is_timed:
+        text = f"{size:.2f}" if size < 1.1 else f"{size:.1f}"
+    else:
+        text = f"{size:.2g}"
+    if measure.is_timed:
+        return f"{text} times".replace("inf", "∞")
+    if math.isfinite(gap.low):
+        (text,) = format_means([gap._replace(value=size)])
+    return f"{text} {'higher' if gap.value > 0 else 'lower'}"
 
 
 def _describe_setbacks(standings: Standings, names: Names) -> Iterator[str]:
